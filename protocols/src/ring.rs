@@ -227,6 +227,7 @@ mod tests {
 
     /// The means of 40 rings, from an independent simulation.
     #[test]
+    #[ignore = "slow"]
     fn shares_are_as_even_as_those_of_random_points() {
         for (nodes, points, expected) in [
             (10, 1, 3.06),

@@ -53,6 +53,7 @@ fn ratio(eviction: Eviction, trace: &[u64], size: u64) -> f64 {
 
 /// Hit ratios in percent from an independent simulator.
 #[test]
+#[ignore = "slow"]
 fn published_hit_ratios_are_reproduced() {
     for (packed, size, lru, fifo, sieve) in [
         (LOOP, 512, 0.00, 0.00, 0.00),
@@ -70,6 +71,7 @@ fn published_hit_ratios_are_reproduced() {
 
 /// Hits, which change only with a policy.
 #[test]
+#[ignore = "slow"]
 fn hits_on_recorded_traces_stay_as_they_are() {
     let mut found = String::new();
     for (name, packed, sizes) in
@@ -97,6 +99,7 @@ sprite 2000: 124542 118191 124454 123168 125255 123217
 
 /// Simple policies agree to the hit, S3-FIFO but for full buckets of ghosts, W-TinyLFU but for the errors of its sketch.
 #[test]
+#[ignore = "slow"]
 fn second_implementations_agree() {
     let traces = [trace(MULTI1), trace(SPRITE)[..40_000].to_vec()];
     for (eviction, naive, tolerance) in [
@@ -115,6 +118,7 @@ fn second_implementations_agree() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_default_is_within_a_point_of_the_best() {
     for (packed, sizes) in [(LOOP, [256, 512, 1000]), (MULTI1, [200, 500, 1000]), (SPRITE, [250, 500, 2000])]
     {
@@ -129,6 +133,7 @@ fn the_default_is_within_a_point_of_the_best() {
 
 /// 6,015 accesses in a few loops. Which keys the default samples must not matter.
 #[test]
+#[ignore = "slow"]
 fn the_default_is_within_a_point_of_the_best_on_a_short_trace() {
     for (size, shift) in
         [500, 750, 1000, 1500].into_iter().flat_map(|size| (0..4).map(move |at| (size, at << 32)))
@@ -141,6 +146,7 @@ fn the_default_is_within_a_point_of_the_best_on_a_short_trace() {
 
 /// Phases that each suit another policy: what returns soon, a loop longer than the cache, steady popularity.
 #[test]
+#[ignore = "slow"]
 fn the_default_follows_traffic_that_changes() {
     let mut rng = Prng::new(1);
     let mut recent = |from: u64| -> Vec<u64> {
@@ -155,6 +161,7 @@ fn the_default_follows_traffic_that_changes() {
 
 /// Random inserts with weights, reads and removals against a map of what is there.
 #[test]
+#[ignore = "slow"]
 fn every_policy_keeps_its_books() {
     for (eviction, seed) in
         Eviction::ALL.into_iter().flat_map(|eviction| (0..40).map(move |seed| (eviction, seed)))

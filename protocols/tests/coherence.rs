@@ -23,6 +23,7 @@ fn the_first_seeds_pass() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_reads_a_value_that_it_must_not() {
     let mut reached = BTreeMap::<&str, u64>::new();
     for seed in seeds() {

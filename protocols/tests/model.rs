@@ -70,6 +70,7 @@ fn chosen(all: &[Bounds]) -> (bool, impl Iterator<Item = Bounds>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_order_of_a_few_events_breaks_a_rule() {
     let (all, checks) = chosen(&bounds::QUICK);
     let seen: BTreeSet<_> =

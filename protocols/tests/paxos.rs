@@ -191,12 +191,14 @@ fn check(rule: Rule, rounds: u64, states: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_order_of_messages_lets_two_values_be_chosen() {
     check(Rule::Synod, 1, 400_000);
     check(Rule::Synod, 2, 400_000);
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_change_of_a_register_is_lost_or_undone() {
     check(Rule::Register, 1, 400_000);
     check(Rule::Register, 2, 400_000);

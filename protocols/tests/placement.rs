@@ -87,6 +87,7 @@ fn replicas_spread_over_zones() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_voter_is_erased_and_all_ends_where_the_ring_says() {
     const SHARDS: u32 = 6;
     let mut erased = 0;

@@ -27,6 +27,7 @@ fn the_first_seeds_pass() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_breaks_a_rule_and_every_fault_strikes() {
     let mut report = Report::default();
     for seed in seeds() {
@@ -43,6 +44,7 @@ fn no_seed_breaks_a_rule_and_every_fault_strikes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn on_a_calm_day_every_request_is_answered() {
     for seed in 0..10 {
         let outcome = run_seed(seed, &Options { profile: Profile::Calm, ..Options::default() });

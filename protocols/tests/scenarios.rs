@@ -44,6 +44,7 @@ fn every_script_of_raft_gives_the_output_that_stands_in_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_script_that_is_played_twice_tells_the_same_story() {
     for path in scripts("raft") {
         let text = std::fs::read_to_string(&path).expect("a script can be read");

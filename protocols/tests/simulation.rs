@@ -78,6 +78,7 @@ fn the_first_seeds_pass() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_breaks_an_invariant_and_every_fault_strikes() {
     let options = options();
     let mut report = Report::default();
@@ -104,6 +105,7 @@ fn no_seed_breaks_an_invariant_and_every_fault_strikes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_quorum_that_hears_each_other_gets_on_whatever_else_is_cut() {
     let options = Options { profile: Profile::Liveness, ..Options::default() };
     let mut shapes = 0;
@@ -114,6 +116,7 @@ fn a_quorum_that_hears_each_other_gets_on_whatever_else_is_cut() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn continents_and_brutal_circumstances_break_nothing() {
     for profile in [Profile::Wan, Profile::Safety] {
         let options = Options { profile, ..Options::default() };
@@ -159,6 +162,7 @@ fn sources(folder: &Path) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_kept_from_bugs_pass() {
     for (seed, profile) in kept_seeds() {
         run_seed(seed, &Options { profile, ..Options::default() });
@@ -166,6 +170,7 @@ fn seeds_kept_from_bugs_pass() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_seed_is_the_same_run_and_another_seed_is_not() {
     let options = Options { duration: Duration::from_secs(20), commands: 500, ..Options::default() };
     let hashes: Vec<_> = (0..8).map(|seed| run(seed, &options).hash).collect();

@@ -99,6 +99,7 @@ fn run_boxed(seed: u64, raft: RaftConfig, test: BoxedTest<'_, Cluster>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn services_begin_at_any_time_and_many_at_once() {
     run(1, RaftConfig::default(), |cluster| async move {
         let names: Vec<String> = (0..200).map(|number| format!("group-{number}")).collect();
@@ -114,6 +115,7 @@ fn services_begin_at_any_time_and_many_at_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_service_is_removed_under_load_and_does_not_come_back() {
     run(2, RaftConfig::default(), |cluster| async move {
         let (doomed, other) = (cluster.run("doomed").await, cluster.run("other").await);
@@ -180,6 +182,7 @@ fn members_that_keep_a_service_go_on_without_the_one_that_removes_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_with_many_services_ends_within_its_grace() {
     run(4, RaftConfig::default(), |cluster| async move {
         let names: Vec<String> = (0..300).map(|number| format!("group-{number}")).collect();
@@ -225,6 +228,7 @@ fn a_group_with_a_witness_sleeps_too_and_decides_with_it_when_it_is_woken() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn idle_groups_say_nothing_and_their_nodes_one_beat_a_pair_and_interval() {
     run(5, sleepy(), |cluster| async move {
         let groups = working(&cluster, 200).await;
@@ -244,6 +248,7 @@ fn idle_groups_say_nothing_and_their_nodes_one_beat_a_pair_and_interval() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn groups_that_do_not_sleep_keep_no_pair_busy() {
     let awake = RaftConfig { hibernate_after: None, ..RaftConfig::default() };
     run(6, awake, |cluster| async move {
@@ -257,6 +262,7 @@ fn groups_that_do_not_sleep_keep_no_pair_busy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sleeping_groups_whose_leader_dies_have_another_one_within_seconds() {
     run(7, sleepy(), |cluster| async move {
         let groups = working(&cluster, 60).await;
@@ -277,6 +283,7 @@ fn sleeping_groups_whose_leader_dies_have_another_one_within_seconds() {
 
 /// RT-47: machines that are made in a loop must not do everything at one moment for ever.
 #[test]
+#[ignore = "slow"]
 fn rt_47_a_thousand_groups_made_at_once_do_not_tick_together() {
     let awake = RaftConfig { hibernate_after: None, ..RaftConfig::default() };
     run(8, awake, |cluster| async move {

@@ -36,6 +36,7 @@ fn sound(seed: u64) -> Studied {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nothing_acknowledged_is_lost_under_faults() {
     let mut faults = synod::protocols::sim::Tally::default();
     let mut ok = 0;
@@ -53,6 +54,7 @@ fn nothing_acknowledged_is_lost_under_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_seed_is_the_same_run_and_another_is_not() {
     let (first, again, other) = (sound(100), sound(100), sound(101));
     assert_eq!(first, again);

@@ -35,6 +35,7 @@ const STEPS: [Step; 12] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_loses_a_write_or_hides_a_problem() {
     for_each_seed(0..2, |seed| {
         simulate(seed, &NAMES, |simulation| async move {

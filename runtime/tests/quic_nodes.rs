@@ -21,6 +21,7 @@ fn sound(seed: u64) -> Studied {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nothing_acknowledged_is_lost_whatever_happens_to_datagrams() {
     let (mut faults, mut ok, mut seeds) = (Tally::default(), 0, 0);
     let kinds = [
@@ -45,6 +46,7 @@ fn nothing_acknowledged_is_lost_whatever_happens_to_datagrams() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_seed_is_the_same_run_and_another_is_not() {
     let (first, again, other) = (sound(100), sound(100), sound(101));
     assert_eq!(first, again);

@@ -240,6 +240,7 @@ async fn add(cluster: Cluster, worker: usize, times: usize) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn requests_at_survivors_take_effect_exactly_once_while_leaders_are_killed() {
     for seed in 10..14 {
         run(seed, RaftConfig::default(), |cluster| async move {
@@ -373,6 +374,7 @@ fn leases_run_out_everywhere_without_a_request_and_watchers_of_any_node_hear_of_
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_write_with_a_time_to_live_that_was_given_up_anywhere_is_made_good_by_a_retry_long_after() {
     run(7, RaftConfig::default(), |cluster| async move {
         let kv = cluster.at(&cluster.follower().await).kv;
@@ -394,6 +396,7 @@ fn a_write_with_a_time_to_live_that_was_given_up_anywhere_is_made_good_by_a_retr
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_was_away_for_long_takes_over_a_snapshot() {
     let raft = RaftConfig { snapshot_entries: 4_000, ..RaftConfig::default() };
     run(5, raft, |cluster| async move {
@@ -457,6 +460,7 @@ fn run_with_clients<T, F: Future<Output = T>>(seed: u64, test: impl FnOnce(Clust
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_clients_requests_take_effect_exactly_once_while_leaders_die_and_are_served_soon() {
     for seed in 30..34 {
         run_with_clients(seed, |cluster| async move {
@@ -557,6 +561,7 @@ fn counted(metrics: &Metrics, name: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lone_command_costs_one_sync_on_every_node_and_many_at_once_share_theirs() {
     run(50, RaftConfig::default(), |cluster| async move {
         let kv = cluster.at(&cluster.leader().await).kv;

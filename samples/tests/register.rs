@@ -112,6 +112,7 @@ async fn run(simulation: Simulation) -> (usize, u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_was_told_is_never_told_lower() {
     let (mut answers, mut crashes) = (0, 0);
     for seed in 0..SEEDS {

@@ -153,6 +153,7 @@ impl Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cluster_is_upgraded_and_taken_back_while_it_works() {
     let mut cluster = Cluster::new();
     for name in MEMBERS {

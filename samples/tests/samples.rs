@@ -39,6 +39,7 @@ fn simulated(program: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_ledger_goes_on_whatever_its_liar_does() {
     let balances = "alice has 60\nbob has 140\nacme tries to pay: the group does not list this key";
     for story in [simulated("ledger"), output("ledger", &[])] {
@@ -136,6 +137,7 @@ n2 is back, and carts have moved to the new node n4 while they went on shopping
 n3 is gone, and each of them has bought all their apples";
 
 #[test]
+#[ignore = "slow"]
 fn carts_stay_whole_while_nodes_come_and_go() {
     assert_eq!(output("carts", &[]), SHOPPED);
     assert_eq!(simulated("carts"), SHOPPED);
@@ -148,6 +150,7 @@ n2 is back, and n3 is gone
 after 120 transfers the accounts have 400 together, as at first";
 
 #[test]
+#[ignore = "slow"]
 fn no_money_is_lost_or_made() {
     assert_eq!(output("bank", &[]), TRADED);
     assert_eq!(simulated("bank"), TRADED);

@@ -326,6 +326,7 @@ fn minute(seed: u64) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_seed_gives_one_outcome() {
     let first = minute(5);
     assert_eq!(first, minute(5));

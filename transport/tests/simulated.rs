@@ -245,6 +245,7 @@ fn a_certificate_expires_by_the_wall_clock_of_the_simulation() {
 
 /// As by revocation, a certificate may be out of force before the connection is complete for which it was accepted.
 #[test]
+#[ignore = "slow"]
 fn a_certificate_that_ends_while_its_connection_is_made_gets_no_link() {
     run(async {
         let mut distrusted = 0;

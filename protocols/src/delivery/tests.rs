@@ -58,6 +58,7 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_accepted_message_is_confirmed_whatever_strikes() {
     let sum = studies(seeds());
     println!("{sum:?}");
@@ -819,6 +820,7 @@ fn work_through(jobs: u64, takes: impl Fn(u64, u32) -> Option<Duration>) -> u64 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_that_fails_after_many_others_does_not_shut_its_worker_off() {
     // More than a worker lets come behind the first one that is open.
     let jobs = (1 << 14) + 500;

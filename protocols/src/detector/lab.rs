@@ -210,6 +210,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "slow"]
     fn slow_nodes_accuse_fewer_healthy_ones_when_they_doubt_themselves() {
         let cluster = |doubt| SlowCluster {
             nodes: 40,

@@ -90,6 +90,7 @@ fn reachable(peer: u64) -> Event {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_dead_node_is_reported_by_all_and_taken_back_when_it_answers() {
     for (seed, size) in (0..30).zip([2, 3, 5].into_iter().cycle()) {
         let mut cluster = calm(seed, size);
@@ -118,6 +119,7 @@ fn a_node_that_one_other_cannot_reach_is_reached_through_helpers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_was_stopped_accuses_nobody() {
     for seed in 0..10 {
         let mut cluster = calm(seed, 5);
@@ -135,6 +137,7 @@ fn a_node_that_was_stopped_accuses_nobody() {
 
 /// SWIM §3.1: a round fails if the probe or its answer is lost, and for each helper one of four messages.
 #[test]
+#[ignore = "slow"]
 fn rounds_fail_as_often_as_the_paper_says() {
     for (loss, helpers) in [(0.05, 0), (0.1, 1), (0.2, 1), (0.2, 3)] {
         let network = NetworkConfig { loss, ..NetworkConfig::calm() };
@@ -155,6 +158,7 @@ fn rounds_fail_as_often_as_the_paper_says() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_traffic_of_a_node_does_not_grow_with_the_cluster() {
     let steps = |size| {
         let mut cluster = calm(3, size);

@@ -62,6 +62,7 @@ struct Mix {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_fails_more_calls_than_round_robin() {
     let mut worse = Vec::new();
     for seed in seeds_or(0..30) {

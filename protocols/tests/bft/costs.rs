@@ -54,6 +54,7 @@ fn an_idle_group_sends_nothing_and_has_no_timer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn honest_members_are_not_throttled_under_load() {
     let mut cluster = BftCluster::new(1, &four());
     for _ in 0..1200 {

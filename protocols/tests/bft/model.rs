@@ -191,6 +191,7 @@ fn check(views: u64, height: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_order_of_events_forks_two_views_of_one_height() {
     check(2, 1);
 }

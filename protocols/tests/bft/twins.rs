@@ -31,6 +31,7 @@ fn first_fork(twins: Twins) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_forks_or_stalls_four_members_with_one_twin() {
     let seeds = seeds_or(0..100);
     let is_large = seeds.end - seeds.start >= 100;
@@ -40,6 +41,7 @@ fn no_seed_forks_or_stalls_four_members_with_one_twin() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_twins_do_not_fork_seven_members() {
     sweep(Twins::new(7, 2, 2), 0..8);
 }

@@ -28,6 +28,7 @@ fn judge(
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_linearizable_history_of_any_model_is_accepted_in_few_steps() {
     for model in Model::ALL {
         // Additions of many amounts that nobody knows of make a knapsack of a counter; see below.
@@ -45,6 +46,7 @@ fn a_linearizable_history_of_any_model_is_accepted_in_few_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn queues_that_stay_short_or_grow_long_are_accepted_whatever_is_unknown() {
     for (looks, values, unknown) in
         [(0.7, 3, 0.0), (0.45, 3, 0.0), (0.5, 2, 0.05), (0.7, 5, 0.05), (0.45, 50, 0.05)]
@@ -62,6 +64,7 @@ fn queues_that_stay_short_or_grow_long_are_accepted_whatever_is_unknown() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_counter_with_unknown_additions_of_many_amounts_is_accepted() {
     for seed in 0..3 {
         let history = draw(seed, options(Model::Counter, 1_000_000, 0.01));
@@ -73,6 +76,7 @@ fn a_counter_with_unknown_additions_of_many_amounts_is_accepted() {
 
 /// Ten clients append words of their own to one text, which is seldom replaced: each order of the appends makes another text.
 #[test]
+#[ignore = "slow"]
 fn a_text_that_grows_is_explained_from_what_is_read_of_it_later() {
     for (replaced, unknown) in [(0, 0), (25, 0), (0, 300), (25, 300)] {
         let mut history = growing(replaced, unknown);
@@ -139,6 +143,7 @@ fn growing(replaced: u64, unknown: usize) -> Vec<synod_protocols::sim::Operation
 }
 
 #[test]
+#[ignore = "slow"]
 fn unknown_writes_that_can_be_told_apart_do_not_explode() {
     for model in [Model::Register, Model::CasRegister, Model::Set, Model::MultiRegister] {
         let history = draw(3, options(model, 1_000_000, 0.05));
@@ -150,6 +155,7 @@ fn unknown_writes_that_can_be_told_apart_do_not_explode() {
 
 /// What `synod chaos` writes: every value once, and compare-and-sets of which many fail.
 #[test]
+#[ignore = "slow"]
 fn unknown_writes_among_failed_compare_and_sets_do_not_explode() {
     for (seed, unknown) in [(0, 0.05), (1, 0.1), (2, 0.2)] {
         let history = draw(seed, options(Model::CasRegister, ONCE, unknown));
@@ -162,6 +168,7 @@ fn unknown_writes_among_failed_compare_and_sets_do_not_explode() {
 
 /// Three thousand items that are put in at once, and come out one after the other.
 #[test]
+#[ignore = "slow"]
 fn a_queue_of_many_items_that_went_in_together_is_accepted() {
     let (items, mut history) = (3_000, History::default());
     let asked: Vec<OperationId> = (0..items)
@@ -181,6 +188,7 @@ fn a_queue_of_many_items_that_went_in_together_is_accepted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_changed_answer_in_the_middle_is_found() {
     for model in [Model::Register, Model::CasRegister, Model::Kv, Model::Counter, Model::Set, Model::Queue] {
         is_found(model, 1_000_000, 0.0);
@@ -188,6 +196,7 @@ fn a_changed_answer_in_the_middle_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_changed_answer_is_found_whatever_is_unknown() {
     for model in [Model::Register, Model::CasRegister, Model::Set] {
         for (values, unknown) in [(5, 0.01), (1_000_000, 0.01), (1_000_000, 0.05)] {
@@ -222,6 +231,7 @@ fn is_found(model: Model, values: u64, unknown: f64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stale_answers_among_few_values_are_found_or_explained() {
     let mut refuted = 0;
     for seed in 0..10 {

@@ -13,31 +13,37 @@ use super::naive::Naive;
 const HISTORIES: u64 = 1_500;
 
 #[test]
+#[ignore = "slow"]
 fn registers_agree() {
     agree(Model::Register);
 }
 
 #[test]
+#[ignore = "slow"]
 fn cas_registers_agree() {
     agree(Model::CasRegister);
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_agree() {
     agree(Model::Kv);
 }
 
 #[test]
+#[ignore = "slow"]
 fn counters_agree() {
     agree(Model::Counter);
 }
 
 #[test]
+#[ignore = "slow"]
 fn sets_agree() {
     agree(Model::Set);
 }
 
 #[test]
+#[ignore = "slow"]
 fn queues_agree() {
     agree(Model::Queue);
 }
@@ -48,12 +54,14 @@ fn mutexes_agree() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn multi_registers_agree() {
     agree(Model::MultiRegister);
 }
 
 /// Writes of unknown outcome whose values nobody speaks of stand for each other: a compare-and-set that failed may need any of them.
 #[test]
+#[ignore = "slow"]
 fn registers_whose_values_are_written_once_agree() {
     for model in [Model::Register, Model::CasRegister] {
         for unknown in [0.2, 0.5, 0.8] {

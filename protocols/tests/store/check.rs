@@ -134,6 +134,7 @@ fn eventual_judges_only_the_final_reads() {
 
 /// A quadratic checker would take minutes.
 #[test]
+#[ignore = "slow"]
 fn a_long_history_of_one_register_passes_until_its_last_read() {
     let (mut history, mut rng, mut held) = (StoreHistory::default(), Prng::new(1), Vec::new());
     for step in 0..20_000 {

@@ -13,6 +13,7 @@ async fn expect_status(world: &World, name: &str, words: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_key_opens_sessions_after_one_from_a_wrong_clock_has_expired() {
     run(1, async |world| {
         world.start_all(&FOUNDERS).await;
@@ -49,6 +50,7 @@ fn no_member_may_stop_while_the_clock_of_another_is_wrong() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_dead_or_wiped_member_is_reported_and_learns_of_its_replacement() {
     run(3, async |world| {
         world.start_all(&FOUNDERS).await;

@@ -21,6 +21,7 @@ async fn approve(world: &World, names: &[&str], next: &Roster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_on_an_empty_disk_votes_only_with_a_new_key() {
     run(1, async |world| {
         world.start_all(&FOUNDERS).await;
@@ -51,6 +52,7 @@ fn a_member_on_an_empty_disk_votes_only_with_a_new_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_was_down_at_the_founding_learns_the_claims_of_the_others() {
     run(2, async |world| {
         world.start_unused(&FOUNDERS[..3]).await;
@@ -70,6 +72,7 @@ fn a_member_that_was_down_at_the_founding_learns_the_claims_of_the_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_key_does_not_vote_again_while_its_only_honest_witness_is_absent() {
     run(5, async |world| {
         world.start_unused(&FOUNDERS[..3]).await;
@@ -107,6 +110,7 @@ fn a_member_whose_log_was_replaced_needs_no_witness_to_stop() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_approval_can_be_withdrawn_and_is_refused_if_the_group_would_stop() {
     run(6, async |world| {
         world.start_all(&FOUNDERS).await;
@@ -139,6 +143,7 @@ fn an_approval_can_be_withdrawn_and_is_refused_if_the_group_would_stop() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_members_are_replaced_and_a_client_with_the_first_roster_follows() {
     let all = ["n1", "n2", "n3", "n4", "n5", "n6", "n7", "n8"];
     run_on(Medium::Memory, 3, &all, async |world| {

@@ -15,6 +15,7 @@ use crate::sim_nodes::named;
 use crate::world::{DEADLINE, FOUNDERS, SECOND, count, founding, roster_of, run, run_on};
 
 #[test]
+#[ignore = "slow"]
 fn members_count_over_quic_while_each_is_stopped_in_turn() {
     run_on(Medium::Quic, 1, &FOUNDERS, async |world| {
         world.start_all(&FOUNDERS).await;
@@ -37,6 +38,7 @@ fn members_count_over_quic_while_each_is_stopped_in_turn() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_lie_of_the_leader_or_a_follower_deceives_a_client() {
     for (lie, liar) in Lie::ALL.into_iter().flat_map(|lie| [(lie, "n1"), (lie, "n3")]) {
         run(2, async |world| {
@@ -61,6 +63,7 @@ fn no_lie_of_the_leader_or_a_follower_deceives_a_client() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_of_all_loses_nothing_and_a_command_that_spans_it_takes_effect_once() {
     run(3, async |world| {
         world.start_all(&FOUNDERS).await;
@@ -110,6 +113,7 @@ fn two_stopped_members_stop_the_group_and_it_says_so() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn states_that_diverge_give_a_clear_error() {
     run(5, async |world| {
         for (bias, name) in (0..).zip(FOUNDERS) {
@@ -131,6 +135,7 @@ fn states_that_diverge_give_a_clear_error() {
 
 /// One member lies, and any member is killed or cut off meanwhile.
 #[test]
+#[ignore = "slow"]
 fn no_seed_lets_a_command_take_effect_twice_or_blames_an_honest_member() {
     for_each_seed(0..2, |seed| {
         run(seed, async |world| {

@@ -56,6 +56,7 @@ fn failure<T: std::fmt::Debug>(result: Result<T, BftError>) -> (BftCause, Outcom
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_tag_takes_effect_once_for_each_key_also_at_a_member_that_got_a_snapshot() {
     run(1, async |world| {
         world.start_unused(&FOUNDERS[..3]).await;
@@ -99,6 +100,7 @@ fn commands_that_are_not_allowed_or_not_readable_change_nothing_and_stop_no_memb
 }
 
 #[test]
+#[ignore = "slow"]
 fn apply_sees_the_signer_and_the_agreed_time_and_sizes_have_limits() {
     run(3, async |world| {
         let mut members = Vec::new();

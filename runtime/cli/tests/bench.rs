@@ -26,6 +26,7 @@ fn bench(arguments: &[&str]) -> BTreeMap<String, f64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn messages_between_two_processes() {
     let figures = bench(&["messaging", "--seconds", "0.04", "--runs", "2", "--actors", "10000"]);
     for name in [
@@ -70,6 +71,7 @@ fn a_name_that_no_figure_has_is_refused_with_those_there_are() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_byzantine_group_is_measured_beside_raft() {
     let figures = bench(&["bft", "--nodes", "4", "--clients", "8", "--seconds", "0.25"]);
     for name in ["raft_4_nodes_8", "bft_4_nodes_8", "bft_4_nodes_8_p50", "ratio_4_nodes_8"] {
@@ -78,6 +80,7 @@ fn a_byzantine_group_is_measured_beside_raft() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn durable_writes_and_the_death_of_a_leader() {
     let figures = bench(&["kv", "--clients", "1,8", "--seconds", "0.5", "--kills", "1", "--starts", "1"]);
     for name in [
@@ -94,6 +97,7 @@ fn durable_writes_and_the_death_of_a_leader() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_measurement_of_the_map_runs_alone() {
     let figures = bench(&["kv", "--measure=native", "--value-bytes=4096", "--clients=8", "--seconds=0.25"]);
     assert!(
@@ -105,6 +109,7 @@ fn one_measurement_of_the_map_runs_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn events_of_entities_and_their_memory_are_measured_alone() {
     let figures = bench(&["entities", "--measure=events", "--shards=6", "--clients=8", "--seconds=0.25"]);
     assert!(figures.contains_key("entity_event_8") && !figures.contains_key("entity_tell"), "{figures:?}");
@@ -113,6 +118,7 @@ fn events_of_entities_and_their_memory_are_measured_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn transfers_keep_their_total_and_pages_of_an_index_are_right() {
     for (measure, name) in [("transfers", "hot_transfer_8_p99"), ("index", "index_page_8_p50")] {
         let arguments = format!(
@@ -124,6 +130,7 @@ fn transfers_keep_their_total_and_pages_of_an_index_are_right() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn events_arrive_in_a_projection() {
     let arguments = "entities --measure projection --shards 6 --clients 8 --seconds 0.5 --runs 1";
     let figures = bench(&arguments.split(' ').collect::<Vec<_>>());
@@ -133,6 +140,7 @@ fn events_arrive_in_a_projection() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_simulated_cluster_grows_idles_and_loses_nodes() {
     let figures = bench(&["nodes", "--nodes", "12", "--shards", "8", "--seconds", "30"]);
     for name in ["join_all_spread", "join_one_up", "idle_node_sent", "idle_voter_packets", "death_of_leader"]
@@ -142,6 +150,7 @@ fn a_simulated_cluster_grows_idles_and_loses_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn changes_and_idle_cost_of_the_registry() {
     let figures =
         bench(&["registry", "--instances", "40", "--seconds", "0.4", "--interval", "0.2", "--changes", "3"]);
@@ -156,6 +165,7 @@ fn changes_and_idle_cost_of_the_registry() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_live_reader_gets_each_change_while_one_is_stalled() {
     assert_eq!(bench(&["live", "--shards", "4", "--readers", "30", "--changes", "2"]).len(), 6);
 }

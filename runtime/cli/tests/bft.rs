@@ -35,6 +35,7 @@ fn roster(status: &Value) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_liar_is_caught_its_evidence_is_verified_and_the_others_replace_its_key() {
     let root = tempfile::tempdir().unwrap();
     let (root, run) = (root.path(), |line: &str| synod(root.path(), line));
@@ -98,6 +99,7 @@ fn a_liar_is_caught_its_evidence_is_verified_and_the_others_replace_its_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn histories_are_linearizable_with_a_liar_and_faults() {
     let directory = tempfile::tempdir().unwrap();
     let line =

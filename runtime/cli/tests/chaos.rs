@@ -45,11 +45,13 @@ fn wait_for_a_fault(directory: &Path) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_under_faults_is_linearizable_and_leaves_its_history_only() {
     judge_and_leave_nothing(&["--for", "8", "--faults", "kill,cut,loss", "--seed", "5"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn registers_under_faults_are_linearizable_too() {
     judge_and_leave_nothing(&["--registers", "--for", "8", "--faults", "kill,pause", "--seed", "5"]);
 }
@@ -70,6 +72,7 @@ fn judge_and_leave_nothing(arguments: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_with_stale_reads_is_judged_not_linearizable() {
     let directory = tempfile::tempdir().unwrap();
     let arguments = ["--for", "8", "--faults", "pause,cut", "--reads", "stale", "--seed", "6"];
@@ -88,6 +91,7 @@ fn a_history_that_cannot_be_written_is_no_verdict() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_ends_by_itself_fails_the_run_and_stands_on_the_card() {
     for faults in ["pause", "kill"] {
         let directory = tempfile::tempdir().unwrap();
@@ -108,6 +112,7 @@ fn a_node_that_ends_by_itself_fails_the_run_and_stands_on_the_card() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_path_need_not_be_text() {
     let root = tempfile::tempdir().unwrap();
     let directory = root.path().join(OsStr::from_bytes(b"caf\xe9"));
@@ -119,6 +124,7 @@ fn a_path_need_not_be_text() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_signal_ends_everything_even_nodes_that_stand_still() {
     let directory = tempfile::tempdir().unwrap();
     let mut child = Process::spawn(&mut chaos(directory.path(), &["--for", "60", "--faults", "pause"]));

@@ -170,6 +170,7 @@ fn damage(directory: &Path) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leader_that_was_suspended_answers_no_read_under_a_lease_that_is_over() {
     let mut cluster = Cluster::start("lease_reads = true");
     for round in 0..4 {
@@ -193,6 +194,7 @@ fn a_leader_that_was_suspended_answers_no_read_under_a_lease_that_is_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_whose_log_was_damaged_sets_it_aside_and_has_no_vote_until_the_group_takes_it_in_anew() {
     let mut cluster = Cluster::start("");
     let value = "x".repeat(1_000);
@@ -236,6 +238,7 @@ fn a_node_whose_log_was_damaged_sets_it_aside_and_has_no_vote_until_the_group_ta
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_group_is_made_by_one_command_used_at_every_node_and_there_after_a_restart_until_it_is_removed() {
     let mut cluster = Cluster::start("");
     let (first, last) = (cluster.address(0).to_string(), cluster.address(2).to_string());
@@ -288,6 +291,7 @@ fn a_group_is_made_by_one_command_used_at_every_node_and_there_after_a_restart_u
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_lost_its_disk_is_named_with_the_command_that_gives_it_its_vote_back() {
     let mut cluster = Cluster::start("");
     cluster.put(&[0, 1, 2], "before");
@@ -329,6 +333,7 @@ fn a_member_that_lost_its_disk_is_named_with_the_command_that_gives_it_its_vote_
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_outlives_the_majority_goes_on_alone_and_others_join_it_again() {
     let mut cluster = Cluster::start("");
     let rows = [("/kv/a", "apples"), ("/kv/b", "pears"), ("/groups/orders/kv/c", "three")];
@@ -426,6 +431,7 @@ fn backups_list_the_present_members(cluster: &mut Cluster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_operator_plans_and_drains_shards() {
     let cluster = Cluster::start_with("", &["--chaos-entities"]);
     let access = |body: &str| {

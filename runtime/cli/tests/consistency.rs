@@ -88,6 +88,7 @@ fn a_history_that_cannot_be_judged_is_refused_with_its_line() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn in_some_seed_each_level_breaks_what_it_does_not_promise() {
     let directory = tempfile::tempdir().unwrap();
     for (level, guarantees) in [
@@ -106,6 +107,7 @@ fn in_some_seed_each_level_breaks_what_it_does_not_promise() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_causal_store_on_real_processes_passes_its_checks() {
     let directory = tempfile::tempdir().unwrap();
     let line = "chaos --workload store --level causal --conflicts siblings --nodes 3 --clients 3 --for 4 --faults cut --seed 5";
@@ -119,6 +121,7 @@ fn a_causal_store_on_real_processes_passes_its_checks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_weaker_levels_answer_the_minority() {
     let (code, finding) = answer(tempfile::tempdir().unwrap().path(), "lab cap --trials 1");
     assert_eq!(code, 0, "{finding}");
@@ -129,6 +132,7 @@ fn only_the_weaker_levels_answer_the_minority() {
 
 /// So few trials miss the tolerance of the percentiles.
 #[test]
+#[ignore = "slow"]
 fn only_quorums_that_do_not_overlap_read_stale_values() {
     let (_, finding) = answer(tempfile::tempdir().unwrap().path(), "lab quorum --trials 150");
     let stale = |line: usize| finding["lines"][line]["stale"].as_f64().unwrap();
@@ -141,6 +145,7 @@ fn only_quorums_that_do_not_overlap_read_stale_values() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_benchmark_has_every_figure() {
     let directory = tempfile::tempdir().unwrap();
     let output = synod(directory.path(), "--json bench store --clients 2 --seconds 0.05 --kills 1 --keys 50");

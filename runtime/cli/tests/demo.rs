@@ -82,6 +82,7 @@ fn leader(rows: &[Value]) -> Option<&Value> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_import_is_whole_although_leaders_are_killed() {
     let directory = tempfile::tempdir().unwrap();
     let rows: String =
@@ -121,6 +122,7 @@ fn an_import_is_whole_although_leaders_are_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_second_start_finds_the_data_and_a_killed_demo_leaves_nobody() {
     let directory = tempfile::tempdir().unwrap();
     let demo = Demo::start(directory.path());

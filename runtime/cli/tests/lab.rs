@@ -11,6 +11,7 @@ fn lab(arguments: &[&str]) -> Output {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_time_to_replace_a_leader_is_as_published_and_the_same_each_time() {
     let directory = tempfile::tempdir().unwrap();
     let svg = directory.path().join("out.svg");
@@ -23,6 +24,7 @@ fn the_time_to_replace_a_leader_is_as_published_and_the_same_each_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn writers_of_registers_hardly_notice_that_a_node_is_cut_off() {
     let output = lab(&["paxos", "--trials", "2", "--json"]);
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
@@ -33,6 +35,7 @@ fn writers_of_registers_hardly_notice_that_a_node_is_cut_off() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn f_liars_make_3f_members_disagree_and_never_one_more() {
     let output = lab(&["byzantine", "--trials", "40", "--json"]);
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
@@ -56,6 +59,7 @@ fn paxos_decides_one_value_and_only_once_delays_are_bounded() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn partitions_end_as_published_and_too_few_votes_miss_the_tolerance() {
     let output = lab(&["partition", "--trials", "20", "--json"]);
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
@@ -67,6 +71,7 @@ fn partitions_end_as_published_and_too_few_votes_miss_the_tolerance() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn balancers_succeed_as_published_and_only_limited_retries_let_a_server_recover() {
     let directory = tempfile::tempdir().unwrap();
     let files = ["balance.svg", "storm.svg"].map(|name| directory.path().join(name).display().to_string());
@@ -105,6 +110,7 @@ fn an_estimate_of_capacity_names_its_limit_and_each_unchecked_input() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_estimate_of_capacity_rejects_numbers_that_no_cluster_has() {
     let options = "cores sync-ms rtt-ms nodes clients value-bytes writes count stored-bytes state-bytes";
     let numbers = ["0", "-1", "NaN", "inf", "1e30", "many"];

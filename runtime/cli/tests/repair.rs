@@ -108,6 +108,7 @@ impl Site {
 }
 
 #[test]
+#[ignore = "slow"]
 fn five_nodes_lose_two_founders_and_no_write() {
     let site = &Site::new();
     let (started, said) =

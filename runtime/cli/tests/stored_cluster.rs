@@ -29,6 +29,7 @@ struct Expected {
 }
 
 #[test]
+#[ignore = "step stored_maps: starts clusters from released data"]
 fn a_cluster_of_dea9174_holds_what_it_held() {
     let directory = tempfile::tempdir().unwrap();
     let root = directory.path();

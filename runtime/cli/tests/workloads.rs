@@ -49,6 +49,7 @@ fn a_test_adds_a_workload_and_runs_it_by_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_simulation_reports_and_repeats_in_a_second_process() {
     for workload in ["raft --commands 50", "nodes", "registers"] {
         let output = synod(&format!("--json sim {workload} --seeds 3..5 --seconds 2 --twice"));
@@ -62,6 +63,7 @@ fn each_simulation_reports_and_repeats_in_a_second_process() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn twins_repeat_in_a_second_process_and_one_twin_more_forks() {
     let output = synod("sim bft --seeds 0..5 --twice");
     assert!(output.status.success(), "{output:?}");

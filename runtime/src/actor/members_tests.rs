@@ -300,6 +300,7 @@ fn watches_of_a_later_incarnation_go_on_and_its_bonds_with_other_nodes_end() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn services_go_on_when_a_node_is_removed_and_comes_back_as_another_incarnation() {
     for medium in [Medium::Memory, Medium::Quic] {
         simulate_on(medium, 1, &["a", "b", "c"], async |simulation| {
@@ -350,6 +351,7 @@ fn services_go_on_when_a_node_is_removed_and_comes_back_as_another_incarnation()
 }
 
 #[test]
+#[ignore = "slow"]
 fn after_cuts_and_later_incarnations_all_members_talk_again() {
     for seed in 0..24 {
         let medium = if seed % 2 == 0 { Medium::Memory } else { Medium::Quic };

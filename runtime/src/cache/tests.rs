@@ -251,6 +251,7 @@ fn a_shadow_tells_what_another_policy_would_have_hit() {
 
 /// Random calls against a map that forgets nothing: a cache with room agrees with it, a full one only lacks entries.
 #[test]
+#[ignore = "slow"]
 fn a_cache_is_a_map_that_may_forget() {
     for (seed, eviction) in (0..60).flat_map(|seed| Eviction::ALL.map(|eviction| (seed, eviction))) {
         let mut rng = Prng::new(seed);

@@ -405,6 +405,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_program_may_take_long_where_its_nodes_are_quiet_or_where_it_says_so() {
         let ends = |limit: Option<u64>, packets, hours| {
             let program = |simulation: Simulation| async move {

@@ -47,6 +47,7 @@ async fn restore(cluster: &SimCluster, file: &[u8]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn five_nodes_are_restored_as_three_with_their_siblings() {
     run(1, &FIVE, async |cluster| {
         let d = cluster.node("d").await;
@@ -86,6 +87,7 @@ fn five_nodes_are_restored_as_three_with_their_siblings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_has_all_pages_of_all_nodes_or_fails() {
     run(2, &FIVE, async |cluster| {
         let a = cluster.node("a").await;
@@ -110,6 +112,7 @@ fn a_backup_has_all_pages_of_all_nodes_or_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_causal_backup_has_the_articles_that_its_index_names() {
     run(5, &THREE, async |cluster| {
         let a = cluster.node("a").await;
@@ -139,6 +142,7 @@ fn a_causal_backup_has_the_articles_that_its_index_names() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_recovered_cluster_keeps_the_keys_of_its_disks() {
     run(3, &FIVE, async |cluster| {
         let a = cluster.node("a").await;

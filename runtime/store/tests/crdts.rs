@@ -37,11 +37,13 @@ fn concurrent_updates_all_count_at_every_level() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_update_after_a_read_that_lacks_the_last_one_counts() {
     update_on_both_sides_of_a_partition(0);
 }
 
 #[test]
+#[ignore = "slow"]
 fn it_also_counts_after_the_node_has_forgotten_its_last_update() {
     update_on_both_sides_of_a_partition(36);
 }

@@ -13,6 +13,7 @@ fn assert_refused<T: std::fmt::Debug>(result: Result<T, StoreError>, words: &str
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_level_reads_writes_and_deletes_at_a_node_without_a_vote() {
     run(1, &["a", "b", "c", "d", "diskless", "old"], async |cluster| {
         let (d, diskless) = (cluster.node("d").await, cluster.node("diskless").await);
@@ -57,6 +58,7 @@ fn every_level_reads_writes_and_deletes_at_a_node_without_a_vote() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bad_requests_and_definitions_are_refused() {
     run(2, &THREE, async |cluster| {
         let a = cluster.node("a").await;

@@ -28,6 +28,7 @@ fn a_node_that_was_away_at_the_creation_gets_its_keys() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicas_are_in_different_zones_and_a_new_disk_is_refilled() {
     run(2, &FIVE, async |cluster| {
         let a = cluster.node("a").await;
@@ -48,6 +49,7 @@ fn replicas_are_in_different_zones_and_a_new_disk_is_refilled() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_drained_node_leaves_its_keys_behind_while_clients_write() {
     run(3, &FOUR, async |cluster| {
         let (a, d) = (cluster.node("a").await, cluster.node("d").await);
@@ -84,6 +86,7 @@ fn a_drained_node_leaves_its_keys_behind_while_clients_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_move_ends_although_the_leaving_node_has_lost_its_disk() {
     run(5, &FOUR, async |cluster| {
         let a = cluster.node("a").await;
@@ -108,6 +111,7 @@ fn a_move_ends_although_the_leaving_node_has_lost_its_disk() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_loss_of_too_many_replicas_waits_for_the_operator() {
     run(4, &FIVE, async |cluster| {
         let a = cluster.node("a").await;

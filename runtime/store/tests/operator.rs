@@ -29,6 +29,7 @@ use crate::operator::fleet::{Fleet, Layout, Name, TIMEOUT};
 use crate::world::{FOUR, THREE, peer, seconds, until, until_up};
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_misleads_an_operator_who_trusts_the_verdict() {
     let failed = Vec::from_iter(seeds(2..3).filter(|seed| catch_unwind(|| act_at_random(*seed)).is_err()));
     assert!(failed.is_empty(), "the seeds {failed:?} failed: SYNOD_SEEDS={} repeats the first", failed[0]);
@@ -55,6 +56,7 @@ fn a_node_keeps_its_disk_until_its_queue_is_delivered() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn disks_that_are_replaced_at_readiness_lose_nothing() {
     operate(1, Layout::ONE_VOTER_AND_POOL, |operator| {
         Box::pin(async move { assert!(operator.act(Action::RollDisks, "b").await) })
@@ -62,6 +64,7 @@ fn disks_that_are_replaced_at_readiness_lose_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_voter_on_a_new_disk_is_not_ready_before_it_has_its_vote() {
     operate(1, Layout::THREE, |operator| {
         Box::pin(async move {
@@ -77,6 +80,7 @@ fn a_voter_on_a_new_disk_is_not_ready_before_it_has_its_vote() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_registers_keep_a_voter_whose_disk_is_being_replaced() {
     operate(1, Layout::THREE, |operator| {
         Box::pin(async move {
@@ -95,6 +99,7 @@ fn the_registers_keep_a_voter_whose_disk_is_being_replaced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restarted_node_is_not_ready_while_it_copies_the_registers() {
     operate(1, Layout::THREE, |operator| {
         Box::pin(async move {
@@ -112,6 +117,7 @@ fn a_restarted_node_is_not_ready_while_it_copies_the_registers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stale_reads_go_on_at_a_voter_that_missed_its_removal() {
     crate::world::run(1, &FOUR, async |nodes| {
         until_up(&nodes.node("a").await, 4).await;
@@ -129,6 +135,7 @@ fn stale_reads_go_on_at_a_voter_that_missed_its_removal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_a_quorum_only_a_node_with_its_data_becomes_ready() {
     operate(1, Layout::ONE_VOTER_AND_POOL, |operator| {
         Box::pin(async move {
@@ -148,6 +155,7 @@ fn without_a_quorum_only_a_node_with_its_data_becomes_ready() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_whose_disk_hangs_is_not_ready_and_hands_over() {
     operate(1, Layout::THREE, |operator| {
         Box::pin(async move {

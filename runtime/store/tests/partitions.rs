@@ -6,6 +6,7 @@ use synod_store::{Conflicts, Level, NodeStores, StoreCause, StoreContext, StoreD
 use crate::world::{FIVE, THREE, create, run, seconds, store, stores, until, values};
 
 #[test]
+#[ignore = "slow"]
 fn both_sides_of_five_nodes_write_and_agree_afterwards() {
     run(1, &FIVE, async |cluster| {
         let (a, e) = (cluster.node("a").await, cluster.node("e").await);

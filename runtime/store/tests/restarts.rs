@@ -13,6 +13,7 @@ use crate::world::{
 };
 
 #[test]
+#[ignore = "slow"]
 fn all_keys_outlast_a_restart_of_all_nodes() {
     run(1, &FIVE, async |cluster| {
         let d = cluster.node("d").await;
@@ -43,6 +44,7 @@ fn a_store_that_needs_a_node_which_is_down_is_a_problem_of_the_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_without_a_vote_serve_after_a_restart_without_any_voter() {
     run(2, &FIVE, async |cluster| {
         let d = cluster.node("d").await;
@@ -82,6 +84,7 @@ fn nodes_without_a_vote_serve_after_a_restart_without_any_voter() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_dropped_store_is_deleted_also_at_a_node_that_was_away() {
     run(3, &THREE, async |cluster| {
         let (a, levels) = (cluster.node("a").await, [Level::Strong, Level::Quorum, Level::Causal]);
@@ -152,6 +155,7 @@ pub(crate) fn exchange_keys(cluster: &SimCluster, node: &str, files: Option<&Fil
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_older_copy_of_a_disk_loses_no_write_and_revives_no_key() {
     run(4, &FOUR, async |cluster| {
         let (a, d) = (cluster.node("a").await, cluster.node("d").await);

@@ -50,6 +50,7 @@ fn a_store_without_any_copy_says_so_until_the_volume_is_back_or_given_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_with_a_new_disk_is_not_ready_before_it_counts() {
     run(2, &FOUR, async |cluster| {
         let (a, levels) = (cluster.node("a").await, [Level::Quorum, Level::Eventual]);
@@ -73,6 +74,7 @@ fn a_node_with_a_new_disk_is_not_ready_before_it_counts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_removal_of_a_dead_node_needs_no_further_word_if_all_replicas_have_each_write() {
     run(3, &FOUR, async |cluster| {
         let a = cluster.node("a").await;

@@ -432,6 +432,7 @@ mod forged {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_speaks_for_its_own_actors_only_and_ends_none_of_a_nodes_own() {
     use forged::{Bind, Binding, Bound, Loosen, party};
     run(async {

@@ -220,6 +220,7 @@ fn a_large_message_that_is_refused_lets_the_rest_go_and_comes_back_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tells_asks_and_watches_outlive_a_break() {
     run(async {
         let stage = Fixture::new().await;

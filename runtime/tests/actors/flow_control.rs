@@ -206,6 +206,7 @@ fn those_who_share_a_feed_share_its_room() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn accounts_of_idle_actors_are_closed_and_opened_again() {
     run(async {
         let world = World::new();

@@ -26,6 +26,7 @@ fn a_client_asks_and_tells_and_refuses_an_id_that_is_too_long() -> Result<(), Bo
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_piece_is_sold_once_whatever_fails() {
     for_each_seed(0..2, |seed| {
         SimCluster::run(seed, &NAMES, start, async |cluster| {

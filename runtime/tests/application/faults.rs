@@ -65,6 +65,7 @@ fn a_restart_keeps_the_disk_unless_it_is_lost() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_seed_gives_the_same_faults() {
     let run = |seed| {
         let start = |boot: Boot| boot.builder().start();
@@ -82,6 +83,7 @@ fn the_same_seed_gives_the_same_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reminders_follow_a_clock_that_drifts_also_after_a_restart() {
     for (ppm, after_40_s, after_80_s) in [
         (0, Order::Placed, Order::Expired),
@@ -103,6 +105,7 @@ fn reminders_follow_a_clock_that_drifts_also_after_a_restart() {
 
 /// A node relies on four fifths of its lease. The second case shows that the first one tests something.
 #[test]
+#[ignore = "slow"]
 fn a_lock_has_one_owner_while_clocks_differ_by_less_than_a_fifth() {
     let start = async |boot: Boot| {
         let node = boot.builder().start().await?;

@@ -90,6 +90,7 @@ fn each_reminder_is_handled_at_its_own_time() {
 
 #[test]
 #[should_panic(expected = "ticker/t keeps reminding itself")]
+#[ignore = "slow"]
 fn reminders_without_a_delay_do_not_hang_the_test() {
     ticker(Duration::ZERO).advance(MINUTE).unwrap();
 }

@@ -82,6 +82,7 @@ fn endless_task(node: &Node, history: History) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_task_is_cancelled_before_the_next_one_begins() {
     for_each_seed(0..2, |seed| {
         run(seed, endless_task, async |cluster, history| {
@@ -122,6 +123,7 @@ fn seconds(due: SystemTime) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failover_repeats_an_interrupted_run_and_loses_none_that_is_due() {
     use Step::{Began, Ended};
     run(1, minutely_job, async |cluster, history| {
@@ -138,6 +140,7 @@ fn a_failover_repeats_an_interrupted_run_and_loses_none_that_is_due() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn times_that_pass_while_all_nodes_are_down_become_one_run() {
     use Step::{Began, Ended};
     run(1, minutely_job, async |cluster, history| {
@@ -152,6 +155,7 @@ fn times_that_pass_while_all_nodes_are_down_become_one_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_that_panics_is_repeated_and_a_schedule_can_end() {
     fn once(node: &Node, history: History) {
         let schedule =

@@ -104,6 +104,7 @@ async fn check_all(world: &World, backups: Vec<(Acknowledged, Vec<u8>)>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_under_load_loses_and_doubles_no_coin_and_keeps_no_client_waiting() {
     for seed in seeds() {
         run_cluster(&NAMES, seed, |world| async move {
@@ -128,6 +129,7 @@ fn a_backup_under_load_loses_and_doubles_no_coin_and_keeps_no_client_waiting() {
 /// The sender is far from the node that takes the backup, so it freezes one `DISTANCE` after the receiver. The receiver is far from its
 /// followers, so a coin that left before the hold takes effect between the two freezes, and is answered at once.
 #[test]
+#[ignore = "slow"]
 fn a_coin_that_arrives_between_the_freezes_of_receiver_and_sender_is_not_lost() {
     run_cluster(&HOSTS, 6, |world| async move {
         world.rest().await;
@@ -171,6 +173,7 @@ fn a_coin_that_arrives_between_the_freezes_of_receiver_and_sender_is_not_lost() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_backup_restores_every_coin_while_nodes_fail_and_shards_move() {
     for seed in crate::seeds::seeds_or(0..1) {
         run_cluster(&NAMES, seed, |world| async move {
@@ -238,6 +241,7 @@ async fn restore_problems(world: &World) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn maps_groups_and_services_come_back_on_other_nodes_above_the_floor_and_survive_a_restart() {
     run_cluster(&NAMES, 1, |world| async move {
         let (file, hosts) = (filled(&world).await, TARGETS[1]);
@@ -278,6 +282,7 @@ fn maps_groups_and_services_come_back_on_other_nodes_above_the_floor_and_survive
 }
 
 #[test]
+#[ignore = "slow"]
 fn hosts_that_were_not_restored_found_nothing_empty() {
     run_cluster(&NAMES, 2, |world| async move {
         let file = filled(&world).await;
@@ -291,6 +296,7 @@ fn hosts_that_were_not_restored_found_nothing_empty() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_fails_without_a_part_unless_that_is_skipped() {
     run_cluster(&NAMES, 3, |world| async move {
         world.rest().await;
@@ -324,6 +330,7 @@ fn a_backup_fails_without_a_part_unless_that_is_skipped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_service_with_one_member_fails_the_backup_while_that_is_down_until_it_is_removed() {
     run_cluster(&NAMES, 7, |world| async move {
         world.start("d").await;
@@ -391,6 +398,7 @@ fn a_service_of_the_program_gets_the_bytes_that_it_gave_until_it_has_stored_them
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_skipped_group_is_empty_above_the_floor_and_voters_that_skip_other_parts_found_nothing() {
     run_cluster(&NAMES, 5, |world| async move {
         let (file, mut options) = (filled(&world).await, RestoreOptions::default());

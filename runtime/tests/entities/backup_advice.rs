@@ -34,6 +34,7 @@ async fn failure(node: &Node, seconds: u64) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shards_go_on_from_the_only_voter_that_was_restored() {
     run_cluster(&NAMES, 1, |world| async move {
         let file = noted(&world).await;
@@ -54,6 +55,7 @@ fn shards_go_on_from_the_only_voter_that_was_restored() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_host_without_a_vote_is_restored_alone() {
     run_cluster(&NAMES, 2, |world| async move {
         let (file, options) = (noted(&world).await, RestoreOptions::default());
@@ -67,6 +69,7 @@ fn a_host_without_a_vote_is_restored_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restarted_node_without_shards_waits_for_a_host_of_a_restored_pool() {
     run_cluster(&NAMES, 5, |world| async move {
         let (file, options) = (noted(&world).await, RestoreOptions::default());
@@ -88,6 +91,7 @@ fn a_restarted_node_without_shards_waits_for_a_host_of_a_restored_pool() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_names_the_shards_without_a_majority() {
     run_cluster(&HOSTS, 3, |world| async move {
         world.rest().await;

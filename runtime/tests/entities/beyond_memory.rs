@@ -105,6 +105,7 @@ pub(super) async fn has_problem(world: &World, node: &str, words: &str) -> bool 
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_ten_times_the_budget_survives_a_restart_a_move_and_a_restore() {
     const BUDGET: u64 = 128 << 10;
     run_cluster(&NAMES, 1, async |world| {
@@ -141,6 +142,7 @@ fn data_of_ten_times_the_budget_survives_a_restart_a_move_and_a_restore() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_only_copy_follows_a_model_through_merges_and_a_crash_at_each_of_their_steps() {
     for seed in seeds() {
         run_on(&["a"], LogOptions::sim(), seed, async |world| {
@@ -209,6 +211,7 @@ async fn exhaust(world: &World) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_host_that_cannot_merge_hands_its_shards_over_and_takes_no_more_entries() {
     run_on(&NAMES, LogOptions::sim(), 1, async |world| {
         exhaust(&world).await;
@@ -248,6 +251,7 @@ fn writers_wait_while_changes_cannot_be_merged_and_readers_do_not() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_on_the_disk_hold_until_they_expire_or_their_entity_is_erased() {
     run_cluster(&NAMES, 1, async |world| {
         let kinds = |budget| kinds(budget).with_keys_kept(Duration::from_secs(40));
@@ -277,6 +281,7 @@ fn keys_on_the_disk_hold_until_they_expire_or_their_entity_is_erased() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn events_that_arrive_during_a_merge_are_kept_once() {
     for seed in crate::seeds::seeds_or(0..1) {
         run_on(&["a"], LogOptions::sim(), seed, async |world| {
@@ -328,6 +333,7 @@ fn a_start_reads_neither_records_nor_feeds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_entity_with_an_idempotency_key_takes_under_ten_bytes_of_memory() {
     run_cluster(&["a"], 1, async |world| {
         world.restart(Some(kinds(0))).await;

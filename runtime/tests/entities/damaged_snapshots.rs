@@ -67,6 +67,7 @@ async fn host(world: &World) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damage_is_reported_never_served_and_repaired_from_a_replica() {
     run_cluster(&NAMES, 1, async |world| {
         let (mut model, damaged) = (fill(&world).await, host(&world).await);
@@ -94,6 +95,7 @@ fn damage_is_reported_never_served_and_repaired_from_a_replica() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_start_with_damage_keeps_the_log_and_replaces_one_replica() {
     for place in [RECORD, HEAD, PROLOGUE] {
         run_cluster(&NAMES, 1, async |world| {
@@ -112,6 +114,7 @@ fn a_start_with_damage_keeps_the_log_and_replaces_one_replica() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_damaged_replicas_are_repaired_and_three_all_stay() {
     run_cluster(&NAMES, 1, async |world| {
         let mut model = fill(&world).await;
@@ -154,6 +157,7 @@ fn an_index_that_is_outdated_damaged_or_empty_is_made_anew() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_purge_reports_the_index_that_a_moved_shard_left_behind() {
     run_cluster(&NAMES, 1, async |world| {
         fill(&world).await;

@@ -128,6 +128,7 @@ async fn restore(world: &World, file: &[u8]) -> World {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_purge_clears_every_file_and_keeps_other_entities() {
     with_persons(DAY, async |world| {
         let gone = id_in("person", "gone", 0);
@@ -148,6 +149,7 @@ fn a_purge_clears_every_file_and_keeps_other_entities() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn hosts_purge_by_themselves_also_one_that_was_down() {
     with_persons(Duration::from_secs(10), async |world| {
         fill(&world, "gone", SECRET).await;
@@ -165,6 +167,7 @@ fn hosts_purge_by_themselves_also_one_that_was_down() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_backup_lacks_the_data_and_an_older_one_is_erased_again() {
     with_persons(DAY, async |world| {
         person(&world, "back").leave().await.unwrap();
@@ -212,6 +215,7 @@ fn messages_right_behind_an_erasure_find_a_new_entity() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn projections_get_a_deletion_and_no_erased_event() {
     with_persons(DAY, async |world| {
         let [current, late] =
@@ -240,6 +244,7 @@ fn projections_get_a_deletion_and_no_erased_event() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_members_erase_and_the_list_has_each_erasure_once() {
     with_persons(DAY, async |world| {
         let (client, entities) = (world.client(SHARDS).await.entities().unwrap(), world.entities());

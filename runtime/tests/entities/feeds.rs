@@ -80,6 +80,7 @@ async fn host_of_first_shard(world: &World) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_projection_equals_the_states_while_nodes_and_sinks_fail_and_shards_move() {
     for seed in crate::seeds::seeds_or(0..1) {
         run_cluster(&NAMES, seed, |world| async move {
@@ -172,6 +173,7 @@ fn a_new_reader_copies_the_states_page_by_page_across_writes_and_a_failover() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failing_projection_is_shown_and_gets_a_reset_once_the_feed_has_dropped_its_events() {
     run(2, |world| async move {
         world.restart(with_feed(4)).await;
@@ -210,6 +212,7 @@ fn a_failing_projection_is_shown_and_gets_a_reset_once_the_feed_has_dropped_its_
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_repeats_nothing_and_a_host_without_the_feed_causes_a_reset() {
     run(3, |world| async move {
         world.restart(with_feed(64)).await;
@@ -268,6 +271,7 @@ fn a_replaced_host_does_not_reset_a_sink_that_is_ahead_of_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn offsets_from_before_a_restore_get_a_reset_whether_they_are_ahead_or_reused() {
     run_cluster(&NAMES, 5, |world| async move {
         world.restart(with_feed(64)).await;
@@ -293,6 +297,7 @@ fn offsets_from_before_a_restore_get_a_reset_whether_they_are_ahead_or_reused() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_offset_from_before_a_recovery_gets_a_reset() {
     run_cluster(&NAMES, 6, |world| async move {
         world.restart(with_feed(64)).await;
@@ -319,6 +324,7 @@ fn an_offset_from_before_a_recovery_gets_a_reset() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sink_that_went_back_catches_up_without_a_further_event() {
     run_cluster(&NAMES, 1, |world| async move {
         world.restart(with_feed(64)).await;

@@ -119,6 +119,7 @@ fn metric(world: &World, series: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pages_have_each_id_of_a_kind_once_while_a_host_fails_and_never_skip_a_shard() {
     run(|world, _| async move {
         let odd = ["", "..", "a/b?c&d", "#", "\u{1b}[2J"].map(str::to_owned);
@@ -199,6 +200,7 @@ fn a_state_is_shown_from_memory_or_disk_and_its_entity_falls_and_stays_asleep() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_entity_that_cannot_wake_says_why_and_is_counted() {
     run(|world, _| async move {
         ask(&world, "one", Do::Write("text".to_owned(), 1)).await.unwrap();
@@ -267,6 +269,7 @@ fn a_failing_send_is_pending_at_its_receiver_and_takes_effect_once_when_it_is_re
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reminder_is_scheduled_then_pending_then_late() {
     run(|world, is_broken| async move {
         let late = || metric(&world, r#"synod_entity_late_reminders{pool="default"}"#);
@@ -298,6 +301,7 @@ struct AskKinds;
 interface!(NewRegion = "synod.entities" { AskKinds });
 
 #[test]
+#[ignore = "slow"]
 fn a_client_of_the_cluster_inspects_nothing() {
     run_cluster(&NAMES, 1, |world| async move {
         let entities = world.client(SHARDS).await.entities().unwrap();

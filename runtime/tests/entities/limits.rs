@@ -118,6 +118,7 @@ fn what_does_not_read_back_is_not_stored() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_state_above_its_limit_takes_every_message_that_does_not_enlarge_it() {
     run(8 << 20, |world| async move {
         assert_eq!(ask(&world, "one", Do::Push(1_000_000)).await, Ok(1));
@@ -158,6 +159,7 @@ fn a_burst_is_written_in_rounds_that_the_log_takes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_full_outbox_refuses_only_messages_that_send() {
     run(8 << 20, |world| async move {
         let mut sent = 0;

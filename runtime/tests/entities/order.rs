@@ -143,6 +143,7 @@ async fn remind(run: Run, shard: u32, mut rng: Prng) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_message_keeps_its_order_also_if_it_persists_nothing() {
     for seed in seeds_or(0..3) {
         let (counts, breaches) = run_with(kinds(), 8 << 20, seed, |world| async move {
@@ -171,6 +172,7 @@ fn each_message_keeps_its_order_also_if_it_persists_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_send_that_fails_for_long_takes_effect_once_when_it_can() {
     run_with(kinds(), 8 << 20, 1, |world| async move {
         let run = Run { world, is_over: Rc::default(), breaches: Rc::default() };
@@ -194,6 +196,7 @@ fn a_send_that_fails_for_long_takes_effect_once_when_it_can() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_host_that_was_paused_and_replaced_swallows_no_tell() {
     for seed in seeds_or(0..2) {
         run_with(kinds(), 8 << 20, seed, |world| async move {

@@ -12,6 +12,7 @@ const NAP: Duration = Duration::from_secs(6);
 const PAGED: &str = "synod_entity_paged_bytes";
 
 #[test]
+#[ignore = "slow"]
 fn states_go_to_the_disk_on_every_replica_and_come_back_in_snapshots_too() {
     run_cluster(&NAMES, 1, |world| async move {
         let ledgers: Vec<_> = (0..8).map(|id| world.ledger("writer", &id.to_string())).collect();

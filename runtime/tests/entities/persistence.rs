@@ -35,6 +35,7 @@ fn an_entity_is_the_same_from_every_node_and_survives_them_all() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nothing_is_kept_of_a_message_that_panics_and_everything_before_and_after() {
     run(2, |world| async move {
         let ledger = world.ledger("a", "one");

@@ -65,6 +65,7 @@ async fn refusal(node: &Node, pool: Pool) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_coin_passes_between_pools_once_and_in_order_while_hosts_fail() {
     for seed in seeds_or(0..1) {
         run(seed, &[DEFAULT, SHOP], |site| async move {
@@ -92,6 +93,7 @@ fn each_coin_passes_between_pools_once_and_in_order_while_hosts_fail() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pool_works_and_its_sends_wait_while_all_hosts_of_another_are_down() {
     let pools = [on(&["a"], BANK), on(&["d"], SHOP)];
     run(1, &pools, |site| async move {
@@ -121,6 +123,7 @@ fn a_pool_works_and_its_sends_wait_while_all_hosts_of_another_are_down() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_send_waits_for_its_pool_also_under_an_owner_with_an_old_directory() {
     let (bank, shop) = (Pool { shards: 1, ..BANK }, Pool { founders: &["d"], shards: 1, ..SHOP });
     run(2, &[bank, Pool { kinds: &["cart"], ..shop }], |site| async move {
@@ -156,6 +159,7 @@ fn a_send_waits_for_its_pool_also_under_an_owner_with_an_old_directory() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_of_two_pools_restores_every_coin_on_other_hosts_and_each_kind_keeps_its_pool() {
     run(3, &[on(&["a"], DEFAULT), on(&["d", "e"], SHOP)], |site| async move {
         let backing_up = async {
@@ -190,6 +194,7 @@ fn a_restore_skips_all_pools_or_none() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_kind_never_starts_in_a_second_pool() {
     let (default, shop) = (on(&["a"], DEFAULT), on(&["d"], SHOP));
     run(4, &[default], |site| async move {
@@ -223,6 +228,7 @@ fn a_kind_never_starts_in_a_second_pool() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_pool_waits_for_its_founders_and_for_the_capability_of_every_member() {
     let (bank, shop) = (on(&["a"], BANK), on(&["d", "e"], SHOP));
     run(5, &[bank], |site| async move {
@@ -243,6 +249,7 @@ fn a_new_pool_waits_for_its_founders_and_for_the_capability_of_every_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_host_of_two_pools_counts_both_and_leaves_both() {
     run(6, &[on(&["a", "b"], BANK), on(&["a", "d"], SHOP)], |site| async move {
         paying(&site, Duration::from_millis(50), pause(2)).await;

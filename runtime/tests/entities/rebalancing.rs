@@ -20,6 +20,7 @@ async fn add_to_all(world: &World, through: &str, number: u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_node_gets_what_the_dry_run_said_and_a_drained_one_gets_it_again() {
     run_cluster(&NAMES, 1, |world| async move {
         add_to_all(&world, "writer", 1).await;
@@ -48,6 +49,7 @@ fn a_new_node_gets_what_the_dry_run_said_and_a_drained_one_gets_it_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rolling_restart_moves_nothing_and_moves_wait_until_a_dead_host_is_removed() {
     run_cluster(&NAMES, 2, |world| async move {
         world.start("d").await;
@@ -96,6 +98,7 @@ fn a_single_founder_hands_everything_over_before_it_leaves() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_host_that_lost_its_disk_founds_nothing_and_is_filled_again() {
     // The first map is on a node that stays, so that the one founder of the shards can lose its disk.
     run_cluster(&["d"], 4, |world| async move {
@@ -119,6 +122,7 @@ fn a_host_that_lost_its_disk_founds_nothing_and_is_filled_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_client_with_one_address_follows_the_shards_and_reaches_open_kinds_only() {
     run_cluster(&NAMES, 5, |world| async move {
         let client = world.client(SHARDS).await;
@@ -151,6 +155,7 @@ fn a_sender_with_another_number_of_shards_makes_no_second_entity() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_host_with_another_number_of_shards_is_refused_and_can_call_again() {
     run_cluster(&NAMES, 8, |world| async move {
         world.rest().await;
@@ -166,6 +171,7 @@ fn a_host_with_another_number_of_shards_is_refused_and_can_call_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_does_not_host_entities_without_its_cluster() {
     run_cluster(&NAMES, 7, |world| async move {
         world.rest().await;

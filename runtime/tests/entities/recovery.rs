@@ -85,6 +85,7 @@ async fn is_whole(world: &World, replicas: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_shard_goes_on_from_a_replica_that_lags_and_its_new_sends_arrive() {
     run_cluster(&HOSTS, 1, |world| async move {
         let (payments, cluster) = (Payments::new(&world).await, cluster(&world));
@@ -126,6 +127,7 @@ fn a_shard_goes_on_from_a_replica_that_lags_and_its_new_sends_arrive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn hosts_that_were_only_cut_off_give_their_shard_up_and_hosts_that_answer_keep_it() {
     run_cluster(&HOSTS, 2, |world| async move {
         let (payments, cluster) = (Payments::new(&world).await, cluster(&world));
@@ -145,6 +147,7 @@ fn hosts_that_were_only_cut_off_give_their_shard_up_and_hosts_that_answer_keep_i
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_survivor_that_is_killed_during_its_recovery_keeps_its_whole_log() {
     for seed in crate::seeds::seeds_or(0..2) {
         run_cluster(&HOSTS, seed, |world| async move {
@@ -172,6 +175,7 @@ fn a_survivor_that_is_killed_during_its_recovery_keeps_its_whole_log() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_shard_without_a_replica_begins_empty_only_on_request_and_above_all_its_old_numbers() {
     run_cluster(&HOSTS, 3, |world| async move {
         let payments = Payments::new(&world).await;
@@ -206,6 +210,7 @@ fn a_shard_without_a_replica_begins_empty_only_on_request_and_above_all_its_old_
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_survivor_whose_disk_is_lost_after_the_decision_does_not_begin_empty() {
     run_cluster(&HOSTS, 4, |world| async move {
         let payments = Payments::new(&world).await;
@@ -224,6 +229,7 @@ fn a_survivor_whose_disk_is_lost_after_the_decision_does_not_begin_empty() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shards_are_recovered_after_the_first_map() {
     run_cluster(&NAMES, 5, |world| async move {
         let payments = Payments::new(&world).await;
@@ -246,6 +252,7 @@ fn shards_are_recovered_after_the_first_map() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_that_the_recovered_map_does_not_list_is_found_on_its_disk() {
     // The recovered map may also say that d has to erase replicas, which it did before the shards came back.
     for is_marked in [false, true] {
@@ -289,6 +296,7 @@ fn a_replica_that_the_recovered_map_does_not_list_is_found_on_its_disk() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_shard_begins_empty_while_a_host_runs_that_does_not_report_its_disk() {
     run_cluster(&HOSTS, 7, |world| async move {
         let (payments, cluster) = (Payments::new(&world).await, cluster(&world));

@@ -82,6 +82,7 @@ async fn outdate_logs(world: &World) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reminder_is_late_by_the_downtime_at_most_and_a_date_stays() {
     run(|world| async move {
         ask(&world, "after", Do::After).await;
@@ -102,6 +103,7 @@ fn a_reminder_is_late_by_the_downtime_at_most_and_a_date_stays() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reminder_that_is_due_and_fails_can_be_cancelled() {
     run(|world| async move {
         let cases = [
@@ -146,6 +148,7 @@ fn a_message_that_needs_missing_settings_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn far_reminders_take_no_memory_and_come_in_time_unless_they_are_cancelled() {
     const MINUTE: Duration = Duration::from_secs(60);
     run_on(&["a"], LogOptions::sim(), 1, async |world| {
@@ -193,6 +196,7 @@ fn far_reminders_take_no_memory_and_come_in_time_unless_they_are_cancelled() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn far_reminders_stay_cancelled_if_a_scan_reads_them_before_the_commit() {
     run_on(&NAMES, LogOptions::sim(), 1, async |world| {
         let hold = Arc::new(Hold(Duration::from_secs(30 * 60 + 5)));

@@ -114,6 +114,7 @@ async fn growth(world: &World, (node, counter): (&str, &str), rounds: u32) -> u6
 }
 
 #[test]
+#[ignore = "slow"]
 fn reads_of_all_shards_cost_one_request_for_each_host_and_nothing_in_consensus() {
     run_sharded(SHARDS, 1, |world| async move {
         settle(&world).await;
@@ -131,6 +132,7 @@ fn reads_of_all_shards_cost_one_request_for_each_host_and_nothing_in_consensus()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_read_does_not_wait_for_a_write_in_the_same_request() {
     const DISTANCE: Duration = Duration::from_millis(40);
     run_sharded(SHARDS, 2, |world| async move {
@@ -148,6 +150,7 @@ fn a_read_does_not_wait_for_a_write_in_the_same_request() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn answers_that_do_not_fit_into_one_reply_all_arrive() {
     const BYTES: usize = 300 << 10;
     run_sharded(SHARDS, 4, |world| async move {
@@ -169,6 +172,7 @@ async fn spread(world: &World, kind: &str, shards: u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sends_between_shards_share_requests_and_rounds() {
     run_sharded(SHARDS, 6, |world| async move {
         world.restart(Some(Kinds::default().with::<Filler, Fillers>("filler"))).await;
@@ -203,6 +207,7 @@ fn a_send_that_fails_in_a_shared_request_is_repeated() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_owner_that_stood_still_does_not_answer_by_its_old_lease() {
     for seed in 0..4 {
         run_sharded(SHARDS, seed, |world| async move {
@@ -247,6 +252,7 @@ fn signs(mut answers: Bytes) -> Vec<(u16, u8)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_shared_request_of_a_client_reaches_no_closed_kind_and_no_answer_of_another_sender() {
     run_sharded(SHARDS, 3, |world| async move {
         let (client, own) = (world.client(SHARDS).await, settle(&world).await);

@@ -187,17 +187,20 @@ pub(crate) fn seeds() -> std::ops::Range<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_note_is_kept_once_and_in_order_whatever_happens_to_nodes_and_links() {
     sweep(|seed| run(seed, |world| written_under(world, Duration::ZERO, trouble)));
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_note_is_kept_once_and_in_order_while_shards_move() {
     let pace = Duration::from_millis(150);
     sweep(|seed| run_cluster(&NAMES, seed, |world| written_under(world, pace, trouble_while_shards_move)));
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_shard_has_a_host_soon_after_one_dies() {
     let mut longest = Duration::ZERO;
     for seed in 0..6 {

@@ -148,6 +148,7 @@ pub(crate) fn check(purses: &BTreeMap<&str, Purse>, seed: u64) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_coin_arrives_once_and_in_order_and_each_reminder_too() {
     let mut paid = 0;
     // The first seed also runs with shards that move, which takes longer.

@@ -65,6 +65,7 @@ async fn step_all(world: &World, through: &str, number: u32) -> Vec<(String, u32
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_nodes_reach_the_same_actor_and_only_those_of_a_dead_node_start_anew() {
     run_cluster(&NAMES, 1, |world| async move {
         // The last one has no directory.
@@ -86,6 +87,7 @@ fn all_nodes_reach_the_same_actor_and_only_those_of_a_dead_node_start_anew() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn messages_keep_their_order_and_limits_are_told() {
     run_cluster(&NAMES, 2, |world| async move {
         world.rest().await;

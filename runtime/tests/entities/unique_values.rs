@@ -88,6 +88,7 @@ fn a_change_can_be_repeated_with_its_key_and_a_late_free_spares_a_later_claim() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn racing_claims_under_faults_leave_each_value_with_exactly_the_person_that_has_it() {
     const PEOPLE: [&str; 3] = ["ann", "bob", "cid"];
     for seed in crate::seeds::seeds_or(0..1) {

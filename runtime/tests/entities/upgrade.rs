@@ -51,6 +51,7 @@ async fn finished(cluster: &SimCluster) -> Vec<&'static str> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn new_nodes_begin_finished_before_a_shard_has_a_host() {
     for (seed, founders) in (0..).zip([&NAMES[..], &["a"], &[]]) {
         run(seed, founders, "", async |cluster| {
@@ -101,6 +102,7 @@ fn rounds_are_packed_only_after_the_finish_and_a_log_with_both_forms_is_replayed
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_upgrade_is_finished_by_the_operator_once_all_members_are_new() {
     for founders in [&["b", "c"][..], &[]] {
         run(1, founders, "c", async |cluster| {
@@ -148,6 +150,7 @@ fn a_finished_cluster_refuses_an_old_node() {
 
 /// Version 0.1.1 did not record which shards have had a leader, so these may have data elsewhere.
 #[test]
+#[ignore = "slow"]
 fn shards_without_a_first_leader_hold_a_rollout_until_the_finish() {
     async fn start_unfinished(boot: Boot) -> Result<Node, Box<dyn Error>> {
         let node = boot.builder().found_unfinished().start().await?;

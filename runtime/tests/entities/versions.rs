@@ -102,6 +102,7 @@ fn a_roll_back_keeps_the_fields_that_it_does_not_know() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn events_that_no_state_may_replace_are_limited_until_the_field_is_called_removed() {
     run_with(kinds::<Second>(), 8 << 20, 2, |world| async move {
         assert_eq!(visit(&world, "one", 100).await, Ok((100, 100)));

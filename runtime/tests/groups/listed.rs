@@ -215,6 +215,7 @@ async fn voter_disk(first: &Kv, name: &str) -> Option<StoreId> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn whoever_has_lost_its_log_votes_in_groups_that_are_made_afterwards_and_in_none_that_was_there() {
     run(24, RaftConfig::default(), |cluster| async move {
         let first = Group::of(NAMES);

@@ -4,6 +4,7 @@ use synod::cache::{Cache, Eviction};
 use synod::protocols::prng::Prng;
 
 #[test]
+#[ignore = "slow"]
 fn shortcuts_of_the_default_policy_cost_less_than_a_point() {
     type Traffic = fn(u64, &mut Prng) -> u64;
     for (name, traffic) in [

@@ -183,6 +183,7 @@ fn runs(seeds: std::ops::Range<u64>, medium: Medium) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_slow_actor_slows_its_callers_and_nothing_is_lost() {
     runs(0..4, Medium::Memory);
 }

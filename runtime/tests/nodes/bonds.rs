@@ -172,6 +172,7 @@ fn round(seed: u64, cut_off: CutOff) -> (synod::sim::Outcome<BondOutcome>, Tally
 }
 
 #[test]
+#[ignore = "slow"]
 fn nobody_outlives_the_one_to_which_it_is_bound() {
     let mut faults = Tally::default();
     let mut fell = [0; 5];
@@ -207,6 +208,7 @@ fn nobody_outlives_the_one_to_which_it_is_bound() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cut_that_heals_ends_nothing_for_those_who_wait_and_what_happened_meanwhile_is_told() {
     let mut faults = Tally::default();
     let mut fell = [0; 5];

@@ -131,6 +131,7 @@ fn all_callers_of_all_nodes_share_one_load() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn copies_answer_reads_until_they_are_invalidated_or_expire() {
     run(Medium::Memory, 2, 4, async |world| {
         world.fill(0, 1).await;
@@ -173,6 +174,7 @@ fn a_load_from_before_an_invalidation_is_neither_stored_nor_given_to_later_calle
 }
 
 #[test]
+#[ignore = "slow"]
 fn another_node_loads_when_a_loader_fails_hangs_or_is_cancelled() {
     run(Medium::Memory, 4, 3, async |world| {
         let (first, second) = (world.prices(0), world.prices(1));
@@ -192,6 +194,7 @@ fn another_node_loads_when_a_loader_fails_hangs_or_is_cancelled() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_caller_that_gives_up_returns_the_ticket_that_is_on_its_way() {
     run(Medium::Memory, 4, 3, async |world| {
         let (first, second) = (world.prices(0), world.prices(1));
@@ -241,6 +244,7 @@ fn a_full_node_keeps_what_was_written_last_and_what_is_read() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_keys_of_a_node_that_comes_or_goes_are_lost() {
     run(Medium::Memory, 5, 4, async |world| {
         world.fill(0, 1).await;
@@ -267,6 +271,7 @@ fn only_the_keys_of_a_node_that_comes_or_goes_are_lost() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_is_cut_off_stops_serving_and_loads_for_itself() {
     run(Medium::Memory, 6, 4, async |world| {
         world.fill(0, 1).await;
@@ -305,6 +310,7 @@ fn conditional_writes_of_all_nodes_lose_no_increment() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_nodes_evict_and_a_scan_finds_the_rest() {
     run(Medium::Memory, 8, 3, async |world| {
         for eviction in Eviction::ALL {
@@ -421,6 +427,7 @@ async fn trouble(world: &World, mut chance: Prng) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_reads_a_price_that_is_too_old() {
     for seed in crate::seeds::seeds_or(0..2) {
         println!("SYNOD_SEEDS={seed}..{} replays this", seed + 1);

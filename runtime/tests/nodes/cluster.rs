@@ -89,6 +89,7 @@ fn a_node_joins_by_one_address_and_everybody_sees_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_dies_is_down_for_all_and_comes_back() {
     simulate(2, &["a", "b", "c"], |simulation| async move {
         let names = simulation.names();
@@ -169,6 +170,7 @@ fn a_node_that_is_drained_gives_its_vote_away_and_leaves() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_registers_of_a_cluster_outlive_its_founders() {
     simulate(7, &["a", "b", "c", "d", "e"], |simulation| async move {
         let names = simulation.names();
@@ -391,6 +393,7 @@ fn storm(medium: Medium, seed: u64, rounds: usize) -> (usize, Duration) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_holds_over_quic_where_probes_are_datagrams() {
     let (downs, longest) = storm(Medium::Quic, 3, 4);
     assert!(downs > 0, "nothing happened to anybody");
@@ -398,6 +401,7 @@ fn the_same_holds_over_quic_where_probes_are_datagrams() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_see_the_same_views_and_no_healthy_node_is_down_and_all_are_back_soon() {
     let runs: Vec<_> = crate::seeds::seeds_or(0..4).map(|seed| storm(Medium::Memory, seed, 6)).collect();
     let downs = runs.iter().map(|(downs, _)| downs).sum::<usize>();

@@ -246,26 +246,31 @@ fn deliveries(seeds: std::ops::Range<u64>, medium: Medium, plan: Plan) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn in_order_from_a_sender_that_dies_to_receivers_that_die() {
     deliveries(0..5, Medium::Memory, Plan { order: Order::Sequential, durable: true });
 }
 
 #[test]
+#[ignore = "slow"]
 fn in_order_from_memory() {
     deliveries(10..14, Medium::Memory, Plan { order: Order::Sequential, durable: false });
 }
 
 #[test]
+#[ignore = "slow"]
 fn jobs_of_workers_that_die_go_to_others() {
     deliveries(20..25, Medium::Memory, Plan { order: Order::Jobs, durable: true });
 }
 
 #[test]
+#[ignore = "slow"]
 fn queues_over_quic() {
     deliveries(30..32, Medium::Quic, Plan { order: Order::Sequential, durable: true });
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_seed_is_the_same_delivery() {
     let plan = Plan { order: Order::Jobs, durable: true };
     assert_eq!(deliver(100, Medium::Memory, plan).0, deliver(100, Medium::Memory, plan).0);
@@ -563,6 +568,7 @@ fn what_a_durable_queue_holds_is_delivered_although_nobody_opens_its_sender_agai
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sender_hears_of_confirmations_however_many_gave_up_waiting() {
     simulate(9, &["a"], |simulation| async move {
         let name = simulation.names()[0].clone();

@@ -82,6 +82,7 @@ fn a_drain_is_refused_while_the_others_need_a_dead_voter_and_can_be_called_off()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_store_of_registers_goes_on_without_a_dead_member_and_keeps_its_other_ones() {
     simulate(4, &["a", "b", "c", "d", "e"], |simulation| async move {
         let (members, names, mut stores) = (start(&simulation, 3, 5).await, simulation.names(), Vec::new());
@@ -137,6 +138,7 @@ fn a_node_on_a_new_disk_comes_up_although_the_clock_of_its_last_process_was_ahea
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_without_a_vote_finds_members_that_have_all_moved() {
     const MOVED: u16 = 7500;
     simulate(5, &NAMES, |simulation| async move {

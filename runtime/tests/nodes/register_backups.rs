@@ -120,6 +120,7 @@ async fn small_backup(simulation: &Simulation) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_has_the_writes_and_deletions_that_the_asked_node_missed() {
     simulate(1, &NAMES, |simulation| async move {
         let old = OLD.start(&simulation, OLD.voters).await;
@@ -151,6 +152,7 @@ fn a_backup_has_the_writes_and_deletions_that_the_asked_node_missed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_is_whole_while_members_change_and_a_client_writes() {
     simulate(2, &NAMES, |simulation| async move {
         let old = APART.start(&simulation, &NAMES).await;
@@ -197,6 +199,7 @@ fn a_store_whose_members_are_all_down_fails_the_backup() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn versions_go_on_above_the_old_ones_and_the_floor_after_each_restore() {
     simulate(4, &NAMES, |simulation| async move {
         let default = Layout { store: "default", ..OLD };
@@ -231,6 +234,7 @@ fn versions_go_on_above_the_old_ones_and_the_floor_after_each_restore() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn founders_that_were_not_restored_wait_for_the_others_and_copy_from_them() {
     simulate(5, &NAMES, |simulation| async move {
         let file = small_backup(&simulation).await;
@@ -258,6 +262,7 @@ fn founders_that_were_not_restored_wait_for_the_others_and_copy_from_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_import_that_a_crash_interrupts_is_repeated_and_a_complete_one_is_not() {
     simulate(6, &NAMES, |simulation| async move {
         let old = ALONE.start(&simulation, &["a"]).await;

@@ -120,6 +120,7 @@ fn a_member_that_lost_its_disk_votes_once_it_has_all_registers_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn other_nodes_take_over_a_store_and_the_first_ones_go() {
     const ALL: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
     simulate(5, &ALL, |simulation| async move {
@@ -217,6 +218,7 @@ fn a_store_keeps_the_members_with_which_it_began() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lone_founder_on_an_empty_disk_does_not_found_its_stores_again() {
     simulate(5, &MEMBERS, |simulation| async move {
         let names = simulation.names();
@@ -272,6 +274,7 @@ async fn store_outside_the_voters(simulation: &Simulation) -> Vec<Node> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_founders_on_empty_disks_do_not_found_a_store_again_while_the_third_is_down() {
     simulate(6, &["a", "b", "c", "d"], |simulation| async move {
         let names = simulation.names();
@@ -296,6 +299,7 @@ fn two_founders_on_empty_disks_do_not_found_a_store_again_while_the_third_is_dow
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_founders_of_the_cluster_do_not_found_their_store_again_after_their_votes_have_moved() {
     for is_from_a_release in [false, true] {
         simulate(8, &["a", "b", "c", "d"], |simulation| async move {

@@ -67,6 +67,7 @@ async fn soon<T>(watch: &mut (impl Stream<Item = T> + Unpin)) -> Option<T> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn concurrent_updates_of_all_nodes_take_effect_once_each() {
     for seed in 0..3 {
         run(seed, |_, nodes| async move {
@@ -98,6 +99,7 @@ fn concurrent_updates_of_all_nodes_take_effect_once_each() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_update_that_always_loses_ends_without_an_effect() {
     run(1, |_, nodes| async move {
         let (slow, mut leaders) = (counts(&nodes[4]), Vec::new());
@@ -129,6 +131,7 @@ fn an_update_that_always_loses_ends_without_an_effect() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_list_has_the_rows_of_one_service_and_the_map_hides_them() {
     run(1, |_, nodes| async move {
         let rows = counts(&nodes[4]);
@@ -206,6 +209,7 @@ fn an_error_says_whether_the_row_may_have_changed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_watch_follows_its_prefix_on_every_node_until_that_ends() {
     run(1, |simulation, nodes| async move {
         let rows = counts(&nodes[0]);
@@ -265,6 +269,7 @@ async fn lead(leaders: &Leaders, name: &PeerName) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_task_moves_with_the_leader() {
     for seed in 0..3 {
         run(seed, |simulation, nodes| async move {

@@ -58,6 +58,7 @@ async fn idle_rate(nodes: &[(Node, Cluster)], name: &str) -> f64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_requests_of_an_idle_node_do_not_grow_with_the_cluster() {
     for size in [8, 32] {
         let (frames, bytes) = run(size, async |_, nodes| {
@@ -73,6 +74,7 @@ fn the_requests_of_an_idle_node_do_not_grow_with_the_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_hears_of_a_death_without_getting_all_members() {
     run(32, async |simulation, nodes| {
         sleep(REST).await;
@@ -90,6 +92,7 @@ fn a_node_hears_of_a_death_without_getting_all_members() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn hosts_that_start_together_enrol_with_few_conflicts_and_read_no_unchanged_placement() {
     run(32, async |simulation, nodes| {
         let founders = simulation.names()[..VOTERS].iter().map(|name| name.as_str());

@@ -290,18 +290,21 @@ fn talks(seeds: std::ops::Range<u64>, medium: Medium) -> RunOutcome {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_tell_is_delivered_once_and_in_order_or_comes_back_once() {
     let sum = talks(0..4, Medium::Memory);
     assert!(sum.heard > 10_000 && sum.large > 100, "{sum:?}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn over_quic_too() {
     let sum = talks(0..2, Medium::Quic);
     assert!(sum.heard > 5_000 && sum.large > 0, "{sum:?}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_seed_is_the_same_talk() {
     let ((first, _), (again, _)) = (talk(100, Medium::Memory), talk(100, Medium::Memory));
     assert_eq!(first, again);

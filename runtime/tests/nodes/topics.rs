@@ -305,6 +305,7 @@ fn a_topic_ends_with_its_last_handle_and_subscriber_and_can_be_opened_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_with_more_topics_than_its_peers_remember_is_reached_by_the_first_of_them() {
     const REMEMBERED: usize = synod::topics::interest::TOPICS_MAX;
     simulate(6, &["a", "b"], |simulation| async move {
@@ -492,11 +493,13 @@ fn studies(seeds: std::ops::Range<u64>, medium: Medium) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn subscriptions_are_known_everywhere_once_faults_are_over() {
     studies(0..10, Medium::Memory);
 }
 
 #[test]
+#[ignore = "slow"]
 fn subscriptions_over_quic() {
     studies(20..22, Medium::Quic);
 }

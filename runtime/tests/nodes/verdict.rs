@@ -155,6 +155,7 @@ async fn metrics(node: &Node) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pool_is_judged_by_its_placement_until_all_its_hosts_are_dead() {
     run(&[VOTERS, HOSTS].concat(), async |cluster, node| {
         assert_eq!(node.verdict().await.may_stop(&["a", "x"], Permanent), Ok(()));

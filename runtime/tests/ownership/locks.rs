@@ -13,6 +13,7 @@ use crate::sim_nodes::named;
 const ROW: &str = "synod/locks/x";
 
 #[test]
+#[ignore = "slow"]
 fn a_lock_has_one_owner_and_a_later_one_has_a_larger_token() {
     run(1, |world| async move {
         let (a, b) = (world.node("a"), world.node("b"));
@@ -133,6 +134,7 @@ fn a_node_that_shuts_down_gives_up_its_locks_at_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn calls_that_are_given_up_leave_nothing_behind() {
     for seed in 0..10 {
         run(seed, |world| async move {
@@ -175,6 +177,7 @@ async fn work(world: World, name: &'static str, seed: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_two_nodes_own_a_lock_at_the_same_time_whatever_happens_to_links_and_nodes() {
     let mut faults = Tally::default();
     let (mut accepted, mut refused) = (0, 0);

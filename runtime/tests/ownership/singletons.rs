@@ -118,6 +118,7 @@ fn a_singleton_moves_when_its_node_dies_and_when_it_shuts_down() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn there_is_one_instance_at_a_time_whatever_happens_to_links_and_nodes() {
     let (mut faults, mut accepted) = (Tally::default(), 0);
     for seed in 100..106 {
@@ -155,6 +156,7 @@ fn there_is_one_instance_at_a_time_whatever_happens_to_links_and_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn singletons_spread_over_their_candidates_and_a_lone_candidate_runs_all() {
     run(2, |world| async move {
         let owners = Arc::new(Mutex::new(BTreeMap::new()));

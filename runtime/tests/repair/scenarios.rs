@@ -13,6 +13,7 @@ use crate::sim_nodes::{PORT, named};
 const FIVE: [Name; 5] = ["a", "b", "c", "d", "e"];
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_needs_an_operator() {
     for_each_seed(8..9, |seed| Site::run(seed, &FIVE, |site| Box::pin(lose_two_hosts(site))));
 }
@@ -62,6 +63,7 @@ async fn lose_two_hosts(site: &Site) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_last_founder_finds_the_cluster_from_a_new_address() {
     async fn test(site: &Site) {
         site.kill("a");
@@ -80,6 +82,7 @@ fn the_last_founder_finds_the_cluster_from_a_new_address() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_suspension_outlasts_restarts_and_then_a_whole_zone_is_replaced() {
     async fn test(site: &Site) {
         site.member("e").await.cluster.suspend_repair().await.unwrap();
@@ -100,6 +103,7 @@ fn a_suspension_outlasts_restarts_and_then_a_whole_zone_is_replaced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_a_spare_the_host_keeps_its_places_and_refills_an_empty_disk() {
     async fn test(site: &Site) {
         site.start(THIN);

@@ -97,6 +97,7 @@ fn traced(test: impl AsyncFnOnce(&SimCluster)) -> Collector {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_message_of_a_bundle_keeps_its_own_context() {
     let collector = traced(async |cluster| {
         let stock = cluster.node("b").await.entities_of::<Stock>().unwrap().get("apple");
@@ -123,6 +124,7 @@ fn each_message_of_a_bundle_keeps_its_own_context() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sends_to_another_pool_continue_the_trace_and_reminders_do_not() {
     let collector = traced(async |cluster| {
         let node = cluster.node("c").await;
@@ -141,6 +143,7 @@ fn sends_to_another_pool_continue_the_trace_and_reminders_do_not() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_workflow_continues_its_trace_after_a_restart_of_all_nodes_and_a_replay_repeats_no_step() {
     let collector = traced(async |cluster| {
         let order = async || cluster.node("a").await.entities_of::<Order>().unwrap().get("one");

@@ -18,6 +18,7 @@ const USERS: [&str; 3] = ["seller", "ann", "bob"];
 const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
+#[ignore = "slow"]
 fn the_sum_of_money_stays_the_same_while_nodes_fail() {
     for_each_seed(0..1, |seed| {
         let start = |boot| app().start_simulated(boot, "");

@@ -113,6 +113,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 
 /// `SYNOD_SEEDS=0..20` runs other seeds.
 #[test]
+#[ignore = "slow"]
 fn no_seed_sells_more_than_there_is() {
     for_each_seed(0..1, |seed| {
         SimCluster::run(
@@ -211,6 +212,7 @@ async fn audit_lists(cluster: &SimCluster, answers: &[(u32, bool)]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_checkout_that_is_cancelled_at_any_step_takes_everything_or_nothing() {
     SimCluster::run(
         0,

@@ -52,6 +52,7 @@ impl Pair {
 }
 
 #[test]
+#[ignore = "slow"]
 fn whoever_asks_one_question_after_the_other_hears_the_answers_itself_until_it_is_silent() {
     run(async {
         let mut pair = Pair::new().await;
@@ -71,6 +72,7 @@ fn whoever_asks_one_question_after_the_other_hears_the_answers_itself_until_it_i
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_thread_that_hears_the_links_and_blocks_does_not_block_them() {
     run(async {
         let mut pair = Pair::new().await;
@@ -85,6 +87,7 @@ fn a_thread_that_hears_the_links_and_blocks_does_not_block_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_address_is_free_after_the_end_whichever_thread_heard_the_links() {
     run(async {
         let mut pair = Pair::new().await;

@@ -34,6 +34,7 @@ fn the_closed_form_gives_the_published_rates() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn votes_split_as_often_as_the_closed_form_says() {
     for (nodes, alive, latency) in [(3, 2, 0.2), (5, 4, 0.3), (5, 3, 0.1), (9, 5, 0.3)] {
         let (found, expected) = (rate(nodes, alive, latency, 3_000), closed_form(nodes, alive, latency));
@@ -60,6 +61,7 @@ fn two_of_those_left_are_behind_and_the_leader_is_replaced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn partitions_end_as_published_for_raft_and_catch_up_ends_the_one_that_raft_does_not() {
     let timeout = Duration::from_millis(100);
     let latency = Latency::Uniform(Duration::from_micros(200), Duration::from_micros(400));

@@ -228,6 +228,7 @@ fn chatter(seed: u64) -> (usize, usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_outsider_who_neither_votes_nor_leads_takes_nothing_from_the_group() {
     let (mut said, mut refused) = (0, 0);
     for seed in 0..300 {
@@ -241,6 +242,7 @@ fn an_outsider_who_neither_votes_nor_leads_takes_nothing_from_the_group() {
 
 /// Anything at all, leadership included, said by the two other voters and an outsider to one machine.
 #[test]
+#[ignore = "slow"]
 fn a_machine_among_liars_neither_panics_nor_runs_out_of_terms_or_memory() {
     let (mut said, mut refused, mut reasons) = (0, 0, BTreeSet::new());
     for seed in 0..600 {

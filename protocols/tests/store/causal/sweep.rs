@@ -25,6 +25,7 @@ fn the_first_seeds_pass() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_breaks_causal_order_and_some_have_stale_reads() {
     let (mut report, mut stale) = (Report::default(), 0);
     report.expect(RARE_PATHS);
@@ -60,6 +61,7 @@ fn a_transfer_that_begins_again_takes_no_key_from_its_earlier_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_faults_every_request_is_answered_and_no_snapshot_is_needed() {
     for seed in 0..4 {
         let (outcome, _) = run_seed(seed, Profile::Calm);

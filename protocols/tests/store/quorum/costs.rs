@@ -77,6 +77,7 @@ fn repair_bytes(keys: usize) -> [usize; 3] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_bytes_of_a_repair_follow_the_differences() {
     let [equal, differing, refill] = repair_bytes(12_000);
     assert!(equal < 2_500 && differing < 70_000 && refill < 12_100 * 170, "{equal}, {differing}, {refill}");

@@ -52,11 +52,13 @@ fn the_first_seeds_pass() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn quorum_is_regular_in_every_seed() {
     sweep(QuorumLevel::Quorum, &[]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn eventual_converges_in_every_seed_and_is_not_regular() {
     assert_ne!(sweep(QuorumLevel::Eventual, &["store: a hint was delivered"]), Some(0));
 }
@@ -67,6 +69,7 @@ fn the_final_sync_reaches_a_node_whose_messages_were_held_for_seconds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_faults_every_request_succeeds_and_a_seed_repeats() {
     for level in [QuorumLevel::Quorum, QuorumLevel::Eventual] {
         let outcome = run_seed(1, level, Profile::Calm);

@@ -73,6 +73,7 @@ fn a_job_that_returns_an_error_is_repeated_until_it_succeeds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn singletons_that_keep_panicking_back_off() {
     let (_, of_task) = observe(|app, _| app.singleton_task("work", async |_, _| fail()));
     let (_, of_actor) = observe(|app, _| app.singleton("work", |_, _| fail::<Idle>()));

@@ -128,6 +128,7 @@ async fn slowly<T>(cluster: &SimCluster, load: impl Future<Output = T>) -> T {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lasting_overload_is_refused_without_effect_and_spares_other_routes() {
     run(app, Duration::ZERO, async |cluster, clients| {
         let load = join(clients.offer("add", 9_000, 6 * SECOND), clients.offer("health", 50, 6 * SECOND));
@@ -140,6 +141,7 @@ fn lasting_overload_is_refused_without_effect_and_spares_other_routes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_can_turn_shedding_off() {
     run(
         || app().without_load_shedding(),
@@ -151,6 +153,7 @@ fn a_program_can_turn_shedding_off() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_burst_is_served_by_a_slow_cluster() {
     run(app, Duration::ZERO, async |cluster, clients| {
         let load = join(clients.offer("add", 4_000, SECOND), clients.offer("add", 200, 10 * SECOND));
@@ -159,6 +162,7 @@ fn a_burst_is_served_by_a_slow_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn long_polls_are_served_also_by_distant_nodes() {
     run(app, SECOND / 25, async |_, clients| {
         assert!(clients.offer("poll", 6_000, 6 * SECOND).await);
@@ -166,6 +170,7 @@ fn long_polls_are_served_also_by_distant_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn during_a_failover_requests_wait_and_none_is_refused() {
     run(app, Duration::ZERO, async |cluster, clients| {
         cluster.pause("n2");

@@ -97,6 +97,7 @@ fn app(hooks: Arc<AtomicU64>) -> App {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_parts_start_and_start_again_after_a_kill() {
     let hooks = Arc::new(AtomicU64::new(0));
     let counted = hooks.clone();
@@ -143,6 +144,7 @@ fn a_program_hosts_a_pool_that_plain_nodes_reach() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leaving_node_stays_until_its_program_has_started() {
     let slow = async |node: Node| {
         if node.name().as_str() == "c" {

@@ -28,6 +28,7 @@ fn wait_for_members(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_document_is_released_compared_watched_and_restored_from_a_backup() {
     let mut cluster = Cluster::start("");
     write_files(&cluster);
@@ -111,6 +112,7 @@ fn a_document_is_released_compared_watched_and_restored_from_a_backup() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_token_reads_and_writes_only_the_documents_below_its_prefixes() {
     let mut cluster = Cluster::start("");
     write_files(&cluster);

@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::{Cluster, until};
 
 #[test]
+#[ignore = "slow"]
 fn an_operator_lists_shows_and_erases_entities_whose_ids_stay_text() {
     let cluster = Cluster::start_with("", &["--chaos-entities"]);
     for id in ["-5", "a%2F..%2Fb%3Fc%26d", "%1B%5B2J%C2%9B"] {

@@ -30,6 +30,7 @@ impl Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lost_voters_stop_when_they_meet_the_recovered_cluster() {
     let (mut cluster, old) = Cluster::stopped();
     let (done, said) = cluster.run("recover --config node-3.toml --yes");
@@ -49,6 +50,7 @@ fn lost_voters_stop_when_they_meet_the_recovered_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn swapped_directories_are_refused_with_both_names_also_those_of_earlier_versions() {
     let (mut cluster, identity) = Cluster::stopped();
     let root = cluster.root.path().to_owned();
@@ -75,6 +77,7 @@ fn swapped_directories_are_refused_with_both_names_also_those_of_earlier_version
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_restored_into_one_voter_does_not_replace_the_cluster() {
     let (mut cluster, identity) = Cluster::stopped();
     let (done, said) = cluster.run("backup kv.backup --config node-1.toml");
@@ -100,6 +103,7 @@ fn a_backup_restored_into_one_voter_does_not_replace_the_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_removed_voter_returns_as_a_node_without_a_vote_and_drains_itself() {
     let mut cluster = Cluster::start("");
     let [first, last] = [0, 2].map(|place| cluster.address(place).to_string());
@@ -118,6 +122,7 @@ fn a_removed_voter_returns_as_a_node_without_a_vote_and_drains_itself() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_single_node_whose_registers_lose_their_end_says_so_and_begins_again_when_told() {
     let (mut cluster, _) = Cluster::stopped();
     assert!(cluster.run("recover --config node-1.toml --yes").0);

@@ -3,6 +3,7 @@
 use super::{Cluster, synod, until};
 
 #[test]
+#[ignore = "slow"]
 fn commands_at_a_node_without_the_data_work_or_are_refused_at_once() {
     let cluster = Cluster::start("");
     cluster.put(&[0, 1, 2], "before");

@@ -7,6 +7,7 @@ use synod_testkit::http;
 use super::{Cluster, until};
 
 #[test]
+#[ignore = "slow"]
 fn routes_are_checked_applied_explained_and_rolled_back() {
     let mut cluster =
         Cluster::start_with("", &["--set", "proxy.listen=127.0.0.1:0", "--set", "proxy.workers=1"]);

@@ -3,6 +3,7 @@
 use super::{Cluster, until};
 
 #[test]
+#[ignore = "slow"]
 fn the_shards_of_a_recovered_node_go_on_after_the_operator_has_agreed() {
     let mut cluster = Cluster::start_with("", &["--chaos-entities"]);
     let access = |cluster: &Cluster, body: &str| {

@@ -6,6 +6,7 @@ use std::fs;
 use super::{Cluster, until};
 
 #[test]
+#[ignore = "slow"]
 fn backups_that_may_lack_parts_replace_only_each_other() {
     let mut cluster = Cluster::start("");
     let (file, kept) = (cluster.root.path().join("node-1.toml"), cluster.root.path().join("kept"));

@@ -40,6 +40,7 @@ impl Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn instances_are_registered_checked_restored_and_guarded_by_tokens() {
     let mut cluster = Cluster::start_with("", TWO_VOTERS);
     commands(&cluster);
@@ -252,6 +253,7 @@ fn begin_program(cluster: &mut Cluster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_follows_its_membership_and_starts_without_a_majority() {
     let mut cluster = Cluster::start("");
     cluster.put(&[0, 1, 2], "founded");

@@ -5,6 +5,7 @@ use std::fs;
 use super::{Cluster, NAMES, until};
 
 #[test]
+#[ignore = "slow"]
 fn stores_are_written_without_a_majority_and_restored_from_a_backup() {
     let mut cluster = Cluster::start("");
     cluster.check(

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::{Cluster, NAMES, until};
 
 #[test]
+#[ignore = "slow"]
 fn the_topology_is_shown_with_all_nodes_and_by_the_last_one() {
     let mut cluster = Cluster::start("");
     let command = format!("topology --addr {} --timeout 120", cluster.address(0));

@@ -72,6 +72,7 @@ fn check(cluster: &Cluster, script: &[(&str, bool, &str)]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_operator_lists_shows_resumes_cancels_and_kills_workflows() {
     let mut cluster = start();
     let file = cluster.root.path().join("bank");

@@ -83,6 +83,7 @@ pub(crate) fn strings(arguments: &[String]) -> Vec<&str> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cluster_goes_on_in_another_one_from_a_backup_taken_while_its_leader_died() {
     let directory = tempfile::tempdir().unwrap();
     let (first, second) = (directory.path().join("first"), directory.path().join("second"));

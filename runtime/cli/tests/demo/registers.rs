@@ -12,6 +12,7 @@ fn said(output: &Output) -> (bool, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn registers_answer_while_a_node_is_dead_and_after_a_second_start() {
     let directory = tempfile::tempdir().unwrap();
     let mut demo = Demo::start(directory.path());

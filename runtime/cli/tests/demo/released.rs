@@ -23,6 +23,7 @@ fn put_in_place(root: &Path, backup: &Path) -> Demo {
 }
 
 #[test]
+#[ignore = "step stored_maps: starts clusters from released data"]
 fn directories_and_backups_of_815b648_hold_what_they_held() {
     let directory = tempfile::tempdir().unwrap();
     let unpacked =

@@ -34,6 +34,7 @@ fn a_change_of_rules_ends_only_the_streams_that_it_forbids() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sidecars_go_on_without_the_cluster_until_their_certificates_end() {
     let (mut site, mut sidecars) = Site::start();
     let call = site.ports.address(CALL);

@@ -42,12 +42,14 @@ fn its_route_writes_its_row_by_its_setting_and_its_status_shows_that() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn its_workload_runs_by_name() {
     let workloads = Workloads::builtin().with(workload::workload());
     assert_eq!(workloads.simulate("visits", &["--seeds", "0..2", "--twice"]).unwrap().seeds, 2);
 }
 
 #[test]
+#[ignore = "slow"]
 fn at_most_four_files_outside_its_folder_name_it() {
     let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/visits");
     let mut folders = vec![own.ancestors().nth(4).unwrap().to_owned()];

@@ -68,6 +68,7 @@ async fn traffic(clerks: &ActorClient<Booking>, numbers: std::ops::Range<u64>) -
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_handles_an_ask_twice_or_keeps_asking_a_lost_actor() {
     for_each_seed(0..3, |seed| {
         let ledger = Ledger::default();

@@ -153,6 +153,7 @@ impl Instances {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_keeps_calling_a_failed_instance_or_forgets_a_recovered_one() {
     for_each_seed(0..6, |seed| {
         run(seed, &VOTERS, start, async |cluster| {

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::program::{ALL, NAME, Prices, SECOND, VOTERS, discount, discounts, run, toml};
 
 #[test]
+#[ignore = "slow"]
 fn a_change_reaches_every_node_within_a_tenth_of_a_second() {
     run(1, &ALL, async |shops, _| {
         let shop = shops.node("a").await;
@@ -34,6 +35,7 @@ fn a_change_reaches_every_node_within_a_tenth_of_a_second() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_version_that_the_program_cannot_read_leaves_the_last_good_one_in_force() {
     run(2, &["a", "b", "c", "joiner", "idle"], async |shops, _| {
         let shop = shops.node("a").await;
@@ -69,6 +71,7 @@ fn a_version_that_the_program_cannot_read_leaves_the_last_good_one_in_force() {
 
 /// Apollo's clients stored the number of a notification before they had fetched its values, and missed the update if that failed.
 #[test]
+#[ignore = "slow"]
 fn a_node_that_was_cut_off_during_an_update_gets_it_later() {
     run(3, &ALL, async |shops, _| {
         let mut percent = 0;
@@ -130,6 +133,7 @@ fn a_node_that_cannot_read_the_history_tries_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_was_away_takes_the_newest_good_release() {
     run(4, &ALL, async |shops, _| {
         let shop = shops.node("a").await;

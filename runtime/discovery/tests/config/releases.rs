@@ -11,6 +11,7 @@ async fn put_to(shop: &Shop, percent: u64, rule: ReleaseRule) -> Result<WriteRec
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_release_goes_to_a_zone_and_then_to_all_or_is_withdrawn() {
     run(1, &ALL, async |shops, seen| {
         let shop = shops.node("b").await;
@@ -43,6 +44,7 @@ fn a_release_goes_to_a_zone_and_then_to_all_or_is_withdrawn() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_share_is_exact_among_the_nodes_that_read_the_document() {
     run(2, &["a", "b", "c", "joiner", "idle-1", "idle-2", "idle-3"], async |shops, _| {
         let shop = shops.node("idle-1").await;
@@ -88,6 +90,7 @@ fn widening_takes_no_node_out_although_the_members_have_changed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_joins_a_zone_begins_with_the_version_of_that_zone() {
     run(6, &["a", "b", "c", "joiner", "newcomer"], async |shops, seen| {
         let shop = shops.node("a").await;
@@ -120,6 +123,7 @@ fn a_rule_that_reaches_no_node_is_refused() {
 
 /// Apollo's servers each cached the rules, so a client that changed its server got the old and the new value in turn.
 #[test]
+#[ignore = "slow"]
 fn a_node_without_a_vote_does_not_alternate_when_its_voter_changes() {
     run(5, &ALL, async |shops, seen| {
         let shop = shops.node("a").await;

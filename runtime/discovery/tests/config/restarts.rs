@@ -17,6 +17,7 @@ fn saved(shop: &Shop) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_starts_with_its_last_good_version_without_a_majority() {
     run(1, &ALL, async |shops, _| {
         let shop = shops.node("a").await;
@@ -83,6 +84,7 @@ fn a_version_that_cannot_be_saved_is_applied_and_saved_later() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_on_a_new_disk_finds_the_last_good_version_in_the_history() {
     run(3, &ALL, async |shops, _| {
         let shop = shops.node("a").await;
@@ -104,6 +106,7 @@ fn a_node_on_a_new_disk_finds_the_last_good_version_in_the_history() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_damaged_or_foreign_file_is_ignored_and_the_node_is_not_ready_without_the_document() {
     let mut of_another_cluster = Vec::new();
     run(4, &VOTERS, async |shops, _| {

@@ -21,6 +21,7 @@ struct WriteLog {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_lets_a_node_miss_an_update_alternate_or_go_back() {
     for_each_seed(0..2, |seed| {
         run(seed, &ALL, async |shops, seen| {

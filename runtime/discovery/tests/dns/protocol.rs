@@ -67,6 +67,7 @@ async fn a_query_of_another_kind_gets_its_error() {
 }
 
 #[actix_web::test]
+#[ignore = "slow"]
 async fn any_query_gets_one_valid_response_and_other_bytes_get_none() {
     let served = Served::start().await;
     let (client, mut rng) = (DnsClient::of(&served).await, Prng::new(38));

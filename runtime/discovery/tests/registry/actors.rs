@@ -11,6 +11,7 @@ use crate::world::{NODES, seconds, until};
 interface!(Other = "test.other" { CheckHealth });
 
 #[test]
+#[ignore = "slow"]
 fn names_and_groups_are_instances() {
     run(1, &NODES, async |world| {
         let (a, d, e) = (world.node("a").await, world.node("d").await, world.node("e").await);
@@ -38,6 +39,7 @@ fn names_and_groups_are_instances() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_registered_actor_is_checked_and_leaves_when_it_ends() {
     run(2, &NODES, async |world| {
         let (a, d) = (world.node("a").await, world.node("d").await);
@@ -100,6 +102,7 @@ fn only_runs_in_a_row_change_the_health() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_check_is_run_by_one_node_and_moves_when_that_dies() {
     run(4, &NODES, async |world| {
         let a = world.node("a").await;

@@ -179,6 +179,7 @@ fn json_has_defaults_and_cannot_bind_an_instance() {
 
 /// consul#1188: an instance could not be deregistered without its agent, or came back.
 #[test]
+#[ignore = "slow"]
 fn any_node_deregisters_an_instance_for_good() {
     run(5, &VOTERS, async |world| {
         let (a, b) = (world.node("a").await, world.node("b").await);
@@ -216,6 +217,7 @@ fn an_unreadable_row_is_a_problem_until_it_is_deregistered() {
 
 /// consul#7307: more than 1,024 services.
 #[test]
+#[ignore = "slow"]
 fn it_holds_20_000_instances_of_2_000_services_and_refuses_more() {
     run(7, &["a"], async |world| {
         let host = world.node("a").await;

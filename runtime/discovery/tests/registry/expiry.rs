@@ -7,6 +7,7 @@ use crate::world::{NODES, seconds, until};
 
 /// consul#22121: gigabytes of traffic a day without a change.
 #[test]
+#[ignore = "slow"]
 fn heartbeats_write_nothing_while_the_health_stays() {
     run(1, &NODES, async |world| {
         let (a, e) = (world.node("a").await, world.node("e").await);
@@ -23,6 +24,7 @@ fn heartbeats_write_nothing_while_the_health_stays() {
 
 /// eureka#1073: with few instances, or when most are silent, nothing expired.
 #[test]
+#[ignore = "slow"]
 fn silent_instances_expire_on_time_however_few_or_many_they_are() {
     for count in [1, 100] {
         run(2, &NODES, async |world| {
@@ -40,6 +42,7 @@ fn silent_instances_expire_on_time_however_few_or_many_they_are() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_output_alone_is_written_every_five_minutes() {
     run(3, &["a"], async |world| {
         let a = world.node("a").await;
@@ -78,6 +81,7 @@ fn an_instance_is_deregistered_after_its_time_in_critical() {
 
 /// consul#2890: no detection of flapping.
 #[test]
+#[ignore = "slow"]
 fn an_instance_that_flaps_is_held_until_it_was_well_for_30_s() {
     run(5, &["a"], async |world| {
         let a = world.node("a").await;

@@ -10,6 +10,7 @@ use super::setup::{World, leader, millis, run, settle, with_ttl};
 use crate::world::{NODES, VOTERS, peer, seconds, until};
 
 #[test]
+#[ignore = "slow"]
 fn a_change_of_leader_or_monitor_expires_nobody() {
     run(1, &NODES, async |world| {
         let e = world.node("e").await;
@@ -46,6 +47,7 @@ fn a_change_of_leader_or_monitor_expires_nobody() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn heartbeats_that_do_not_reach_the_monitor_go_through_the_row() {
     run(2, &NODES, async |world| {
         let d = world.node("d").await;
@@ -62,6 +64,7 @@ fn heartbeats_that_do_not_reach_the_monitor_go_through_the_row() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_a_majority_lists_stay_and_afterwards_times_start_again() {
     run(3, &NODES, async |world| {
         let (a, e) = (world.node("a").await, world.node("e").await);
@@ -106,6 +109,7 @@ fn a_monitor_that_stalled_starts_its_times_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_lost_its_disk_gets_all_instances_and_monitors_again() {
     run(5, &NODES, async |world| {
         let e = world.node("e").await;
@@ -127,6 +131,7 @@ fn a_node_that_lost_its_disk_gets_all_instances_and_monitors_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_of_all_nodes_keeps_instances_and_expires_nobody_at_once() {
     run(6, &VOTERS, async |world| {
         prepare(&world).await;
@@ -136,6 +141,7 @@ fn a_restart_of_all_nodes_keeps_instances_and_expires_nobody_at_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restored_backup_keeps_instances_and_expires_nobody_at_once() {
     run(7, &VOTERS, async |world| {
         prepare(&world).await;

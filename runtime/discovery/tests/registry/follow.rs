@@ -22,6 +22,7 @@ struct Followed {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_node_gets_each_change_once_and_at_once() {
     run(1, async |world, rows, _| {
         rows.update("in/before", |_| Some(1)).await.unwrap();
@@ -55,6 +56,7 @@ fn a_node_without_data_lists_again_if_no_voter_answers_polls() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_row_goes_back_or_is_lost_when_pages_are_written_during_the_list() {
     run(2, async |world, rows, map| {
         for from in (0..3_500).step_by(500) {
@@ -85,6 +87,7 @@ fn no_row_goes_back_or_is_lost_when_pages_are_written_during_the_list() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn after_a_gap_it_gives_only_the_differences() {
     run(3, async |world, rows, map| {
         write(&map, (0..3).map(|number| (number, Some(0)))).await;

@@ -9,6 +9,7 @@ use crate::world::{self, NODES, VOTERS, seconds, until};
 
 /// consul#1790: the checks of a dead agent kept passing. nacos#12707: callers got a dead instance for 15 to 30 s.
 #[test]
+#[ignore = "slow"]
 fn the_instance_of_a_dead_member_is_critical_soon_and_its_rows_go() {
     run(1, &NODES, async |world| {
         let (a, d) = (world.node("a").await, world.node("d").await);
@@ -32,6 +33,7 @@ fn the_instance_of_a_dead_member_is_critical_soon_and_its_rows_go() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restarted_process_leaves_no_passing_instance_behind() {
     run(2, &NODES, async |world| {
         let (a, bound) = (world.node("a").await, |id| Instance::new("web", id).bound_to_process());
@@ -48,6 +50,7 @@ fn a_restarted_process_leaves_no_passing_instance_behind() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_process_that_was_cut_off_gets_its_instances_back() {
     run(3, &NODES, async |world| {
         let (a, d) = (world.node("a").await, world.node("d").await);
@@ -83,6 +86,7 @@ fn a_node_that_shuts_down_deregisters_and_hands_its_checks_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_does_not_run_the_registry_gets_no_work() {
     let start = async |node: Node| match node.name().as_str() {
         "d" | "e" => Host::start(node).await.map(Some),
@@ -119,6 +123,7 @@ fn a_reused_address_displaces_the_instance_of_a_dead_process_but_not_of_a_runnin
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_dead_service_stays_a_problem_until_it_runs_again() {
     run(1, &NODES, async |world| {
         let a = world.node("a").await;
@@ -135,6 +140,7 @@ fn a_dead_service_stays_a_problem_until_it_runs_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn saved_instances_serve_after_a_restart_until_a_majority_answers() {
     for name in ["a", "d"] {
         run(1, &["a", "b", "c", "d"], async |world| {

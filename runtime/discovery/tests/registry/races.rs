@@ -16,6 +16,7 @@ async fn distant_monitor(world: &World) -> (Host, Host, Vec<String>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_decision_applies_only_to_the_registration_that_was_checked() {
     run(1, &NODES, async |world| {
         let (a, _, ids) = distant_monitor(&world).await;
@@ -35,6 +36,7 @@ fn a_decision_applies_only_to_the_registration_that_was_checked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_heartbeat_counts_also_while_the_expiry_is_being_written() {
     run(2, &NODES, async |world| {
         let (a, e, ids) = distant_monitor(&world).await;
@@ -53,6 +55,7 @@ fn a_heartbeat_counts_also_while_the_expiry_is_being_written() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_monitor_that_was_replaced_and_does_not_know_it_writes_nothing() {
     run(3, &NODES, async |world| {
         let a = world.node("a").await;

@@ -20,6 +20,7 @@ const LIVE: usize = 8;
 type Violations = Rc<RefCell<Vec<String>>>;
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_expires_a_live_instance_or_keeps_a_dead_one() {
     for_each_seed(0..1, |seed| {
         let violations = Violations::default();

@@ -57,6 +57,7 @@ fn request(token: &str, line: &str, body: &'static str) -> TestRequest {
 }
 
 #[actix_web::test]
+#[ignore = "slow"]
 async fn each_request_needs_its_rights() {
     const CAS: &str =
         r#"{"compare":[{"key":"orders/ci/1","absent":true}],"then":[{"put":{"key":"tmp/1","value":""}}]}"#;

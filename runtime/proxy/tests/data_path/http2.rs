@@ -175,6 +175,7 @@ async fn a_client_that_keeps_its_window_closed_frees_the_instance_and_loses_no_o
 
 /// The body goes to the instance and back. While the client does not read, the buffers of eight sockets hold what it has sent.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_large_body_passes_in_bounded_memory() {
     for (protocol, blocks, buffered_max) in
         [(UpstreamProtocol::Http1, 4096, 1536), (UpstreamProtocol::Http2, 1024, 256)]

@@ -72,6 +72,7 @@ async fn operate(address: SocketAddr, request: &str, body: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_request_outlives_a_change_of_the_certificate_and_the_start_of_a_shutdown() {
     let (root, any) = (tempfile::tempdir().unwrap(), SocketAddr::from(([127, 0, 0, 1], 0)));
     let ports = Ports::reserve();

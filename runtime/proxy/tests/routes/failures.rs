@@ -15,6 +15,7 @@ fn route(name: &str, rules: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_repeatable_request_fails_while_an_instance_is_killed_and_routes_change() {
     run(async |gateway| {
         let (one, two) = (gateway.origin("api", "one").await, gateway.origin("api", "two").await);

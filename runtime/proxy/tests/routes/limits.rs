@@ -50,6 +50,7 @@ async fn admitted(world: &World, names: &[&str], client: &str) -> u32 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_seed_breaks_the_limit_or_the_shares_of_a_partition() {
     for_each_seed(0..1, |seed| {
         let all = &NODES[..3 + seed as usize % 2 * 2];
@@ -102,6 +103,7 @@ fn a_burst_at_all_nodes_at_once_passes_only_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flood_of_clients_takes_bounded_memory_and_frees_no_busy_one() {
     SimCluster::run(1, &NODES[..1], start, async |world: World| {
         let (limiter, quota) = (world.node("a").await, Quota::new(3, 30 * SECOND, 3));

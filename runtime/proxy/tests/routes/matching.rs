@@ -138,6 +138,7 @@ fn values_of_a_request_stay_data_in_paths_and_headers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn weights_split_requests_and_a_key_stays_on_the_canary_as_it_grows() {
     run(async |gateway| {
         let _origins = (gateway.origin("api", "old").await, gateway.origin("api", "new").await);

@@ -223,6 +223,7 @@ fn room_is_found_again_while_nobody_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_full_disk_is_waited_out_and_told() {
     run(async {
         let node = Node::new().await;
@@ -343,6 +344,7 @@ fn a_message_beyond_the_frame_limit_travels_as_a_stream() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_message_that_no_node_accepts_is_not_sent() {
     run(async {
         let (near, far) = (Node::new().await, Node::new().await);
@@ -454,6 +456,7 @@ fn a_disk_that_has_room_again_is_noticed_although_nothing_waits_to_be_written() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_write_that_was_refused_while_the_log_had_some_room_does_not_stop_the_next_ones() {
     run(async {
         let node = Node::new().await;

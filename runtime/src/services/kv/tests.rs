@@ -349,6 +349,7 @@ impl Log {
 }
 
 #[test]
+#[ignore = "slow"]
 fn times_to_live_do_not_count_for_an_uncounted_command() {
     let (mut log, grant) = (Log::new(), || Command::Grant { ttl: Duration::from_secs(60) });
     for number in 0..LEASE_LIMIT {

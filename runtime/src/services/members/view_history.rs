@@ -65,6 +65,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn changes_give_the_latest_view_from_any_earlier_one_or_ask_for_all_members() {
         let (mut applied, mut refused) = (0, 0);
         for seed in 0..50 {

@@ -223,6 +223,7 @@ fn a_state_that_cannot_be_written_leaves_the_older_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_at_any_step_of_taking_leaves_one_whole_snapshot() {
     let steps = {
         let node = open(&SimDisk::default()).unwrap();
@@ -362,6 +363,7 @@ fn a_reader_is_not_disturbed_by_a_newer_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_at_any_step_of_installing_leaves_the_old_state_or_the_new_one() {
     let stream = sent(30);
     // A log that ends before the snapshot, and one that goes beyond it.

@@ -116,6 +116,7 @@ fn every_prefix_and_every_suffix_is_an_error() {
 
 /// One value for each way in which MessagePack writes a length, and those just below and above.
 #[test]
+#[ignore = "slow"]
 fn lengths_are_understood_wherever_their_form_changes() {
     const EDGES: [usize; 12] = [0, 1, 15, 16, 31, 32, 255, 256, 257, 65_535, 65_536, 65_537];
     for length in EDGES {

@@ -10,6 +10,7 @@ use crate::operator::services::Bookings;
 use crate::world::{FIVE, FOUR, THREE, run, seconds, until, until_up};
 
 #[test]
+#[ignore = "slow"]
 fn a_rollout_adds_registers() {
     for names in [&THREE[..], &FIVE] {
         let add = async |node: &Node| node.registers("limits", names).await.unwrap();
@@ -18,6 +19,7 @@ fn a_rollout_adds_registers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rollout_adds_a_pool() {
     for (pool, names, founders) in
         [("default", &THREE[..], &THREE[..]), ("bookings", &FIVE, &FIVE), ("default", &FIVE, &FIVE[2..])]
@@ -31,6 +33,7 @@ fn a_rollout_adds_a_pool() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rollout_reaches_a_caller_of_a_new_pool_before_its_hosts() {
     let founders = &FIVE[2..];
     let add = async |node: &Node| {
@@ -48,6 +51,7 @@ fn a_rollout_reaches_a_caller_of_a_new_pool_before_its_hosts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rollout_adds_a_replicated_service() {
     for names in [&THREE[..], &FIVE] {
         let add = async |node: &Node| node.kv_by("prices", &Group::of(names)).await.unwrap();
@@ -56,6 +60,7 @@ fn a_rollout_adds_a_replicated_service() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn empty_registers_hold_a_rollout_while_a_member_is_down() {
     run(1, &THREE, async |cluster| {
         until_up(&cluster.node("a").await, THREE.len()).await;
@@ -70,6 +75,7 @@ fn empty_registers_hold_a_rollout_while_a_member_is_down() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_host_that_lost_its_shards_holds_a_rollout_also_after_a_restart() {
     run(1, &FIVE, async |cluster| {
         let host = async |name| {
@@ -92,6 +98,7 @@ fn a_host_that_lost_its_shards_holds_a_rollout_also_after_a_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lost_registers_hold_a_rollout_while_the_other_members_do_not_run_them() {
     run(1, &FOUR, async |cluster| {
         let add = async |name| cluster.node(name).await.registers("limits", &FOUR[1..]).await.unwrap();

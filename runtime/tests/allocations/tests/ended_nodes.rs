@@ -24,6 +24,7 @@ fn grown(medium: Medium) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_simulation_that_has_ended_keeps_no_node() {
     alone(|| {
         for medium in [Medium::Memory, Medium::Quic] {

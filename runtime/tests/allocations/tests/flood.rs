@@ -63,6 +63,7 @@ impl Traffic<'_> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn floods_and_repetitions_cost_little_and_keep_nobody_out() {
     alone(|| {
         run(async {

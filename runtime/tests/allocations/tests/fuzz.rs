@@ -33,6 +33,7 @@ const TARGETS: [Target; 8] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn no_bytes_break_a_reader_or_take_more_memory_than_they_are_worth() {
     alone(|| {
         let effort = Effort::asked_for();

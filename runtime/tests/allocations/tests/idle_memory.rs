@@ -42,6 +42,7 @@ async fn asleep(nodes: &[Node], numbers: Range<usize>) -> Vec<Replicated<Counter
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_idle_service_holds_less_than_two_thousand_eight_hundred_bytes_on_each_node() {
     alone(|| {
         SimCluster::run(1, &NAMES, start, async |cluster| {

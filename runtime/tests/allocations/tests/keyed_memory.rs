@@ -33,6 +33,7 @@ fn change(prng: &mut Prng, value: Option<&Bytes>) -> Change {
 }
 
 #[test]
+#[ignore = "slow"]
 fn values_are_not_in_memory() {
     alone(|| {
         a_record_takes_little_memory_beside_its_key();

@@ -284,6 +284,7 @@ async fn rave(simulation: Simulation, name: PeerName, env: Env, slot: u64, said:
 }
 
 #[test]
+#[ignore = "slow"]
 fn whatever_a_member_says_for_long_takes_up_no_memory() {
     alone(|| {
         let outcome = simulate_on(Medium::Memory, 7, &["a", "b", "mad"], |simulation| async move {

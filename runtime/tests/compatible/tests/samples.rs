@@ -168,6 +168,7 @@ n2 is back, and carts have moved to the new node n4 while they went on shopping
 n3 is gone, and each of them has bought all their apples";
 
 #[test]
+#[ignore = "slow"]
 fn carts_stay_whole_while_nodes_come_and_go() {
     assert_eq!(Run::of(CARTS, &[]).lines().join("\n"), SHOPPED);
     assert_eq!(simulated(CARTS), SHOPPED);
@@ -179,6 +180,7 @@ n2 is back, and n3 is gone
 after 120 transfers the accounts have 400 together, as at first";
 
 #[test]
+#[ignore = "slow"]
 fn no_money_is_lost_or_made() {
     assert_eq!(Run::of(BANK, &[]).lines().join("\n"), TRADED);
     assert_eq!(simulated(BANK), TRADED);

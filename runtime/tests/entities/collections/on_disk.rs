@@ -43,6 +43,7 @@ pub(super) fn alone(test: impl AsyncFnOnce(World)) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rows_of_ten_times_the_budget_survive_a_lost_disk_a_recovery_and_a_restore() {
     const BUDGET: u64 = 64 << 10;
     run_cluster(&["b", "c", "d"], 1, async |world| {

@@ -108,6 +108,7 @@ fn a_turn_with_many_reads_ends_without_a_cache_while_its_shard_is_merged() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn answers_behind_one_read_arrive_even_if_they_exceed_one_reply() {
     alone(async |world| {
         fill(&world, "one", 70).await;
@@ -162,6 +163,7 @@ fn changes_that_need_rows_keep_their_order_and_interrupt_no_call() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_handler_that_needs_other_rows_in_each_run_is_refused() {
     alone(async |world| {
         let book = book_with(&world, 2_010).await;

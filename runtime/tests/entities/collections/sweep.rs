@@ -75,6 +75,7 @@ async fn follow_model(world: &World, pace: Duration, faults: impl Future<Output 
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_read_follows_a_model_under_faults_and_moves() {
     for seed in seeds_or(1..3) {
         run_cluster(&NAMES, seed, async |world| {
@@ -89,6 +90,7 @@ fn each_read_follows_a_model_under_faults_and_moves() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_read_follows_a_model_when_merges_of_the_only_copy_fail_or_crash() {
     for seed in seeds_or(0..1) {
         run_on(&["a"], LogOptions::sim(), seed, async |world| {

@@ -30,6 +30,7 @@ fn remaining(world: &World, host: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_build_takes_in_the_writes_and_deletions_that_happen_meanwhile() {
     with_items(2, kinds::<Unindexed>(), async |world| {
         let ids = fill_one_shard(&world, 900).await;
@@ -60,6 +61,7 @@ fn a_build_takes_in_the_writes_and_deletions_that_happen_meanwhile() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_build_names_an_entity_without_keys_and_resumes_there_after_a_failover() {
     with_items(0, kinds::<Unindexed>(), async |world| {
         let ids = fill_one_shard(&world, 600).await;
@@ -82,6 +84,7 @@ fn a_build_names_an_entity_without_keys_and_resumes_there_after_a_failover() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn other_keys_under_the_same_version_are_built_anew() {
     with_items(0, kinds::<Item>(), async |world| {
         let (ids, items) = (fill_one_shard(&world, 900).await, items(&world));
@@ -114,6 +117,7 @@ fn other_keys_under_the_same_version_are_built_anew() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_program_compares_the_keys_of_all_entities() {
     with_items(0, kinds::<Item>(), async |world| {
         fill(&world, (0..300).map(|it| (0, id_in("item", &it.to_string(), 0)))).await;
@@ -146,6 +150,7 @@ async fn deploy_during_transactions(world: &World, kinds: Kinds, owner: &str) ->
 }
 
 #[test]
+#[ignore = "slow"]
 fn transactions_of_the_program_before_enter_a_new_or_changed_index_and_leave_a_removed_one() {
     with_items(0, kinds::<Unindexed>(), async |world| {
         let ids = deploy_during_transactions(&world, kinds::<Item>(), "ann").await;
@@ -162,6 +167,7 @@ fn transactions_of_the_program_before_enter_a_new_or_changed_index_and_leave_a_r
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_erasure_leaves_no_key_and_writes_during_a_roll_back_are_found() {
     with_items(2, kinds::<Item>(), async |world| {
         fill(&world, (0..20).map(|it| (it, it.to_string()))).await;

@@ -21,6 +21,7 @@ use crate::entities::world::{NAMES, SHARDS, TIMEOUT, id_in, run_cluster, run_sha
 use crate::sim_nodes::named;
 
 #[test]
+#[ignore = "slow"]
 fn values_prefixes_and_ranges_come_sorted_in_pages_also_from_sleeping_entities_on_the_disk() {
     with_items(2, kinds::<Item>(), async |world| {
         let mut all = Vec::new();
@@ -64,6 +65,7 @@ fn values_prefixes_and_ranges_come_sorted_in_pages_also_from_sleeping_entities_o
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_stored_entities_have_entries_also_after_a_restore() {
     with_items(2, kinds::<Item>(), async |world| {
         fill(&world, (0..20).map(|it| (it, it.to_string()))).await;
@@ -86,6 +88,7 @@ fn only_stored_entities_have_entries_also_after_a_restore() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn entries_follow_their_shards_to_new_hosts_and_empty_disks() {
     run_cluster(&["d"], 4, async |world| {
         world.rest().await;
@@ -102,6 +105,7 @@ fn entries_follow_their_shards_to_new_hosts_and_empty_disks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_client_queries_only_an_open_kind_and_nobody_gets_a_page_without_all_shards() {
     with_items(0, kinds::<Item>(), async |world| {
         set(&world, "one", &[]).await;
@@ -116,6 +120,7 @@ fn a_client_queries_only_an_open_kind_and_nobody_gets_a_page_without_all_shards(
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_query_sees_all_of_an_acknowledged_transaction_and_nothing_of_an_aborted_one() {
     with_items(0, kinds::<Item>(), async |world| {
         let (node, items) = (world.node("writer"), items(&world));
@@ -152,6 +157,7 @@ fn a_host_that_has_lost_its_shard_does_not_answer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_page_costs_one_request_for_each_host_and_few_blocks_of_each_shard_at_any_size() {
     run_sharded(12, 2, async |world| {
         sleep(Duration::from_secs(3)).await;

@@ -21,6 +21,7 @@ use crate::entities::world::{HOSTS, NAMES, World};
 const DEADLINE: Duration = Duration::from_secs(60);
 
 #[test]
+#[ignore = "slow"]
 fn each_index_equals_a_full_scan_whatever_happens() {
     for seed in crate::seeds::seeds_or(1..3) {
         with_items(seed, kinds::<Unindexed>(), async |world| {

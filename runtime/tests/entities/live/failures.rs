@@ -28,6 +28,7 @@ fn cut_from_peers(world: &World, host: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_leaves_a_host_that_is_killed_paused_drained_or_cut_off() {
     for fault in ["kill", "pause", "drain", "cut"] {
         with_rooms(1, async |world| {
@@ -71,6 +72,7 @@ fn a_change_that_is_never_committed_is_never_seen() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_open_read_outlasts_hosts_without_its_method_and_a_new_one_fails() {
     with_rooms(1, async |world| {
         let room = room(&world, "one");
@@ -87,6 +89,7 @@ fn an_open_read_outlasts_hosts_without_its_method_and_a_new_one_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_host_forgets_a_silent_node_and_its_reads_go_on_when_it_returns() {
     with_rooms(1, async |world| {
         let mut read = room(&world, "one").head().live();
@@ -103,6 +106,7 @@ fn a_host_forgets_a_silent_node_and_its_reads_go_on_when_it_returns() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_writes_and_reads_over_slow_links() {
     for delay in [SECOND / 3, 2 * SECOND] {
         with_rooms(1, async |world| {

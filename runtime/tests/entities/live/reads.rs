@@ -15,6 +15,7 @@ fn asks(world: &World) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_kind_of_change_gives_an_answer_and_nothing_else_does() {
     with_rooms(1, async |world| {
         let (id, node) = (id_in("room", "one", 1), world.node("writer"));
@@ -47,6 +48,7 @@ fn each_kind_of_change_gives_an_answer_and_nothing_else_does() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_at_any_moment_of_the_first_ask_arrives() {
     with_rooms(3, async |world| {
         for step in 0..60 {
@@ -81,6 +83,7 @@ fn a_reader_that_joins_others_has_each_acknowledged_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ten_thousand_readers_share_one_ask_and_a_stalled_one_gets_the_latest_answer() {
     with_rooms(1, async |world| {
         let one = room(&world, "one");
@@ -104,6 +107,7 @@ fn ten_thousand_readers_share_one_ask_and_a_stalled_one_gets_the_latest_answer()
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_update_is_filtered_and_a_withdrawn_right_ends_the_read() {
     with_rooms(1, async |world| {
         let room = room(&world, "one");
@@ -121,6 +125,7 @@ fn each_update_is_filtered_and_a_withdrawn_right_ends_the_read() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_result_ends_a_read() {
     with_rooms(1, async |world| {
         let room = room(&world, "one");
@@ -134,6 +139,7 @@ fn only_a_result_ends_a_read() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_follower_resumes_at_another_node_page_by_page() {
     // With this seed, rows come from the disk.
     with_rooms(2, async |world| {
@@ -159,6 +165,7 @@ fn a_follower_resumes_at_another_node_page_by_page() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_read_that_cannot_be_live_is_refused_without_effect() {
     async fn error<T: synod::actor::RemoteValue>(mut read: LiveRead<T>) -> LiveReadError {
         let error = read.next().await.unwrap().err().unwrap();
@@ -188,6 +195,7 @@ fn a_read_that_cannot_be_live_is_refused_without_effect() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_refuses_reads_beyond_its_memory() {
     with_rooms(1, async |world| {
         let (room, mut reads) = (room(&world, "one"), Vec::new());

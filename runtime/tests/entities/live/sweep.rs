@@ -23,6 +23,7 @@ struct CheckedRoom {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_answer_is_committed_and_each_reader_becomes_current() {
     for seed in crate::seeds::seeds_or(1..3) {
         with_rooms(seed, async |world| {

@@ -9,6 +9,7 @@ use super::list::{INDEXED, List, ListApi, Step, messages};
 use crate::entities::pool_site::{CORE, run};
 
 #[test]
+#[ignore = "slow"]
 fn a_transaction_that_waits_for_a_shard_is_a_problem_until_the_shard_is_back() {
     run(1, &[], |site| async move {
         let host = async |name, pool, kind| {

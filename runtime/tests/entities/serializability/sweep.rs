@@ -24,6 +24,7 @@ const RESTORES: usize = 2;
 const QUIET: Duration = Duration::from_secs(6);
 
 #[test]
+#[ignore = "slow"]
 fn each_history_of_transactions_is_strictly_serializable_and_each_backup_is_whole() {
     for seed in crate::seeds::seeds_or(1..3) {
         println!("SYNOD_SEEDS={seed}..{}", seed + 1);

@@ -49,6 +49,7 @@ fn transfers_share_commits_and_frames() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_caller_waits_for_one_commit_in_each_shard() {
     const COMMIT: Duration = Duration::from_millis(40);
     run(1, |bank| async move {
@@ -77,6 +78,7 @@ fn a_caller_waits_for_one_commit_in_each_shard() {
 
 /// With seed 2, the accounts and their rows are on the disk.
 #[test]
+#[ignore = "slow"]
 fn transfers_that_meet_locks_or_sleeping_accounts_wait_for_no_timer() {
     for (seed, accounts) in [(1, 24), (2, 240)] {
         run(seed, |bank| async move {

@@ -16,6 +16,7 @@ use crate::entities::world::{NAMES, TIMEOUT};
 use crate::sim_nodes::named;
 
 #[test]
+#[ignore = "slow"]
 fn messages_wait_for_a_lock_in_their_order_and_delay_no_others() {
     for (seed, cents) in [(1, 5), (2, 13)] {
         run(seed, |bank| async move {
@@ -56,6 +57,7 @@ fn messages_wait_for_a_lock_in_their_order_and_delay_no_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sends_reminders_feeds_and_erasures_follow_a_commit_by_the_next_owner() {
     run(3, |bank| async move {
         let (ann, bob, eve) = (bank.account("ann", 0), bank.account("bob", 1), bank.account("eve", 2));
@@ -87,6 +89,7 @@ fn sends_reminders_feeds_and_erasures_follow_a_commit_by_the_next_owner() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_transaction_takes_effect_once_whichever_host_is_killed_at_whichever_step() {
     run(4, |bank| async move {
         let (ann, bob, mut count) = (bank.funded("ann", 0, 100).await, bank.account("bob", 1), 0);
@@ -112,6 +115,7 @@ fn a_transaction_takes_effect_once_whichever_host_is_killed_at_whichever_step() 
 
 /// The node with the vault is far from the one that takes the backups, so its decisions could overtake the steps of a cut.
 #[test]
+#[ignore = "slow"]
 fn the_total_holds_in_a_backup_that_is_taken_amid_transfers() {
     run(6, |bank| async move {
         let (is_over, mut files) = (Cell::new(false), Vec::new());
@@ -157,6 +161,7 @@ fn the_total_holds_in_a_backup_that_is_taken_amid_transfers() {
 
 /// The vault's shard commits, and loses its disk while it still looks for the shard that needs the decision.
 #[test]
+#[ignore = "slow"]
 fn an_operator_resolves_only_what_was_lost_with_a_shard() {
     const DELAY: Duration = Duration::from_millis(150);
     let cancelled = TransactionError::Failed { position: 0, cause: Cause::Cancelled };

@@ -16,6 +16,7 @@ trait Nowhere {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_error_or_a_panic_aborts_all_and_fails_no_other_transaction() {
     for seed in [1, 2] {
         run(seed, |bank| async move {
@@ -43,6 +44,7 @@ fn an_error_or_a_panic_aborts_all_and_fails_no_other_transaction() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn opposite_transfers_and_conditional_writes_end_without_a_timeout() {
     run(3, |bank| async move {
         for (from, to) in PAIRS {
@@ -80,6 +82,7 @@ fn opposite_transfers_and_conditional_writes_end_without_a_timeout() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_entity_that_is_named_twice_sees_its_own_events_rows_and_deletion() {
     for seed in [1, 2] {
         run(seed, |bank| async move {

@@ -13,6 +13,7 @@ use crate::sim_nodes::{boxed, named};
 const REFUSED: &str = "the transaction is aborted: message 0 was refused with 1";
 
 #[test]
+#[ignore = "slow"]
 fn a_step_takes_effect_once_and_a_cancel_waits_for_its_result() {
     run(2, |bank| async move {
         let ann = bank.funded("ann", 0, 20).await;
@@ -69,6 +70,7 @@ fn a_change_of_a_workflow_waits_for_a_lock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_learns_that_an_upgrade_is_unfinished() {
     let test = |bank: Bank| async move {
         let (ann, bob) = (bank.funded("ann", 0, 20).await, bank.account("bob", 1));

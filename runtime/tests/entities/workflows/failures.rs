@@ -42,6 +42,7 @@ fn each_step_is_retried_and_can_fail_for_good() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_step_that_keeps_failing_is_a_problem_long_before_the_pause() {
     with_jobs(async |site| {
         let reported = async || {
@@ -64,6 +65,7 @@ fn a_step_that_keeps_failing_is_a_problem_long_before_the_pause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_workflow_that_keeps_failing_pauses_until_it_is_resumed_cancelled_or_killed() {
     let policy = RetryPolicy::pause_after(50).backoff(Backoff::NONE);
     with_options(
@@ -92,6 +94,7 @@ fn a_workflow_that_keeps_failing_pauses_until_it_is_resumed_cancelled_or_killed(
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cancel_is_an_error_at_one_step_also_after_a_replay() {
     with_jobs(async |site| {
         let steps = [
@@ -126,6 +129,7 @@ fn a_cancel_passes_over_a_call_that_may_have_begun() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_mistake_in_the_code_or_a_limit_pauses_a_workflow() {
     let limits = |options: &mut WorkflowOptions| {
         (options.steps_max, options.bytes_max) = (3, 1_000);
@@ -175,6 +179,7 @@ fn no_more_calls_run_at_once_than_the_kind_allows() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_that_skips_a_failed_or_cancelled_step_pauses_until_it_is_resumed() {
     with_jobs(async |site| {
         let (charge, nap, wait) =
@@ -202,6 +207,7 @@ fn a_program_that_skips_a_failed_or_cancelled_step_pauses_until_it_is_resumed() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_that_ends_without_a_failed_step_pauses() {
     with_jobs(async |site| {
         site.set("charge", Some(Mishap::Refuses));

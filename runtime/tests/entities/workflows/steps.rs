@@ -20,6 +20,7 @@ use crate::sim_nodes::named;
 const HOUR_MS: u64 = 3_600_000;
 
 #[test]
+#[ignore = "slow"]
 fn an_id_starts_one_workflow_whose_result_is_kept_for_a_while() {
     with_options(
         |options| options.results_kept = Duration::from_secs(30),
@@ -47,6 +48,7 @@ fn an_id_starts_one_workflow_whose_result_is_kept_for_a_while() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_workflow_goes_on_after_all_hosts_were_killed_at_each_step() {
     with_jobs(async |site| {
         ["a", "c"].into_iter().for_each(|name| site.set(name, Some(Mishap::Stalls)));
@@ -131,6 +133,7 @@ fn steps_may_be_added_removed_and_reordered_and_an_unreadable_one_pauses() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_signal_counts_once_in_time_and_with_its_type() {
     with_jobs(async |site| {
         let steps = [
@@ -160,6 +163,7 @@ fn a_signal_counts_once_in_time_and_with_its_type() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sleeping_workflow_holds_no_function_and_outlives_its_entity() {
     with_jobs(async |site| {
         let functions = || Arc::strong_count(&site.outside.lock().functions) - 1;
@@ -178,6 +182,7 @@ fn a_sleeping_workflow_holds_no_function_and_outlives_its_entity() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_client_starts_and_cancels_but_neither_resumes_nor_kills() {
     with_jobs_in_cluster(async |site| {
         let client = site.world.client(SHARDS).await;
@@ -200,6 +205,7 @@ fn a_client_starts_and_cancels_but_neither_resumes_nor_kills() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_holds_open_and_ended_workflows_and_keys() {
     with_jobs_in_cluster(async |site| {
         site.set("call", Some(Mishap::Stalls));

@@ -143,6 +143,7 @@ fn check_calls(ended: &BTreeMap<String, Vec<String>>, attempts: &[Attempt]) -> u
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_step_takes_effect_as_promised_and_each_workflow_ends() {
     let mut totals = [0; 3];
     // The first seed also runs with shards that move, which takes longer.

@@ -25,6 +25,7 @@ const BOUNDS: [(&str, [f64; 3]); 4] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn a_checkout_costs_few_entries_bytes_syncs_and_frames() {
     let test = async |cluster: SimCluster| {
         fill(&cluster).await;

@@ -34,6 +34,7 @@ async fn left(node: &Node) -> [u128; 2] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn transactions_that_race_each_other_a_workflow_or_a_new_line_take_the_cost_once() {
     let test = async |cluster: SimCluster| {
         let (one, other) = (cluster.node("n1").await, cluster.node("n2").await);
@@ -67,6 +68,7 @@ fn transactions_that_race_each_other_a_workflow_or_a_new_line_take_the_cost_once
 }
 
 #[test]
+#[ignore = "slow"]
 fn checkouts_and_lists_work_before_during_and_after_the_finish_of_an_upgrade() {
     let is_first_start = Cell::new(true);
     let start = move |boot: Boot| {

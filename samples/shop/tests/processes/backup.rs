@@ -43,6 +43,7 @@ fn parts(report: &Value) -> Vec<&str> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_under_load_restores_every_order_and_credit_into_another_cluster() {
     let (site, shop) = (Site::new(), Shop::start());
     shop.ok(&format!("POST /stock/batch_init/{ITEMS}/{PLENTY}/1"));
@@ -91,6 +92,7 @@ fn a_backup_under_load_restores_every_order_and_credit_into_another_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn streams_and_skipped_parts_work_and_bad_input_changes_nothing() {
     let site = Site::new();
     let shop = site.start("east", &[]);

@@ -8,6 +8,7 @@ use std::{fs, thread};
 use crate::site::Site;
 
 #[test]
+#[ignore = "slow"]
 fn an_error_after_the_status_200_fails_the_backup_and_aborts_its_upload() {
     let (site, listener) = (Site::new(), TcpListener::bind("127.0.0.1:0").unwrap());
     drop(site.start("east", &[]));

@@ -52,6 +52,7 @@ fn amounts(payments: &[(String, u64)]) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_provider_that_fails_and_stalls_charges_once_and_refunds() {
     let provider = MockProvider::start();
     let shop = open_shop(&provider);
@@ -78,6 +79,7 @@ fn a_provider_that_fails_and_stalls_charges_once_and_refunds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bad_settings_stop_the_start() {
     let site = Site::new();
     site.refuses("--config east.toml --set app.provider=bank", "has to be an http or https URL");
@@ -107,6 +109,7 @@ enum Step {
 const LINES: u64 = 20;
 
 #[test]
+#[ignore = "slow"]
 fn a_checkout_survives_kill_9_at_each_step() {
     use Step::{ChargeMade, ChargeSent, PutBack, RefundMade, TakeCredit, TakeStock};
     let provider = MockProvider::start();

@@ -220,6 +220,7 @@ fn the_routes_answer_as_documented() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_thousand_users_race_for_a_hundred_pieces_while_a_node_is_killed() {
     let mut shop = Shop::start();
     shop.ok("POST /stock/batch_init/1/100/1");

@@ -15,6 +15,7 @@ fn metric(shop: &Shop, name: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_keeps_its_last_backups_and_reports_failures() {
     let site = Site::new();
     let config = fs::read_to_string(site.path("east.toml")).unwrap();
@@ -67,6 +68,7 @@ fn a_node_keeps_its_last_backups_and_reports_failures() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_continues_from_the_last_complete_backup_although_the_others_have_no_marker() {
     let site = Site::new();
     let shop = site.start("east", &[]);

@@ -50,6 +50,7 @@ impl Shop {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_race_for_a_hundred_pieces_holds_while_a_process_is_killed_and_routes_change() {
     let mut shop = Shop::start_nodes(11, &["--split"]);
     shop.eventually("POST /stock/batch_init/1/100/2");

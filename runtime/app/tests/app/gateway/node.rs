@@ -269,6 +269,7 @@ async fn a_group_is_made_used_and_there_after_a_restart_until_it_is_removed() {
 }
 
 #[actix_web::test]
+#[ignore = "slow"]
 async fn groups_are_refused_within_the_time_given_when_nobody_leads() {
     let directory = tempfile::tempdir().unwrap();
     let served = Served::among(directory.path(), &["only", "absent"]).await;

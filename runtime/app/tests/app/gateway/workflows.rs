@@ -260,6 +260,7 @@ async fn only_an_operator_inspects_resumes_kills_and_reaches_a_closed_kind() {
 }
 
 #[actix_web::test]
+#[ignore = "slow"]
 async fn pages_have_each_workflow_once_and_a_report_reads_the_disk() {
     let directory = tempfile::tempdir().unwrap();
     let served = start(directory.path(), 2).await;

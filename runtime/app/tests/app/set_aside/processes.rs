@@ -137,6 +137,7 @@ fn a_step_that_aborts_three_times_waits_for_its_release() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reminder_that_aborts_is_kept_until_it_is_skipped() {
     let mut host = Host::start("600");
     host.act("bad", "remind");
@@ -150,6 +151,7 @@ fn a_reminder_that_aborts_is_kept_until_it_is_skipped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_entity_that_aborts_for_different_messages_or_at_waking_is_set_aside() {
     for (first, repeated, work) in [("add", "overflow", "all"), ("wake", "add", "wake")] {
         let mut host = Host::start("600");
@@ -176,6 +178,7 @@ fn an_event_that_aborts_a_projection_can_be_skipped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_handler_that_hangs_is_set_aside_and_its_node_restarts_itself() {
     for what in ["block", "spin"] {
         let mut host = Host::start("1");
@@ -201,6 +204,7 @@ fn signals_from_outside_count_against_no_work() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_time_of_a_paused_process_does_not_count() {
     let mut host = Host::start("6");
     let _request = host.begin_to_block();

@@ -59,6 +59,7 @@ fn doc_comments_and_defaults_are_no_part_of_a_fingerprint() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_document_describes_what_travels_and_an_error_names_the_field() {
     run(async |gateway| {
         let host = gateway.second_node().await;

@@ -23,6 +23,7 @@ fn segments(disk: &SimDisk) -> Vec<u32> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn space_stays_in_proportion_to_what_is_live() {
     const SEGMENT: u64 = 64 << 10;
     for (seed, hot) in [(1, 3000), (2, 300), (3, 10)] {

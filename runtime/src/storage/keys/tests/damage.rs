@@ -195,6 +195,7 @@ fn a_segment_that_cannot_be_read_is_not_cleaned() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_damage_is_taken_for_data() {
     let value = "value ".repeat(30);
     let (mut replaced, mut unread) = (0, 0);

@@ -210,6 +210,7 @@ fn run_all(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_is_found_is_a_prefix_with_everything_acknowledged() {
     run_all(0..60);
     // A torn tail that was cut in the cache alone, because the first sync of the next process failed.

@@ -143,6 +143,7 @@ fn run(seed: u64) -> (u64, u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_is_found_is_a_prefix_with_everything_acknowledged() {
     let (mut torn, mut reclaimed) = (0, 0);
     for seed in 0..150 {

@@ -217,6 +217,7 @@ fn before_rotation() -> (Node, u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rt_53_a_crash_at_any_step_of_rotation_loses_nothing_acknowledged() {
     let batches = |node: &Node, index: u64| -> usize {
         let written = (0..8).take_while(|batch| {

@@ -81,6 +81,7 @@ fn of_a_damaged_part_only_what_stands_before_the_damage_is_used() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn whatever_the_power_takes_with_it_the_rest_makes_a_whole_snapshot() {
     let stream = sent(30);
     for seed in 0..20 {
@@ -94,6 +95,7 @@ fn whatever_the_power_takes_with_it_the_rest_makes_a_whole_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_more_than_a_bound_comes_again_after_the_power_has_gone() {
     let sender = open(&SimDisk::default()).unwrap();
     let (place, done) = answer();

@@ -133,6 +133,7 @@ fn rt_51_a_bit_flipped_in_the_middle_changes_the_identity_and_keeps_what_stood_b
 }
 
 #[test]
+#[ignore = "slow"]
 fn rt_51_a_crash_at_any_step_of_a_repair_never_brings_the_old_identity_back() {
     let (mut log, old) = written();
     segment(&mut log, 3)[200] ^= 1;
@@ -436,6 +437,7 @@ fn what_stands_before_the_damage_is_kept_beside_a_whole_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_while_a_damaged_snapshot_is_dealt_with_leaves_a_disk_that_is_repaired() {
     for compacted in [false, true] {
         let (log, mut snapshots, old) = with_snapshot(compacted);

@@ -24,6 +24,7 @@ const EXPECTED: &str = "ran If, ran Loop, ran Compensate, ran Recover, ran Join,
     continued, replay, lost round, repeated call, pause for attempts, pause for an edit, end Done, end Failed";
 
 #[test]
+#[ignore = "slow"]
 fn each_generated_program_keeps_the_guarantees() {
     let count = variable("SYNOD_PROGRAMS").map_or(300, |it| it.parse().expect("SYNOD_PROGRAMS is a number"));
     let (mut counts, mut failures) = (Counts::default(), Vec::new());

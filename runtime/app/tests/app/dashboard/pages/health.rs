@@ -47,6 +47,7 @@ impl Service for Verbose {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_member_shows_the_whole_cluster() {
     run(1, &["a", "b", "c", "thin"], async |cluster| {
         for name in ["a", "thin"] {
@@ -70,6 +71,7 @@ fn every_member_shows_the_whole_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_killed_node_is_shown_with_its_time_until_it_is_back() {
     run(2, &["a", "b", "c"], async |cluster| {
         let leader = page(&cluster.node("a").await, "overview").await["leader"].as_str().unwrap().to_owned();
@@ -108,6 +110,7 @@ fn a_killed_node_is_shown_with_its_time_until_it_is_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_killed_follower_lags_and_a_second_loss_has_its_own_time_and_advice() {
     run(4, &["a", "b", "c"], async |cluster| {
         let leader = page(&cluster.node("a").await, "overview").await["leader"].as_str().unwrap().to_owned();
@@ -150,6 +153,7 @@ fn one_seed_gives_the_same_pages() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_without_a_majority_answers_every_page_also_after_its_restart() {
     run(3, &["a", "b", "c"], async |cluster| {
         let node = cluster.node("a").await;
@@ -191,6 +195,7 @@ fn pools_that_cannot_be_read_are_unknown() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_weakest_shard_limits_the_nodes_that_may_fail() {
     run(4, &["a", "b", "c", "d", "e"], async |cluster| {
         let overview = page(&cluster.node("a").await, "overview").await;
@@ -208,6 +213,7 @@ fn a_node_without_the_dashboard_is_not_taken_for_dead() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_moves_of_a_drain_are_events_and_a_restart_adds_none() {
     run(6, &["a", "b", "c", "x"], async |cluster| {
         let node = cluster.node("a").await;

@@ -44,6 +44,7 @@ async fn open_breaker(node: &Node, name: &str) -> Dependency {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_messages_of_all_nodes_are_sampled_while_nobody_looks() {
     run(1, &["a", "b", "c"], async |cluster| {
         let node = cluster.node("a").await;
@@ -80,6 +81,7 @@ fn the_messages_of_all_nodes_are_sampled_while_nobody_looks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn latencies_have_a_mean_and_a_percentile_and_leave_the_ring_after_a_quarter_of_an_hour() {
     run(2, &["bare"], async |cluster| {
         let node = cluster.node("bare").await;

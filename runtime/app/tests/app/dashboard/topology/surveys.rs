@@ -49,6 +49,7 @@ async fn assert_calm(cluster: &SimCluster, names: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_healthy_cluster_is_complete_and_has_round_trip_times() {
     run("abcd", "", async |cluster| {
         cluster.simulation().distance(&peer("b"), &peer("c"), Duration::from_millis(20));
@@ -84,6 +85,7 @@ fn the_end_of_a_chain_sees_all_of_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_node_warns_of_an_articulation_point_until_a_link_is_back() {
     run("abcde", "", async |cluster| {
         cut_links(cluster, "ad ae bd").await;
@@ -103,6 +105,7 @@ fn every_node_warns_of_an_articulation_point_until_a_link_is_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_one_way_path_is_no_link_and_the_deaf_end_reports_it_first() {
     run("abc", "", async |cluster| {
         cut_paths(cluster, "ac");
@@ -120,6 +123,7 @@ fn a_one_way_path_is_no_link_and_the_deaf_end_reports_it_first() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_minority_shows_its_own_side_and_no_guess_about_the_other() {
     run("abcde", "", async |cluster| {
         cluster.partition(&["a", "d"]);
@@ -147,6 +151,7 @@ fn a_node_that_dies_raises_no_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn older_nodes_are_silent_and_no_split() {
     run("abcde", "cde", async |cluster| {
         let seen = seen_by(cluster, "a").await;

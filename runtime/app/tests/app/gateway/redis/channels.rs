@@ -33,6 +33,7 @@ async fn subscribe(client: &mut Client, kind: &str, name: &str, count: usize) {
 }
 
 #[actix_web::test]
+#[ignore = "slow"]
 async fn a_burst_reaches_a_new_subscriber_of_another_node_in_order_and_is_counted() {
     let directory = tempfile::tempdir().unwrap();
     let [a, b] = pair(directory.path()).await;

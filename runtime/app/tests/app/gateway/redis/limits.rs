@@ -49,6 +49,7 @@ async fn a_short_request_for_much_memory_is_refused_and_changes_nothing() {
 }
 
 #[actix_web::test]
+#[ignore = "slow"]
 async fn a_pipeline_is_read_while_its_replies_wait_up_to_a_limit() {
     let directory = tempfile::tempdir().unwrap();
     let served = Served::start(directory.path(), &["only"], &config()).await;

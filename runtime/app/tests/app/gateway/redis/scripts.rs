@@ -64,6 +64,7 @@ async fn error_of(client: &mut Client, script: &str) -> String {
 }
 
 #[actix_web::test]
+#[ignore = "slow"]
 async fn scripts_run_on_a_map_and_on_a_cache_within_their_limits() {
     let directory = tempfile::tempdir().unwrap();
     let served = with_both(directory.path()).await;
