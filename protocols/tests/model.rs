@@ -1,6 +1,6 @@
 //! The real machine under a model checker: every order of a few events, instead of many events in some orders.
 //!
-//! `SYNOD_MODEL=NAME cargo test --release -p synod-protocols --test protocols model:: -- --ignored --nocapture` checks larger bounds.
+//! `SYNOD_MODEL=NAME cargo test --release -p synod-protocols --test protocols model::no_order_of_more -- --ignored --nocapture` checks larger bounds.
 
 mod bounds;
 mod group;

@@ -58,7 +58,7 @@ const CALM: Bounds = Bounds {
     disks: &[],
 };
 
-/// What `cargo test` checks: each in seconds.
+/// What the full run of CI checks: each in seconds, with optimisation.
 pub(crate) const QUICK: [Bounds; 5] = [
     Bounds { name: "hub", stand: &[2], ..HUB },
     Bounds { name: "log", proposals: 1, ..CALM },
