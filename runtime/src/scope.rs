@@ -1,5 +1,5 @@
 //! The context of a synchronous call: the node, the frame and the refusals during a decode, the large byte field that is being written,
-//! the new actor during a restart, the sampled span that the thread is in, and its note for the watchdog.
+//! the new actor during a restart, the spare one during a poll, the sampled span that the thread is in, and its note for the watchdog.
 //!
 //! The one thread-local of the workspace. It is set by a guard for the length of one call and restored when the guard goes,
 //! also on a panic.
@@ -14,7 +14,7 @@ use bytes::Bytes;
 
 thread_local! {
     static SCOPE: RefCell<CallScope> =
-        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, successor: None, trace: None, work: None }) };
+        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, successor: None, spare: None, trace: None, work: None }) };
 }
 
 struct CallScope {
@@ -22,6 +22,7 @@ struct CallScope {
     frame: Option<Bytes>,
     refusals: DecodeRefusals,
     successor: Option<Box<dyn Any>>,
+    spare: Option<Box<dyn Any>>,
     trace: Option<TraceIds>,
     work: Option<Box<dyn Any>>,
 }
@@ -124,6 +125,11 @@ pub(crate) fn slice_of_frame(bytes: &[u8]) -> Option<Bytes> {
         let part = bytes.as_ptr_range();
         (inside.start <= part.start && part.end <= inside.end).then(|| frame.slice_ref(bytes))
     })
+}
+
+/// Sets the spare instance of the actor that this thread polls, and gives the previous one.
+pub(crate) fn replace_spare(spare: Option<Box<dyn Any>>) -> Option<Box<dyn Any>> {
+    SCOPE.with_borrow_mut(|scope| mem::replace(&mut scope.spare, spare))
 }
 
 /// Calls `restart` with the new actor at hand for [`take_successor`].

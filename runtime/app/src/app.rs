@@ -164,10 +164,10 @@ impl App {
         })
     }
 
-    /// Runs an actor under this name on every node, as [`Node::spawn`] does.
+    /// Runs an actor under this name on every node, as [`Node::spawn`] does. Without its own `Restarts`, panics only pause it.
     pub fn actor<A: Remote, S: 'static>(self, name: &'static str, factory: impl Factory<A, S>) -> Self {
         self.step(format!("start the actor {name}"), async move |node| {
-            node.spawn(name, factory).await?;
+            node.system().spawn_permanent(name, factory).await?;
             Ok(())
         })
     }

@@ -35,10 +35,12 @@ pub fn derive_wire(input: TokenStream) -> TokenStream {
 /// `restarts = …` takes any policy (`synod::actor::Restarts`).
 ///
 /// `clients` without a list lets clients call all of its interfaces. The derive also implements actix's `Supervised`, by which a
-/// panicked actor is replaced by what its factory makes.
+/// panicked actor is replaced by what its factory makes. With `supervised` you implement it, and your `restarting` repairs the same instance.
+///
+/// With `futures = 64`, further messages wait in the mailbox while 64 futures of its handlers run.
 #[proc_macro_derive(Remote, attributes(remote))]
 pub fn derive_remote(input: TokenStream) -> TokenStream {
-    remote::derive(&parse_macro_input!(input as DeriveInput)).into()
+    remote::derive(&parse_macro_input!(input as DeriveInput), None).into()
 }
 
 /// Declares an interface: `interface!(pub Kv = "kv" { Put, Get });`.
@@ -74,7 +76,10 @@ pub fn entity(options: TokenStream, item: TokenStream) -> TokenStream {
 /// A method takes `&self` or `&mut self`, and `&mut Context<Self>` if it needs that. To answer later it returns `ResponseFuture`,
 /// `ResponseActFuture` or `AtomicResponse`. The attribute implements `Actor` with the block's `started`, `stopping` and `stopped`.
 ///
-/// It writes the same items as [`macro@entity`], and takes its options. It also takes `mailbox`, `restart` and `restarts` of [`Remote`].
+/// An `async fn` takes no context, and the actor does nothing else until it returns. The factory of such an actor also makes a spare
+/// instance, which fills the context meanwhile.
+///
+/// It writes the same items as [`macro@entity`], and takes its options. It also takes `mailbox`, `futures`, `supervised`, `restart` and `restarts` of [`Remote`].
 #[proc_macro_attribute]
 pub fn actor(options: TokenStream, item: TokenStream) -> TokenStream {
     block::expand(block::Target::Actor, options.into(), item.into()).into()

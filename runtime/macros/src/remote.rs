@@ -12,6 +12,8 @@ use crate::root::root;
 struct RemoteOptions {
     interfaces: Vec<Path>,
     mailbox: Option<LitInt>,
+    futures: Option<LitInt>,
+    has_own_supervised: bool,
     restart: Option<(LitInt, LitStr)>,
     /// The whole policy, as an expression.
     restarts: Option<Expr>,
@@ -27,11 +29,12 @@ enum Clients {
     Some(Vec<Path>),
 }
 
-pub(crate) fn derive(input: &DeriveInput) -> TokenStream {
-    implement(input).unwrap_or_else(|error| error.to_compile_error())
+/// `constants` are further items of the `impl Remote`.
+pub(crate) fn derive(input: &DeriveInput, constants: Option<TokenStream>) -> TokenStream {
+    implement(input, constants).unwrap_or_else(|error| error.to_compile_error())
 }
 
-fn implement(input: &DeriveInput) -> syn::Result<TokenStream> {
+fn implement(input: &DeriveInput, constants: Option<TokenStream>) -> syn::Result<TokenStream> {
     let mut options = RemoteOptions::default();
     for attribute in input.attrs.iter().filter(|attribute| attribute.path().is_ident("remote")) {
         attribute.parse_nested_meta(|meta| options.read(&meta))?;
@@ -47,16 +50,9 @@ fn implement(input: &DeriveInput) -> syn::Result<TokenStream> {
     let restarts = options.restarts()?;
     let (synod, ident) = (root(), &input.ident);
     let (implementation, types, conditions) = input.generics.split_for_impl();
-    Ok(quote! {
-        impl #implementation #synod::actor::Remote for #ident #types #conditions {
-            #mailbox
-            #restarts
-
-            fn serves() -> ::std::vec::Vec<#synod::actor::Served<Self>> {
-                ::std::vec![#(#served),*]
-            }
-        }
-
+    let futures = options.futures.as_ref().map(|most| quote!(const OPEN_FUTURES_MAX: usize = #most;));
+    let (has_own_restarts, has_own_supervised) = (restarts.is_some(), options.has_own_supervised);
+    let supervised = quote! {
         impl #implementation #synod::actix::Supervised for #ident #types #conditions {
             fn restarting(&mut self, _: &mut #synod::actix::Context<Self>) {
                 if let ::std::option::Option::Some(successor) = #synod::scope::take_successor::<Self>() {
@@ -64,6 +60,23 @@ fn implement(input: &DeriveInput) -> syn::Result<TokenStream> {
                 }
             }
         }
+    };
+    let supervised = (!has_own_supervised).then_some(supervised);
+    Ok(quote! {
+        impl #implementation #synod::actor::Remote for #ident #types #conditions {
+            #mailbox
+            #restarts
+            #futures
+            #constants
+            const HAS_OWN_RESTARTS: bool = #has_own_restarts;
+            const HAS_OWN_SUPERVISED: bool = #has_own_supervised;
+
+            fn serves() -> ::std::vec::Vec<#synod::actor::Served<Self>> {
+                ::std::vec![#(#served),*]
+            }
+        }
+
+        #supervised
     })
 }
 
@@ -75,6 +88,14 @@ impl RemoteOptions {
                 return Err(Error::new(mailbox.span(), "an actor without a mailbox hears nothing"));
             }
             self.mailbox = Some(mailbox);
+        } else if meta.path.is_ident("futures") {
+            let futures: LitInt = meta.value()?.parse()?;
+            if futures.base10_parse::<usize>()? == 0 {
+                return Err(Error::new(futures.span(), "write a number of futures from 1"));
+            }
+            self.futures = Some(futures);
+        } else if meta.path.is_ident("supervised") {
+            self.has_own_supervised = true;
         } else if meta.path.is_ident("restart") {
             let inside;
             parenthesized!(inside in meta.input);

@@ -5,7 +5,7 @@
 use std::any::Any;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
@@ -18,6 +18,8 @@ use super::catalogue::Catalogue;
 use super::counters::ActorCounters;
 use super::dead_letter::DeadLetter;
 use super::incarnation::CurrentIncarnation;
+use super::lifecycle::failures::ActorFailures;
+use super::lifecycle::shutdown_state::ShutdownState;
 use super::lifecycle::terminated::{Reason, Terminated};
 use super::mailbox::ask_deadlines::AskDeadlines;
 use super::mailbox::ask_table::{AskEvent, NewAsk};
@@ -29,6 +31,7 @@ use super::sending::entity_router::EntityRouterSlot;
 use super::settings::Settings;
 use crate::cluster::{
     Admission, Greetings, LinkDeadlines, LinkSendError, Links, Origin, Session, Unsent, put,
+    reply_after_messages,
 };
 use crate::env::spawn_boxed;
 use crate::error::{AskError, Cause};
@@ -54,6 +57,8 @@ pub(crate) struct Core {
     /// Told when a request with an earlier deadline than all others was entered, and at shutdown.
     pub(crate) sooner: Arc<Notify>,
     pub(crate) counters: ActorCounters,
+    pub(crate) failures: ActorFailures,
+    pub(crate) shutdown: ShutdownState,
     /// Where the next actor without a name goes.
     pub(crate) turn: AtomicUsize,
     /// The seed of the next backoff.
@@ -88,6 +93,8 @@ impl Core {
             link_deadlines: LinkDeadlines::default(),
             sooner: Arc::default(),
             counters,
+            failures: ActorFailures::default(),
+            shutdown: ShutdownState::default(),
             turn: AtomicUsize::new(0),
             entity_router: EntityRouterSlot::new(),
             transient_router: EntityRouterSlot::new(),
@@ -130,6 +137,12 @@ impl Core {
         if catch_unwind(AssertUnwindSafe(|| (self.settings.dead_letters.0)(letter))).is_err() {
             tracing::error!(node = %self.name(), "the hook for dead letters panicked");
         }
+    }
+
+    /// Reports a failed tell that never left this node.
+    pub(crate) fn local_dead_letter(&self, actor: u64, message: &str, error: AskError) {
+        let (node, message) = (self.name().clone(), message.to_owned());
+        self.dead_letter(DeadLetter { node, actor, message, error, body: None });
     }
 
     /// Counts a frame that is none.
@@ -237,8 +250,12 @@ impl Core {
             ActorWatcher::Local(sender) => drop(sender.send(terminated)),
             ActorWatcher::Remote(session, correlation) => {
                 session.shares.watches.give(1);
-                let head = Head::Reply { correlation, stream: false };
-                self.send(session, Lane::Control, head, encode_body(&terminated));
+                let (head, body) = (Head::Reply { correlation, stream: false }, encode_body(&terminated));
+                if matches!(terminated.reason, Reason::Denied | Reason::NoSuchActor | Reason::NodeDown) {
+                    self.send(session, Lane::Control, head, body);
+                } else if let Some(task) = reply_after_messages(session, head, body) {
+                    self.run(0, task);
+                }
             }
         }
     }
@@ -253,9 +270,12 @@ impl Core {
     pub(crate) fn close(&self, mailbox: &Mailbox, taken: impl IntoIterator<Item = MailboxItem>) {
         let (waiting, updates) = mailbox.close(Cause::Stopped);
         for item in taken.into_iter().chain(waiting) {
+            let mut count = 1;
             if let MailboxItem::Remote(run) = &item {
-                self.counters.waiting.dec_by(i64::from(run.messages.len()));
+                count = run.messages.len();
+                self.counters.waiting.dec_by(i64::from(count));
             }
+            self.shutdown.unfinished.fetch_add(count as usize, Ordering::Relaxed);
             // A message may panic when it is dropped. The others come back all the same, and the actor's end is told.
             let give_back = || self.give_back(mailbox, item, AskError::not_executed(Cause::Stopped));
             if catch_unwind(AssertUnwindSafe(give_back)).is_err() {
@@ -274,13 +294,9 @@ impl Core {
             MailboxItem::Local(LocalItem { ask: Some(ask), .. }) => {
                 mailbox.tell(ask, AskEvent::Failed(error))
             }
-            MailboxItem::Local(LocalItem { call, .. }) => self.dead_letter(DeadLetter {
-                node: self.name().clone(),
-                actor: mailbox.actor,
-                message: call.id().to_owned(),
-                error,
-                body: None,
-            }),
+            MailboxItem::Local(LocalItem { call, .. }) => {
+                self.local_dead_letter(mailbox.actor, call.id(), error)
+            }
             MailboxItem::Remote(run) => {
                 for mut frame in run.messages.frames() {
                     match Head::read(&mut frame) {

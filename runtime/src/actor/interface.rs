@@ -3,7 +3,6 @@
 //! `interface!` and `#[derive(Remote)]` implement these traits; they contain data, no control flow.
 
 use std::any::TypeId;
-use std::time::Duration;
 
 use actix::{Actor, Context, Supervised};
 
@@ -54,7 +53,15 @@ pub trait Remote: Actor<Context = Context<Self>> + Supervised {
     /// How many messages wait before it.
     const MAILBOX: usize = 1024;
     /// When, and how often, it is started again.
-    const RESTARTS: Restarts = Restarts::at_most(5, Duration::from_secs(10));
+    const RESTARTS: Restarts = Restarts::DEFAULT;
+    /// Maximum number of futures of its handlers that run at once. Further messages wait in the mailbox. Default: no limit.
+    const OPEN_FUTURES_MAX: usize = usize::MAX;
+    #[doc(hidden)]
+    const HAS_OWN_RESTARTS: bool = false;
+    #[doc(hidden)]
+    const HAS_OWN_SUPERVISED: bool = false;
+    #[doc(hidden)]
+    const HAS_ASYNC_METHODS: bool = false;
 
     /// The interfaces it serves.
     fn serves() -> Vec<Served<Self>>;

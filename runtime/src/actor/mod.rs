@@ -11,6 +11,7 @@ mod core;
 mod counters;
 mod dead_letter;
 pub(crate) mod discovery;
+mod error_encoding;
 mod greeting;
 mod incarnation;
 mod interface;
@@ -23,6 +24,7 @@ mod offer;
 #[cfg(test)]
 mod parked;
 mod policy;
+mod recipient;
 mod reference;
 mod registry;
 mod remote_message;
@@ -33,8 +35,11 @@ mod target;
 
 pub(crate) use self::core::Core;
 pub(crate) use discovery::lookup::answer_lookup;
+pub(crate) use lifecycle::declared::declared;
+pub(crate) use lifecycle::failures::Declaration;
 pub(crate) use lifecycle::watch::{enter_watch, leave_watch};
-pub(crate) use mailbox::queue::{Mailbox, PushedFrames};
+pub(crate) use mailbox::item::PushedFrames;
+pub(crate) use mailbox::queue::Mailbox;
 pub(crate) use mailbox::window_accounts::{AccountClosing, WindowUpdate};
 #[cfg(test)]
 pub(crate) use parked::Parked;
@@ -55,6 +60,8 @@ pub use lifecycle::factory::{Factory, Scope};
 pub use lifecycle::restarts::{Beyond, Restarts, When};
 pub use lifecycle::spawn::{SpawnError, Spawned};
 pub use lifecycle::terminated::{BondEnded, CutOff, Reason, Terminated};
+#[doc(hidden)]
+pub use mailbox::async_method::AsyncMethod;
 #[doc(hidden)]
 pub use mailbox::dispatch::Entry;
 pub use named::{NamedAsk, NamedRef};

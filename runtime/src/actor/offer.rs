@@ -4,7 +4,7 @@
 
 use std::any::{Any, TypeId};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,12 +14,14 @@ use synod_transport::{Peer, Role};
 use super::policy::Callers;
 use crate::cluster::Quarantine;
 use crate::error::AskError;
-use crate::wire::Load;
+use crate::wire::{INITIAL_BYTES, Load};
 
 /// What every actor of one type offers.
 pub(crate) struct Offer {
     pub(crate) interfaces: Vec<Offered>,
     pub(crate) limits: MailboxLimits,
+    /// Whether its actors do the program's work. They stop first, and the node waits for their open answers.
+    pub(crate) is_of_the_program: bool,
 }
 
 /// An interface of an actor.
@@ -56,6 +58,13 @@ pub(crate) struct EncodedCall {
 }
 
 impl Offer {
+    pub(crate) fn new(interfaces: Vec<Offered>, limits: MailboxLimits) -> Self {
+        // The host of transient entities holds messages that were accepted for them.
+        let is_of_the_program =
+            interfaces.iter().all(|it| !is_of_the_node(it.name) || it.name == "synod.transient");
+        Self { interfaces, limits, is_of_the_program }
+    }
+
     /// The position of an interface among those of the actor.
     pub(crate) fn position(&self, key: TypeId) -> Option<u16> {
         self.interfaces.iter().position(|offered| offered.key == key).map(|position| position as u16)
@@ -64,6 +73,12 @@ impl Offer {
     /// Whether it is one of the node's own actors, which serve other nodes.
     pub(crate) fn is_of_the_node(&self) -> bool {
         self.interfaces.iter().any(|offered| is_of_the_node(offered.name))
+    }
+
+    /// The smallest window that a manifest can have announced to a peer.
+    pub(crate) fn announced_window(&self) -> Load {
+        let windows = self.interfaces.iter().map(|offered| offered.window.load(Ordering::Relaxed));
+        Load::window(windows.min().unwrap_or(1), INITIAL_BYTES)
     }
 
     /// What quarantine means to the actor's messages.

@@ -73,6 +73,11 @@ impl<I: Interface> ActorRef<I> {
         self.destination.entity()
     }
 
+    /// `None` while the reference is unbound.
+    pub(super) fn core(&self) -> Option<&Arc<Core>> {
+        self.destination.core().ok()
+    }
+
     pub(crate) fn target(&self) -> Target {
         self.destination.target()
     }

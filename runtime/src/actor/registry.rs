@@ -205,7 +205,7 @@ mod tests {
 
     fn offer() -> Arc<Offer> {
         let limits = MailboxLimits { messages: 1, bytes: 1 };
-        Arc::new(Offer { interfaces: Vec::new(), limits })
+        Arc::new(Offer::new(Vec::new(), limits))
     }
 
     #[test]

@@ -3,34 +3,27 @@
 //! A value; a hundred of them live in one process. What a node is beyond its actors stands elsewhere.
 
 use std::any::Any;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
-use synod_macros::boxed;
-use synod_transport::{Address, CloseReason, PeerName, Role, Transport};
-use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
+use synod_transport::{Address, PeerName, Role, Transport};
 
 use super::core::Core;
 use super::dead_letter::DeadLetter;
 use super::interface::Interface;
 use super::lifecycle::terminated::Reason;
 use super::link_courier::LinkCourier;
+use super::mailbox::queue::Mailbox;
 use super::reference::ActorRef;
-use super::registry::ActorWatcher;
 use super::sending::entity_router::EntityEnvelope;
 use crate::cluster::Courier;
 use crate::env::Env;
 use crate::error::AskError;
 use crate::retry::{Backoff, Pauses};
 use crate::telemetry::{Metrics, TraceSampler};
-
-/// How often a node that goes down looks whether all has left.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The actors of one node or client. Clones are the same system.
 #[derive(Clone)]
@@ -181,24 +174,16 @@ impl ActorSystem {
         }
     }
 
-    /// Asks an actor of this node to stop; `false` when it is none, or has stopped.
+    /// Asks an actor of this node to stop; `false` when it is none, or has stopped. Its queued messages fail, unlike with [`drain`](Self::drain).
     #[must_use = "an actor of another node is not stopped"]
     pub fn stop<I: Interface>(&self, reference: &ActorRef<I>) -> bool {
-        let target = reference.target();
-        if target.node != *self.core.name() || target.incarnation != self.core.incarnation() {
-            return false;
-        }
-        self.core.registry.find(target.actor).map(|mailbox| mailbox.stop(Reason::Stopped)).is_ok()
+        self.mailbox_of(reference).map(|mailbox| mailbox.stop(Reason::Stopped)).is_some()
     }
 
     /// Ends an actor of this node without asking it, in the middle of what it waits for; `false` when it is none, or has stopped.
     #[must_use = "an actor of another node is not ended"]
     pub fn kill<I: Interface>(&self, reference: &ActorRef<I>) -> bool {
-        let target = reference.target();
-        if target.node != *self.core.name() || target.incarnation != self.core.incarnation() {
-            return false;
-        }
-        self.core.registry.find(target.actor).map(|mailbox| mailbox.kill(Reason::Killed)).is_ok()
+        self.mailbox_of(reference).map(|mailbox| mailbox.kill(Reason::Killed)).is_some()
     }
 
     /// Gives actors something to find through their scope, once: a second call changes nothing. It is found for as long as its
@@ -215,35 +200,10 @@ impl ActorSystem {
         self.core.attached.get()?.upgrade()?.downcast::<T>().ok()
     }
 
-    /// Stops all actors, sends what is still to be sent, messages on their way back among it, and closes all links; taking at most `grace` for each
-    /// of the three.
-    #[boxed]
-    pub async fn shutdown(&self, grace: Duration) {
-        let mailboxes = self.core.registry.mailboxes();
-        let children: BTreeSet<u64> =
-            mailboxes.iter().flat_map(|mailbox| mailbox.signals.children()).collect();
-        let stopped = mailboxes.into_iter().filter_map(|mailbox| {
-            let (sender, receiver) = oneshot::channel();
-            self.core.registry.watch(mailbox.actor, ActorWatcher::Local(sender), usize::MAX).ok()?;
-            // Children are stopped by their parents, in their order.
-            if !children.contains(&mailbox.actor) {
-                mailbox.stop(Reason::Shutdown);
-            }
-            Some(receiver)
-        });
-        // Actors that do not stop in time end with their arbiter.
-        let _ = timeout(grace, join_all(stopped)).await;
-        // Closing the links waits for what stands in their lanes; the rest has its place there, or waits for one.
-        let _ = timeout(grace, self.has_sent_all()).await;
-        self.transport().close(CloseReason::Shutdown, grace).await;
-        self.core.sooner.notify_one();
-    }
-
-    /// Completes when no link has a large message under way, nor an answer without room.
-    async fn has_sent_all(&self) {
-        while !self.core.links.all().iter().all(|session| session.has_sent_all()) {
-            sleep(POLL_INTERVAL).await;
-        }
+    /// The mailbox of a living actor of this node.
+    pub(crate) fn mailbox_of<I: Interface>(&self, reference: &ActorRef<I>) -> Option<Arc<Mailbox>> {
+        let target = reference.target();
+        self.core.registry.find(target.actor).ok().filter(|_| target.is_of(self.name(), self.incarnation()))
     }
 
     pub(crate) fn next_place(&self) -> usize {

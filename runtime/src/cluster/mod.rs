@@ -2,6 +2,7 @@
 //!
 //! Knows neither actors nor machines. The transport carries the bytes; `inbound` hands over what arrives.
 
+mod barrier;
 mod courier;
 mod dead_incarnations;
 mod dial_targets;
@@ -20,6 +21,7 @@ mod requests;
 mod send_error;
 mod session;
 
+pub(crate) use barrier::reply_after_messages;
 pub use courier::{Courier, Encode, Inbox, Spoken};
 pub(crate) use flow_control::flow::Flow;
 pub(crate) use flow_control::wait_queue::WaitQueue;

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use parking_lot::Mutex;
 use synod_protocols::{NodeId, SessionId};
 use synod_transport::{FrameWriter, Lane, Link, LinkError, Peer};
 use tokio::sync::Notify;
@@ -58,6 +59,8 @@ pub(crate) struct Session {
     pub(crate) manifests: Manifests,
     /// What the peer makes this node keep.
     pub(crate) shares: PeerQuotas,
+    /// Replies that wait behind a barrier.
+    pub(super) held_replies: Mutex<Vec<(Head, Bytes)>>,
     /// Answers that wait for room in their lane.
     waiting: AtomicUsize,
     /// The connection that carries the link, as machines have been told; 0 for none.
@@ -80,6 +83,7 @@ impl Session {
             cancelled: Cancelled::default(),
             manifests: Manifests::default(),
             shares: PeerQuotas::default(),
+            held_replies: Mutex::default(),
             waiting: AtomicUsize::new(0),
             carrier: AtomicU64::new(0),
             moved: Notify::new(),
@@ -380,9 +384,11 @@ impl Session {
         false
     }
 
-    /// Whether nothing large is under way, and no answer waits for room.
+    /// Whether nothing large is under way, and no answer waits.
     pub(crate) fn has_sent_all(&self) -> bool {
-        self.waiting.load(Ordering::Relaxed) == 0 && self.parcels.is_empty()
+        self.waiting.load(Ordering::Relaxed) == 0
+            && self.parcels.is_empty()
+            && self.held_replies.lock().is_empty()
     }
 
     /// An answer that waited has left, or its link is gone.

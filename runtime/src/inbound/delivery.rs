@@ -76,7 +76,11 @@ fn push_with(
     }
     // Counted before, so that what is handled at once was counted.
     core.counters.waiting.inc_by(i64::from(count));
-    let PushedFrames { opened, refused } = mailbox.push_rows(session, received, rows);
+    let PushedFrames { opened, refused } = if core.shutdown.hides(&mailbox.offer) {
+        PushedFrames::refusing(rows, Cause::Stopped)
+    } else {
+        mailbox.push_rows(session, received, rows)
+    };
     if opened {
         core.counters.accounts.inc();
         for idle in session.open_accounts.enter(mailbox.actor).into_iter().flatten() {
@@ -85,6 +89,10 @@ fn push_with(
     }
     if let Some((refused, cause)) = refused {
         core.counters.waiting.dec_by(refused.len() as i64);
+        // The peer forgets its window, so the messages that still wait earn no credit.
+        if cause == Cause::Stopped && mailbox.part(session) {
+            core.counters.accounts.dec();
+        }
         refuse_all(core, session, mailbox.actor, refused, cause);
     }
 }

@@ -8,7 +8,6 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use parking_lot::Mutex;
 use synod_macros::boxed;
 use synod_protocols::{NodeId, Timestamp};
@@ -16,13 +15,14 @@ use synod_transport::PeerName;
 use tokio::sync::OnceCell;
 
 use crate::actor::{
-    ActorRef, ActorSystem, Factory, Interface, LookupError, NamedRef, Remote, Scope, SpawnError, Spawned,
-    Terminated,
+    ActorRef, ActorSystem, Declaration, Factory, Interface, LookupError, NamedRef, Remote, Scope, SpawnError,
+    Spawned, Terminated, declared,
 };
 use crate::address::node_id;
 use crate::cluster::FormatLevel;
 use crate::driver::CreateError;
 use crate::env::Env;
+use crate::node::actor_health::ActorHealth;
 use crate::node::config::RaftConfig;
 use crate::node::drivers::Drivers;
 use crate::node::error::NodeFailure;
@@ -100,6 +100,7 @@ impl Node {
         system.attach(&attached);
         let gauges = NodeGauges::new(system.metrics());
         let (memory, services) = (OnceCell::new(), Services::default());
+        services.add(Arc::new(ActorHealth(system.clone())));
         let inner =
             NodeInner { system, drivers, memory, raft, directory, gauges, services, started, attached };
         let inner = Arc::new(inner);
@@ -161,6 +162,8 @@ impl Node {
         A: Remote,
         S: 'static,
     {
+        let name: String = name.into();
+        let factory = declared(Declaration { name: name.as_str().into(), is_permanent: false }, factory);
         self.inner.system.spawn(name, factory).await
     }
 
@@ -352,6 +355,7 @@ impl Node {
     #[doc(hidden)]
     pub fn announce_shutdown(&self) {
         self.inner.services.announce_shutdown();
+        self.inner.system.announce_shutdown();
     }
 
     /// Completes when a shutdown begins. Endless responses end then, so that the ports need not wait for them.
@@ -365,33 +369,13 @@ impl Node {
         self.inner.services.is_stopping()
     }
 
-    /// Ends the node in order: hands leadership over, lets actors and protocols finish, makes the log durable, gives the
-    /// directory back, closes the links. Each phase takes at most `grace`. What is asked of the node meanwhile is refused.
-    ///
-    /// Before these phases, it waits for [`Service::stop_serving`] of every service.
-    #[boxed]
-    pub async fn shutdown(&self, grace: Duration) {
-        self.announce_shutdown();
-        join_all(self.inner.services.all().iter().map(|service| service.stop_serving())).await;
-        tracing::info!(node = %self.name(), "shutting down: handing over to other nodes");
-        let services = self.inner.services.all();
-        // What nobody takes over in time ends with this node.
-        let _late =
-            tokio::time::timeout(grace, join_all(services.iter().map(|service| service.hand_over()))).await;
-        tracing::info!(node = %self.name(), "shutting down: flushing the log");
-        if let Some(drivers) = self.inner.drivers.as_ref().or(self.inner.memory.get()) {
-            // What is not durable by then was not acknowledged either.
-            let _late = tokio::time::timeout(grace, drivers.shutdown()).await;
-            match tokio::time::timeout(grace, drivers.close()).await {
-                Ok(Ok(())) => {}
-                Ok(Err(fault)) => {
-                    tracing::error!(node = %self.name(), %fault, "the log was not closed in order")
-                }
-                Err(_late) => tracing::error!(node = %self.name(), "the disk did not answer in time"),
-            }
-        }
-        tracing::info!(node = %self.name(), "shutting down: closing the links");
-        self.inner.system.shutdown(grace).await;
+    /// What runs protocols here, with or without a directory.
+    pub(super) fn any_drivers(&self) -> Option<&Drivers> {
+        self.drivers().or(self.inner.memory.get())
+    }
+
+    /// Ends the services. Actors no longer find the node.
+    pub(super) fn detach(&self) {
         self.inner.attached.set(None);
     }
 }

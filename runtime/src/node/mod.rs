@@ -2,6 +2,7 @@
 //!
 //! What a node does stands in the services it runs ([`crate::services`]).
 
+mod actor_health;
 mod backup_part;
 mod config;
 mod drivers;
@@ -20,6 +21,7 @@ mod profile;
 mod redis;
 mod section;
 mod service;
+mod shutdown;
 mod validation;
 mod value_errors;
 

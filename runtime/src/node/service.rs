@@ -39,6 +39,11 @@ pub trait Service: Any + Send + Sync {
         Box::pin(ready(()))
     }
 
+    /// Whether the program's actors need the service while they stop. If so, they have ended before [`Service::hand_over`].
+    fn outlasts_actors(&self) -> bool {
+        false
+    }
+
     /// Why the node is not ready for requests, if this service is the reason. Probes ask often, so answer from what the service knows.
     ///
     /// The reason is also one of the node's problems, unless its kind is [`ProblemKind::CopyBehind`].

@@ -348,6 +348,10 @@ impl Service for Stores {
         )
     }
 
+    fn outlasts_actors(&self) -> bool {
+        true
+    }
+
     fn hand_over(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.pass_on_writes().await;

@@ -369,12 +369,12 @@ fn a_large_message_that_was_not_handled_comes_back_from_a_node_that_shuts_down()
         let (a, b) = world.pair().await;
         b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
-        clerk.tell(Block { millis: 500 }).await.unwrap();
+        clerk.tell(Block { millis: 60_000 }).await.unwrap();
         clerk.tell(Echo { bytes: vec![1; 2_000_000].into() }).await.unwrap();
         b.shutdown(Duration::from_secs(5)).await;
         sleep(Duration::from_secs(10)).await;
-        let letters = world.letters();
-        let sizes: Vec<_> = letters.iter().map(|letter| letter.body.as_ref().map(Bytes::len)).collect();
+        let letters = world.letters().into_iter().filter(|it| it.error.outcome == Outcome::NotExecuted);
+        let sizes: Vec<_> = letters.map(|letter| letter.body.as_ref().map(Bytes::len)).collect();
         assert!(matches!(sizes[..], [Some(2_000_000..)]), "{sizes:?}");
     });
 }

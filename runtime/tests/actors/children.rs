@@ -322,7 +322,9 @@ fn a_kill_and_the_end_of_the_node_take_the_children_along_in_order() {
             let (told, ()) = tokio::join!(system.watch(&root), end);
             assert_eq!(told.reason, if shutdown { Reason::Shutdown } else { Reason::Killed });
             let log: Vec<String> = taken(&log).into_iter().filter(|line| line != "root stopped").collect();
-            assert_eq!(log, ["branch 2 stopped", "leaf 2 stopped", "leaf 1 stopped", "branch 1 stopped"]);
+            let mut expected = vec!["leaf 2 stopped", "leaf 1 stopped", "branch 1 stopped"];
+            expected.insert(if shutdown { 2 } else { 0 }, "branch 2 stopped");
+            assert_eq!(log, expected);
         }
     });
 }

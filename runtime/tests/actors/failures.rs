@@ -140,6 +140,8 @@ fn an_orderly_shutdown_fails_what_is_in_flight_at_once() {
         });
         assert_eq!(slow.unwrap_err().outcome, Outcome::Unknown);
         assert!(began.elapsed() < Duration::from_millis(500));
+        // The ask fails before the link closes.
+        tokio::time::sleep(Duration::from_millis(10)).await;
         let (error, took) = timed(&clerk).await;
         assert_eq!((error, took), (not_executed(Cause::Unreachable), Duration::ZERO), "it said goodbye");
     });

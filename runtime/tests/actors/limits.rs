@@ -73,7 +73,7 @@ fn watches_are_bounded_for_each_peer() {
             raw.send_head(&Head::Watch(correlation), &actor);
         }
         sleep(Duration::from_millis(10)).await;
-        let denied = |raw: &Raw| raw.answers().len();
+        let denied = |raw: &Raw| raw.answers().iter().filter(|it| !matches!(it, Head::Describe(_))).count();
         assert_eq!((denied(&raw), reached(&b, "watches")), (2, 2));
         // One that is taken back makes room, and so does one that was never entered.
         raw.send_head(&Head::Unwatch(1), &actor);
@@ -83,6 +83,13 @@ fn watches_are_bounded_for_each_peer() {
         sleep(Duration::from_millis(10)).await;
         assert_eq!((denied(&raw), reached(&b, "watches")), (3, 3));
         assert!(b.stop(&clerk));
+        sleep(Duration::from_millis(10)).await;
+        assert_eq!(denied(&raw), 3, "the end waits until the peer has read its lanes");
+        for head in raw.answers() {
+            if let Head::Describe(correlation) = head {
+                raw.send_head(&Head::Reply { correlation, stream: false }, &body(&()));
+            }
+        }
         sleep(Duration::from_millis(10)).await;
         assert_eq!(denied(&raw), 6, "the three that were entered are told of the end");
         let clerk = b.spawn("next", TestActor::default).await.unwrap().reference();

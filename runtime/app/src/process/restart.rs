@@ -16,7 +16,7 @@ const GRACE: Duration = Duration::from_secs(1);
 /// Keeps the process id and the arguments, so it needs no supervisor. Returns only if it fails.
 pub(super) async fn restart(node: &Node, reason: &str, log: &Log) -> Failure {
     tracing::error!(node = %node.name(), "restarting, because {reason}");
-    let _late = tokio::time::timeout(GRACE, node.shutdown(GRACE)).await;
+    let _late = tokio::time::timeout(GRACE, node.shutdown_with(GRACE / 20, GRACE)).await;
     log.flush();
     // A deploy may have replaced the file.
     let program = env::current_exe().ok().filter(|path| path.exists());

@@ -31,6 +31,8 @@ pub fn sections() -> Vec<&'static str> {
 
 /// How long each phase of an end may take.
 const GRACE: Duration = Duration::from_secs(2);
+/// The same for the phases that wait for the program's actors.
+const ACTOR_GRACE: Duration = Duration::from_secs(5);
 
 /// How long a node that has left still answers, so that a drain that was asked of it sees the end.
 const LINGER: Duration = Duration::from_secs(2);
@@ -93,7 +95,7 @@ fn run_logged(mut app: App, file: NodeFile, input: Input, log: &Log) -> Result<(
         let close = async {
             node.announce_shutdown();
             listeners.stop().await;
-            node.shutdown(GRACE).await;
+            node.shutdown_with(ACTOR_GRACE, GRACE).await;
         };
         tokio::select! {
             () = close => served,

@@ -144,11 +144,22 @@ impl Host<'_> {
     fn actor(&self) -> TokenStream {
         let Self { ty, hooks, options, .. } = self;
         let (synod, api, hosting) = (root(), self.api(), &options.hosting);
-        let remote = remote::derive(&parse_quote!(#[remote(#api, #(#hosting),*)] struct #ty;));
+        let has_async = self.methods.iter().any(|method| method.is_async);
+        let constants = quote!(const HAS_ASYNC_METHODS: bool = #has_async;);
+        let remote =
+            remote::derive(&parse_quote!(#[remote(#api, #(#hosting),*)] struct #ty;), Some(constants));
         let handlers = self.methods.iter().map(|method| {
             let (message, call) = (self.message(method), self.call(method, &quote!(self)));
             let (result, body) = match &method.deferred {
                 Some(future) => (quote!(#future), call),
+                None if method.is_async => {
+                    let (call, boxed) = (self.call(method, &quote!(actor)), quote!(::std::boxed::Box));
+                    let response = quote!(#synod::actor::AsyncMethod);
+                    (
+                        quote!(#response<Self, <#message as #synod::actix::Message>::Result>),
+                        quote!(#response::new(#boxed::new(move |actor: &mut Self| #boxed::pin(#call)))),
+                    )
+                }
                 None => (
                     quote!(#synod::actix::MessageResult<#message>),
                     quote!(#synod::actix::MessageResult(#call)),

@@ -15,6 +15,8 @@ use crate::json_type::doc_comment;
 /// The return types by which an actor answers later. Their last parameter is the answer.
 const DEFERRED: [&str; 3] = ["ResponseFuture", "ResponseActFuture", "AtomicResponse"];
 
+const ENTITY_CANNOT_WAIT: &str = "an entity cannot wait: `send` a message, or write an `async fn` that takes `workflow: Workflow<Self>` first";
+
 /// A method that handles a message.
 pub(super) struct Method {
     pub(super) ident: Ident,
@@ -31,6 +33,7 @@ pub(super) struct Method {
     pub(super) deferred: Option<Type>,
     /// Whether it is an `async fn` of an entity. Its message starts it, and is not in the interface.
     pub(super) is_workflow: bool,
+    pub(super) is_async: bool,
     /// Whether its return type names an error other than `StepError`, or none.
     pub(super) has_own_error: bool,
 }
@@ -82,13 +85,22 @@ impl Method {
             ReturnType::Default => parse_quote!(()),
             ReturnType::Type(_, ty) => (**ty).clone(),
         };
-        let is_workflow = signature.asyncness.is_some();
+        let is_async = signature.asyncness.is_some();
+        let is_workflow = is_async && target == Target::Entity;
+        if is_async && parameters.iter().any(|it| matches!(it, Parameter::Context)) {
+            let cure =
+                "an `async fn` has no context: remove `async`, and return `ResponseActFuture<Self, T>`";
+            return Err(Error::new_spanned(signature, cure));
+        }
         let has_own_error = !last_argument(&returned).is_some_and(|error| is_named(error, "StepError"));
         let (answer, deferred) = match (deferred_answer(&returned), target) {
             _ if is_workflow => (workflow_result(&returned, signature)?, None),
             (None, _) => (returned, None),
+            (Some(_), _) if is_async => {
+                return Err(Error::new_spanned(returned, "remove `async`, or return the answer itself"));
+            }
             (Some(answer), Target::Actor) => (answer, Some(returned)),
-            (Some(_), Target::Entity) => return Err(Error::new_spanned(returned, cannot_wait(target))),
+            (Some(_), Target::Entity) => return Err(Error::new_spanned(returned, ENTITY_CANNOT_WAIT)),
         };
         check_owned(&answer)?;
         let (ident, id) = (signature.ident.clone(), Form::of(&ours)?.id);
@@ -103,6 +115,7 @@ impl Method {
             answer,
             deferred,
             is_workflow,
+            is_async,
             has_own_error,
         })
     }
@@ -150,7 +163,9 @@ fn check_signature(target: Target, signature: &Signature) -> syn::Result<()> {
     let is_workflow = target == Target::Entity
         && matches!(signature.inputs.first(), Some(FnArg::Typed(it)) if is_named(&it.ty, "Workflow"));
     match &signature.asyncness {
-        Some(word) if !is_workflow => return Err(Error::new_spanned(word, cannot_wait(target))),
+        Some(word) if !is_workflow && target == Target::Entity => {
+            return Err(Error::new_spanned(word, ENTITY_CANNOT_WAIT));
+        }
         None if is_workflow => return Err(Error::new_spanned(signature, "write `async` before a workflow")),
         Some(_) | None => {}
     }
@@ -180,15 +195,6 @@ fn check_signature(target: Target, signature: &Signature) -> syn::Result<()> {
         }
     };
     Err(Error::new_spanned(signature, cure))
-}
-
-const fn cannot_wait(target: Target) -> &'static str {
-    match target {
-        Target::Entity => {
-            "an entity cannot wait: `send` a message, or write an `async fn` that takes `workflow: Workflow<Self>` first"
-        }
-        Target::Actor => "remove `async`, and return `ResponseFuture<T>` or `ResponseActFuture<Self, T>`",
-    }
 }
 
 fn parameter(target: Target, typed: &mut PatType) -> syn::Result<Parameter> {

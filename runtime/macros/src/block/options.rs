@@ -84,7 +84,9 @@ impl BlockOptions {
             ("transact_last", Target::Entity) => {
                 self.transact_last = Some(option.require_path_only()?.clone())
             }
-            ("mailbox" | "restart" | "restarts", Target::Actor) => self.hosting.push(option),
+            ("mailbox" | "futures" | "supervised" | "restart" | "restarts", Target::Actor) => {
+                self.hosting.push(option)
+            }
             (_, Target::Entity) => {
                 let cure = "write the kind in quotes, then `clients`, `gateway`, `transact_last`, \
                             `messages(…)` or `derive(…)`";
@@ -92,7 +94,7 @@ impl BlockOptions {
             }
             (_, Target::Actor) => {
                 let cure = "write the name in quotes, then `clients`, `messages(…)`, `derive(…)`, `mailbox = …`, \
-                            `restart(…)` or `restarts = …`";
+                            `futures = …`, `supervised`, `restart(…)` or `restarts = …`";
                 return Err(Error::new_spanned(option, cure));
             }
         }

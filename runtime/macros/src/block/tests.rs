@@ -50,7 +50,8 @@ fn a_method_that_cannot_be_a_message_names_the_cure() {
         (Target::Entity, "pub fn add(&self, #[caller] #[serde(default)] a: Principal) {}", "without other"),
         (Target::Entity, "pub fn add(&self, #[caller] a: String) {}", "caller: Principal"),
         (Target::Actor, "pub fn add(&self, #[caller] a: Principal) {}", "only an entity"),
-        (Target::Actor, "pub async fn add(&mut self) {}", "return `ResponseFuture<T>`"),
+        (Target::Actor, "pub async fn add(&self, c: &mut Context<Self>) {}", "has no context"),
+        (Target::Actor, "pub async fn add(&self) -> ResponseFuture<u8> {}", "remove `async`"),
         (Target::Actor, "pub fn new() -> u8 {}", "to another `impl` block"),
     ] {
         assert_cure(target, "\"cart\"", &format!("impl Cart {{ {method} }}"), cure);

@@ -6,7 +6,7 @@ use actix::Recipient;
 use synod_macros::boxed;
 use synod_transport::PeerName;
 
-use super::half::{half_of, hold, is_over, is_within, other_of};
+use super::half::{half_of, hold, is_over, is_within, other_of, pass_on};
 use super::messages::{Bind, Bound, Loosen, Party};
 use super::server::{Binding, BondServer, name_on};
 use super::table::{Half, HalfRequester};
@@ -93,7 +93,7 @@ impl ActorSystem {
             Bound::Gone => {
                 let other = other_of(core, &half);
                 let end = Terminated { reason: Reason::Gone, incarnation: other.incarnation };
-                mailbox.bond_ended(other.ended(end));
+                pass_on(&mailbox, other.ended(end));
                 Ok(())
             }
             Bound::Full => Err(BondError::TooMany),

@@ -11,8 +11,9 @@ use tokio::time::sleep;
 use super::messages::Bound;
 use super::table::{Half, HalfInsertion, HalfRequester};
 use crate::actor::core::Core;
-use crate::actor::lifecycle::terminated::{CutOff, Reason, Terminated};
+use crate::actor::lifecycle::terminated::{BondEnded, CutOff, Reason, Terminated};
 use crate::actor::lifecycle::watch::{end_here, end_of};
+use crate::actor::mailbox::queue::Mailbox;
 use crate::actor::registry::ActorWatcher;
 use crate::actor::target::Target;
 use crate::cluster::{Quarantine, Reachability};
@@ -62,11 +63,20 @@ pub(crate) fn hold(core: &Arc<Core>, half: Half, cut_off: CutOff, wish: HalfRequ
         let mailbox = held.registry.find(half.own).ok();
         held.bonds.end(&half, &mut loosened, || {
             if let (Some(end), Some(mailbox)) = (end, mailbox) {
-                mailbox.bond_ended(other_of(&held, &half).ended(end));
+                pass_on(&mailbox, other_of(&held, &half).ended(end));
             }
         });
     });
     Bound::Held
+}
+
+/// Tells an actor of the other one's end. One that does not listen ends too, unless that end was orderly.
+pub(super) fn pass_on(mailbox: &Mailbox, ended: BondEnded) {
+    if let Err(ended) = mailbox.signals.tell(ended)
+        && !ended.terminated.reason.is_orderly()
+    {
+        mailbox.kill(Reason::Bonded);
+    }
 }
 
 /// How the other actor ends, when it does. For one of another node this process ends when it takes another incarnation, and the bond

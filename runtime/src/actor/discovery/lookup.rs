@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -10,7 +11,7 @@ use synod_macros::boxed;
 use synod_transport::{Peer, PeerName, Refusal};
 use tokio::time::sleep;
 
-use super::messages::{LookupReply, LookupRequest, NODE};
+use super::messages::{LookupReply, LookupRequest, NODE, STOPPING};
 use super::node_search;
 use crate::actor::core::Core;
 use crate::actor::interface::Interface;
@@ -201,7 +202,10 @@ pub(crate) fn answer_lookup(core: &Core, from: &Peer, body: &[u8]) -> Option<Byt
     if question.interface == NODE {
         return Some(node_search::answer(core, from, &question));
     }
-    let told = match core.registry.named(&question.name) {
+    if question.interface == STOPPING && core.shutdown.needs_peers.load(Ordering::Relaxed) {
+        return Some(encode_body(&LookupReply::Found(0)));
+    }
+    let told = match core.registry.named(&question.name).filter(|it| !core.shutdown.hides(&it.offer)) {
         None => LookupReply::NotFound,
         Some(mailbox) => {
             match mailbox.offer.interfaces.iter().find(|offered| offered.name == question.interface) {

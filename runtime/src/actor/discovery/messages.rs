@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 /// The interface under which a node is looked for: its number stands in the place of a name. Earlier versions know of none.
 pub(crate) const NODE: &str = "synod.node";
 
+/// The interface that is found on a node while it stops its program's actors. Earlier versions never find it.
+pub(crate) const STOPPING: &str = "synod.stopping";
+
 /// What a node asks: an actor by its name, to be called by an interface.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct LookupRequest {

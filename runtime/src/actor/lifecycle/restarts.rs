@@ -47,6 +47,8 @@ pub enum Beyond {
 }
 
 impl Restarts {
+    pub(crate) const DEFAULT: Self = Self::at_most(5, Duration::from_secs(10));
+
     /// After a panic, at once, at most `most` times in any span of `within`; then the end, which escalates.
     #[must_use]
     pub const fn at_most(most: u32, within: Duration) -> Self {

@@ -6,12 +6,14 @@ use std::sync::{Arc, OnceLock};
 
 use actix::dev::channel::channel;
 use actix::{Addr, WeakAddr};
+use futures_util::FutureExt;
 use synod_transport::{Lane, Role};
 use tokio::sync::oneshot;
 
 use super::factory::{Factory, Scope};
 use super::supervisor::{Maker, Supervisor};
 use super::terminated::Reason;
+use super::watch::end_here;
 use crate::actor::catalogue::{InterfaceKey, InterfaceSlot};
 use crate::actor::core::Core;
 use crate::actor::interface::{Remote, Served, Serves};
@@ -22,7 +24,7 @@ use crate::actor::reference::ActorRef;
 use crate::actor::system::ActorSystem;
 use crate::actor::target::Target;
 use crate::address::stable_hash;
-use crate::env::{Spawner, Start};
+use crate::env::{Spawner, Start, spawn_boxed};
 use crate::wire::{Head, encode_body};
 
 /// Why an actor did not come to life; nothing of it is left.
@@ -37,7 +39,7 @@ pub enum SpawnError {
     /// Another interface of this name, or too many interfaces, are served by this node.
     #[error("another interface is called {0:?}")]
     InterfaceConflict(&'static str),
-    /// What makes the actor panicked; the text is the panic's.
+    /// The factory panicked with this text, or `started` used up the restarts at once.
     #[error("making the actor panicked: {0}")]
     Panicked(String),
     /// The actor whose child it was to be has ended, or is being started again.
@@ -181,6 +183,8 @@ impl ActorSystem {
         let kind = self.kind::<A>()?;
         let scope = self.enter(name, &kind.offer, parent)?;
         let (born, birth) = oneshot::channel();
+        // A child that fails in `started` escalates to its parent.
+        let awaits_start = parent.is_none() && kind.offer.is_of_the_program;
         let pending = PendingSpawn::new(scope.clone(), parent);
         // In this order, so that nothing is left of the actor when whoever spawns hears that its place is gone.
         let start = (pending, born);
@@ -188,7 +192,12 @@ impl ActorSystem {
             &*self.core.settings.env.spawner,
             Box::new(move || {
                 let (pending, born) = start;
-                match born.send(pending.launch(kind, factory)) {
+                let launched = pending.launch(kind, factory);
+                if awaits_start && launched.is_ok() {
+                    // This task runs after the actor's first turn.
+                    return drop(spawn_boxed(async move { drop(born.send(launched)) }));
+                }
+                match born.send(launched) {
                     // Whoever spawned has given up waiting; the actor lives all the same.
                     Ok(()) | Err(Ok(_)) => {}
                     Err(Err(panic)) => log_unawaited(type_name::<A>(), &panic),
@@ -196,10 +205,18 @@ impl ActorSystem {
             }),
         );
         match birth.await {
+            Ok(Ok(_)) if awaits_start && self.has_panicked(scope.mailbox.actor) => {
+                Err(SpawnError::Panicked("in `started`, more often than its restarts allow".to_owned()))
+            }
             Ok(Ok(born)) => Ok(Spawned { scope, born, address: OnceLock::new() }),
             Ok(Err(panic)) => Err(SpawnError::Panicked(panic)),
             Err(_) => Err(SpawnError::NoPlace),
         }
+    }
+
+    fn has_panicked(&self, actor: u64) -> bool {
+        self.core.registry.find(actor).is_err()
+            && end_here(&self.core, actor).now_or_never().is_some_and(|end| end.reason == Reason::Panicked)
     }
 
     /// Enters a new actor into the registry, and among the children of its parent.
@@ -233,7 +250,7 @@ impl ActorSystem {
         let interfaces = served.iter().map(|served| self.offer(served)).collect::<Result<_, _>>()?;
         let limits = MailboxLimits { messages: A::MAILBOX, bytes: settings.limits.feed_bytes_max };
         let tables = served.into_iter().map(|served| served.entries).collect();
-        let kind = Arc::new(ActorType { offer: Arc::new(Offer { interfaces, limits }), tables });
+        let kind = Arc::new(ActorType { offer: Arc::new(Offer::new(interfaces, limits)), tables });
         catalogue.keep_kind::<A>(kind.clone());
         Ok(kind)
     }
@@ -285,7 +302,9 @@ impl PendingSpawn {
         mut make: Maker<A>,
     ) -> Result<WeakAddr<A>, String> {
         let Some(source) = &self.source else { unreachable!("it is launched once") };
-        let made = catch_unwind(AssertUnwindSafe(|| make(&source.scope)));
+        let made = catch_unwind(AssertUnwindSafe(|| {
+            (make(&source.scope), A::HAS_ASYNC_METHODS.then(|| Box::new(make(&source.scope))))
+        }));
         let actor = made.map_err(|panic| text_of(&*panic))?;
         let Some(source) = self.source.take() else { unreachable!("it was there") };
         let (supervisor, address) = Supervisor::start(source, kind, actor, make, self.parent);

@@ -4,29 +4,33 @@
 //! poll; what the panicking message left of its batch is handled by the successor, after the policy's wait. Before an actor is
 //! started again or ends, its children are stopped.
 
+use std::any::Any;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{self, Poll};
-use std::time::Duration;
 
 use actix::dev::ContextFut;
 use actix::dev::channel::channel;
 use actix::{ActorContext, ActorState, Addr, AsyncContext, Context, WeakAddr};
 use synod_protocols::prng::Prng;
-use tokio::time::{Sleep, sleep};
+use tokio::time::sleep;
 
 use super::child_shutdown::ChildShutdown;
 use super::factory::Scope;
-use super::restarts::{History, When};
+use super::failures::PAUSE;
+use super::phase::{Next, Phase, StoppingChildren};
+use super::restarts::{History, Restarts, When};
 use super::terminated::Reason;
 use crate::actor::interface::Remote;
 use crate::actor::mailbox::actor_type::ActorType;
+use crate::actor::mailbox::open_answers::AnswerProgress;
 use crate::actor::mailbox::pump::{Pump, PumpSource};
 use crate::actor::mailbox::signals::Leaving;
-use crate::scope::with_successor;
+use crate::error::Cause;
+use crate::scope::{replace_spare, with_successor};
 
 /// Makes the actor, at first and before each restart.
 pub(crate) type Maker<A> = Box<dyn FnMut(&Scope) -> A>;
@@ -37,36 +41,13 @@ pub(crate) struct Supervisor<A: Remote> {
     actor: Option<ContextFut<A, Context<A>>>,
     source: Rc<PumpSource>,
     make: Maker<A>,
+    /// The instance that fills the context while an `async fn` has the actor.
+    spare: Option<Box<A>>,
     /// The actor of this node whose child it is.
     parent: Option<u64>,
     /// There is one from the first fall on.
     history: Option<Box<History>>,
     phase: Phase,
-}
-
-/// What the actor is at.
-enum Phase {
-    Running,
-    /// It does nothing any more, and its children are stopped.
-    Parting(Box<StoppingChildren>),
-    /// It has fallen, for this reason, and waits to be started again, if it has to wait.
-    Resting(Reason, Option<Pin<Box<Sleep>>>),
-}
-
-/// The end of an actor's children, and what comes after it.
-struct StoppingChildren {
-    next: Next,
-    shutdown: ChildShutdown,
-}
-
-/// What becomes of an actor without children.
-#[derive(Clone, Copy)]
-enum Next {
-    /// It fell for this reason, and is started again after this wait.
-    Restart(Reason, Duration),
-    End(Reason),
-    /// It ends for this reason, and takes its parent along.
-    Escalation(Reason),
 }
 
 /// How many messages wait in an actor's actix mailbox before senders that heed it wait too: actix's own default.
@@ -80,7 +61,7 @@ impl<A: Remote> Supervisor<A> {
     pub(crate) fn start(
         source: PumpSource,
         kind: Arc<ActorType<A>>,
-        actor: A,
+        (actor, spare): (A, Option<Box<A>>),
         make: Maker<A>,
         parent: Option<u64>,
     ) -> (Self, WeakAddr<A>) {
@@ -92,14 +73,21 @@ impl<A: Remote> Supervisor<A> {
         ctx.spawn(Pump::new(source.clone(), kind));
         source.core().counters.actors.inc();
         let actor = Some(ctx.into_future(actor));
-        (Self { actor, source, make, parent, history: None, phase: Phase::Running }, address)
+        (Self { actor, source, make, spare, parent, history: None, phase: Phase::Running }, address)
     }
 
     /// Lets the actor run until it has nothing to do.
     fn run(&mut self, task: &mut task::Context<'_>) -> Poll<()> {
         let Some(actor) = &mut self.actor else { return Poll::Ready(()) };
         self.source.listening.set(false);
-        match catch_unwind(AssertUnwindSafe(|| Pin::new(&mut *actor).poll(task))) {
+        if A::HAS_ASYNC_METHODS {
+            replace_spare(self.spare.take().map(|spare| spare as Box<dyn Any>));
+        }
+        let polled = catch_unwind(AssertUnwindSafe(|| Pin::new(&mut *actor).poll(task)));
+        if A::HAS_ASYNC_METHODS {
+            self.spare = replace_spare(None).and_then(|spare| spare.downcast().ok());
+        }
+        match polled {
             Ok(_) if self.source.panicked.take() => {
                 self.report("panicked");
                 self.fall(Reason::Panicked);
@@ -112,8 +100,9 @@ impl<A: Remote> Supervisor<A> {
                 return Poll::Pending;
             }
             Ok(Poll::Ready(())) => {
-                let leaving = self.source.mailbox().signals.take_leaving();
-                let leaving = leaving.unwrap_or(Leaving { reason: Reason::Stopped, asked: false });
+                let signals = &self.source.mailbox().signals;
+                let reason = signals.drained().unwrap_or(Reason::Stopped);
+                let leaving = signals.take_leaving().unwrap_or(Leaving { reason, asked: false });
                 if leaving.asked || A::RESTARTS.when != When::Ended {
                     self.part(Next::End(leaving.reason));
                 } else {
@@ -121,6 +110,7 @@ impl<A: Remote> Supervisor<A> {
                 }
             }
             Err(_) => {
+                self.source.open.end_context(Cause::Panicked);
                 // One that has refused to stop runs again, and falls like any other.
                 let leaves = actor.ctx().state() != ActorState::Running;
                 let leaving = self.source.mailbox().signals.take_leaving();
@@ -138,17 +128,46 @@ impl<A: Remote> Supervisor<A> {
         Poll::Ready(())
     }
 
+    /// Delivers the answers that are ready. Ready if the actor has to be polled again.
+    fn answer(&mut self, task: &mut task::Context<'_>) -> Poll<()> {
+        if !self.source.mailbox().signals.has_open_answers() {
+            return Poll::Pending;
+        }
+        let was_saturated = self.source.is_saturated::<A>();
+        match self.source.open.poll(self.source.mailbox(), task) {
+            AnswerProgress::Panicked => {
+                self.report("panicked in a future");
+                self.fall(Reason::Panicked);
+                return Poll::Ready(());
+            }
+            AnswerProgress::Ended if was_saturated => task.waker().wake_by_ref(),
+            AnswerProgress::Ended | AnswerProgress::Nothing => {}
+        }
+        Poll::Pending
+    }
+
     /// The actor fell: it is started again, or has fallen too often.
     fn fall(&mut self, reason: Reason) {
         let (core, mailbox) = (self.source.core(), self.source.mailbox());
+        if mailbox.signals.drained().is_some() {
+            return self.part(Next::End(reason));
+        }
         let allowed = A::RESTARTS;
-        let wait = if allowed.when == When::Never {
+        let mut wait = if allowed.when == When::Never {
             None
         } else {
             let rng = || Prng::fork(core.settings.env.seed ^ WAITS, mailbox.actor);
             let history = self.history.get_or_insert_with(|| Box::new(History::new(rng())));
             history.ended(core.now(), &allowed)
         };
+        if wait.is_none()
+            && !A::HAS_OWN_RESTARTS
+            && allowed == Restarts::DEFAULT
+            && let Some(declaration) = mailbox.signals.declaration().filter(|it| it.is_permanent)
+        {
+            core.failures.paused(&declaration, core.now());
+            (self.history, wait) = (None, Some(PAUSE));
+        }
         self.part(match wait {
             Some(wait) => Next::Restart(reason, wait),
             None if allowed.escalates() => Next::Escalation(reason),
@@ -158,6 +177,7 @@ impl<A: Remote> Supervisor<A> {
 
     /// Takes leave of the children, if there are any, before what comes next.
     fn part(&mut self, next: Next) {
+        self.source.open.end_context(Cause::Cancelled);
         if self.source.mailbox().signals.close_family() {
             self.go_on(next);
         } else {
@@ -214,6 +234,7 @@ impl<A: Remote> Supervisor<A> {
             return Poll::Ready(());
         }
         if wait.as_mut().is_some_and(|wait| wait.as_mut().poll(task).is_pending()) {
+            self.source.mailbox().park(task.waker());
             return Poll::Pending;
         }
         let fallen = *fallen;
@@ -228,10 +249,15 @@ impl<A: Remote> Supervisor<A> {
         self.source.mailbox().signals.open_family();
         // The maker may panic as well, and so may the old actor when it is dropped: each is one more fall.
         let restarted = catch_unwind(AssertUnwindSafe(|| {
-            let successor = (self.make)(&self.source.scope);
+            if A::HAS_ASYNC_METHODS && self.spare.is_none() {
+                self.spare = Some(Box::new((self.make)(&self.source.scope)));
+            }
             // An actor without an address is not started again.
             let _address = running.address();
-            with_successor(successor, || running.restart())
+            if A::HAS_OWN_SUPERVISED {
+                return running.restart();
+            }
+            with_successor((self.make)(&self.source.scope), || running.restart())
         }));
         match restarted {
             Ok(true) => {
@@ -273,7 +299,11 @@ impl<A: Remote> Supervisor<A> {
     }
 
     fn end(&mut self, reason: Reason, escalates: bool) {
-        let Some(actor) = self.actor.take() else { return };
+        let Some(mut actor) = self.actor.take() else { return };
+        if A::HAS_ASYNC_METHODS && self.spare.is_none() {
+            // `stopping` must not save the state of the spare.
+            actor.ctx().terminate();
+        }
         // First: one that refuses to stop runs once more while it is dropped, and is to find nothing to handle.
         self.source.give_back();
         // An actor that is dropped while it runs is told that it stops, and may panic on hearing so.
@@ -281,6 +311,13 @@ impl<A: Remote> Supervisor<A> {
             self.report("panicked while it stopped");
         }
         let (core, mailbox) = (self.source.core(), self.source.mailbox());
+        if reason == Reason::Shutdown && core.shutdown.closed.initialized() {
+            self.source.open.cancel();
+        }
+        self.source.open.detach();
+        if let Some(declaration) = mailbox.signals.declaration() {
+            core.failures.ended(&declaration, reason, core.now());
+        }
         mailbox.signals.close();
         core.counters.actors.dec();
         core.terminate(mailbox.actor, reason);
@@ -314,7 +351,10 @@ impl<A: Remote> Future for Supervisor<A> {
                 Phase::Resting(..) => this.rest(task),
             };
             // A signal may have come before the task was kept for it.
-            if done.is_pending() && !this.source.mailbox().signals.is_urgent() {
+            if done.is_pending()
+                && this.answer(task).is_pending()
+                && !this.source.mailbox().signals.is_urgent()
+            {
                 return Poll::Pending;
             }
         }
@@ -333,6 +373,7 @@ impl<A: Remote> Drop for Supervisor<A> {
                 child.stop(Reason::Shutdown);
             }
         }
+        self.source.open.cancel();
         self.end(Reason::Shutdown, false);
     }
 }

@@ -11,26 +11,30 @@ use actix::dev::MessageResponse;
 use actix::{Actor, Context, Handler, Message, MessageResult};
 use bytes::Bytes;
 use serde::Serialize;
-use synod_transport::{FrameWriter, Lane, Role};
-use tokio::sync::oneshot::{self, error::TryRecvError};
+use synod_transport::{Lane, Role};
+use tokio::sync::oneshot::error::TryRecvError;
 
 use super::ask_table::{AskEvent, AskId};
+use super::deferred::{Answering, Deferred, Executor};
 use super::item::LocalItem;
 use super::local_message::{LocalCall, known};
+use super::open_answers::{OpenAnswers, Requester};
 use super::queue::Mailbox;
+use super::reply_path::ReplyPath;
 use super::traced_response::keep_in_span;
 use crate::actor::bonds::messages::is_genuine;
 use crate::actor::core::Core;
-use crate::actor::dead_letter::DeadLetter;
 use crate::actor::offer::EncodedAsk;
 use crate::actor::remote_message::RemoteMessage;
 use crate::actor::sending::local_ask::ask_encoded;
-use crate::cluster::{LinkSendError, Session, put_value};
+use crate::cluster::Session;
 use crate::error::{AskError, Cause};
 use crate::scope::DecodeRefusals;
 use crate::telemetry::{TraceContext, TraceSampler, TraceSpan};
-use crate::wire::slice::slice_of_field;
-use crate::wire::{Call, Decoder, Encodable, Form, Head, Schema, SharedSlice, gather};
+use crate::wire::{Call, Decoder, Form, Head, Schema, SharedSlice};
+
+/// A tell up to this size is copied while its future runs, so that it does not keep its receive buffer in memory.
+const COPY_BYTES_MAX: usize = 16 << 10;
 
 /// What a panic leaves behind.
 pub(crate) type Panic = Box<dyn Any + Send>;
@@ -53,7 +57,8 @@ pub(crate) type RemoteEntry<A> =
 /// What an entry finds around the actor.
 pub(crate) struct DispatchContext<'a> {
     pub(crate) core: &'a Arc<Core>,
-    pub(crate) mailbox: &'a Mailbox,
+    pub(crate) mailbox: &'a Arc<Mailbox>,
+    pub(crate) open: &'a OpenAnswers,
 }
 
 /// A message of another node.
@@ -96,7 +101,12 @@ where
     let mut call = known::<M>(call);
     let Some(ask) = ask else {
         let (message, parent) = call.take_message();
-        return tell(actor, ctx, message, parent).map(|()| None).inspect_err(|_| around.panicked(M::ID));
+        if let Some(later) =
+            tell(actor, ctx, around, message, parent).inspect_err(|_| around.panicked(M::ID))?
+        {
+            around.keep_open(Requester::LocalTell(M::ID), later.then(drop));
+        }
+        return Ok(None);
     };
     if !around.mailbox.is_awaited(ask) {
         // The asker has given up; as in actix, what was not begun is not done.
@@ -111,9 +121,18 @@ where
             *call = LocalCall::Answer(answer);
             AskEvent::Answered(call)
         }
-        Response::Later(receiver) => {
-            *call = LocalCall::Later(receiver);
+        Response::Later(later) if !around.mailbox.offer.is_of_the_program => {
+            *call = LocalCall::Later(later.receiver);
             AskEvent::Begun(call)
+        }
+        Response::Later(later) => {
+            let mailbox = around.mailbox.clone();
+            let deliver = move |answer| {
+                *call = LocalCall::Answer(answer);
+                mailbox.tell(ask, AskEvent::Answered(call));
+            };
+            around.keep_open(Requester::LocalAsk(ask), later.then(deliver));
+            return Ok(None);
         }
         Response::Never => AskEvent::Failed(AskError::unknown(Cause::Cancelled)),
     };
@@ -149,14 +168,22 @@ where
     let parent = arrival.parent(core);
     let panicked = |_: &Panic| arrival.refuse(core, AskError::unknown(Cause::Panicked));
     let Head::Ask(correlation, call) = &arrival.head else {
-        return tell(actor, ctx, message, parent).inspect_err(panicked);
+        if let Some(later) = tell(actor, ctx, around, message, parent).inspect_err(panicked)? {
+            around.keep_open(arrival.requester(), later.then(drop));
+        }
+        return Ok(());
     };
     let Some(answering) = arrival.admit(core, *correlation, call) else { return Ok(()) };
     let response = ask(actor, ctx, message, parent).inspect_err(panicked)?;
     match response {
         Response::Ready(result) => answering.give(core, &result),
         Response::Never => answering.fail(core, AskError::unknown(Cause::Cancelled)),
-        Response::Later(receiver) => answering.give_later(core.clone(), receiver),
+        Response::Later(later) if !around.mailbox.offer.is_of_the_program => {
+            answering.give_later(core.clone(), later.receiver)
+        }
+        Response::Later(later) => {
+            around.keep_open(arrival.requester(), later.then(answering.delivery(core.clone())))
+        }
     }
     Ok(())
 }
@@ -165,17 +192,26 @@ impl DispatchContext<'_> {
     /// Reports a local tell whose handler panicked.
     #[cold]
     fn panicked(&self, message: &str) {
-        self.core.dead_letter(DeadLetter {
-            node: self.core.name().clone(),
-            actor: self.mailbox.actor,
-            message: message.to_owned(),
-            error: AskError::unknown(Cause::Panicked),
-            body: None,
-        });
+        self.core.local_dead_letter(self.mailbox.actor, message, AskError::unknown(Cause::Panicked));
+    }
+
+    fn keep_open(&self, requester: Requester, answering: (Answering, Executor)) {
+        self.open.add(self.core, self.mailbox, requester, answering);
     }
 }
 
 impl RemoteDelivery<'_> {
+    fn requester(&self) -> Requester {
+        let body = if matches!(self.head, Head::Ask(..)) {
+            Bytes::new()
+        } else if self.body.bytes.len() <= COPY_BYTES_MAX {
+            Bytes::copy_from_slice(self.body.bytes)
+        } else {
+            self.body.keep()
+        };
+        Requester::Remote(self.session.clone(), self.head.clone(), body)
+    }
+
     #[cold]
     fn refuse(&self, core: &Arc<Core>, error: AskError) {
         core.refuse(self.session, &self.head, &self.body.keep(), error);
@@ -238,23 +274,44 @@ where
 fn tell<A, M>(
     actor: &mut A,
     ctx: &mut Context<A>,
+    around: &DispatchContext<'_>,
     message: M,
     parent: Option<TraceContext>,
-) -> Result<(), Panic>
+) -> Result<Option<Deferred<M::Result>>, Panic>
 where
     A: Actor<Context = Context<A>> + Handler<M>,
     M: RemoteMessage,
 {
     // After a panic the actor is replaced by a new one, so nobody sees it half changed.
-    catch_unwind(AssertUnwindSafe(|| handle::<A, M>(actor, ctx, message, parent).handle(ctx, None)))
+    catch_unwind(AssertUnwindSafe(|| {
+        let response = at_once::<M, _>(handle::<A, M>(actor, ctx, message, parent)).err()?;
+        if !around.mailbox.offer.is_of_the_program {
+            response.handle(ctx, None);
+            return None;
+        }
+        match Response::from(Deferred::of::<A, M, _>(response, ctx)) {
+            Response::Later(later) => Some(later),
+            Response::Ready(_) | Response::Never => None,
+        }
+    }))
 }
 
 /// What a handler's response is for somebody who has asked.
 enum Response<R> {
     Ready(R),
-    Later(oneshot::Receiver<R>),
+    Later(Deferred<R>),
     /// The handler has let go of whom to answer.
     Never,
+}
+
+impl<R> From<Deferred<R>> for Response<R> {
+    fn from(mut later: Deferred<R>) -> Self {
+        match later.receiver.try_recv() {
+            Ok(answer) => Self::Ready(answer),
+            Err(TryRecvError::Empty) => Self::Later(later),
+            Err(TryRecvError::Closed) => Self::Never,
+        }
+    }
 }
 
 /// Has a message handled that wants an answer.
@@ -273,13 +330,7 @@ where
             Ok(answer) => return Response::Ready(answer),
             Err(response) => response,
         };
-        let (sender, mut receiver) = oneshot::channel();
-        response.handle(ctx, Some(sender));
-        match receiver.try_recv() {
-            Ok(answer) => Response::Ready(answer),
-            Err(TryRecvError::Empty) => Response::Later(receiver),
-            Err(TryRecvError::Closed) => Response::Never,
-        }
+        Deferred::of::<A, M, _>(response, ctx).into()
     }))
 }
 
@@ -294,64 +345,4 @@ fn at_once<M: Message + 'static, T: 'static>(response: T) -> Result<M::Result, T
         return Ok(result.0);
     }
     Err(response.expect("nobody has taken it"))
-}
-
-/// The way back of one remote ask.
-struct ReplyPath {
-    session: Arc<Session>,
-    correlation: u64,
-    lane: Lane,
-    form: Form,
-    /// Whether the actor goes on with its turn, and sends all answers of it together.
-    within_turn: bool,
-}
-
-impl ReplyPath {
-    fn give(self, core: &Core, result: &dyn Encodable) {
-        let correlation = self.correlation;
-        let head = Head::Reply { correlation, stream: false };
-        // A `Serialize` that panics spoils this answer and nothing else: the actor has done its work.
-        let sent = catch_unwind(AssertUnwindSafe(|| {
-            let body = &mut |out: &mut FrameWriter| put_value(result, self.form, out, slice_of_field);
-            if self.within_turn {
-                self.session.hold(self.lane, &head, body)
-            } else {
-                self.session.send(self.lane, &head, body)
-            }
-        }));
-        match sent.unwrap_or(Err(LinkSendError::Encode)) {
-            // A link that is gone has failed the ask at the other end, and answers have no window.
-            Ok(()) | Err(LinkSendError::Closed | LinkSendError::Exhausted | LinkSendError::Gone) => {}
-            Err(LinkSendError::Encode) => self.fail(core, AskError::unknown(Cause::Encode)),
-            // Large fields are not copied: they would be in memory twice for as long as the link is slow.
-            Err(LinkSendError::Full | LinkSendError::TooLarge) => {
-                match gather(result, self.form, slice_of_field) {
-                    Err(_) => self.fail(core, AskError::unknown(Cause::Encode)),
-                    Ok(body) if body.len() > core.settings.limits.message_bytes_max => {
-                        self.fail(core, AskError::unknown(Cause::TooLarge));
-                    }
-                    Ok(body) => core.send_later(self.session, self.lane, head, body),
-                }
-            }
-        }
-    }
-
-    /// Spawns the task that waits for the answer. Its type depends on the answer alone, so that messages share its code.
-    fn give_later<R: Serialize + 'static>(self, core: Arc<Core>, receiver: oneshot::Receiver<R>) {
-        let session = self.session.clone();
-        session.shares.asks.add(1);
-        let answering = Self { within_turn: false, ..self };
-        actix_rt::spawn(async move {
-            match receiver.await {
-                Ok(result) => answering.give(&core, &result),
-                Err(_) => answering.fail(&core, AskError::unknown(Cause::Cancelled)),
-            }
-            session.shares.asks.give(1);
-        });
-    }
-
-    fn fail(self, core: &Core, error: AskError) {
-        let head = Head::Failure { correlation: self.correlation, error };
-        core.send(self.session, self.lane, head, Bytes::new());
-    }
 }

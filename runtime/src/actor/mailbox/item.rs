@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use synod_protocols::Timestamp;
 
 use super::ask_table::AskId;
 use super::local_message::LocalMessage;
 use crate::cluster::Session;
-use crate::wire::{FrameRows, Load};
+use crate::error::Cause;
+use crate::wire::{FrameRow, FrameRows, Load};
 
 /// What waits in a mailbox.
 pub(crate) enum MailboxItem {
@@ -33,6 +35,23 @@ pub(crate) struct RemoteRun {
     pub(crate) session: Arc<Session>,
     pub(crate) received: Timestamp,
     pub(crate) messages: FrameRows,
+}
+
+/// A message that was not taken, and why.
+pub(crate) type RefusedItem = (LocalItem, Cause);
+
+/// What became of frames that came.
+pub(crate) struct PushedFrames {
+    /// Whether the mailbox keeps account of the link from here on.
+    pub(crate) opened: bool,
+    /// Those that are refused, and why.
+    pub(crate) refused: Option<(Vec<Bytes>, Cause)>,
+}
+
+impl PushedFrames {
+    pub(crate) fn refusing(rows: Vec<FrameRow>, cause: Cause) -> Self {
+        Self { opened: false, refused: Some((rows.into_iter().flat_map(FrameRow::frames).collect(), cause)) }
+    }
 }
 
 /// What a pump has taken out for good.

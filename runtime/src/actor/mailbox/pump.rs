@@ -21,8 +21,10 @@ use super::actor_type::ActorType;
 use super::ask_table::{AskEvent, AskId};
 use super::dispatch::{DispatchContext, Entry, Panic, RemoteDelivery};
 use super::item::{LocalItem, MailboxItem, RemoteRun, Spent};
+use super::open_answers::OpenAnswers;
 use super::queue::Mailbox;
 use crate::actor::core::Core;
+use crate::actor::interface::Remote;
 use crate::actor::lifecycle::factory::Scope;
 use crate::actor::sending::remote_request::alone;
 use crate::cluster::Session;
@@ -42,6 +44,7 @@ pub(crate) struct PumpSource {
     pub(crate) listening: Cell<bool>,
     /// A handler of this actor panicked, and nothing of it may run any more.
     pub(crate) panicked: Cell<bool>,
+    pub(crate) open: OpenAnswers,
 }
 
 /// What an actor needs that has had messages.
@@ -61,7 +64,7 @@ pub(crate) struct Pump<A: Actor<Context = Context<A>>> {
     kind: Arc<ActorType<A>>,
 }
 
-struct PumpTurn<'a, A: Actor<Context = Context<A>>> {
+struct PumpTurn<'a, A: Remote> {
     source: &'a PumpSource,
     kind: &'a ActorType<A>,
     buffers: Option<Box<PumpBuffers>>,
@@ -73,7 +76,13 @@ struct PumpTurn<'a, A: Actor<Context = Context<A>>> {
 
 impl PumpSource {
     pub(crate) fn new(scope: Scope) -> Self {
-        Self { scope, buffers: Cell::default(), listening: Cell::new(false), panicked: Cell::new(false) }
+        Self {
+            scope,
+            buffers: Cell::default(),
+            listening: Cell::new(false),
+            panicked: Cell::new(false),
+            open: OpenAnswers::default(),
+        }
     }
 
     pub(crate) fn core(&self) -> &Arc<Core> {
@@ -90,8 +99,13 @@ impl PumpSource {
         self.core().close(self.mailbox(), taken.into_iter().flatten());
     }
 
+    /// Whether the next message has to wait for the end of an open future.
+    pub(crate) fn is_saturated<A: Remote>(&self) -> bool {
+        A::OPEN_FUTURES_MAX < usize::MAX && self.open.len() >= A::OPEN_FUTURES_MAX.max(1)
+    }
+
     fn around(&self) -> DispatchContext<'_> {
-        DispatchContext { core: self.core(), mailbox: self.mailbox() }
+        DispatchContext { core: self.core(), mailbox: self.mailbox(), open: &self.open }
     }
 }
 
@@ -108,7 +122,7 @@ impl<A: Actor<Context = Context<A>>> Pump<A> {
     }
 }
 
-impl<A: Actor<Context = Context<A>>> ActorFuture<A> for Pump<A> {
+impl<A: Remote> ActorFuture<A> for Pump<A> {
     type Output = ();
 
     fn poll(
@@ -126,6 +140,13 @@ impl<A: Actor<Context = Context<A>>> ActorFuture<A> for Pump<A> {
         while !ctx.waiting() && turn.left > 0 {
             if mailbox.signals.take_stop() {
                 ctx.stop();
+                break;
+            }
+            if source.is_saturated::<A>() {
+                mailbox.signals.keep(task.waker());
+                if mailbox.signals.wants_stop() {
+                    continue;
+                }
                 break;
             }
             if turn.is_empty() && !turn.pull(task.waker()) {
@@ -162,10 +183,14 @@ impl<A: Actor<Context = Context<A>>> ActorFuture<A> for Pump<A> {
     }
 }
 
-impl<A: Actor<Context = Context<A>>> PumpTurn<'_, A> {
+impl<A: Remote> PumpTurn<'_, A> {
+    fn goes_on(&self, ctx: &Context<A>) -> bool {
+        self.left > 0 && !ctx.waiting() && !self.source.is_saturated::<A>()
+    }
+
     /// Handles what was taken, until the turn is over or the actor waits. What is left stays for the next one.
     fn run(&mut self, actor: &mut A, ctx: &mut Context<A>) -> Result<(), Panic> {
-        while self.left > 0 && !ctx.waiting() {
+        while self.goes_on(ctx) {
             let Some(item) = self.buffers.as_mut().and_then(|buffers| buffers.batch.pop_front()) else {
                 break;
             };
@@ -174,7 +199,7 @@ impl<A: Actor<Context = Context<A>>> PumpTurn<'_, A> {
                 MailboxItem::Remote(mut run) => {
                     let (mut handled, mut load) = (Ok(()), Load::default());
                     let RemoteRun { session, received, messages } = &mut *run;
-                    while handled.is_ok() && self.left > 0 && !ctx.waiting() {
+                    while handled.is_ok() && self.goes_on(ctx) {
                         let Some(frame) = messages.next() else { break };
                         load += Load::of(frame.bytes.len());
                         handled = self.remote(actor, ctx, session, *received, frame);
@@ -303,7 +328,7 @@ impl<A: Actor<Context = Context<A>>> PumpTurn<'_, A> {
     }
 }
 
-impl<A: Actor<Context = Context<A>>> Drop for PumpTurn<'_, A> {
+impl<A: Remote> Drop for PumpTurn<'_, A> {
     /// What is left stays for the next turn, or for a successor.
     fn drop(&mut self) {
         if let Some((ask, event)) = self.last.take() {

@@ -6,23 +6,21 @@
 use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::Waker;
 
-use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use synod_protocols::Timestamp;
 use synod_transport::Peer;
 
 use super::ask_table::{AskEvent, AskId, AskTable, NewAsk};
-use super::item::{LocalItem, MailboxItem, RemoteRun, Spent};
+use super::item::{LocalItem, MailboxItem, PushedFrames, RefusedItem, RemoteRun, Spent};
 use super::signals::Signals;
 use super::window_accounts::{AccountClosing, WindowAccounts, WindowUpdate};
-use crate::actor::lifecycle::terminated::{BondEnded, Reason};
+use crate::actor::lifecycle::terminated::Reason;
 use crate::actor::offer::{MailboxLimits, Offer};
 use crate::cluster::{Session, WaitQueue};
 use crate::error::Cause;
-use crate::wire::{FrameRow, FrameRows, INITIAL_BYTES, Load};
+use crate::wire::{FrameRow, FrameRows};
 
 /// As many deliveries wait in the memory in which they came. An actor that keeps up has fewer before it.
 const WHOLE_MAX: usize = 8;
@@ -37,24 +35,16 @@ pub(crate) struct Mailbox {
     state: Mutex<State>,
 }
 
-/// A message that was not taken, and why.
-pub(crate) type RefusedItem = (LocalItem, Cause);
-
-/// What became of frames that came.
-pub(crate) struct PushedFrames {
-    /// Whether the mailbox keeps account of the link from here on.
-    pub(crate) opened: bool,
-    /// Those that are refused, and why.
-    pub(crate) refused: Option<(Vec<Bytes>, Cause)>,
-}
-
 #[derive(Default)]
 struct State {
     queue: VecDeque<MailboxItem>,
     /// Messages and bytes in the queue and in the pump's hands.
     messages: u32,
     bytes: usize,
+    /// Set while the actor waits for its next message.
     waker: Option<Waker>,
+    /// Whether the actor had work at the last [`Mailbox::take_activity`], or got a local message since.
+    was_active: bool,
     closed: Option<Cause>,
     /// Not there before there was one.
     known: Option<Box<MailboxSenders>>,
@@ -152,6 +142,7 @@ impl Mailbox {
             return Err((item, cause));
         }
         let entered = enter(&mut state, &mut item);
+        state.was_active = true;
         state.messages += 1;
         state.bytes += item.size as usize;
         state.queue.push_back(MailboxItem::Local(item));
@@ -208,11 +199,10 @@ impl Mailbox {
         let mut guard = self.state.lock();
         let state = &mut *guard;
         if let Some(cause) = state.closed {
-            let refused = rows.into_iter().flat_map(FrameRow::frames).collect();
-            return PushedFrames { opened: false, refused: Some((refused, cause)) };
+            return PushedFrames::refusing(rows, cause);
         }
         let window_accounts = &mut state.known.get_or_insert_default().window_accounts;
-        let opened = window_accounts.open(session, || self.announced());
+        let opened = window_accounts.open(session, || self.offer.announced_window());
         let (taken, refused) = window_accounts.admit(session, rows, self.offer.limits.window());
         if !taken.is_empty() {
             let waits = state.queue.len() >= WHOLE_MAX;
@@ -224,12 +214,6 @@ impl Mailbox {
             wake(guard);
         }
         PushedFrames { opened, refused: (!refused.is_empty()).then_some((refused, Cause::MailboxFull)) }
-    }
-
-    /// The least that a peer can have been told of the window by a manifest.
-    fn announced(&self) -> Load {
-        let windows = self.offer.interfaces.iter().map(|offered| offered.window.load(Ordering::Relaxed));
-        Load::window(windows.min().unwrap_or(1), INITIAL_BYTES)
     }
 
     /// Frees the room of messages of this node that were taken out, and lets everything that waits be taken; `false` when nothing
@@ -280,6 +264,28 @@ impl Mailbox {
         self.state.lock().known.as_mut().is_some_and(|known| known.window_accounts.part(session))
     }
 
+    /// Whether the actor waits for its next message, and has no open answer.
+    pub(crate) fn is_idle(&self) -> bool {
+        let state = self.state.lock();
+        state.messages == 0 && state.waker.is_some() && !self.signals.has_open_answers()
+    }
+
+    /// Whether the actor had work at any moment since the last call.
+    pub(crate) fn take_activity(&self) -> bool {
+        let is_active = !self.is_idle();
+        mem::replace(&mut self.state.lock().was_active, is_active) || is_active
+    }
+
+    /// The actor waits for its restart, and is idle unless it has messages.
+    pub(crate) fn park(&self, task: &Waker) {
+        self.state.lock().waker = Some(task.clone());
+    }
+
+    /// Refuses further messages. Those that wait stay for the actor.
+    pub(crate) fn seal(&self) {
+        self.state.lock().refuse(Cause::Stopped);
+    }
+
     /// Asks the actor to stop; what waits is given back by whoever closes the mailbox.
     pub(crate) fn stop(&self, reason: Reason) {
         self.signals.stop(reason);
@@ -292,15 +298,6 @@ impl Mailbox {
         wake(self.state.lock());
     }
 
-    /// Another actor has ended to which this one is bound: it is told if it listens, else ended unless all was in order.
-    pub(crate) fn bond_ended(&self, ended: BondEnded) {
-        if let Err(ended) = self.signals.tell(ended)
-            && !ended.terminated.reason.is_orderly()
-        {
-            self.kill(Reason::Bonded);
-        }
-    }
-
     /// Ends the actor without asking it; what waits is given back by whoever closes the mailbox.
     pub(crate) fn kill(&self, reason: Reason) {
         self.signals.kill(reason);
@@ -310,17 +307,21 @@ impl Mailbox {
     /// Takes nothing more; gives what waited, and what peers are to be told.
     pub(crate) fn close(&self, cause: Cause) -> (VecDeque<MailboxItem>, Vec<WindowUpdate>) {
         let mut state = self.state.lock();
-        state.closed.get_or_insert(cause);
+        state.refuse(cause);
         state.waker = None;
-        if let Some(line) = state.line() {
-            line.admit(usize::MAX);
-        }
         let updates = state.known.as_mut().map(|known| known.window_accounts.end());
         (mem::take(&mut state.queue), updates.unwrap_or_default())
     }
 }
 
 impl State {
+    fn refuse(&mut self, cause: Cause) {
+        self.closed.get_or_insert(cause);
+        if let Some(line) = self.line() {
+            line.admit(usize::MAX);
+        }
+    }
+
     fn known(&mut self) -> &mut MailboxSenders {
         self.known.get_or_insert_default()
     }
@@ -406,7 +407,7 @@ mod tests {
 
     fn mailbox(messages: usize) -> Mailbox {
         let limits = MailboxLimits { messages, bytes: 100 };
-        Mailbox::new(1, Arc::new(Offer { interfaces: Vec::new(), limits }))
+        Mailbox::new(1, Arc::new(Offer::new(Vec::new(), limits)))
     }
 
     fn item(size: u32) -> LocalItem {

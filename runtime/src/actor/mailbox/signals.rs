@@ -9,6 +9,7 @@ use std::task::Waker;
 
 use parking_lot::Mutex;
 
+use crate::actor::lifecycle::failures::Declaration;
 use crate::actor::lifecycle::terminated::{BondEnded, Reason};
 
 const STOP: u8 = 1;
@@ -16,6 +17,7 @@ const KILL: u8 = 2;
 const LEAVING: u8 = 4;
 const FALL: u8 = 8;
 const ABANDONED: u8 = 16;
+const OPEN_ANSWERS: u8 = 32;
 
 /// The signals to one actor.
 #[derive(Default)]
@@ -44,6 +46,9 @@ struct State {
     childless: bool,
     /// Who hears of the ends of those to which the actor is bound.
     listener: Option<BondListener>,
+    declaration: Option<Declaration>,
+    /// Set once a drain has asked the actor to stop.
+    drain: Option<Reason>,
 }
 
 /// Passes on what an actor is to hear.
@@ -118,6 +123,39 @@ impl Signals {
     /// Whether anybody ever has.
     pub(crate) fn has_abandoned_asks(&self) -> bool {
         self.with(ABANDONED).is_some()
+    }
+
+    pub(crate) fn note_open_answers(&self) {
+        self.sent().flags.fetch_or(OPEN_ANSWERS, Ordering::Release);
+    }
+
+    pub(crate) fn clear_open_answers(&self) {
+        if let Some(sent) = self.with(OPEN_ANSWERS) {
+            sent.flags.fetch_and(!OPEN_ANSWERS, Ordering::Release);
+        }
+    }
+
+    /// Whether a future that a handler returned still runs.
+    pub(crate) fn has_open_answers(&self) -> bool {
+        self.with(OPEN_ANSWERS).is_some()
+    }
+
+    pub(crate) fn declare(&self, declaration: Declaration) {
+        self.sent().state.lock().declaration = Some(declaration);
+    }
+
+    pub(crate) fn declaration(&self) -> Option<Declaration> {
+        self.sent.get()?.state.lock().declaration.clone()
+    }
+
+    /// Notes that a drain asks the actor to stop. Returns `false` if one has done so before.
+    pub(crate) fn note_drained(&self, reason: Reason) -> bool {
+        self.sent().state.lock().drain.replace(reason).is_none()
+    }
+
+    /// Why a drain has asked the actor to stop.
+    pub(crate) fn drained(&self) -> Option<Reason> {
+        self.sent.get()?.state.lock().drain
     }
 
     /// The actor stops by itself, and says why.

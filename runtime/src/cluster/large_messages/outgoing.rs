@@ -96,6 +96,18 @@ impl OutgoingParcels {
         self.state.lock().open.is_empty()
     }
 
+    /// Completes when those that are under way now are settled.
+    pub(crate) async fn until_settled(&self) {
+        let last = self.state.lock().last;
+        loop {
+            let settled = self.settled.notified();
+            if self.state.lock().open.range(..=last).next().is_none() {
+                return;
+            }
+            settled.await;
+        }
+    }
+
     /// The peer has it, or it will not be taken. Gives the request that fails with it.
     pub(crate) fn settle(&self, number: u64, settled: ParcelResult) -> Option<u64> {
         let found = {

@@ -116,6 +116,10 @@ impl Caches {
 impl Service for Caches {}
 
 impl Service for HostedCache {
+    fn outlasts_actors(&self) -> bool {
+        true
+    }
+
     fn hand_over(&self) -> BoxFuture<'_, ()> {
         // If this fails, the others remove the node when it is down.
         Box::pin(async { timeout(DEADLINE, withdraw(&self.engine, &self.cluster)).await.unwrap_or_default() })

@@ -312,6 +312,10 @@ impl EntityRouter for Pools {
 }
 
 impl Service for Pools {
+    fn outlasts_actors(&self) -> bool {
+        true
+    }
+
     fn hand_over(&self) -> BoxFuture<'_, ()> {
         self.stop();
         Box::pin(ready(()))

@@ -187,6 +187,10 @@ impl Leaseholder {
 }
 
 impl Service for Leaseholder {
+    fn outlasts_actors(&self) -> bool {
+        true
+    }
+
     /// Gives up all that the node owns at once, after singletons have ended.
     fn hand_over(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {

@@ -44,6 +44,7 @@ pub(super) async fn campaign(
         let claimed = tokio::select! {
             biased;
             () = holder.leaving() => return,
+            _ = holder.system.core.shutdown.closed.wait() => return,
             claimed = holder.claim_in_turn(&key, async |vacancy| share.turn(known.unwrap_or(vacancy)).await) => claimed,
         };
         let (claim, permit) = match claimed {

@@ -36,7 +36,7 @@ const ROOM_POLL_INTERVAL: Duration = Duration::from_millis(1);
 pub struct TransientOptions {
     /// Maximum number on this node. Messages to further ones fail with `MailboxFull`. Default 100,000.
     pub awake_max: usize,
-    /// How long one lives without a message. Default 2 minutes.
+    /// How long one lives without a message or an open answer. Default 2 minutes.
     pub idle: Duration,
 }
 
@@ -186,7 +186,8 @@ impl<I: Interface> KindHost<I> {
         let TransientKind { system, options, hosts, .. } = &*self.kind;
         let (now, mut hosts) = (Instant::now(), hosts.lock());
         self.entities.borrow_mut().retain(|id, entity| {
-            if Rc::strong_count(&entity.actor) > 1 {
+            let has_work = system.mailbox_of(&entity.actor).is_some_and(|mailbox| !mailbox.is_idle());
+            if has_work || Rc::strong_count(&entity.actor) > 1 {
                 entity.used = now;
             }
             let is_elsewhere = hosts.owner(id).is_some_and(|host| host.node() != system.name());

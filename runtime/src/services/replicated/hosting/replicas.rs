@@ -317,6 +317,10 @@ impl Service for Replicas {
         })
     }
 
+    fn outlasts_actors(&self) -> bool {
+        true
+    }
+
     fn hand_over(&self) -> BoxFuture<'_, ()> {
         let hand_over = move |service: String| async move { self.yield_leadership(&service).await };
         Box::pin(futures_util::stream::iter(self.services()).for_each_concurrent(HANDOVERS_MAX, hand_over))

@@ -1,0 +1,42 @@
+//! Spawns the actors whose failure is a problem of their node.
+
+use super::factory::{Factory, Scope};
+use super::failures::Declaration;
+use super::spawn::{SpawnError, Spawned};
+use crate::actor::interface::Remote;
+use crate::actor::system::ActorSystem;
+
+impl ActorSystem {
+    /// As [`ActorSystem::spawn`], for `App::actor`. Without its own `Restarts`, the actor never ends by panics.
+    ///
+    /// # Errors
+    /// [`SpawnError`].
+    #[doc(hidden)]
+    pub async fn spawn_permanent<A: Remote, S: 'static>(
+        &self,
+        name: &str,
+        factory: impl Factory<A, S>,
+    ) -> Result<Spawned<A>, SpawnError> {
+        self.spawn(name, declared(Declaration { name: name.into(), is_permanent: true }, factory)).await
+    }
+}
+
+/// A factory that declares its actor before that can fail.
+pub(crate) fn declared<F>(declaration: Declaration, factory: F) -> DeclaringFactory<F> {
+    DeclaringFactory { declaration: Some(declaration), factory }
+}
+
+pub(crate) struct DeclaringFactory<F> {
+    declaration: Option<Declaration>,
+    factory: F,
+}
+
+impl<A, S, F: Factory<A, S>> Factory<A, (Declaration, S)> for DeclaringFactory<F> {
+    fn make(&mut self, scope: &Scope) -> A {
+        if let Some(declaration) = self.declaration.take() {
+            scope.system.core.failures.clear(&declaration.name);
+            scope.mailbox.signals.declare(declaration);
+        }
+        self.factory.make(scope)
+    }
+}

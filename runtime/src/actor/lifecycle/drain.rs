@@ -1,0 +1,200 @@
+//! Stops actors after the work that they accepted: one on request, or all of the program at a shutdown.
+//!
+//! It polls their mailboxes, so that a message pays nothing for it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, join_all};
+use synod_macros::boxed;
+use synod_transport::CloseReason;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::spawn::Spawned;
+use super::terminated::Reason;
+use super::watch::end_here;
+use crate::actor::core::Core;
+use crate::actor::discovery::messages::{LookupReply, LookupRequest, STOPPING};
+use crate::actor::interface::{Interface, Remote};
+use crate::actor::mailbox::queue::Mailbox;
+use crate::actor::reference::ActorRef;
+use crate::actor::sending::route::request;
+use crate::actor::system::ActorSystem;
+use crate::cluster::Session;
+use crate::wire::{Head, decode, encode_body};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// How long a killed actor may take to return its messages. Only a blocked thread takes longer.
+const KILL_TIMEOUT: Duration = Duration::from_millis(100);
+const PEER_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a peer may take beyond two round trips to answer whether it stops.
+const PEER_TIMEOUT: Duration = Duration::from_millis(100);
+
+impl<A: Remote> Spawned<A> {
+    /// As [`ActorSystem::drain`].
+    pub fn drain(&self) {
+        begin_drain(&self.scope.system.core, self.scope.mailbox.clone());
+    }
+}
+
+impl ActorSystem {
+    /// Stops an actor of this node after its queued messages and open answers. Further messages fail with `Stopped`, not executed.
+    /// Its children are drained before it stops. There is no time limit: [`watch`](Self::watch) it, and [`kill`](Self::kill) it if need be.
+    ///
+    /// Returns `false` if the actor is on another node, or has stopped.
+    #[must_use = "an actor of another node is not drained"]
+    pub fn drain<I: Interface>(&self, reference: &ActorRef<I>) -> bool {
+        self.mailbox_of(reference).map(|mailbox| begin_drain(&self.core, mailbox)).is_some()
+    }
+
+    /// Lets the actors finish what they accepted, stops them, sends what is left and closes the links. Each step takes at most `grace`.
+    #[boxed]
+    pub async fn shutdown(&self, grace: Duration) {
+        self.stop_program_actors(grace).await;
+        self.close(grace).await;
+    }
+
+    /// Asks the peers that stop at the same time to wait for the program's actors on this node.
+    pub(crate) fn announce_shutdown(&self) {
+        self.core.shutdown.needs_peers.store(!program_actors(&self.core).is_empty(), Relaxed);
+    }
+
+    /// Gives the program's actors `grace` to finish their work, and `grace` to stop.
+    #[boxed]
+    pub(crate) async fn stop_program_actors(&self, grace: Duration) {
+        let core = &*self.core;
+        let _again = core.shutdown.closed.set(());
+        core.shutdown.unfinished.store(0, Relaxed);
+        // Local messages still pass, because accepted work may need other actors.
+        let _late = timeout(grace, until_quiet(core)).await;
+        let began = Instant::now();
+        let trees =
+            roots(program_actors(core)).into_iter().map(|root| drain_tree(core, root, Reason::Shutdown));
+        let _late = timeout(grace / 2, join_all(trees)).await;
+        // An actor with too much work still has time to save its state.
+        let left = grace.saturating_sub(began.elapsed());
+        end_all(core, program_actors(core), left, |it| stop_once(it, Reason::Shutdown)).await;
+        let stubborn = program_actors(core);
+        let killed_actors = stubborn.len();
+        end_all(core, stubborn, grace.min(KILL_TIMEOUT), |it| it.kill(Reason::Shutdown)).await;
+        let messages = core.shutdown.unfinished.load(Relaxed) + core.shutdown.detached_answers.load(Relaxed);
+        if messages + killed_actors > 0 {
+            tracing::warn!(node = %core.name(), messages, killed_actors, "shutting down: actors left work unfinished");
+        }
+        core.shutdown.needs_peers.store(false, Relaxed);
+    }
+
+    /// Completes when no linked member is stopping its program's actors.
+    #[boxed]
+    pub(crate) async fn wait_for_stopping_peers(&self) {
+        let wait = |peer| async move {
+            while is_stopping(&self.core, &peer).await {
+                sleep(PEER_POLL_INTERVAL).await;
+            }
+        };
+        join_all(self.core.links.members().into_iter().map(wait)).await;
+    }
+
+    /// Stops the remaining actors, and closes the links.
+    #[boxed]
+    pub(crate) async fn close(&self, grace: Duration) {
+        let core = &*self.core;
+        // Parents stop their children. Actors that do not stop in time end with their thread.
+        end_all(core, roots(core.registry.mailboxes()), grace, |it| it.stop(Reason::Shutdown)).await;
+        let sent = async {
+            while !core.links.all().iter().all(|session| session.has_sent_all()) {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        // Closing the links waits only for the frames in their lanes.
+        let _late = timeout(grace, sent).await;
+        self.transport().close(CloseReason::Shutdown, grace).await;
+        core.sooner.notify_one();
+    }
+}
+
+fn begin_drain(core: &Arc<Core>, mailbox: Arc<Mailbox>) {
+    mailbox.seal();
+    let shared = core.clone();
+    core.run(0, async move {
+        // Its messages may need its children.
+        until_idle(&shared, &mailbox).await;
+        drain_tree(&shared, mailbox, Reason::Stopped).await;
+    });
+}
+
+fn program_actors(core: &Core) -> Vec<Arc<Mailbox>> {
+    core.registry.mailboxes().into_iter().filter(|it| it.offer.is_of_the_program).collect()
+}
+
+fn roots(mut actors: Vec<Arc<Mailbox>>) -> Vec<Arc<Mailbox>> {
+    let children: BTreeSet<u64> = actors.iter().flat_map(|it| it.signals.children()).collect();
+    actors.retain(|it| !children.contains(&it.actor));
+    actors
+}
+
+/// Completes after a moment at which all actors of the program were idle.
+async fn until_quiet(core: &Core) {
+    let was_active = || {
+        let actors = program_actors(core).iter().filter(|it| it.take_activity()).count();
+        actors + core.shutdown.detached_answers.load(Relaxed) > 0
+    };
+    loop {
+        // One pass could miss a message to an actor that it has passed.
+        was_active();
+        if !was_active() {
+            return;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Drains the children from the youngest to the eldest, and then the actor.
+fn drain_tree(core: &Core, mailbox: Arc<Mailbox>, reason: Reason) -> BoxFuture<'_, ()> {
+    Box::pin(async move {
+        for child in mailbox.signals.children().into_iter().rev() {
+            if let Ok(child) = core.registry.find(child) {
+                drain_tree(core, child, Reason::Shutdown).await;
+            }
+        }
+        mailbox.seal();
+        until_idle(core, &mailbox).await;
+        stop_once(&mailbox, reason);
+        end_here(core, mailbox.actor).await;
+    })
+}
+
+async fn until_idle(core: &Core, mailbox: &Mailbox) {
+    while !mailbox.is_idle() && core.registry.find(mailbox.actor).is_ok() {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// A second request would interrupt an actor that saves its state.
+fn stop_once(mailbox: &Mailbox, reason: Reason) {
+    mailbox.seal();
+    if mailbox.signals.note_drained(reason) {
+        mailbox.stop(reason);
+    }
+}
+
+async fn end_all(core: &Core, actors: Vec<Arc<Mailbox>>, limit: Duration, signal: fn(&Mailbox)) {
+    actors.iter().for_each(|it| signal(it));
+    let ended = async {
+        for mailbox in actors {
+            end_here(core, mailbox.actor).await;
+        }
+    };
+    let _late = timeout(limit, ended).await;
+}
+
+async fn is_stopping(core: &Core, peer: &Arc<Session>) -> bool {
+    let question = encode_body(&LookupRequest { name: STOPPING.to_owned(), interface: STOPPING.to_owned() });
+    let deadline = core.deadline(PEER_TIMEOUT + 2 * peer.link().round_trip());
+    let answer = request(core, peer, Head::Lookup, question, deadline).await;
+    answer.is_ok_and(|body| {
+        matches!(decode(&body, core.settings.limits.message_bytes_max), Ok(LookupReply::Found(_)))
+    })
+}

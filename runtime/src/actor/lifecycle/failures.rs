@@ -1,0 +1,61 @@
+//! The failures of a program's actors that the node reports as problems.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use synod_protocols::Timestamp;
+
+use super::terminated::Reason;
+
+/// How long a permanent actor pauses when it has used up the default restarts.
+pub(super) const PAUSE: Duration = Duration::from_secs(1);
+/// How long a pause is reported.
+const PAUSE_REPORT_TIME: Duration = Duration::from_secs(60);
+/// How long the end of an actor is reported that the program may not need any more.
+const END_REPORT_TIME: Duration = Duration::from_secs(600);
+/// Maximum number of reports. Permanent actors are reported beyond it.
+const REPORTS_MAX: usize = 16;
+
+/// How the program has named an actor.
+#[derive(Clone)]
+pub(crate) struct Declaration {
+    pub(crate) name: Arc<str>,
+    /// Whether the actor is to run as long as its node.
+    pub(crate) is_permanent: bool,
+}
+
+/// The text and the expiry of each report, by the actor's name.
+#[derive(Default)]
+pub(crate) struct ActorFailures(Mutex<BTreeMap<Arc<str>, (String, Timestamp)>>);
+
+impl ActorFailures {
+    pub(crate) fn texts(&self, now: Timestamp) -> Vec<String> {
+        self.0.lock().values().filter(|(_, until)| now < *until).map(|(text, _)| text.clone()).collect()
+    }
+
+    pub(super) fn paused(&self, actor: &Declaration, now: Timestamp) {
+        self.report(actor, "keeps failing, and restarts after pauses", now, now.after(PAUSE_REPORT_TIME));
+    }
+
+    pub(super) fn ended(&self, actor: &Declaration, reason: Reason, now: Timestamp) {
+        if matches!(reason, Reason::Panicked | Reason::Escalated | Reason::Bonded) {
+            let until = if actor.is_permanent { Timestamp::NEVER } else { now.after(END_REPORT_TIME) };
+            self.report(actor, &format!("has ended ({}), and does not restart", reason.as_str()), now, until);
+        }
+    }
+
+    pub(super) fn clear(&self, name: &str) {
+        self.0.lock().remove(name);
+    }
+
+    fn report(&self, actor: &Declaration, what: &str, now: Timestamp, until: Timestamp) {
+        let mut reports = self.0.lock();
+        reports.retain(|_, (_, until)| now < *until);
+        if actor.is_permanent || reports.len() < REPORTS_MAX {
+            let text = format!("the actor {} {what}: see the node's log", actor.name);
+            reports.insert(actor.name.clone(), (text, until));
+        }
+    }
+}

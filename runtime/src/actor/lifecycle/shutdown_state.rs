@@ -1,0 +1,26 @@
+//! How far the shutdown of an actor system has come.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+
+use tokio::sync::SetOnce;
+
+use crate::actor::offer::Offer;
+
+#[derive(Default)]
+pub(crate) struct ShutdownState {
+    /// A shutdown has begun, and actors of the program may still need other nodes.
+    pub(crate) needs_peers: AtomicBool,
+    /// Set when the program's actors take no more messages from other nodes.
+    pub(crate) closed: SetOnce<()>,
+    /// The number of open answers whose actors have ended.
+    pub(crate) detached_answers: AtomicUsize,
+    /// Counts the messages that were accepted and not completed.
+    pub(crate) unfinished: AtomicUsize,
+}
+
+impl ShutdownState {
+    /// Whether such an actor has stopped, as other nodes see it.
+    pub(crate) fn hides(&self, offer: &Offer) -> bool {
+        offer.is_of_the_program && self.closed.initialized()
+    }
+}

@@ -1,0 +1,175 @@
+//! The ends of plain actors on whole nodes, in simulation.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use synod::prelude::*;
+use synod::protocols::prng::Prng;
+use synod::services::kv::{Call, Put};
+use synod::services::transient::TransientOptions;
+use synod::sim::{Boot, SimCluster, for_each_seed};
+use tokio::time::timeout;
+
+use crate::actors::worker::*;
+
+const NAMES: [&str; 3] = ["a", "b", "c"];
+
+/// Writes to the first map when it is asked to stop.
+struct Saver(Option<Node>, Arc<Mutex<Vec<bool>>>);
+
+#[actor("test.saver", restarts = Restarts::at_most(5, GRACE).always())]
+impl Saver {
+    pub(crate) async fn work(&self) {
+        pause(2_000).await;
+    }
+
+    fn stopping(&mut self, context: &mut Context<Self>) -> Running {
+        let Some(node) = self.0.take() else { return Running::Stop };
+        let save =
+            async move { node.cluster().unwrap().map().put(Put::new("count", "7"), Call::default()).await };
+        context.wait(save.into_actor(self).map(|saved, saver, context| {
+            saver.1.lock().push(saved.is_ok());
+            context.stop();
+        }));
+        Running::Continue
+    }
+}
+
+async fn founder(boot: Boot) -> Result<Node, Box<dyn Error>> {
+    let node = boot.builder().start().await?;
+    Cluster::found(&node, boot.names()).await?;
+    Ok(node)
+}
+
+#[test]
+fn an_actor_saves_while_all_voters_stop() {
+    SimCluster::run(1, &NAMES, founder, async |cluster| {
+        let nodes = join_all(NAMES.map(|name| cluster.node(name))).await;
+        let saves = Arc::<Mutex<Vec<bool>>>::default();
+        let shared = saves.clone();
+        let saver =
+            nodes[0].spawn("saver", move |scope: &Scope| Saver(Node::of(scope), shared.clone())).await;
+        let saver = SaverRef::from(saver.unwrap().reference());
+        pause(2_000).await;
+        saver.work().tell().await.unwrap();
+        join_all(nodes.iter().map(|node| node.shutdown(GRACE))).await;
+        assert_eq!(*saves.lock(), [true]);
+        assert_eq!(nodes[0].watch(&saver).await.reason, Reason::Shutdown);
+    });
+}
+
+#[test]
+fn an_idle_node_waits_for_no_grace() {
+    SimCluster::run(1, &NAMES, founder, async |cluster| {
+        let node = cluster.node("a").await;
+        Worker::default().spawn(node.system(), "worker").await;
+        pause(3_000).await;
+        timeout(GRACE / 10, node.shutdown(GRACE)).await.unwrap();
+    });
+}
+
+#[test]
+fn a_busy_transient_entity_outlasts_its_idle_time_and_a_shutdown() {
+    SimCluster::run(1, &["a"], founder, async |cluster| {
+        let (node, worker) = (cluster.node("a").await, Worker::default());
+        let options = TransientOptions { idle: Duration::from_secs(1), ..TransientOptions::default() };
+        let made = worker.clone();
+        node.host_transient::<WorkerApi, _>("job", options, move |_| made.clone()).await.unwrap();
+        let tell_all = async |ms| {
+            for style in STYLES.repeat(2) {
+                let entity = WorkerRef::from(node.transient("job", &format!("{style:?}")).unwrap());
+                style.tell(&entity, 0, ms).await.unwrap();
+            }
+        };
+        tell_all(4_000).await;
+        pause(13_000).await;
+        assert_eq!((worker.done.lock().len(), worker.stops.lock().len()), (8, 4));
+        tell_all(1_000).await;
+        pause(100).await;
+        node.shutdown(GRACE).await;
+        assert_eq!(worker.done.lock().len(), 16);
+    });
+}
+
+#[test]
+fn the_end_of_an_actor_comes_after_its_messages() {
+    let start = |boot: Boot| boot.builder().start();
+    SimCluster::run(1, &["a", "b"], start, async |cluster| {
+        let (a, b, worker) = (cluster.node("a").await, cluster.node("b").await, Worker::default());
+        let sink = worker.spawn(b.system(), "sink").await;
+        pause(1_000).await;
+        let small = vec![vec![1_000; 50]; 8];
+        for sizes in small.into_iter().chain([vec![512 << 10; 4], vec![4 << 20, 1]]) {
+            let source = Worker::default().spawn(a.system(), "source").await.seen_from(b.system());
+            tokio::join!(b.watch(&source), async {
+                source.send_and_stop(sink.clone(), sizes.clone()).tell().await.unwrap();
+            });
+            sink.take(Bytes::new()).await.unwrap();
+            assert_eq!(worker.done.lock().drain(..).count(), sizes.len() + 1);
+        }
+    });
+}
+
+/// What the senders were told, by the ids of the jobs.
+#[derive(Default)]
+struct Outcomes {
+    told: BTreeSet<u64>,
+    answered: BTreeSet<u64>,
+}
+
+/// Sends one generated job. The node `a` does not stop, so it sees each outcome.
+async fn send_job(seed: u64, id: u64, workers: &[[WorkerRef; 2]], outcomes: &RefCell<Outcomes>) {
+    let mut rng = Prng::fork(seed, id);
+    let [first, second] = &workers[rng.below(2) as usize];
+    let (style, ms) = (STYLES[rng.below(4) as usize], rng.below(40));
+    pause(rng.below(400)).await;
+    let answer = match rng.below(5) {
+        0 => first.pass_on(second.clone(), id).await.map(|inner| inner.expect("its node still works")),
+        1 | 2 => style.ask(first, id, ms).await,
+        _ => {
+            let told = style.tell(first, id, ms).await;
+            return outcomes.borrow_mut().told.extend(told.map(|()| id));
+        }
+    };
+    assert_ne!(answer.map_err(|it| it.outcome), Err(Outcome::Unknown), "job {id}: {answer:?}");
+    outcomes.borrow_mut().answered.extend(answer.map(|()| id));
+}
+
+#[test]
+fn each_accepted_message_is_handled_or_a_dead_letter() {
+    for_each_seed(0..4, |seed| {
+        let letters = Arc::<Mutex<Vec<DeadLetter>>>::default();
+        let shared = letters.clone();
+        let hook = DeadLetterHook(Arc::new(move |letter| shared.lock().push(letter)));
+        let start = move |boot: Boot| boot.builder().dead_letters(hook.clone()).start();
+        SimCluster::run(seed, &NAMES, start, async |cluster| {
+            let (nodes, worker) = (join_all(NAMES.map(|name| cluster.node(name))).await, Worker::default());
+            let (mut workers, outcomes, mut rng) = (Vec::new(), RefCell::default(), Prng::new(seed));
+            for node in &nodes[1..] {
+                let pair =
+                    [worker.spawn(node.system(), "first").await, worker.spawn(node.system(), "second").await];
+                workers.push(pair.map(|it| it.seen_from(nodes[0].system())));
+            }
+            pause(1_000).await;
+            let stop = async |node: &Node, after_ms| {
+                pause(after_ms).await;
+                node.shutdown(GRACE).await;
+            };
+            let jobs = join_all((0..200).map(|id| send_job(seed, id, &workers, &outcomes)));
+            tokio::join!(jobs, stop(&nodes[1], rng.below(400)), stop(&nodes[2], 100 + rng.below(400)));
+            pause(10_000).await;
+
+            let (Outcomes { told, answered }, letters) = (outcomes.take(), letters.lock());
+            let done: BTreeSet<u64> = worker.done.lock().iter().copied().collect();
+            assert_eq!(done.len(), worker.done.lock().len(), "a job ran twice");
+            assert!(!answered.is_empty());
+            assert_eq!(&done - &told, answered);
+            assert_eq!((&told - &done).len(), letters.len(), "{letters:?}");
+        });
+    });
+}
