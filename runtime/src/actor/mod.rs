@@ -36,7 +36,7 @@ mod target;
 pub(crate) use self::core::Core;
 pub(crate) use discovery::lookup::answer_lookup;
 pub(crate) use lifecycle::declared::declared;
-pub(crate) use lifecycle::failures::Declaration;
+pub(crate) use lifecycle::failures::DeclaredActor;
 pub(crate) use lifecycle::watch::{enter_watch, leave_watch};
 pub(crate) use mailbox::item::PushedFrames;
 pub(crate) use mailbox::queue::Mailbox;

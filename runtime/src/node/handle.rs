@@ -15,8 +15,8 @@ use synod_transport::PeerName;
 use tokio::sync::OnceCell;
 
 use crate::actor::{
-    ActorRef, ActorSystem, Declaration, Factory, Interface, LookupError, NamedRef, Remote, Scope, SpawnError,
-    Spawned, Terminated, declared,
+    ActorRef, ActorSystem, DeclaredActor, Factory, Interface, LookupError, NamedRef, Remote, Scope,
+    SpawnError, Spawned, Terminated, declared,
 };
 use crate::address::node_id;
 use crate::cluster::FormatLevel;
@@ -163,7 +163,7 @@ impl Node {
         S: 'static,
     {
         let name: String = name.into();
-        let factory = declared(Declaration { name: name.as_str().into(), is_permanent: false }, factory);
+        let factory = declared(DeclaredActor { name: name.as_str().into(), is_permanent: false }, factory);
         self.inner.system.spawn(name, factory).await
     }
 

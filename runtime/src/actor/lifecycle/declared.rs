@@ -1,7 +1,7 @@
 //! Spawns the actors whose failure is a problem of their node.
 
 use super::factory::{Factory, Scope};
-use super::failures::Declaration;
+use super::failures::DeclaredActor;
 use super::spawn::{SpawnError, Spawned};
 use crate::actor::interface::Remote;
 use crate::actor::system::ActorSystem;
@@ -17,21 +17,21 @@ impl ActorSystem {
         name: &str,
         factory: impl Factory<A, S>,
     ) -> Result<Spawned<A>, SpawnError> {
-        self.spawn(name, declared(Declaration { name: name.into(), is_permanent: true }, factory)).await
+        self.spawn(name, declared(DeclaredActor { name: name.into(), is_permanent: true }, factory)).await
     }
 }
 
 /// A factory that declares its actor before that can fail.
-pub(crate) fn declared<F>(declaration: Declaration, factory: F) -> DeclaringFactory<F> {
+pub(crate) fn declared<F>(declaration: DeclaredActor, factory: F) -> DeclaringFactory<F> {
     DeclaringFactory { declaration: Some(declaration), factory }
 }
 
 pub(crate) struct DeclaringFactory<F> {
-    declaration: Option<Declaration>,
+    declaration: Option<DeclaredActor>,
     factory: F,
 }
 
-impl<A, S, F: Factory<A, S>> Factory<A, (Declaration, S)> for DeclaringFactory<F> {
+impl<A, S, F: Factory<A, S>> Factory<A, (DeclaredActor, S)> for DeclaringFactory<F> {
     fn make(&mut self, scope: &Scope) -> A {
         if let Some(declaration) = self.declaration.take() {
             scope.system.core.failures.clear(&declaration.name);

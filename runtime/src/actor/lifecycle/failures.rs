@@ -20,7 +20,7 @@ const REPORTS_MAX: usize = 16;
 
 /// How the program has named an actor.
 #[derive(Clone)]
-pub(crate) struct Declaration {
+pub(crate) struct DeclaredActor {
     pub(crate) name: Arc<str>,
     /// Whether the actor is to run as long as its node.
     pub(crate) is_permanent: bool,
@@ -35,11 +35,11 @@ impl ActorFailures {
         self.0.lock().values().filter(|(_, until)| now < *until).map(|(text, _)| text.clone()).collect()
     }
 
-    pub(super) fn paused(&self, actor: &Declaration, now: Timestamp) {
+    pub(super) fn paused(&self, actor: &DeclaredActor, now: Timestamp) {
         self.report(actor, "keeps failing, and restarts after pauses", now, now.after(PAUSE_REPORT_TIME));
     }
 
-    pub(super) fn ended(&self, actor: &Declaration, reason: Reason, now: Timestamp) {
+    pub(super) fn ended(&self, actor: &DeclaredActor, reason: Reason, now: Timestamp) {
         if matches!(reason, Reason::Panicked | Reason::Escalated | Reason::Bonded) {
             let until = if actor.is_permanent { Timestamp::NEVER } else { now.after(END_REPORT_TIME) };
             self.report(actor, &format!("has ended ({}), and does not restart", reason.as_str()), now, until);
@@ -50,7 +50,7 @@ impl ActorFailures {
         self.0.lock().remove(name);
     }
 
-    fn report(&self, actor: &Declaration, what: &str, now: Timestamp, until: Timestamp) {
+    fn report(&self, actor: &DeclaredActor, what: &str, now: Timestamp, until: Timestamp) {
         let mut reports = self.0.lock();
         reports.retain(|_, (_, until)| now < *until);
         if actor.is_permanent || reports.len() < REPORTS_MAX {

@@ -1,4 +1,4 @@
-//! How far the shutdown of an actor system has come.
+//! The progress of an actor system's shutdown.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 

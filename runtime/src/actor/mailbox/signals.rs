@@ -9,7 +9,7 @@ use std::task::Waker;
 
 use parking_lot::Mutex;
 
-use crate::actor::lifecycle::failures::Declaration;
+use crate::actor::lifecycle::failures::DeclaredActor;
 use crate::actor::lifecycle::terminated::{BondEnded, Reason};
 
 const STOP: u8 = 1;
@@ -46,7 +46,7 @@ struct State {
     childless: bool,
     /// Who hears of the ends of those to which the actor is bound.
     listener: Option<BondListener>,
-    declaration: Option<Declaration>,
+    declaration: Option<DeclaredActor>,
     /// Set once a drain has asked the actor to stop.
     drain: Option<Reason>,
 }
@@ -140,11 +140,11 @@ impl Signals {
         self.with(OPEN_ANSWERS).is_some()
     }
 
-    pub(crate) fn declare(&self, declaration: Declaration) {
+    pub(crate) fn declare(&self, declaration: DeclaredActor) {
         self.sent().state.lock().declaration = Some(declaration);
     }
 
-    pub(crate) fn declaration(&self) -> Option<Declaration> {
+    pub(crate) fn declaration(&self) -> Option<DeclaredActor> {
         self.sent.get()?.state.lock().declaration.clone()
     }
 

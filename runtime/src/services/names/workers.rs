@@ -1,6 +1,6 @@
 //! Worker pools: actors on many nodes that do the same work.
 
-use crate::actor::{Declaration, Remote, Serves, declared};
+use crate::actor::{DeclaredActor, Remote, Serves, declared};
 use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::names::error::NameError;
@@ -24,7 +24,7 @@ impl Node {
         A: Remote,
     {
         for _ in 0..count {
-            let factory = declared(Declaration { name: pool.into(), is_permanent: true }, make.clone());
+            let factory = declared(DeclaredActor { name: pool.into(), is_permanent: true }, make.clone());
             let worker = self.system().spawn_anonymous(factory).await.map_err(ServiceError::from)?;
             self.join_group(pool, &worker.reference::<I>()).await?;
         }
