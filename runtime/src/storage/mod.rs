@@ -9,6 +9,7 @@ mod incarnation;
 mod keys;
 mod log;
 mod page;
+mod platform;
 mod real_disk;
 mod removed;
 mod sim_disk;

@@ -9,12 +9,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rustix::fs::{FallocateFlags, IFlags, fallocate, ioctl_getflags, ioctl_setflags, statfs, syncfs};
-use rustix::io::{Errno, retry_on_intr};
+use rustix::fs::statfs;
+use rustix::io::Errno;
 use synod_protocols::vec_map::VecMap;
 
 use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::log::LogOptions;
+use crate::storage::platform::Platform;
 
 /// Too many files are open: whoever has them gives them back, unless a job that waits behind this one does.
 const FILES: Wait = Wait {
@@ -204,15 +205,7 @@ impl DiskFile for RealFile {
 
     fn reserve(&self, length: u64) -> io::Result<()> {
         let before = self.length()?;
-        if before == 0 {
-            write_in_place(&self.file);
-        }
-        match retry_on_intr(|| fallocate(&self.file, FallocateFlags::empty(), 0, length)) {
-            Ok(()) => Ok(()),
-            Err(Errno::OPNOTSUPP) => write_zeros(&self.file, before, length),
-            Err(error) => Err(error.into()),
-        }
-        .inspect_err(|_| {
+        Platform::NATIVE.reserve(&self.file, before, length).inspect_err(|_| {
             // What was claimed before the failure is of no use; if it cannot be given back either, the error stands all the same.
             let _ = self.file.set_len(before);
         })
@@ -251,7 +244,7 @@ fn make_directory(path: &Path, sync: &dyn Fn(&Path) -> io::Result<()>) -> io::Re
     match made {
         Ok(()) => sync(above).or_else(|error| match error.kind() {
             // The process may make names there and not read them.
-            io::ErrorKind::PermissionDenied => Ok(syncfs(File::open(path)?)?),
+            io::ErrorKind::PermissionDenied => Platform::NATIVE.sync_name(&File::open(path)?),
             _ => Err(error),
         }),
         Err(_) if path.is_dir() => {
@@ -266,24 +259,6 @@ fn make_directory(path: &Path, sync: &dyn Fn(&Path) -> io::Result<()>) -> io::Re
 /// Makes the names in a directory durable.
 fn sync_names(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
-}
-
-/// Lets an empty file be overwritten where it stands, on file systems that would write elsewhere: a full disk has no elsewhere, and the log
-/// has checksums of its own.
-fn write_in_place(file: &File) {
-    // Most file systems have no such flag and need none.
-    let _ = ioctl_getflags(file).and_then(|flags| ioctl_setflags(file, flags | IFlags::NOCOW));
-}
-
-/// Claims space on file systems that cannot be asked for it.
-fn write_zeros(file: &File, mut offset: u64, length: u64) -> io::Result<()> {
-    let zeros = vec![0; 1 << 20];
-    while offset < length {
-        let size = (length - offset).min(zeros.len() as u64);
-        file.write_all_at(&zeros[..size as usize], offset)?;
-        offset += size;
-    }
-    Ok(())
 }
 
 /// Does something, and does it again as long as it fails in a way that may pass, for a while from the first failure on: a device may take

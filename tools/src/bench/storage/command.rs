@@ -1,6 +1,6 @@
 //! `synod bench storage`: how long a node takes to serve again that restarts with a long log, and how much memory.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use clap::Args;
 use futures_util::{StreamExt, TryStreamExt};
+#[cfg(target_os = "linux")]
 use rustix::fs::{Advice, fadvise};
 use serde::{Deserialize, Serialize};
 use synod::node::{Node, RaftConfig};
@@ -172,13 +173,19 @@ async fn restart(directory: &Path) -> Result<Restarted, Failure> {
 }
 
 /// Lets the operating system forget the files of a directory.
+#[cfg(target_os = "linux")]
 fn drop_cache(directory: &Path) -> std::io::Result<()> {
     for entry in fs::read_dir(directory)? {
-        let file = File::open(entry?.path())?;
+        let file = fs::File::open(entry?.path())?;
         file.sync_all()?;
         fadvise(&file, 0, None, Advice::DontNeed)?;
     }
     Ok(())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn drop_cache(_: &Path) -> std::io::Result<()> {
+    Err(std::io::Error::other("cannot drop files from the page cache: this benchmark needs Linux"))
 }
 
 /// The most memory this process has held so far, in MiB.
