@@ -1,6 +1,9 @@
 //! [`Invocation`]: a message with its receiver, as the method of a generated client gives it.
 
 use std::future::IntoFuture;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use super::interface::{Accepts, Interface};
@@ -25,6 +28,8 @@ use crate::error::AskError;
 ///     counter.add(2).deadline(Duration::from_secs(30)).await
 /// }
 /// ```
+///
+/// For a function that takes futures, such as `try_join_all` or `tokio::spawn`, write `counter.add(1).into_future()`.
 #[must_use = "nothing is sent until you await, `tell`, `send` or `remind`"]
 pub struct Invocation<I, M> {
     pub(crate) to: ActorRef<I>,
@@ -62,5 +67,29 @@ impl<I: Accepts<M>, M: RemoteMessage> IntoFuture for Invocation<I, M> {
 
     fn into_future(self) -> Ask<M> {
         self.to.ask(self.message)
+    }
+}
+
+/// No type implements it. It gives the compiler's error a text when a call is passed as a future.
+#[diagnostic::on_unimplemented(
+    message = "a call is not a future yet: add `.into_future()` to it",
+    label = "needs `.into_future()` on each call",
+    note = "for example: `try_join_all(counters.iter().map(|counter| counter.add(1).into_future()))`"
+)]
+trait NeedsIntoFuture {
+    fn never() -> !;
+}
+
+// This never applies. A real `Future` would change the public type `IntoFuture::IntoFuture`.
+// With the bound on `Self`, rustc would print the text of `TryFuture` instead.
+#[doc(hidden)]
+impl<I, M: RemoteMessage> Future for Invocation<I, M>
+where
+    PhantomData<M>: NeedsIntoFuture,
+{
+    type Output = Result<M::Result, AskError>;
+
+    fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
+        PhantomData::<M>::never()
     }
 }
