@@ -74,6 +74,8 @@ pub use feature::Feature;
 #[doc(inline)]
 pub use live::responder::LiveEvents;
 pub use microservice::Microservice;
+#[doc(inline)]
+pub use process::AppError;
 pub use settings::settings;
 #[cfg(feature = "sim")]
 pub use sim_client::{SimClient, SimResponse};

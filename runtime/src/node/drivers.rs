@@ -266,7 +266,13 @@ impl Drivers {
             tracing::warn!(%node, reason, %kept, "the records by key were damaged and are set aside whole");
         }
         let (store, failed) = (self.store.clone(), keys.failed());
-        actix::spawn(async move { store.give_up(StoreFailure::Log(failed.await)) });
+        let watch = async move { store.give_up(StoreFailure::Log(failed.await)) };
+        if env.spawner.has_threads() {
+            // The caller's runtime may have no local tasks, and may end before the node.
+            system.core.run(0, watch);
+        } else {
+            crate::env::spawn_boxed(watch);
+        }
         Ok(keys)
     }
 

@@ -65,7 +65,7 @@ impl Node {
         NodeBuilder::new(cluster, name, Role::Client)
     }
 
-    /// Starts a node as its configuration says. Call it inside an actix system.
+    /// Starts a node as its configuration says. Call it in any tokio runtime with timers.
     ///
     /// # Errors
     /// [`StartError`]; nothing runs then.
@@ -246,7 +246,7 @@ impl NodeBuilder {
         self
     }
 
-    /// Starts the node. Call it inside an actix system.
+    /// Starts the node. Call it in any tokio runtime with timers. Outside an actix system, the node starts one of its own.
     ///
     /// # Errors
     /// [`StartError`] says what was missing or refused; nothing runs then.
@@ -311,7 +311,7 @@ impl NodeBuilder {
             clock,
             spawner,
             seed: entropy().map_err(StartError::Threads)?,
-            network: Arc::new(QuicNetwork::new(identity, self.links, self.sessions)),
+            network: Arc::new(QuicNetwork::new(identity, self.links.for_this_thread(), self.sessions)),
             disk: disk.map(|disk| Arc::new(disk) as _),
         })
     }

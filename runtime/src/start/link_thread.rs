@@ -14,6 +14,13 @@ pub enum LinkThread {
     /// runs, the node hears nobody.
     WithProtocols,
     /// The one that starts the node: what is asked from there passes through no other thread on its way out. For clients; what blocks
-    /// that thread blocks the links.
+    /// that thread blocks the links. Outside an actix system it means [`LinkThread::Own`].
     Callers,
+}
+
+impl LinkThread {
+    /// Links are local tasks, which a plain tokio runtime cannot run.
+    pub(super) fn for_this_thread(self) -> Self {
+        if self == Self::Callers && !actix_rt::System::is_registered() { Self::Own } else { self }
+    }
 }

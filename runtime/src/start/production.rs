@@ -5,7 +5,8 @@
 use std::num::NonZeroUsize;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread::available_parallelism;
+use std::sync::mpsc;
+use std::thread::{self, available_parallelism};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{io, sync::Arc};
 
@@ -40,6 +41,8 @@ pub(crate) struct Arbiters {
     /// One for each arbiter: what goes the arbiter's own way costs a task each time.
     entrances: Vec<UnboundedSender<Start>>,
     links: Option<Arbiter>,
+    /// The actix system, if the caller had none. It stops with the arbiters.
+    own_system: Option<System>,
 }
 
 impl Default for SystemClock {
@@ -91,16 +94,37 @@ impl Arbiters {
     /// Starts `count` arbiters, or one per core, and the one that links may need.
     ///
     /// # Errors
-    /// When no actix system runs on this thread, or the operating system gives no thread.
+    /// When the operating system gives no thread.
     pub(crate) fn start(count: Option<NonZeroUsize>, links: LinkThread) -> io::Result<Self> {
         if System::try_current().is_none() {
-            return Err(io::Error::other("a node starts inside an actix system: use #[actix::main]"));
+            return Self::start_in_own_system(count, links);
         }
         let count = count.or_else(|| available_parallelism().ok()).map_or(1, NonZeroUsize::get);
         let arbiters = (0..count).map(|_| Arbiter::try_new()).collect::<io::Result<Vec<_>>>()?;
         let links = (links == LinkThread::WithProtocols).then(Arbiter::try_new).transpose()?;
         let entrances = arbiters.iter().map(entrance).collect();
-        Ok(Self { arbiters, entrances, links })
+        Ok(Self { arbiters, entrances, links, own_system: None })
+    }
+
+    /// The system gets a new thread, because actix registers it in the thread that creates it.
+    #[expect(clippy::disallowed_methods, reason = "the seam to the operating system's threads")]
+    fn start_in_own_system(count: Option<NonZeroUsize>, links: LinkThread) -> io::Result<Self> {
+        let (sender, started) = mpsc::channel();
+        let system_thread = thread::Builder::new().name("synod-system".to_owned()).spawn(move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            let runner = System::with_tokio_rt(|| runtime);
+            let arbiters = Self::start(count, links).map(|mut arbiters| {
+                arbiters.own_system = Some(System::current());
+                arbiters
+            });
+            // After a failure, this stops the arbiters that did start.
+            drop(sender.send(arbiters.inspect_err(|_| System::current().stop())));
+            runner.run()
+        })?;
+        started.recv().unwrap_or_else(|_| {
+            let error = system_thread.join().ok().and_then(Result::err);
+            Err(error.unwrap_or_else(|| io::Error::other("the thread of the actix system panicked")))
+        })
     }
 }
 
@@ -148,6 +172,7 @@ impl Drop for Arbiters {
         for arbiter in self.arbiters.iter().chain(&self.links) {
             arbiter.stop();
         }
+        self.own_system.iter().for_each(System::stop);
     }
 }
 

@@ -51,6 +51,9 @@ impl Signals {
 }
 
 impl ReloadSignals {
+    /// For a node in a program that owns the signals.
+    pub(crate) const NONE: Self = Self { user: Caught(None), hangup: Caught(None) };
+
     /// Catches them.
     ///
     /// # Errors

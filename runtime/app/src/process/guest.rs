@@ -1,0 +1,200 @@
+//! Runs an application on threads of its own, in a program that keeps its `main`, signals and logging.
+
+use std::fmt;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::panic::AssertUnwindSafe;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use synod::node::{Node, Service};
+use tokio::sync::{SetOnce, mpsc, oneshot};
+use tokio::time::timeout;
+
+use crate::app::App;
+use crate::cli::failure::Failure;
+use crate::cli::processes::{Place, Root, prepare};
+use crate::cli::signals::ReloadSignals;
+use crate::process::identity_reload::IdentityFiles;
+use crate::process::listeners::Listeners;
+use crate::process::node_plan::{GRACE, NodePlan, new_system};
+use crate::process::options::NodeFile;
+use crate::startup::Program;
+
+/// As much as a main thread has, where `App::run` runs the same hooks.
+const STACK_BYTES: usize = 8 << 20;
+/// Maximum time for a shutdown that the node begins itself. A step that needs a stuck thread never ends.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
+const PANICKED: &str = "the program panicked during its start";
+
+/// Why a node of [`App::start`] did not start, or stopped by itself. It has the sentence with which [`App::run`] would end.
+#[derive(Clone, Debug)]
+pub struct AppError(String);
+
+impl App {
+    /// Starts one node with this configuration file, from any tokio runtime. It completes when the node serves its ports.
+    ///
+    /// `make` runs on a new thread, because an `App` is not `Send`. The node runs until [`Node::shutdown`], which also closes its ports.
+    /// Logging and the signals that stop a process stay with the caller. Dropping this future stops the node in the background.
+    ///
+    /// # Errors
+    /// A mistake in the file or the program, a port or directory in use, or the error of a hook. The node has stopped then.
+    pub async fn start(
+        config: impl Into<PathBuf>,
+        make: impl FnOnce() -> Self + Send + 'static,
+    ) -> Result<Node, AppError> {
+        start_thread(Some(config.into()), Box::new(make)).await
+    }
+
+    /// As [`start`](App::start), for tests and trials. The node is a cluster of its own, on free ports of 127.0.0.1.
+    ///
+    /// Its data and certificates are in a temporary directory, which [`Node::shutdown`] deletes. It has no `listen.app`.
+    ///
+    /// # Errors
+    /// As [`start`](App::start).
+    pub async fn start_temporary(make: impl FnOnce() -> Self + Send + 'static) -> Result<Node, AppError> {
+        start_thread(None, Box::new(make)).await
+    }
+
+    /// Completes when a node of [`start`](App::start) has stopped: after a shutdown, a failure, or its removal from the cluster.
+    ///
+    /// # Errors
+    /// Its disk or a listener failed, or [an entity hangs](Node::stuck). End the process then. For any other node it fails at once.
+    pub async fn ended(node: &Node) -> Result<(), AppError> {
+        let guest = node.service::<GuestService>();
+        let guest = guest.ok_or_else(|| AppError("App::ended takes only a node of App::start".to_owned()))?;
+        guest.ended.wait().await;
+        guest.failure.get().cloned().map_or(Ok(()), Err)
+    }
+}
+
+impl fmt::Display for AppError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for AppError {}
+
+/// Connects the node's shutdown to the thread that owns its listeners.
+struct GuestService {
+    /// Requests to close the listeners.
+    stops: mpsc::UnboundedSender<oneshot::Sender<()>>,
+    failure: OnceLock<AppError>,
+    ended: SetOnce<()>,
+    temporary: Mutex<Option<Root>>,
+}
+
+impl Service for GuestService {
+    fn stop_serving(&self) -> BoxFuture<'_, ()> {
+        let (reply, closed) = oneshot::channel();
+        // Either error means that the listeners are closed.
+        let _ = self.stops.send(reply);
+        closed.map(drop).boxed()
+    }
+
+    fn end(&self) {
+        drop(self.temporary.lock().unwrap_or_else(PoisonError::into_inner).take());
+        let _ = self.ended.set(());
+    }
+}
+
+/// The thread's end of a call of `start`.
+struct StartCaller {
+    result: mpsc::UnboundedSender<Result<Node, Failure>>,
+    /// Fails if the caller dropped its future, also with the node already on its way.
+    received: oneshot::Receiver<()>,
+}
+
+async fn start_thread(
+    config: Option<PathBuf>,
+    make: Box<dyn FnOnce() -> App + Send>,
+) -> Result<Node, AppError> {
+    let ((result, mut results), (receipt, received)) = (mpsc::unbounded_channel(), oneshot::channel());
+    let body = move || {
+        let caller = StartCaller { result: result.clone(), received };
+        let ended =
+            new_system().and_then(|system| system.block_on(async { run(make(), config, caller).await }));
+        // The caller reads this only if it got no node.
+        let _ = result.send(ended.and(Err(Failure::new("the node stopped during its start"))));
+    };
+    let spawned = thread::Builder::new().name("synod-app".to_owned()).stack_size(STACK_BYTES).spawn(body);
+    spawned.map_err(|error| AppError(format!("cannot start the node: {error}")))?;
+    let started = results.recv().await.unwrap_or_else(|| Err(Failure::new(PANICKED)));
+    let _ = receipt.send(());
+    started.map_err(|failure| AppError(failure.to_string()))
+}
+
+async fn run(mut app: App, config: Option<PathBuf>, caller: StartCaller) -> Result<(), Failure> {
+    if let Some(mistake) = app.mistake {
+        return Err(Failure::new(mistake));
+    }
+    let (path, temporary) = match config {
+        Some(path) => (path, None),
+        None => temporary_files(app.name).map(|(path, root)| (path, Some(root)))?,
+    };
+    let (plan, listeners) = NodePlan::read(&mut app, &NodeFile { path, set: Vec::new() })?;
+    let identity = IdentityFiles::read(plan.config.tls.clone());
+    let node = (app.configure)(plan.builder()?).start().await.map_err(Failure::of)?;
+    actix_rt::spawn(identity.follow(node.clone(), ReloadSignals::NONE));
+    serve(&node, plan, app.program, listeners, temporary, caller).await
+}
+
+/// Gives the configuration file of a single node, and the directory that holds it.
+fn temporary_files(cluster: &'static str) -> Result<(PathBuf, Root), Failure> {
+    let root = Root::open(None, cluster)?;
+    let (name, free) = ("node-1".to_owned(), SocketAddr::from((Ipv4Addr::LOCALHOST, 0)));
+    let place =
+        Place { cluster, directory: root.path().join(&name), name, http: free, app: None, quic: free };
+    let path = place.config();
+    prepare(root.path(), &[place])?;
+    Ok((path, root))
+}
+
+/// Returns when the node has ended, because the tasks of hooks end with this thread.
+async fn serve(
+    node: &Node,
+    plan: NodePlan,
+    program: Program,
+    mut listeners: Listeners,
+    temporary: Option<Root>,
+    caller: StartCaller,
+) -> Result<(), Failure> {
+    let ((stops, mut requests), temporary) = (mpsc::unbounded_channel(), Mutex::new(temporary));
+    let guest = Arc::new(GuestService { stops, failure: OnceLock::new(), ended: SetOnce::new(), temporary });
+    node.add_service(guest.clone());
+    let serving = plan.serve(program, node, &mut listeners, || drop(caller.result.send(Ok(node.clone()))));
+    let stop = tokio::select! {
+        biased;
+        reply = requests.recv() => Ok(reply),
+        Err(_) = caller.received => Ok(None),
+        _ = guest.ended.wait() => Ok(None),
+        failure = node.failed() => Err(Failure::of(failure)),
+        reason = node.stuck() => Err(Failure::new(format!("restart this process, because {reason}"))),
+        served = AssertUnwindSafe(serving).catch_unwind() => {
+            served.unwrap_or_else(|_| Err(Failure::new(PANICKED))).map(|()| None)
+        }
+    };
+    let (reply, served) = match stop {
+        Ok(reply) => (reply, Ok(())),
+        Err(failure) => {
+            tracing::error!(node = %node.name(), %failure, "shutting down");
+            guest.failure.get_or_init(|| AppError(failure.to_string()));
+            (None, Err(failure))
+        }
+    };
+    node.announce_shutdown();
+    listeners.stop().await;
+    drop(requests);
+    // If the caller of `shutdown` is gone, such as a hook that was dropped above, this thread does its work.
+    if reply.is_some_and(|reply| reply.send(()).is_ok()) {
+        guest.ended.wait().await;
+    } else {
+        let _late = timeout(SHUTDOWN_TIMEOUT, node.shutdown(GRACE)).await;
+        guest.end();
+    }
+    served
+}

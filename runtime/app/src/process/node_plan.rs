@@ -1,0 +1,106 @@
+//! The steps from a node's file to its open ports, which `App::run` and `App::start` share. They touch no signal and no logging.
+
+use std::path::absolute;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix_rt::{System, SystemRunner};
+use serde::Deserialize;
+use synod::node::{Node, NodeBuilder, NodeConfig};
+
+use crate::app::App;
+use crate::cli::failure::Failure;
+use crate::process::listeners::Listeners;
+use crate::process::options::NodeFile;
+use crate::self_registration::ProgramName;
+use crate::settings::{Settings, Source};
+use crate::startup::{Program, Services, entry};
+
+/// How long each phase of an end may take.
+pub(super) const GRACE: Duration = Duration::from_secs(2);
+
+/// How long a node that has left still answers, so that a drain that was asked of it sees the end.
+const LINGER: Duration = Duration::from_secs(2);
+
+/// The checked contents of a node's file.
+pub(super) struct NodePlan {
+    pub(super) config: NodeConfig,
+    members: Members,
+    settings: Arc<dyn Settings>,
+}
+
+impl NodePlan {
+    /// Also binds the program's port. Call it once for an `app`.
+    pub(super) fn read(app: &mut App, file: &NodeFile) -> Result<(Self, Listeners), Failure> {
+        let config = file.config(&app.sections())?;
+        let members = Members::read(file)?;
+        let settings = app.read_settings(Source::File(&file.path, &file.set)).map_err(Failure::of)?;
+        let (name, routes) = (ProgramName { name: app.name, version: app.version }, app.operator_routes());
+        let listeners = Listeners::prepare(file, &config, name, app.server.take(), routes)?;
+        // Relative to the file, it may be another one than expected.
+        let directory = absolute(&config.directory).unwrap_or_else(|_| config.directory.clone());
+        tracing::info!(node = %config.node, cluster = config.cluster, directory = %directory.display(), "starting");
+        Ok((Self { config, members, settings }, listeners))
+    }
+
+    pub(super) fn builder(&self) -> Result<NodeBuilder, Failure> {
+        let builder = NodeBuilder::from_config(&self.config).map_err(Failure::of)?;
+        Ok(if self.members.found_with_majority { builder.found_with_majority() } else { builder })
+    }
+
+    /// Starts the services and listeners, and serves until the node leaves its cluster. The caller stops the listeners.
+    pub(super) async fn serve(
+        self,
+        program: Program,
+        node: &Node,
+        listeners: &mut Listeners,
+        on_started: impl FnOnce(),
+    ) -> Result<(), Failure> {
+        let Self { config, members, settings } = self;
+        let services = Services::enter(node, entry(&config)).await?;
+        let cluster = services.cluster.clone();
+        if let Some(delay) = members.repair_after_ms {
+            cluster.set_repair_delay(Duration::from_millis(delay));
+        }
+        let serving = async {
+            program.start(node, &cluster, &*settings).await?;
+            listeners.start(node, &config, services, settings).await?;
+            on_started();
+            Err(listeners.failed().await)
+        };
+        tokio::select! {
+            failed = serving => failed,
+            () = cluster.left() => {
+                tracing::info!("shutting down: this node is no member of the cluster any more");
+                tokio::time::sleep(LINGER).await;
+                Ok(())
+            }
+        }
+    }
+}
+
+/// An actix system on this thread.
+pub(super) fn new_system() -> Result<SystemRunner, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| Failure::new(format!("cannot start the node: {error}")))?;
+    Ok(System::with_tokio_rt(|| runtime))
+}
+
+/// The keys of `[members]` for which `NodeConfig` has no field.
+#[derive(Deserialize)]
+struct Members {
+    #[serde(default)]
+    found_with_majority: bool,
+    repair_after_ms: Option<u64>,
+}
+
+impl Members {
+    fn read(file: &NodeFile) -> Result<Self, Failure> {
+        let members: Self = file.section("members")?;
+        if members.repair_after_ms.is_some_and(|delay| delay < 1_000) {
+            let rule = "has to be at least 1000; `synod repair suspend` turns repair off";
+            return Err(Failure::new(format!("{}: members.repair_after_ms {rule}", file.path.display())));
+        }
+        Ok(members)
+    }
+}
