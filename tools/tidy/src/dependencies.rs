@@ -201,6 +201,12 @@ pub(crate) const CRATES: &[CrateRules] = &[
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
+        package: "guest",
+        layer: 8,
+        internal: &["synod-app"],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+    CrateRules {
         package: "synod-samples",
         layer: 8,
         internal: &["synod", "synod-gateway", "synod-bft"],

@@ -5,6 +5,7 @@
 mod dashboard;
 mod gateway;
 mod greeter;
+mod guest;
 #[cfg(feature = "sim")]
 mod jobs;
 #[cfg(feature = "sim")]
@@ -18,3 +19,8 @@ mod routes;
 mod set_aside;
 #[cfg(feature = "sim")]
 mod simulated;
+
+/// The runtime of the tests in `guest`. The package `samples/guest` runs them on one with several threads.
+fn runtime() -> tokio::runtime::Runtime {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap()
+}

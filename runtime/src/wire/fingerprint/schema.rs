@@ -13,6 +13,7 @@ use super::json_type::{JsonType, JsonTypeFn};
     label = "has no `Wire`",
     note = "write `#[derive(Wire)]` on it; for a foreign type write `#[wire(opaque)]` on the field, which makes every struct around \
             it travel as a named map",
+    note = "for a type of `uuid`, `chrono`, `time`, `jiff` or `rust_decimal`, turn on the feature of that name in synod or synod-app",
     note = "a parameter of the type `Principal` needs `#[caller]`; elsewhere, use its `id()`"
 )]
 pub trait Wire {

@@ -3,6 +3,9 @@
 //! Two types share a word where MessagePack writes them alike and either reads the other.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
+use std::num::NonZero;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -19,6 +22,7 @@ use super::schema::{Schema, Wire};
 use crate::address::{MachineId, ProtocolId};
 
 const U64: JsonType = JsonType::Integer(0, u64::MAX);
+const STRING: JsonType = JsonType::Scalar(r#"{"type":"string"}"#);
 /// As the derive would write it.
 const RESULT: &str = r#"{"variants":[
     {"name":"Ok","shape":"unnamed","fields":[{"type":0}]},
@@ -76,13 +80,95 @@ leaf!("i128": i128 => JsonType::Wide(i64::MIN));
 leaf!("f32": f32 => JsonType::Scalar(r#"{"type":"number","format":"float"}"#));
 leaf!("f64": f64 => JsonType::Scalar(r#"{"type":"number","format":"double"}"#));
 leaf!("char": char => JsonType::Scalar(r#"{"type":"string","minLength":1,"maxLength":1}"#));
-leaf!("string": String, str => JsonType::Scalar(r#"{"type":"string"}"#));
+leaf!("string": String, str, PathBuf, Path => STRING);
 leaf!("bytes": Bytes, BytesMut => JsonType::Bytes);
 leaf!("unit": () => JsonType::Scalar(r#"{"type":"null"}"#));
 leaf!("duration": Duration => time!("Duration", ""));
 leaf!("time": SystemTime => time!("SystemTime", "_since_epoch"));
 leaf!("u64": ClientId, Incarnation, LogIndex, LogTime, NodeId, RequestId, SessionId, Term, Timestamp, Token, WriteId => U64);
 leaf!("u64": MachineId, ProtocolId => U64);
+
+// `Any` stands for serde's binary form, which is not the JSON that the type itself would write.
+leaf!("ip": IpAddr => JsonType::Any);
+leaf!("ipv4": Ipv4Addr => JsonType::Any);
+leaf!("ipv6": Ipv6Addr => JsonType::Any);
+leaf!("socket": SocketAddr => JsonType::Any);
+leaf!("socketv4": SocketAddrV4 => JsonType::Any);
+leaf!("socketv6": SocketAddrV6 => JsonType::Any);
+
+#[cfg(feature = "uuid")]
+leaf!("uuid": uuid::Uuid => JsonType::Any);
+
+#[cfg(feature = "chrono")]
+const _: () = {
+    leaf!("chrono.date": chrono::NaiveDate => STRING);
+    leaf!("chrono.time": chrono::NaiveTime => STRING);
+    leaf!("chrono.datetime": chrono::NaiveDateTime => STRING);
+    leaf!("chrono.delta": chrono::TimeDelta => JsonType::Any);
+
+    impl<Zone: chrono::TimeZone> Wire for chrono::DateTime<Zone> {
+        fn describe(schema: &mut Schema) {
+            schema.word("chrono.zoned");
+        }
+
+        json_type!(STRING);
+    }
+};
+
+#[cfg(feature = "time")]
+const _: () = {
+    leaf!("time.date": time::Date => JsonType::Any);
+    leaf!("time.time": time::Time => JsonType::Any);
+    leaf!("time.datetime": time::PrimitiveDateTime => JsonType::Any);
+    leaf!("time.utc": time::UtcDateTime => JsonType::Any);
+    leaf!("time.zoned": time::OffsetDateTime => JsonType::Any);
+    leaf!("time.duration": time::Duration => JsonType::Any);
+};
+
+#[cfg(feature = "jiff")]
+const _: () = {
+    leaf!("jiff.date": jiff::civil::Date => STRING);
+    leaf!("jiff.time": jiff::civil::Time => STRING);
+    leaf!("jiff.datetime": jiff::civil::DateTime => STRING);
+    leaf!("jiff.timestamp": jiff::Timestamp => STRING);
+    leaf!("jiff.zoned": jiff::ZonedDateTime => STRING);
+    leaf!("jiff.span": jiff::Span => STRING);
+    leaf!("jiff.duration": jiff::SignedDuration => STRING);
+};
+
+/// For types whose form depends on the features of their package. With `arbitrary_precision` a number is a struct, which needs its names.
+macro_rules! opaque {
+    ($($type:ty),+) => {
+        $(impl Wire for $type {
+            fn describe(schema: &mut Schema) {
+                schema.opaque();
+            }
+        })+
+    };
+}
+
+opaque!(serde_json::Value, serde_json::Number, serde_json::Map<String, serde_json::Value>);
+#[cfg(feature = "rust_decimal")]
+opaque!(rust_decimal::Decimal);
+
+macro_rules! non_zero {
+    ($($type:ty),+) => {
+        $(impl Wire for NonZero<$type> {
+            fn describe(schema: &mut Schema) {
+                schema.word("nonzero");
+                schema.member::<$type>();
+            }
+
+            json_type!(match <$type>::wire_json_type() {
+                JsonType::Integer(0, most) => JsonType::Integer(1, most),
+                JsonType::Wide(0) => JsonType::Wide(1),
+                signed => signed,
+            });
+        })+
+    };
+}
+
+non_zero!(u8, u16, u32, u64, u128, usize, i8, i16, i32, i64, i128, isize);
 
 macro_rules! around {
     ($word:literal: $($type:ty),+ => $json:expr) => {

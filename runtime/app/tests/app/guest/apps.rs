@@ -1,0 +1,111 @@
+//! `App::start`, and the ways in which its node ends.
+
+use std::future::pending;
+use std::time::Duration;
+
+use futures_util::future::{join_all, try_join_all};
+use synod_app::cli::processes::{Place, prepare};
+use synod_app::prelude::*;
+use synod_testkit::{Ports, TIMEOUT, http, soon};
+use tempfile::TempDir;
+use tokio::sync::oneshot;
+
+use super::program::{Counter, GRACE, in_task, one_shard};
+
+fn app() -> App {
+    App::new("demo").entity::<Counter>().entity_options(one_shard())
+}
+
+fn files(nodes: usize) -> (Vec<Place>, (TempDir, Ports)) {
+    let (root, ports) = (tempfile::tempdir().unwrap(), Ports::reserve());
+    let (http, quic): (Vec<_>, Vec<_>) =
+        (1..=nodes).map(|it| (ports.address(it), ports.port(nodes + it))).unzip();
+    let mut places = Place::all(root.path(), &http, &quic);
+    places[0].app = Some(ports.address(0));
+    prepare(root.path(), &places).unwrap();
+    (places, (root, ports))
+}
+
+async fn add(node: Node) -> u64 {
+    node.entities_of::<Counter>().unwrap().get("a").add(1).deadline(TIMEOUT).await.unwrap()
+}
+
+#[tokio::test]
+async fn two_nodes_share_an_entity() {
+    let (places, _kept) = files(2);
+    let nodes = try_join_all(places.iter().map(|place| App::start(place.config(), app))).await.unwrap();
+    assert_eq!((add(nodes[0].clone()).await, add(nodes[1].clone()).await), (1, 2));
+    join_all(nodes.iter().map(|node| node.shutdown(Duration::from_millis(200)))).await;
+}
+
+#[test]
+fn a_node_outlives_its_runtime_and_a_shutdown_frees_its_ports_and_directory() {
+    let (places, _kept) = files(1);
+    for count in 1..=2 {
+        let node = in_task(App::start(places[0].config(), || app().get("/", async || "hello"))).unwrap();
+        assert_eq!(in_task(add(node.clone())), count);
+        assert_eq!(http::get(places[0].app.unwrap(), "/").as_deref(), Some("hello"));
+        assert!(http::get(places[0].http, "/healthz").is_some());
+        in_task(async move {
+            node.shutdown(GRACE).await;
+            App::ended(&node).await.unwrap();
+        });
+    }
+}
+
+#[tokio::test]
+async fn a_failed_start_gives_its_reason_and_can_be_repeated() {
+    let (places, _kept) = files(1);
+    let programs: [(fn() -> App, _); 5] = [
+        (|| app().pool("a").pool("b"), "a program has one pool"),
+        (|| std::panic::resume_unwind(Box::new(())), "panicked"),
+        (|| app().on_start(async |_| std::panic::resume_unwind(Box::new(()))), "panicked"),
+        (
+            || {
+                app().on_start(async |node| {
+                    node.shutdown(GRACE).await;
+                    Ok(())
+                })
+            },
+            "stopped during its start",
+        ),
+        (|| app().on_start(async |_| Err("no database".into())), "no database"),
+    ];
+    for (make, reason) in programs {
+        let error = soon(App::start(places[0].config(), make)).await.err().unwrap().to_string();
+        assert!(error.contains(reason), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_dropped_start_stops_its_node() {
+    let (sender, hooked) = oneshot::channel();
+    let hook = async |node| {
+        drop(sender.send(node));
+        pending().await
+    };
+    let node = tokio::select! {
+        started = App::start_temporary(|| app().on_start(hook)) => panic!("{:?}", started.err()),
+        Ok(node) = hooked => node,
+    };
+    soon(App::ended(&node)).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_failed_listener_is_reported() {
+    let (places, _kept) = files(1);
+    let node =
+        App::start(places[0].config(), || app().serve(async |_, _| Err("broken".into()))).await.unwrap();
+    assert_eq!(soon(App::ended(&node)).await.unwrap_err().to_string(), "listen.app: cannot serve: broken");
+    soon(node.shutdown(GRACE)).await;
+}
+
+#[tokio::test]
+#[ignore = "slow: waits for the watchdog, and for a shutdown with a stuck thread"]
+async fn a_hang_is_reported_and_the_process_stays() {
+    let make = || app().kinds(|kinds| kinds.with_blocking_limit(Duration::from_secs(1)));
+    let node = App::start_temporary(make).await.unwrap();
+    tokio::spawn(node.entities_of::<Counter>().unwrap().get("a").hang().deadline(TIMEOUT));
+    let error = soon(App::ended(&node)).await.unwrap_err().to_string();
+    assert!(error.starts_with("restart this process"), "{error}");
+}

@@ -1,0 +1,6 @@
+//! synod in a program that has a plain tokio runtime, and no actix system.
+
+mod apps;
+mod nodes;
+mod program;
+pub(crate) mod usual_types;

@@ -1,0 +1,57 @@
+//! An axum server that counts the likes of posts in entities. It takes its address, and a node's file for data that lasts.
+
+use std::collections::BTreeSet;
+
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::routing::put;
+use synod_app::prelude::*;
+use uuid::Uuid;
+
+#[derive(Default, Serialize, Deserialize)]
+struct Post(BTreeSet<Uuid>);
+
+#[entity("post")]
+impl Post {
+    fn apply(&mut self, user: Uuid) {
+        self.0.insert(user);
+    }
+
+    pub(crate) fn like(post: &mut Live<Self>, user: Uuid) -> usize {
+        post.persist(user);
+        post.0.len()
+    }
+}
+
+async fn like(
+    State(posts): State<EntitiesOf<Post>>,
+    Path((post, user)): Path<(String, Uuid)>,
+) -> Result<String, (StatusCode, String)> {
+    // A second like changes nothing, so a client may repeat the request after any error.
+    match posts.get(&post).like(user).await {
+        Ok(likes) => Ok(format!("{likes}\n")),
+        Err(error) => Err((StatusCode::SERVICE_UNAVAILABLE, error.to_string())),
+    }
+}
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let mut arguments = std::env::args().skip(1);
+    let address = arguments.next().unwrap_or_else(|| "127.0.0.1:8000".to_owned());
+    let listener = tokio::net::TcpListener::bind(&address).await?;
+
+    let app = || App::new("likes").entity::<Post>();
+    let node = match arguments.next() {
+        Some(config) => App::start(config, app).await?,
+        None => App::start_temporary(app).await?,
+    };
+    let router = axum::Router::new().route("/{post}/likes/{user}", put(like));
+    println!("try: curl -X PUT http://{address}/hello/likes/{}", Uuid::max());
+    tokio::select! {
+        served = axum::serve(listener, router.with_state(node.entities_of::<Post>()?)) => served?,
+        ended = App::ended(&node) => ended?,
+        signal = tokio::signal::ctrl_c() => signal?,
+    }
+    node.shutdown(std::time::Duration::from_secs(2)).await;
+    Ok(())
+}

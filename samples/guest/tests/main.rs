@@ -1,0 +1,27 @@
+//! The tests that need further features of tokio and synod: `cargo test -p guest --features full`.
+
+mod foreign_types;
+#[path = "../../../runtime/app/tests/app/guest/mod.rs"]
+mod guest;
+
+use std::process::Command;
+
+use synod_testkit::{Ports, Process, Signal, http, until};
+
+/// The runtime of the tests in `guest`.
+fn runtime() -> tokio::runtime::Runtime {
+    tokio::runtime::Builder::new_multi_thread().worker_threads(3).enable_all().build().unwrap()
+}
+
+#[test]
+fn the_sample_counts_each_user_once() {
+    let ports = Ports::reserve();
+    let server = Process::spawn(Command::new(env!("CARGO_BIN_EXE_guest")).arg(ports.address(0).to_string()));
+    for (user, likes) in [(1, "1"), (2, "2"), (1, "2")] {
+        let path = format!("/hello/likes/{}", uuid::Uuid::from_u128(user));
+        let like = || http::request(ports.address(0), "PUT", &path, "").filter(|(status, _)| *status == 200);
+        assert_eq!(until("a like is counted", like).1.trim(), likes);
+    }
+    server.signal(Signal::INT);
+    assert!(server.finish().status.success());
+}
