@@ -10,6 +10,7 @@ mod keys;
 mod log;
 mod log_options;
 mod page;
+mod platform;
 mod real_disk;
 mod removed;
 mod sim_disk;
