@@ -101,7 +101,7 @@ async fn a_failed_listener_is_reported() {
 }
 
 #[tokio::test]
-#[ignore = "slow: waits for the watchdog, and for a shutdown with a stuck thread"]
+#[ignore = "slow"]
 async fn a_hang_is_reported_and_the_process_stays() {
     let make = || app().kinds(|kinds| kinds.with_blocking_limit(Duration::from_secs(1)));
     let node = App::start_temporary(make).await.unwrap();
