@@ -59,9 +59,10 @@ pub(crate) struct EncodedCall {
 
 impl Offer {
     pub(crate) fn new(interfaces: Vec<Offered>, limits: MailboxLimits) -> Self {
-        // The host of transient entities holds messages that were accepted for them.
-        let is_of_the_program =
-            interfaces.iter().all(|it| !is_of_the_node(it.name) || it.name == "synod.transient");
+        // The host of transient entities holds messages that were accepted for them. Programs serve health checks.
+        let is_of_the_program = interfaces.iter().all(|it| {
+            !is_of_the_node(it.name) || matches!(it.name, "synod.transient" | "synod.registry.health")
+        });
         Self { interfaces, limits, is_of_the_program }
     }
 

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use synod_protocols::Timestamp;
 use synod_transport::{CloseReason, Lane, ORDERED_LANES};
 
-use super::requests::reply_future::ReplyFuture;
+use super::reply_future::ReplyFuture;
 use super::session::Session;
 use crate::wire::{Head, encode_body};
 

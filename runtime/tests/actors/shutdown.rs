@@ -64,6 +64,30 @@ fn an_actor_saves_while_all_voters_stop() {
 }
 
 #[test]
+fn a_singleton_task_and_a_group_do_not_wait_for_a_busy_actor() {
+    SimCluster::run(1, &NAMES, founder, async |cluster| {
+        let (a, b) = (cluster.node("a").await, cluster.node("b").await);
+        let worker = Worker::default().spawn(a.system(), "worker").await;
+        a.join_group("workers", &worker).await.unwrap();
+        let group = b.names().unwrap().group::<WorkerApi>("workers").await.unwrap();
+        let owners = Arc::<Mutex<Vec<&str>>>::default();
+        for (name, node) in [("a", &a), ("b", &b)] {
+            let owners = owners.clone();
+            let task = move |_| {
+                owners.lock().push(name);
+                std::future::pending()
+            };
+            node.singleton_task("job", task).unwrap();
+            pause(2_000).await;
+        }
+        assert_eq!(group.present().len(), 1);
+        STYLES[0].tell(&worker, 0, 4_000).await.unwrap();
+        assert!(timeout(Duration::from_secs(3), a.shutdown(GRACE)).await.is_err(), "the worker is busy");
+        assert_eq!((owners.lock().clone(), group.present().len()), (vec!["a", "b"], 0));
+    });
+}
+
+#[test]
 fn an_idle_node_waits_for_no_grace() {
     SimCluster::run(1, &NAMES, founder, async |cluster| {
         let node = cluster.node("a").await;

@@ -18,10 +18,6 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 const DEAD_AFTER: Duration = Duration::from_secs(10);
 
 impl Service for Registry {
-    fn outlasts_actors(&self) -> bool {
-        true
-    }
-
     fn hand_over(&self) -> BoxFuture<'_, ()> {
         Box::pin(presence::leave(&self.local))
     }

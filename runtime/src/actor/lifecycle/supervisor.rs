@@ -65,6 +65,11 @@ impl<A: Remote> Supervisor<A> {
         make: Maker<A>,
         parent: Option<u64>,
     ) -> (Self, WeakAddr<A>) {
+        const {
+            // A restart drops the future that holds the instance.
+            let loses_state = A::HAS_ASYNC_METHODS && A::HAS_OWN_SUPERVISED;
+            assert!(!loses_state, "an actor with an `async fn` cannot be `supervised`");
+        }
         let source = Rc::new(source);
         // What `Context::new` does too, which lets nobody have the address that it makes.
         let (sender, receiver) = channel(DEFAULT_CAPACITY);

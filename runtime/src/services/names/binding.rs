@@ -89,10 +89,13 @@ impl Node {
         let (keeps, unbound) = oneshot::channel();
         bindings.insert(local, keeps);
         let (ending, actor) = (system.clone(), system.bind(actor));
+        // Names and the hosts of transient entities stay, so that no successor starts before the actor has saved.
+        let leaves_early = matches!(place, NameLocation::Group(group) if !group.starts_with("synod."));
         let ended = async move {
             tokio::select! {
                 _terminated = ending.watch(&actor) => {}
                 _dropped = unbound => {}
+                _ = ending.core.shutdown.closed.wait(), if leaves_early => {}
             }
         };
         let place = stable_hash(row.key.as_bytes()) as usize;

@@ -55,6 +55,8 @@ async fn supervise(
         biased;
         () = ownership.lost() => {}
         () = holder.leaving() => {}
+        // It may need the actors of this node, which stop next.
+        _ = holder.system.core.shutdown.closed.wait() => {}
         ended = AssertUnwindSafe(task).catch_unwind() => if let Err(panic) = ended {
             tracing::error!(%node, name, token, panic = panic_text(&*panic), "the singleton panicked");
             end = InstanceEnd::Failed;
