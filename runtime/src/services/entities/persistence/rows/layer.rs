@@ -46,7 +46,7 @@ impl RowLayer {
         let last = self.tombstones.range(&span.start, &span.end).next_back();
         span.end = last.map_or(&span.end, |(_, end)| end.max(&span.end)).clone();
         self.bytes -= remove_entries(&mut self.tombstones, &span);
-        debug_assert!(!self.touches(&span), "a tombstone replaces all rows and tombstones that it overlaps");
+        debug_assert!(self.tombstone_at(&span.start).is_none(), "tombstones do not overlap");
         self.bytes += size_of_entry((&span.start, &span.end));
         self.tombstones.insert(span.start, span.end);
     }
