@@ -40,10 +40,8 @@ impl ActorFailures {
     }
 
     pub(super) fn ended(&self, actor: &DeclaredActor, reason: Reason, now: Timestamp) {
-        if matches!(reason, Reason::Panicked | Reason::Escalated | Reason::Bonded) {
-            let until = if actor.is_permanent { Timestamp::NEVER } else { now.after(END_REPORT_TIME) };
-            self.report(actor, &format!("has ended ({}), and does not restart", reason.as_str()), now, until);
-        }
+        let until = if actor.is_permanent { Timestamp::NEVER } else { now.after(END_REPORT_TIME) };
+        self.report(actor, &format!("has ended ({}), and does not restart", reason.as_str()), now, until);
     }
 
     pub(super) fn clear(&self, name: &str) {

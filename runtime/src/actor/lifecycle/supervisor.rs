@@ -320,7 +320,10 @@ impl<A: Remote> Supervisor<A> {
             self.source.open.cancel();
         }
         self.source.open.detach();
-        if let Some(declaration) = mailbox.signals.declaration() {
+        // Only a failure reads the clock: a simulated one has stopped when its runtime drops the actors.
+        if matches!(reason, Reason::Panicked | Reason::Escalated | Reason::Bonded)
+            && let Some(declaration) = mailbox.signals.declaration()
+        {
             core.failures.ended(&declaration, reason, core.now());
         }
         mailbox.signals.close();
