@@ -45,6 +45,8 @@ struct Occupant {
 #[derive(Default)]
 struct NameAndWatchers {
     name: Option<Arc<str>>,
+    /// Whether the program gave the name, so that a failure is a problem of the node.
+    is_declared: bool,
     watchers: Vec<ActorWatcher>,
 }
 
@@ -79,7 +81,7 @@ impl Registry {
         let actor = u64::from(number) << 32 | u64::from(slot.generation);
         let mailbox = Arc::new(Mailbox::new(actor, offer.clone()));
         let known =
-            name.clone().map(|name| Box::new(NameAndWatchers { name: Some(name), watchers: Vec::new() }));
+            name.clone().map(|name| Box::new(NameAndWatchers { name: Some(name), ..Default::default() }));
         slot.occupant = Some(Occupant { mailbox: mailbox.clone(), known });
         if let Some(name) = name {
             state.names.insert(name, number);
@@ -125,6 +127,20 @@ impl Registry {
         let state = self.state.read();
         let number = *state.names.get(name)?;
         Some(state.slots[number as usize].occupant.as_ref()?.mailbox.clone())
+    }
+
+    /// Marks a living actor as one that the program has named.
+    pub(crate) fn declare(&self, actor: u64) {
+        let slot = &mut self.state.write().slots[split(actor).0 as usize];
+        if let Some(known) = slot.occupant.as_mut().and_then(|it| it.known.as_mut()) {
+            known.is_declared = true;
+        }
+    }
+
+    /// The name of a living actor with that mark.
+    pub(crate) fn declared_name(&self, actor: u64) -> Option<Arc<str>> {
+        let slot = &self.state.read().slots[split(actor).0 as usize];
+        slot.occupant.as_ref()?.known.as_ref().filter(|it| it.is_declared)?.name.clone()
     }
 
     /// Keeps a watcher; gives it back with the reason when there is nothing to wait for, or the actor has `limit` of them.

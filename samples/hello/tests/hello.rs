@@ -42,7 +42,7 @@ fn the_commands_of_the_readme_print_what_it_shows() {
         visits += 1;
         let shown = lines.next().unwrap();
         let with =
-            |more| shown.replace(&format!("visits: {visits}."), &format!("visits: {}.", visits + more));
+            |more| shown.replace(&format!(" visits: {visits}."), &format!(" visits: {}.", visits + more));
         assert!((0..=unknown).any(|more| answer.trim_end() == with(more)), "{command} printed {answer}");
     }
     program.stdout.line_with("node-1 is back");

@@ -35,7 +35,12 @@ impl<A, S, F: Factory<A, S>> Factory<A, (DeclaredActor, S)> for DeclaringFactory
     fn make(&mut self, scope: &Scope) -> A {
         if let Some(declaration) = self.declaration.take() {
             scope.system.core.failures.clear(&declaration.name);
-            scope.mailbox.signals.declare(declaration);
+            if declaration.is_permanent {
+                scope.mailbox.signals.declare(declaration);
+            } else {
+                // There may be millions, and this allocates nothing.
+                scope.system.core.registry.declare(scope.mailbox.actor);
+            }
         }
         self.factory.make(scope)
     }

@@ -20,7 +20,7 @@ use tokio::time::sleep;
 
 use super::child_shutdown::ChildShutdown;
 use super::factory::Scope;
-use super::failures::PAUSE;
+use super::failures::{DeclaredActor, PAUSE};
 use super::phase::{Next, Phase, StoppingChildren};
 use super::restarts::{History, Restarts, When};
 use super::terminated::Reason;
@@ -168,7 +168,7 @@ impl<A: Remote> Supervisor<A> {
         if wait.is_none()
             && !A::HAS_OWN_RESTARTS
             && allowed == Restarts::DEFAULT
-            && let Some(declaration) = mailbox.signals.declaration().filter(|it| it.is_permanent)
+            && let Some(declaration) = mailbox.signals.declaration()
         {
             core.failures.paused(&declaration, core.now());
             (self.history, wait) = (None, Some(PAUSE));
@@ -320,9 +320,11 @@ impl<A: Remote> Supervisor<A> {
             self.source.open.cancel();
         }
         self.source.open.detach();
+        let named =
+            || Some(DeclaredActor { name: core.registry.declared_name(mailbox.actor)?, is_permanent: false });
         // Only a failure reads the clock: a simulated one has stopped when its runtime drops the actors.
         if matches!(reason, Reason::Panicked | Reason::Escalated | Reason::Bonded)
-            && let Some(declaration) = mailbox.signals.declaration()
+            && let Some(declaration) = mailbox.signals.declaration().or_else(named)
         {
             core.failures.ended(&declaration, reason, core.now());
         }
