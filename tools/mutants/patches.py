@@ -98,8 +98,8 @@ def changed(mutants: list[Mutant], commit: str, seed: int) -> list[Mutant]:
     """Mutants whose file or patch differs from `commit`. Of too many, the seed selects neighbours, which share builds."""
     files = subprocess.check_output(["git", "diff", "--name-only", commit], cwd=ROOT, encoding="utf-8").splitlines()
     found = [it for it in mutants if it.file in files or str(it.patch.relative_to(ROOT)) in files]
-    # A sweep needs an optimised build.
-    short = [it for it in found if not any(test.is_long for test in it.tests)]
+    # A sweep, or a search through a whole module, needs an optimised build.
+    short = [it for it in found if not any(test.is_long or test.prefix.endswith("::") for test in it.tests)]
     first = random.Random(seed).randint(0, max(0, len(short) - CHANGED_MAX))
     chosen = short[first : first + CHANGED_MAX]
     print(f"trying {len(chosen)} of the {len(found)} mutants of changed files", flush=True)
