@@ -15,6 +15,7 @@ use crate::services::backup_parts::exports::Exports;
 use crate::services::error::ServiceError;
 use crate::services::kv::{Consistency, Kv, KvError};
 use crate::services::members::facts_server::serve_facts;
+use crate::services::members::failure_detector::FailureDetector;
 use crate::services::members::founded_services::FoundedServices;
 use crate::services::members::founding::prepare_for;
 use crate::services::members::local_view::LocalView;
@@ -207,5 +208,13 @@ impl Node {
         let cluster = self.service::<Cluster>();
         let missing = || ServiceError::Settings("this node was started without a cluster".to_owned());
         cluster.map(|cluster| (*cluster).clone()).ok_or_else(missing)
+    }
+
+    /// This node's failure detector.
+    ///
+    /// # Errors
+    /// As [`Node::cluster`].
+    pub fn failure_detector(&self) -> Result<FailureDetector, ServiceError> {
+        Ok(self.cluster()?.local.detector.clone())
     }
 }

@@ -15,6 +15,7 @@ use crate::actor::ActorSystem;
 use crate::address::node_id;
 use crate::node::Founders;
 use crate::services::kv::{Kv, receives_changes};
+use crate::services::members::failure_detector::FailureDetector;
 use crate::services::members::messages::{MapMembers, MembersReply, ViewChanges};
 use crate::services::members::repair::state::SelfRepair;
 use crate::services::members::view::{MemberState, View};
@@ -28,6 +29,7 @@ pub(crate) struct LocalView {
     pub(crate) system: ActorSystem,
     pub(crate) map: Kv,
     pub(crate) repair: Arc<SelfRepair>,
+    pub(crate) detector: FailureDetector,
     founders: Founders,
     view: Mutex<ViewHistory>,
     /// One channel for each subscriber. A shared one wakes its receivers in random order, and a simulation would not repeat.
@@ -58,6 +60,7 @@ impl LocalView {
         let state = State { core: MapMembers::of(&founders), ..State::default() };
         Self {
             repair: Arc::new(SelfRepair::new(&system)),
+            detector: FailureDetector::new(),
             system,
             map,
             founders,
@@ -108,6 +111,7 @@ impl LocalView {
     /// The node has ended.
     pub(crate) fn end(&self) {
         self.ended.send_replace(true);
+        self.detector.end();
     }
 
     /// The node is no member any more.

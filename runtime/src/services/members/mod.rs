@@ -7,6 +7,7 @@
 mod broadcast;
 mod departure;
 pub(crate) mod facts_server;
+mod failure_detector;
 mod founded_services;
 mod founding;
 mod handle;
@@ -27,6 +28,7 @@ mod view;
 mod view_history;
 
 pub use departure::DepartureError;
+pub use failure_detector::{FailureDetector, TrustChange};
 pub(crate) use founded_services::{FOUNDER_KEYS, holders_of_services};
 pub use handle::Cluster;
 pub use joining::Entry;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use synod_protocols::detector::{Command, Config, Detector, Event};
+use synod_protocols::detector::{Command, Config, Detector, Event, subjects};
 use synod_transport::PeerName;
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use tokio::time::{Instant, sleep};
@@ -41,12 +41,14 @@ pub(crate) async fn watch_over(local: Arc<LocalView>, detector: Machine<Detector
     // An earlier process of this node may have reported members.
     let mut last_accusation = Instant::now();
     loop {
-        let mut members: BTreeSet<PeerName> = probed(&views.borrow_and_update()).cloned().collect();
+        let view = views.borrow_and_update().clone();
+        let mut members: BTreeSet<PeerName> = probed(&view).cloned().collect();
         if !members.contains(local.system.name()) {
             // The others took this node for dead, and do not answer it.
             members.clear();
         }
         let ids = members.iter().map(node_id).collect();
+        let subjects = subjects(node_id(local.system.name()), &ids);
         if detector.command(Command::Members { members: ids }).await.is_err() {
             return;
         }
@@ -58,10 +60,11 @@ pub(crate) async fn watch_over(local: Arc<LocalView>, detector: Machine<Detector
                 Err(TryRecvError::Empty | TryRecvError::Closed) => break,
             }
         }
-        // Of the others it knows nothing yet.
-        unreachable.retain(|name| before.contains(name) && members.contains(name));
+        // Of the others it knows nothing yet, or no longer probes them.
+        unreachable.retain(|name| before.contains(name) && subjects.contains(&node_id(name)));
         before.clone_from(&members);
         loop {
+            local.detector.update(&view, &unreachable);
             // An empty report only withdraws earlier ones, and those expire.
             if !unreachable.is_empty() || last_accusation.elapsed() <= REPORT_LIFETIME + REPORT_INTERVAL {
                 report(&local, &unreachable).await;
