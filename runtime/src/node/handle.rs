@@ -216,7 +216,11 @@ impl Node {
     /// The service of this type that was added first.
     #[must_use]
     pub fn service<S: Service>(&self) -> Option<Arc<S>> {
-        self.inner.services.find()
+        self.service_with(|_| true)
+    }
+
+    pub(crate) fn service_with<S: Service>(&self, fits: impl Fn(&S) -> bool) -> Option<Arc<S>> {
+        self.inner.services.find(fits)
     }
 
     /// Whether all services of this node are ready for requests.

@@ -68,6 +68,12 @@ pub trait Service: Any + Send + Sync {
         Box::pin(ready(Vec::new()))
     }
 
+    /// The names of data that this disk may have alone, and that no [`CopySet`] covers.
+    #[doc(hidden)]
+    fn unreplicated_data(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// The service's name and state, which `GET /status` and `synod status --json` show under `services`. Answer within two seconds.
     ///
     /// Every client with a token can read it.
@@ -156,10 +162,10 @@ impl Services {
         self.0.lock().services.clone()
     }
 
-    pub(super) fn find<S: Service>(&self) -> Option<Arc<S>> {
+    pub(super) fn find<S: Service>(&self, fits: impl Fn(&S) -> bool) -> Option<Arc<S>> {
         self.all().into_iter().find_map(|service| {
             let service: Arc<dyn Any + Send + Sync> = service;
-            service.downcast().ok()
+            service.downcast().ok().filter(|service: &Arc<S>| fits(service))
         })
     }
 

@@ -12,7 +12,7 @@ use synod_protocols::{LogIndex, LogTime};
 
 use crate::driver::Frozen;
 use crate::services::file_backing::FileBacking;
-use crate::wire::decode;
+use crate::wire::{Form, decode};
 
 /// Where and when a command takes effect; the same on every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +74,10 @@ pub trait StateMachine: Sized + Send + 'static {
     /// Set for the shards of entities, which need not fit into memory.
     #[doc(hidden)]
     const FILE_BACKING: Option<FileBacking<Self>> = None;
+
+    /// How answers to queries travel.
+    #[doc(hidden)]
+    const ANSWER_FORM: Form = Form::Compact;
 
     /// Lets a command take effect. Must not panic: the replica stops there, and so do all others, which are given the same command.
     fn apply(&mut self, at: Applied, command: Self::Command) -> Self::Reply;

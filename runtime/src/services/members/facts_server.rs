@@ -68,6 +68,7 @@ async fn collect(node: &Node, local: &LocalView, limit: Duration) -> NodeFacts {
     let (reports, queues, mut problems) = join3(reports, queues, node.problems_within(limit)).await;
     let is_late = reports.iter().any(Result::is_err) || queues.is_err();
     let mut unreplicated = queues.unwrap_or_default();
+    unreplicated.extend(services.iter().flat_map(|service| service.unreplicated_data()));
     unreplicated.truncate(PROBLEMS_MAX);
     let mut sets: Vec<_> = reports.into_iter().flatten().flatten().collect();
     if is_late || sets.len() > SETS_MAX {

@@ -3,6 +3,7 @@
 //! The rules are those of [`synod_protocols::paxos::registers`]. A member asks its own proposer; other nodes and clients ask any member.
 
 mod backup;
+mod declared;
 mod entrusting;
 mod error;
 mod export;

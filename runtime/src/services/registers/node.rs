@@ -32,7 +32,7 @@ use crate::services::registers::stores::Stores;
 use crate::services::replicated::Replicas;
 
 /// The store that every cluster of `synod node` has.
-const DEFAULT: &str = "default";
+pub(super) const DEFAULT: &str = "default";
 /// How long an empty founder of a store waits for the first map, and for a restore. After that the store begins in the background.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(2);
 

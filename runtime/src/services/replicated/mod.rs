@@ -52,10 +52,10 @@ pub use membership::change::Change;
 pub use membership::group::Group;
 #[doc(hidden)]
 pub use membership::names::Names;
-pub(crate) use membership::names::SHARD_GROUPS;
-pub(crate) use membership::names::member_names;
+pub(crate) use membership::names::{SHARD_GROUPS, VOTER_MACHINES, member_names};
 pub use membership::no_successor::NoSuccessor;
 pub use membership::unfit::Unfit;
+pub(crate) use node::founding_of;
 pub use overview::Overview;
 pub(crate) use payload::{pack, reply_in};
 pub use proof::Proof;

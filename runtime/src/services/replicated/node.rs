@@ -26,7 +26,7 @@ use crate::services::replicated::hosting::backup_parts::part_of_service;
 use crate::services::replicated::hosting::founding::Founder;
 use crate::services::replicated::hosting::replicas::Replicas;
 use crate::services::replicated::membership::group::Group;
-use crate::services::replicated::membership::names::Names;
+use crate::services::replicated::membership::names::{Names, VOTER_MACHINES};
 use crate::services::replicated::routing::actor_forwarder::ActorForwarder;
 use crate::services::state_machine::StateMachine;
 use crate::storage::RecoverError;
@@ -89,9 +89,7 @@ impl Node {
             }
         };
         let replicated = self.replicated_with(name, group, initial, adjust).await?;
-        // Other founders may have another service of this name.
-        let founders: Vec<String> = members_by_id(&group.voters)?.values().map(ToString::to_string).collect();
-        let founding = MachineId::of(name, &founders.join(" "));
+        let founding = founding_of(name, &group.voters)?;
         replicas.own.lock().insert(name.into(), (is_founder, founding));
         let (driver, replica) = (self.driver()?, Arc::new(replicated.replica().clone()));
         let part = part_of_service(name);
@@ -101,7 +99,8 @@ impl Node {
             machine,
             founding,
             part,
-            is_founder,
+            // A declared state machine may have one member although the cluster outlives that disk.
+            may_found_again: is_founder && !name.starts_with(VOTER_MACHINES),
             replica,
             withheld,
             is_noted: false,
@@ -280,4 +279,13 @@ impl Node {
     pub(crate) fn replicas(&self) -> Arc<Replicas> {
         self.service().expect("every node starts with this service")
     }
+}
+
+/// The number of a service in the cluster's records. Other founders may have another service of this name.
+pub(crate) fn founding_of<'a>(
+    service: &str,
+    voters: impl IntoIterator<Item = &'a String>,
+) -> Result<MachineId, ServiceError> {
+    let founders: Vec<String> = members_by_id(voters)?.values().map(ToString::to_string).collect();
+    Ok(MachineId::of(service, &founders.join(" ")))
 }

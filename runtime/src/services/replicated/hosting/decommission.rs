@@ -12,7 +12,7 @@ use crate::node::KV;
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::hosting::replicas::Replicas;
 use crate::services::replicated::membership::change::Change;
-use crate::services::replicated::membership::names::SHARD_GROUPS;
+use crate::services::replicated::membership::names::{SHARD_GROUPS, VOTER_MACHINES};
 use crate::services::replicated::request::LeaderRequest;
 use crate::services::replicated::routing::leader_probe::has_other_leader;
 
@@ -43,6 +43,7 @@ impl Replicas {
             let runs_everywhere = service.split('/').next() == Some(KV);
             let free = if runs_everywhere { free } else { &BTreeSet::new() };
             if status.role == Role::Leader
+                && !service.starts_with(VOTER_MACHINES)
                 // A change that waits for a node that goes would never end.
                 && status.membership.goal().is_none_or(|goal| goal.keys().any(|node| going.contains(node)))
                 && let Some(change) =

@@ -13,7 +13,7 @@ use crate::address::stable_hash;
 use crate::node::{CopySet, CopyState, KV};
 use crate::services::replicated::hosting::catch_up::CatchUp;
 use crate::services::replicated::hosting::server::ErasedReplica;
-use crate::services::replicated::membership::names::{group_of, shard_of};
+use crate::services::replicated::membership::names::{group_of, readds_members, shard_of};
 
 /// The pauses in which a handover can end, and followers can store what was committed at the first look.
 const PAUSES_MS: [u64; 4] = [10, 40, 150, 300];
@@ -53,8 +53,7 @@ pub(crate) async fn of_replica(
         set.others.extend(lagging(&status, committed).into_iter().map(|id| (name(id), CopyState::Behind)));
         for (id, flaw) in &status.flaws {
             let state = match flaw {
-                // Shards take their members in again without an operator.
-                Flaw::OtherDisk { rejoins } if *rejoins || set.pool.is_some() => CopyState::Behind,
+                Flaw::OtherDisk { rejoins } if *rejoins || readds_members(&service) => CopyState::Behind,
                 Flaw::OtherDisk { .. } => CopyState::Lost,
                 Flaw::OtherDuty => CopyState::Failed,
                 Flaw::SetBack => CopyState::Reverted,

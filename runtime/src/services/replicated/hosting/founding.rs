@@ -29,7 +29,8 @@ pub(crate) struct Founder {
     pub(crate) founding: MachineId,
     /// The name of the service's part in a backup.
     pub(crate) part: String,
-    pub(crate) is_founder: bool,
+    /// Whether it starts empty after a lost disk, as long as it is the only member.
+    pub(crate) may_found_again: bool,
     pub(crate) replica: Arc<dyn ErasedReplica>,
     /// The settings with the founders, if the replica was empty and started without them.
     pub(crate) withheld: Option<Arc<Config>>,
@@ -65,7 +66,7 @@ impl Founder {
             return None;
         }
         // The data of an only founder goes with its disk. It starts empty then.
-        if self.is_founder && status.membership.members().len() < 2 {
+        if self.may_found_again && status.membership.members().len() < 2 {
             self.is_noted = self.is_noted || self.records.note_alone(self.founding).await.is_some();
             return None;
         }

@@ -31,7 +31,7 @@ use crate::services::replicated::hosting::server::{
 use crate::services::replicated::interner::Interner;
 use crate::services::replicated::leader_status::LeaderStatus;
 use crate::services::replicated::local::replica::Replica;
-use crate::services::replicated::membership::names::{Names, SHARD_GROUPS};
+use crate::services::replicated::membership::names::{Names, SHARD_GROUPS, VOTER_MACHINES, readds_members};
 use crate::services::replicated::request::LeaderRequest;
 use crate::services::replicated::routing::actor_forwarder::{ServerRefs, server_name};
 use crate::services::replicated::routing::leader_probe::finds_leader;
@@ -189,19 +189,25 @@ impl Replicas {
             let Some(replica) = self.replica(&service).filter(lacks_leader) else { continue };
             let Ok(status) = replica.status().await else { continue };
             let is_member = status.membership.member(status.id).is_some();
-            if is_founder || is_member {
-                suspects.push((!is_member, service, replica));
+            // The controller of a declared state machine reports for it.
+            if (is_founder || is_member) && !service.starts_with(VOTER_MACHINES) {
+                suspects.push((!is_member, service));
             }
         }
         // Members first: a former one knows no leader of a service that works.
         suspects.sort_by_key(|(is_outside, ..)| *is_outside);
         suspects.truncate(LEADERLESS_MAX);
-        let report = |(_, service, replica): (bool, Arc<str>, Arc<dyn ErasedReplica>)| async move {
-            let knows_leader = || replica.standing().leader.is_some();
-            let is_led = finds_leader(&self.system, &self.refs, &service, knows_leader).await;
-            (!is_led).then(|| problems::leaderless(&service))
+        let report = |(_, service): (bool, Arc<str>)| async move {
+            (!self.has_leader(&service).await).then(|| problems::leaderless(&service))
         };
         join_all(suspects.into_iter().map(report)).await.into_iter().flatten().collect()
+    }
+
+    /// Whether this node knows or finds a leader of the service, within the time of an election.
+    pub(crate) async fn has_leader(&self, service: &str) -> bool {
+        let replica = self.replica(service);
+        let knows_leader = || replica.as_ref().is_some_and(|it| it.standing().leader.is_some());
+        finds_leader(&self.system, &self.refs, service, knows_leader).await
     }
 
     /// Sees to it that there is an actor for the service.
@@ -243,8 +249,8 @@ impl Service for Replicas {
             if standing.has_stopped {
                 return vec![problems::stopped(&service)];
             }
-            // `/status` has the flaws of the first map, and shards mend their own.
-            if standing.role != Role::Leader || *service == *KV || service.starts_with(SHARD_GROUPS) {
+            // `/status` has the flaws of the first map, and others mend their own.
+            if standing.role != Role::Leader || *service == *KV || readds_members(&service) {
                 return Vec::new();
             }
             let flaws = replica.status().await.map(|status| status.flaws).unwrap_or_default();

@@ -9,7 +9,6 @@ use actix::{Actor, Context, Handler, ResponseFuture, Supervised};
 use bytes::BytesMut;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use serde::Serialize;
 use synod_protocols::raft::Status;
 use synod_protocols::{LogIndex, NodeId, Term};
 
@@ -27,7 +26,7 @@ use crate::services::replicated::routing::actor_forwarder::{
 };
 use crate::services::replicated::routing::forward::LeaderAnswer;
 use crate::services::state_machine::StateMachine;
-use crate::wire::{Form, encode};
+use crate::wire::encode;
 
 #[derive(Default)]
 pub(super) struct OpenReplicas(pub(super) Mutex<BTreeMap<Arc<str>, OpenReplica>>);
@@ -69,7 +68,7 @@ impl OpenReplicas {
 impl<S: StateMachine> ErasedReplica for Replica<S> {
     fn answer(&self, from: Audience, request: LeaderRequest) -> LeaderAnswer {
         let replica = self.clone();
-        Box::pin(async move { Self::answer(&replica, from, request).await?.try_map(encoded) })
+        Box::pin(async move { Self::answer(&replica, from, request).await?.try_map(encoded::<S>) })
     }
 
     fn status(&self) -> BoxFuture<'static, Result<Status, ReplicaError>> {
@@ -177,9 +176,11 @@ impl<const CLIENTS: bool> Handler<ReadIndexHere> for ReplicaServer<CLIENTS> {
 }
 
 /// The answer to a query as it travels.
-pub(crate) fn encoded<A: Serialize>((answer, index): (A, LogIndex)) -> Result<Queried, ReplicaError> {
+pub(crate) fn encoded<S: StateMachine>(
+    (answer, index): (S::Answer, LogIndex),
+) -> Result<Queried, ReplicaError> {
     let mut out = BytesMut::new();
-    encode(&answer, Form::Compact, &mut out).map_err(|error| {
+    encode(&answer, S::ANSWER_FORM, &mut out).map_err(|error| {
         tracing::error!(%error, "an answer cannot be encoded");
         ReplicaError::not_executed(ReplicaCause::Unsupported)
     })?;

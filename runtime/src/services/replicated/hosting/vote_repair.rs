@@ -103,7 +103,11 @@ impl Replicas {
     }
 
     /// One of `nodes` that does not answer as a replica of the service, such as a member without a directory.
-    async fn first_without_replica(&self, service: &str, nodes: BTreeSet<NodeId>) -> Option<NodeId> {
+    pub(crate) async fn first_without_replica(
+        &self,
+        service: &str,
+        nodes: BTreeSet<NodeId>,
+    ) -> Option<NodeId> {
         for node in nodes {
             let named = BTreeMap::from_iter(self.system.core.links.name_of(node).map(|name| (node, name)));
             let forwarder =

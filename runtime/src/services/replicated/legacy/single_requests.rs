@@ -23,7 +23,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     pub async fn query(&self, query: &Ask) -> Result<Queried, ReplicaError> {
-        encoded(self.answer(Audience::Members, LeaderRequest::Query(query.clone())).await?.queried()?)
+        encoded::<S>(self.answer(Audience::Members, LeaderRequest::Query(query.clone())).await?.queried()?)
     }
 
     pub async fn change(&self, change: &Change) -> Result<LogIndex, ReplicaError> {

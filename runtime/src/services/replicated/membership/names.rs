@@ -13,6 +13,8 @@ use crate::node::KV;
 
 /// How the names of the groups of shards begin.
 pub(crate) const SHARD_GROUPS: &str = "synod/entities/";
+/// How the names of the state machines begin whose members follow the voters.
+pub(crate) const VOTER_MACHINES: &str = "synod/machines/";
 
 /// The names of one replica, its service and its group's members.
 #[derive(Clone, Default)]
@@ -45,6 +47,11 @@ pub(crate) fn shard_of(service: &str) -> Option<(&str, u32)> {
     let rest = service.strip_prefix(SHARD_GROUPS)?;
     let (pool, number) = rest.rsplit_once('/').unwrap_or(("default", rest));
     Some((pool, number.parse().ok()?))
+}
+
+/// Whether the service re-adds a member with a new disk without an operator.
+pub(crate) fn readds_members(service: &str) -> bool {
+    service.starts_with(SHARD_GROUPS) || service.starts_with(VOTER_MACHINES)
 }
 
 /// The name of the listed group, if the service is one.

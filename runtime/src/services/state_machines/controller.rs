@@ -1,0 +1,154 @@
+//! Starts this node's replica of a state machine, and keeps the group's members equal to the voters of the first map.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, ready};
+use parking_lot::Mutex;
+use synod_protocols::NodeId;
+use synod_protocols::raft::{Duty, Flaw, Membership, Role};
+use synod_transport::PeerName;
+use tokio::time::sleep;
+
+use crate::address::node_id;
+use crate::node::{Drain, Node, Problem, ProblemKind, Service};
+use crate::services::error::ServiceError;
+use crate::services::kv::receives_entries;
+use crate::services::members::Cluster;
+use crate::services::replicated::{Change, Group, Replicas, VOTER_MACHINES};
+use crate::services::state_machines::founding::MachineFounders;
+
+const SERVICE: &str = "replicas";
+const STARTING: &str = "is starting on this node, which needs the first map";
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Starts the replica. It hides the type of the state.
+pub(super) type StartReplica =
+    Box<dyn FnOnce(Node, Group) -> BoxFuture<'static, Result<(), ServiceError>> + Send>;
+
+pub(super) struct MachineController {
+    name: String,
+    service: String,
+    cluster: Cluster,
+    replicas: Arc<Replicas>,
+    state: Mutex<State>,
+}
+
+#[derive(Clone)]
+enum State {
+    Starting,
+    /// Too few voters have declared the machine.
+    Unfounded,
+    /// At the group's leader, `missing` is a voter without a replica.
+    Running {
+        missing: Option<PeerName>,
+    },
+    Failed(String),
+}
+
+impl MachineController {
+    pub(super) fn new(name: &str, cluster: Cluster, replicas: Arc<Replicas>) -> Self {
+        let (name, service) = (name.to_owned(), format!("{VOTER_MACHINES}{name}"));
+        Self { name, service, cluster, replicas, state: Mutex::new(State::Starting) }
+    }
+
+    /// Runs until the node ends.
+    pub(super) async fn run(self: Arc<Self>, start: StartReplica) {
+        let founders = loop {
+            match MachineFounders::declare(&self.cluster, &self.name).await {
+                Some(founders) if founders.voters.is_empty() => *self.state.lock() = State::Unfounded,
+                Some(founders) => break founders,
+                None => {}
+            }
+            sleep(RETRY_INTERVAL).await;
+        };
+        let Some(node) = self.cluster.node() else { return };
+        let group = founders.group(&node, &self.cluster);
+        match start(node, group).await {
+            // A node without a directory only calls the others.
+            Ok(()) | Err(ServiceError::NoDirectory) => loop {
+                let missing = self.follow_voters().await;
+                *self.state.lock() = State::Running { missing };
+                sleep(POLL_INTERVAL).await;
+            },
+            Err(error) => *self.state.lock() = State::Failed(error.to_string()),
+        }
+    }
+
+    /// At the group's leader, changes the members and re-adds those with a new disk. Gives a voter that has no replica.
+    async fn follow_voters(&self) -> Option<PeerName> {
+        let replica = self.replicas.replica(&self.service).filter(|it| it.standing().role == Role::Leader)?;
+        let (wanted, status) = (self.electors_of_first_map().await?, replica.status().await.ok()?);
+        let present = electors(&status.membership);
+        let all = |[voters, witnesses]: &[BTreeSet<NodeId>; 2]| voters | witnesses;
+        let missing =
+            self.replicas.first_without_replica(&self.service, &all(&wanted) - &all(&present)).await;
+        let next = if missing.is_some() { present.clone() } else { wanted };
+        let mut replace = all(&next);
+        replace.retain(|node| status.flaws.get(node) == Some(&Flaw::OtherDisk { rejoins: false }));
+        if next != present || !replace.is_empty() {
+            tracing::info!(node = %self.replicas.own_name, service = self.service, "the state machine follows the voters");
+            let ([voters, witnesses], since) = (next, Some(status.membership_index));
+            let change = Change { voters, witnesses, learners: BTreeSet::new(), replace, since };
+            self.replicas.begin_change(&self.service, change).await;
+        }
+        self.cluster.system().core.links.name_of(missing?)
+    }
+
+    async fn electors_of_first_map(&self) -> Option<[BTreeSet<NodeId>; 2]> {
+        if let Some(map) = self.cluster.map().status().await.ok().filter(receives_entries) {
+            return Some(electors(&map.membership));
+        }
+        let status = self.cluster.status().await;
+        status.leader?;
+        Some([status.voters, status.witnesses].map(|names| names.iter().map(node_id).collect()))
+    }
+
+    fn problem(&self, text: &str) -> Problem {
+        Problem::new(SERVICE, format!("the state machine {} {text}", self.name))
+    }
+}
+
+impl Service for MachineController {
+    fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
+        Box::pin(ready(match &*self.state.lock() {
+            State::Starting => Err(self.problem(STARTING).of_kind(ProblemKind::CopyBehind)),
+            State::Failed(cause) => Err(self
+                .problem(&format!("does not run on this node: {cause}"))
+                .of_kind(ProblemKind::NoFacts)),
+            // Otherwise a rollout would stop at its first node.
+            State::Unfounded | State::Running { .. } => Ok(()),
+        }))
+    }
+
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        let state = self.state.lock().clone();
+        Box::pin(async move {
+            vec![match state {
+                State::Starting => self.problem(STARTING).of_kind(ProblemKind::NoFacts),
+                State::Unfounded => self.problem("begins once most voters run a program that declares it"),
+                State::Running { missing: Some(voter) } => self.problem(&format!(
+                    "cannot move to the voter {voter}: start it with a program that declares it"
+                )),
+                State::Running { .. } if !self.replicas.has_leader(&self.service).await => self.problem(
+                    "has no leader: start most voters on their volumes, with a program that declares it",
+                ),
+                State::Running { .. } | State::Failed(_) => return Vec::new(),
+            }]
+        })
+    }
+
+    fn drain<'a>(&'a self, _: &'a Drain) -> BoxFuture<'a, bool> {
+        // A running replica keeps the node for as long as its group needs it.
+        Box::pin(ready(matches!(*self.state.lock(), State::Unfounded | State::Running { .. })))
+    }
+}
+
+/// The voters and the witnesses once the current change is done. A voter counts also while its disk is replaced.
+fn electors(membership: &Membership) -> [BTreeSet<NodeId>; 2] {
+    let members = membership.goal().unwrap_or(membership.members());
+    [Duty::Voter, Duty::Witness]
+        .map(|duty| members.iter().filter(|(_, member)| member.duty == duty).map(|(node, _)| *node).collect())
+}

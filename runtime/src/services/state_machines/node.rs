@@ -1,0 +1,106 @@
+//! Declares a state machine on a node, and finds its handle.
+
+use std::any::{Any, type_name};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_protocols::raft::Raft;
+use synod_protocols::{NodeId, Protocol};
+use synod_transport::PeerName;
+use tokio::time::sleep;
+
+use crate::address::{MachineId, node_id};
+use crate::node::{Node, Service};
+use crate::services::error::ServiceError;
+use crate::services::replicated::{Remote, VOTER_MACHINES, part_of_service};
+use crate::services::state_machine::StateMachine;
+use crate::services::state_machines::controller::{MachineController, StartReplica};
+
+/// How often a handle learns the voters.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+pub(super) struct DeclaredMachine {
+    name: String,
+    handle: Box<dyn MachineHandle>,
+}
+
+impl Service for DeclaredMachine {}
+
+trait MachineHandle: Any + Send + Sync {
+    fn set_voters(&self, voters: &BTreeSet<NodeId>);
+}
+
+impl<S: StateMachine + Sync> MachineHandle for Remote<S> {
+    fn set_voters(&self, voters: &BTreeSet<NodeId>) {
+        self.meet(voters);
+    }
+}
+
+impl Node {
+    /// Declares a state machine that the voters of the cluster keep, also when they change. Every node calls this at each start,
+    /// with the same name and initial state. The replica starts in the background, once the first map answers.
+    ///
+    /// # Errors
+    /// [`ServiceError`]: the node has no cluster, or the name is invalid or in use. Nothing runs then.
+    pub fn host_state_machine<S: StateMachine + Sync>(
+        &self,
+        name: &str,
+        initial: S,
+    ) -> Result<(), ServiceError> {
+        let service = format!("{VOTER_MACHINES}{name}");
+        let handle = self.remote::<S>(&service, [self.name().as_str()])?;
+        let start: StartReplica = Box::new(|node, group| {
+            Box::pin(async move { node.replicated_by(&service, &group, initial).await.map(drop) })
+        });
+        self.declare_machine(DeclaredMachine { name: name.to_owned(), handle: Box::new(handle) }, start)
+    }
+
+    /// The handle of a state machine that `App::state_machine` or [`Node::host_state_machine`] has declared.
+    ///
+    /// # Errors
+    /// [`ServiceError::Settings`] if this node has declared none with this name and type.
+    pub fn state_machine<S: StateMachine>(&self, name: &str) -> Result<Remote<S>, ServiceError> {
+        let machine = self.declared_machine(name);
+        let handle = machine.as_ref().and_then(|it| (&*it.handle as &dyn Any).downcast_ref::<Remote<S>>());
+        handle.cloned().ok_or_else(|| {
+            let state = type_name::<S>();
+            ServiceError::Settings(format!(
+                "this node has no state machine {name} of the type {state}: declare it with App::state_machine"
+            ))
+        })
+    }
+
+    fn declare_machine(&self, machine: DeclaredMachine, start: StartReplica) -> Result<(), ServiceError> {
+        let (machine, cluster) = (Arc::new(machine), self.cluster()?);
+        let name = machine.name.as_str();
+        PeerName::new(name).ok_or_else(|| ServiceError::Name(name.to_owned()))?;
+        if self.declared_machine(name).is_some() {
+            return Err(ServiceError::Settings(format!("the state machine {name} is declared twice")));
+        }
+        if self.drivers().is_some_and(|it| it.store().knows(MachineId::of(Raft::NAME, name)))
+            || self.replicas().replica(name).is_some()
+            || self.has_restored_part(&part_of_service(name))
+        {
+            return Err(ServiceError::Settings(format!(
+                "{name} would begin without the data that Node::replicated stored under that name: keep that call, or choose another name"
+            )));
+        }
+        let controller = Arc::new(MachineController::new(name, cluster.clone(), self.replicas()));
+        self.add_service(machine.clone());
+        self.add_service(controller.clone());
+        cluster.spawn_task(controller.run(start));
+        let local = cluster.local.clone();
+        cluster.spawn_task(async move {
+            loop {
+                machine.handle.set_voters(&local.core().founders().voters.iter().map(node_id).collect());
+                sleep(POLL_INTERVAL).await;
+            }
+        });
+        Ok(())
+    }
+
+    pub(super) fn declared_machine(&self, name: &str) -> Option<Arc<DeclaredMachine>> {
+        self.service_with(|it: &DeclaredMachine| it.name == name)
+    }
+}

@@ -1,0 +1,83 @@
+//! Guards the replicas on this node's disk that its program does not declare, as after a roll-back. Nothing can move them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, ready};
+use synod_protocols::Protocol;
+use synod_protocols::raft::Raft;
+use tokio::time::sleep;
+
+use crate::address::MachineId;
+use crate::node::{Drain, Node, Problem, Service};
+use crate::services::members::{Cluster, MemberState};
+use crate::services::replicated::{VOTER_MACHINES, founding_of};
+use crate::services::row_requests::list;
+use crate::services::state_machines::founding::{MACHINE_KEYS, MachineFounders};
+use crate::wire::decode;
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+struct UndeclaredMachines {
+    cluster: Cluster,
+    services: Vec<String>,
+}
+
+impl Node {
+    /// For `App`, once the program has declared its state machines.
+    #[doc(hidden)]
+    pub fn guard_undeclared_machines(&self) {
+        let Some(cluster) = self.cluster().ok().filter(|_| self.drivers().is_some() && !self.is_disk_new())
+        else {
+            return;
+        };
+        cluster.clone().spawn_task(async move {
+            while guard(&cluster).await.is_none() {
+                sleep(RETRY_INTERVAL).await;
+            }
+        });
+    }
+}
+
+/// `None` means to try again.
+async fn guard(cluster: &Cluster) -> Option<()> {
+    let (rows, mut services) = (list(cluster.map(), MACHINE_KEYS).await.ok()?, Vec::new());
+    let node = cluster.node()?;
+    for row in rows {
+        let name = &row.key[MACHINE_KEYS.len()..];
+        let service = format!("{VOTER_MACHINES}{name}");
+        let (store, machine) = (node.drivers()?.store(), MachineId::of(Raft::NAME, &service));
+        if store.has_removed(machine) {
+            // With this record, backups would miss the service.
+            let founders: MachineFounders = decode(&row.value, usize::MAX).ok()?;
+            node.replicas().records.get()?.forget(founding_of(&service, &founders.voters).ok()?).await?;
+        } else if store.knows(machine) && node.declared_machine(name).is_none() {
+            services.push(service);
+        }
+    }
+    if !services.is_empty() {
+        node.add_service(Arc::new(UndeclaredMachines { cluster: cluster.clone(), services }));
+    }
+    Some(())
+}
+
+impl Service for UndeclaredMachines {
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        let own = self.cluster.view().members.get(self.cluster.system().name()).map(|it| it.state);
+        let problem = |service| {
+            let mend = "run a program that declares it, or that removes it with Node::remove_replicated";
+            Problem::new("replicas", format!("this node cannot leave, because it stores {service}: {mend}"))
+        };
+        Box::pin(ready(
+            self.services.iter().filter(|_| own == Some(MemberState::Leaving)).map(problem).collect(),
+        ))
+    }
+
+    fn unreplicated_data(&self) -> Vec<String> {
+        self.services.clone()
+    }
+
+    fn drain<'a>(&'a self, _: &'a Drain) -> BoxFuture<'a, bool> {
+        Box::pin(ready(false))
+    }
+}
