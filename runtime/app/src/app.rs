@@ -10,9 +10,8 @@ use actix_web::http::Method;
 use actix_web::web::{self, ServiceConfig};
 use actix_web::{FromRequest, Handler, Responder};
 use serde::de::DeserializeOwned;
-use synod::actor::{Factory, Remote, Scope};
+use synod::actor::{Remote, Scope};
 use synod::node::{ConfigError, Node, NodeBuilder};
-use synod::services::caches::CacheOptions;
 use synod::services::entities::{EntityKind, EntityOptions, HostedEntity, Kinds, Projection};
 use synod::services::locks::Ownership;
 use synod::services::singletons::{Schedule, ScheduledRun};
@@ -164,14 +163,6 @@ impl App {
         })
     }
 
-    /// Runs an actor under this name on every node, as [`Node::spawn`] does. Without its own `Restarts`, panics only pause it.
-    pub fn actor<A: Remote, S: 'static>(self, name: &'static str, factory: impl Factory<A, S>) -> Self {
-        self.step(format!("start the actor {name}"), async move |node| {
-            node.system().spawn_permanent(name, factory).await?;
-            Ok(())
-        })
-    }
-
     /// Runs an actor on one node of the cluster at a time, as [`Node::singleton`] does.
     pub fn singleton<A: Remote>(
         self,
@@ -216,14 +207,6 @@ impl App {
         self.step(format!("schedule the job {name}"), async move |node| {
             let own = node.clone();
             Ok(node.try_schedule(name, schedule, move |run| job(own.clone(), run))?)
-        })
-    }
-
-    /// Lets every node own a share of a cluster cache. [`Node::cache`] with the same name and options gives its handle.
-    pub fn cache(self, name: &'static str, options: CacheOptions) -> Self {
-        self.step(format!("open the cache {name}"), async move |node| {
-            node.byte_cache(name, options)?;
-            Ok(())
         })
     }
 
@@ -381,7 +364,7 @@ impl App {
         })
     }
 
-    fn step(
+    pub(crate) fn step(
         mut self,
         action: String,
         run: impl AsyncFnOnce(Node) -> Result<(), Box<dyn Error>> + 'static,

@@ -38,6 +38,7 @@
 //! The program depends on `synod-app`, and on `serde` with the feature `derive`. `cargo run` starts three nodes on the ports 8000 to 8002.
 //! With `--config FILE` it runs one node, for production. The manual's page is `docs/guide/app.md`.
 
+mod actors;
 mod app;
 mod backup_schedule;
 mod built_in;

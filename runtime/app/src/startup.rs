@@ -142,6 +142,7 @@ impl Program {
         for step in self.steps {
             step.perform(node).await?;
         }
+        node.guard_undeclared_machines();
         if let Some(guard) = node.service::<StartupGuard>() {
             guard.has_started.store(true, Ordering::Release);
         }

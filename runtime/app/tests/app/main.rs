@@ -3,6 +3,8 @@
 //! Each `App` has the HTTP API and the dashboard, so their tests share this binary.
 
 mod dashboard;
+#[cfg(feature = "sim")]
+mod declared;
 mod gateway;
 mod greeter;
 mod guest;
