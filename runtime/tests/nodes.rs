@@ -1,5 +1,6 @@
 //! Whole nodes in virtual time: nothing acknowledged is lost, and a seed is one run.
 
+mod actor_list;
 mod backpressure;
 mod bonds;
 mod caches;

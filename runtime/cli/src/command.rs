@@ -6,6 +6,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
 use synod_proxy::mesh_commands::{SidecarOptions, run_sidecar};
 
+use crate::actors::ActorsCommand;
 use crate::backup::BackupCommand;
 use crate::bft::BftCommand;
 use crate::ca::CaCommand;
@@ -60,6 +61,7 @@ enum Command {
     Demo(DemoCommand),
     Node(NodeCommand),
     Nodes(NodesCommand),
+    Actors(ActorsCommand),
     Shards(ShardsCommand),
     Entities(EntitiesCommand),
     Workflows(WorkflowsCommand),
@@ -128,6 +130,7 @@ impl Cli {
             Command::Demo(demo) => demo.run(form),
             Command::Node(node) => node.run(),
             Command::Nodes(nodes) => nodes.run(form),
+            Command::Actors(actors) => actors.run(form),
             Command::Shards(shards) => shards.run(form),
             Command::Entities(entities) => entities.run(form),
             Command::Workflows(workflows) => workflows.run(form),

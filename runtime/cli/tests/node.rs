@@ -128,6 +128,18 @@ fn issue(authority: &Path, out: &Path, days: &str) {
 }
 
 #[test]
+fn the_command_lists_the_actors_of_a_node() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Alone::start(directory.path());
+    assert_eq!(node.put(), Some(201));
+    let line = format!("actors --timeout 60 --addr {}", node.http);
+    let table = run(Command::new(BINARY).args(line.split(' '))).success();
+    assert!(table.contains("Raft") && table.contains("failure detector"), "{table}");
+    let json = run(Command::new(BINARY).args(line.split(' ')).arg("--json")).success();
+    assert!(json.contains(r#""role":"Raft","name":"kv""#), "{json}");
+}
+
+#[test]
 fn a_node_whose_log_has_failed_says_so_and_ends() {
     let directory = tempfile::tempdir().unwrap();
     let node = Alone::start(directory.path());

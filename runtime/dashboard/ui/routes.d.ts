@@ -112,6 +112,13 @@ export interface Entities extends Answer {
   actors: { node: string; actors: number; restarts: number; dead_letters: number; waiting_messages: number }[];
 }
 
+export interface ActorList {
+  actors: { role: string; name: string; state: string; type: string | null; queued: Figure }[];
+  total: number;
+  unnamed: number;
+  internal: number;
+}
+
 type PoolFigure = "shards" | "moving" | "running" | "waiting" | "paused" | "failing_sends" | "late_reminders";
 
 export interface Shards extends Answer {
@@ -267,6 +274,7 @@ export interface Routes {
   "/config": { documents: ConfigDocument[] };
   "/mesh/traffic": MeshTraffic;
   "/proxy/routes": { routes: ProxyRoute[] };
+  "/admin/actors": ActorList;
   "/admin/entities/entity": Entity;
   "/admin/entities/ids": { ids: string[]; next: string | null };
   "/admin/workflows": Workflows;

@@ -18,6 +18,8 @@ use crate::wire::{INITIAL_BYTES, Load};
 
 /// What every actor of one type offers.
 pub(crate) struct Offer {
+    /// The Rust type, for operators.
+    pub(crate) type_name: &'static str,
     pub(crate) interfaces: Vec<Offered>,
     pub(crate) limits: MailboxLimits,
     /// Whether its actors do the program's work. They stop first, and the node waits for their open answers.
@@ -63,7 +65,7 @@ impl Offer {
         let is_of_the_program = interfaces.iter().all(|it| {
             !is_of_the_node(it.name) || matches!(it.name, "synod.transient" | "synod.registry.health")
         });
-        Self { interfaces, limits, is_of_the_program }
+        Self { type_name: "", interfaces, limits, is_of_the_program }
     }
 
     /// The position of an interface among those of the actor.

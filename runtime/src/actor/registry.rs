@@ -203,6 +203,18 @@ impl Registry {
         }
     }
 
+    /// All actors with their names. It locks for a few slots at a time, so that no message waits for the whole walk.
+    pub(crate) fn occupants(&self) -> impl Iterator<Item = (Option<Arc<str>>, Arc<Mailbox>)> {
+        const STEP: usize = 256;
+        let count = self.state.read().slots.len();
+        (0..count).step_by(STEP).flat_map(move |first| {
+            let state = self.state.read();
+            let occupants = state.slots[first..].iter().take(STEP).filter_map(|slot| slot.occupant.as_ref());
+            let name = |it: &Occupant| it.known.as_ref().and_then(|known| known.name.clone());
+            occupants.map(|it| (name(it), it.mailbox.clone())).collect::<Vec<_>>()
+        })
+    }
+
     /// All mailboxes, by slot.
     pub(crate) fn mailboxes(&self) -> Vec<Arc<Mailbox>> {
         let state = self.state.read();

@@ -3,6 +3,7 @@
 //! Each stands in a folder of its own, with its part of [`Node`](crate::Node), its errors, settings and metrics.
 //! It registers with [`Node::add_service`](crate::Node::add_service). `docs/internals/adding-a-feature.md` lists the steps for a new one.
 
+mod actor_list;
 pub mod backup;
 pub(crate) mod backup_parts;
 pub mod caches;
@@ -35,6 +36,7 @@ pub mod verdict;
 
 pub use crate::driver::Frozen;
 pub use crate::node::{Drain, Service};
+pub use actor_list::{ActorList, ListedActor};
 pub use error::ServiceError;
 pub(crate) use standard::start_all;
 pub use state_machine::{Applied, ClientCheck, Objection, StateMachine, decode_command};

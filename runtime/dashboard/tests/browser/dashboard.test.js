@@ -61,6 +61,7 @@ describe("three nodes of the shop", () => {
       ["network", ".headline", "All 3 nodes reach each other"],
       ["consensus", ".verdict", "All 13 groups have a leader"],
       ["actors", ".shard-tiles", /Shard 11node-\d/],
+      ["actors", "[aria-label='Actors of this node']", /Raft.*failure detector.*shard/],
       // A double would round this cost.
       ["entity?kind=order&id=0", ".value", "18014398509481986"],
       ["workflows", ".headline", "0 workflows are paused"],

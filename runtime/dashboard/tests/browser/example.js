@@ -203,6 +203,7 @@ function otherRoutes({ names, now, mark }) {
     reasons: index === 2 ? [`no heartbeat${mark}`] : [],
   });
   const released = { number: 3, author: `ci${mark}`, time_ms: now - 60_000, comment: `sale${mark}` };
+  const desk = { role: "program", name: `desk${mark}`, state: "running", type: "shop::Desk<u8>", queued: 3 };
   const targets = [{ target: "service stock", percent: 100 }];
   const paused = {
     kind: "order",
@@ -228,6 +229,7 @@ function otherRoutes({ names, now, mark }) {
     "/config": { documents: [{ name: "offer", released, partial: null }] },
     "/mesh/traffic": { seconds: 60, calls: [{ from: `web${mark}`, to: "stock", ok: 591, failed: 2, denied: 7 }] },
     "/proxy/routes": { routes: [{ name: `route-0${mark}`, methods: ["GET"], path: "/stock/{*rest}", targets }] },
+    "/admin/actors": { actors: [desk], total: 100_000, unnamed: 8, internal: 20 },
     "/admin/workflows/workflow": {
       summary: paused,
       shard: 3,

@@ -1,15 +1,15 @@
 // Kinds of entities, their shards, workflows and projections, and the actors of each node.
 
 import { addressOf, addressWith } from "../address.js";
-import { get } from "../api.js";
+import { get, orRefusal, RequestError } from "../api.js";
 import { h } from "../dom.js";
 import { count, duration, greatest, latency, list, plural, quote, quotedNames, rate, subject, sum } from "../format.js";
-import { badge, bar, choice, gaps, nodeLink, section, verdict, verdictOf } from "../parts.js";
+import { badge, bar, choice, gaps, nodeLink, refused, section, verdict, verdictOf } from "../parts.js";
 import { shardMap } from "../shard_map.js";
 import { rateColumns, table } from "../table.js";
 import { entityForm } from "./entity.js";
 
-/** @import { Entities, Rate, Shards } from "../routes.js" */
+/** @import { ActorList, Entities, Rate, Shards } from "../routes.js" */
 
 const PROJECTION_LAG_WARNING_MS = 30_000;
 
@@ -19,17 +19,22 @@ export const actors = {
   title: "Actors and entities",
   question: "Which kinds are busy, slow or failing, and where are their shards?",
   async load(query) {
-    const [data, shards] = await Promise.all([get("/ui/api/entities"), get("/ui/api/shards", { pool: query.pool })]);
+    const [data, shards, own] = await Promise.all([
+      get("/ui/api/entities"),
+      get("/ui/api/shards", { pool: query.pool }),
+      orRefusal(get("/admin/actors")),
+    ]);
     if (data.pools === null) {
       const unknown = "This node cannot read the pools of entities yet. The first map may have no majority.";
-      return () => [verdict("warning", unknown), gaps(data)];
+      return () => [verdict("warning", unknown), gaps(data), ownActors(data.node, own)];
     }
     return () => [
       answer(data, shards),
       gaps(data),
+      ownActors(data.node, own),
       data.pools.length > 0 && [kinds(data), placement(shards, query.host), workflows(data), projections(data)],
       section(
-        "Actors",
+        "Actors of all nodes",
         "Counts since each node's start. A dead letter is a message that could not be delivered.",
         actorTable(data),
       ),
@@ -75,6 +80,28 @@ function answer({ kinds, pools, projections }, shards) {
       slowest && ` The slowest is ${quote(slowest.name)}, with a mean of ${latency(slowest.mean_us)}.`,
       moving > 0 && ` ${plural(moving, "shard is", "shards are")} moving.`,
     ],
+  );
+}
+
+/**
+ * @param {string} node
+ * @param {ActorList | RequestError} own
+ */
+function ownActors(node, own) {
+  const title = `Actors of ${node}`;
+  if (own instanceof RequestError) return section(title, "", refused(own));
+  const { actors, total, unnamed, internal } = own;
+  const cut = actors.length < total ? ` These are ${count(actors.length)} of ${count(total)} rows.` : "";
+  return section(
+    title,
+    `Each node's dashboard lists its own. This node also runs ${count(unnamed)} unnamed and ${count(internal)} internal actors.${cut}`,
+    table("Actors of this node", actors, [
+      { title: "Role", value: (row) => row.role },
+      { title: "Name", value: (row) => row.name },
+      { title: "State", value: (row) => row.state },
+      { title: "Type", value: (row) => row.type },
+      { title: "Waiting messages", value: (row) => row.queued, format: count },
+    ]),
   );
 }
 

@@ -1,5 +1,6 @@
 //! The gateway's own routes: their `table`, and a file of handlers for each path.
 
+mod actors;
 pub(crate) mod backup;
 pub(crate) mod backup_frames;
 pub(crate) mod cluster_backup;

@@ -6,7 +6,7 @@ use crate::auth::clients::Need;
 use crate::request::key::KEYS;
 use crate::routes::map::{kv, leases, txn};
 use crate::routes::{
-    backup, cluster_backup, entities, entity_admin, feeds, groups, health, indexes, recovery,
+    actors, backup, cluster_backup, entities, entity_admin, feeds, groups, health, indexes, recovery,
 };
 use crate::routes::{leader, members, nodes, pools, registers, sends, set_aside, shards, snapshot};
 use crate::routes::{transactions, verdict, workflow_admin, workflows};
@@ -28,6 +28,7 @@ pub(crate) fn built_in() -> Vec<Route> {
     routes.extend(of_the_cluster());
     routes.push(Route::new(GET, "/status/verdict", Right::client(), verdict::get));
     routes.push(Route::new(GET, "/status/may-stop", Right::client(), verdict::may_stop));
+    routes.push(Route::new(GET, "/admin/actors", Right::admin("lets its actors be listed"), actors::list));
     routes.extend(of_entity_admin());
     routes.push(Route::new(GET, "/feeds/{kind}/{shard}", Right::read("entities/{kind}/"), feeds::get));
     routes.push(

@@ -114,6 +114,8 @@ async fn each_request_needs_its_rights() {
         ("DELETE /shards/sends/0/1", "", [403, 403, 403, 403, 503, 403]),
         ("PUT /shards/drained/n", "", [403, 403, 403, 403, 503, 403]),
         ("DELETE /shards/drained/n", "", [403, 403, 403, 403, 503, 403]),
+        ("GET /admin/actors", "", [403, 403, 403, 403, 503, 403]),
+        ("GET /admin/actors?limit=10001", "", [403, 403, 403, 403, 400, 403]),
         ("GET /admin/entities", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/index?kind=cart&index=by_item", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/ids?kind=cart", "", [403, 403, 403, 403, 503, 403]),

@@ -32,7 +32,14 @@ pub(crate) struct ActorFailures(Mutex<BTreeMap<Arc<str>, (String, Timestamp)>>);
 
 impl ActorFailures {
     pub(crate) fn texts(&self, now: Timestamp) -> Vec<String> {
-        self.0.lock().values().filter(|(_, until)| now < *until).map(|(text, _)| text.clone()).collect()
+        let reports = self.by_name(now).into_iter();
+        reports.map(|(name, what)| format!("the actor {name} {what}: see the node's log")).collect()
+    }
+
+    pub(crate) fn by_name(&self, now: Timestamp) -> BTreeMap<Arc<str>, String> {
+        let reports = self.0.lock();
+        let current = reports.iter().filter(|(_, (_, until))| now < *until);
+        current.map(|(name, (what, _))| (name.clone(), what.clone())).collect()
     }
 
     pub(super) fn paused(&self, actor: &DeclaredActor, now: Timestamp) {
@@ -52,8 +59,7 @@ impl ActorFailures {
         let mut reports = self.0.lock();
         reports.retain(|_, (_, until)| now < *until);
         if actor.is_permanent || reports.len() < REPORTS_MAX {
-            let text = format!("the actor {} {what}: see the node's log", actor.name);
-            reports.insert(actor.name.clone(), (text, until));
+            reports.insert(actor.name.clone(), (what.to_owned(), until));
         }
     }
 }

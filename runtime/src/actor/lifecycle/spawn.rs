@@ -250,7 +250,8 @@ impl ActorSystem {
         let interfaces = served.iter().map(|served| self.offer(served)).collect::<Result<_, _>>()?;
         let limits = MailboxLimits { messages: A::MAILBOX, bytes: settings.limits.feed_bytes_max };
         let tables = served.into_iter().map(|served| served.entries).collect();
-        let kind = Arc::new(ActorType { offer: Arc::new(Offer::new(interfaces, limits)), tables });
+        let offer = Offer { type_name: type_name::<A>(), ..Offer::new(interfaces, limits) };
+        let kind = Arc::new(ActorType { offer: Arc::new(offer), tables });
         catalogue.keep_kind::<A>(kind.clone());
         Ok(kind)
     }

@@ -66,6 +66,10 @@ impl Mailbox {
         Self { actor, offer, signals: Signals::default(), state: Mutex::default() }
     }
 
+    pub(crate) fn queued(&self) -> u32 {
+        self.state.lock().messages
+    }
+
     /// Whether a peer may call whatever the actor serves.
     pub(crate) fn is_open_to(&self, peer: &Peer) -> bool {
         self.offer.interfaces.iter().all(|offered| offered.is_for(peer))

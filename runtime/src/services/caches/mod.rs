@@ -18,6 +18,7 @@ mod typed;
 
 pub use engine::LocalEntries;
 pub use error::CacheError;
+pub(crate) use node::cache_names;
 pub use options::CacheOptions;
 pub use raw::{ByteCache, KeyCursor};
 pub use synod_protocols::coherence::{

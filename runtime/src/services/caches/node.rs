@@ -91,6 +91,14 @@ impl Node {
     }
 }
 
+/// The sorted names of the caches that a node has opened.
+pub(crate) fn cache_names(node: &Node) -> Vec<String> {
+    let Some(caches) = node.service::<Caches>() else { return Vec::new() };
+    let mut names: Vec<String> = caches.open.read().values().map(|cache| cache.engine.name.clone()).collect();
+    names.sort();
+    names
+}
+
 impl Caches {
     fn of(node: &Node) -> Arc<Self> {
         node.service().unwrap_or_else(|| {

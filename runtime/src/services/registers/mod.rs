@@ -23,4 +23,5 @@ pub use error::{RegisterCause, RegisterError};
 pub use handle::{Registers, Written};
 pub(crate) use records::StoreRecords;
 pub use status::StoreStatus;
+pub(crate) use stores::register_stores;
 pub use synod_protocols::paxos::registers::{Change, Condition, Register, Standing};

@@ -36,6 +36,13 @@ pub(crate) struct Stores {
     pub(super) marks: GaugeFamily,
 }
 
+/// The stores that run on a node, by name.
+pub(crate) fn register_stores(node: &Node) -> Vec<(String, Registers)> {
+    let Some(all) = node.service::<Stores>() else { return Vec::new() };
+    let stores = all.stores.lock().clone();
+    stores.into_iter().collect()
+}
+
 impl Service for Stores {
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         let report = move |(name, registers): (String, Registers)| async move {
