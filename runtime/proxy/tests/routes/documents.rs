@@ -238,7 +238,7 @@ fn the_examples_of_the_manual_have_no_mistake() {
     ];
     let blocks = pages.iter().flat_map(|page| page.split("```toml\n").skip(1));
     let texts: Vec<_> = blocks.map(|block| block.split("```").next().unwrap()).collect();
-    assert_eq!(texts.len(), 9);
+    assert_eq!(texts.len(), 8);
     for text in texts {
         parse(&format!("{}{text}", if text.contains("[[route]]") { "" } else { ROUTE })).expect(text);
     }
