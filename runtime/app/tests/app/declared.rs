@@ -240,7 +240,7 @@ fn a_node_keeps_an_undeclared_state_machine_until_a_program_removes_it() {
         let node = operator.cluster.node("a").await;
         assert!(node.backup_all(ClusterBackupOptions::default()).await.is_err());
         let cluster = node.cluster().unwrap();
-        let reasons = cluster.verdict().await.may_stop(&["a"], Absence::Permanent).unwrap_err();
+        let reasons = node.verdict().await.may_stop(&["a"], Absence::Permanent).unwrap_err();
         assert!(reasons.concat().contains("last copy of writes to synod/machines/counter"), "{reasons:?}");
         cluster.drain("a").await.unwrap();
         assert!(timeout(Duration::from_secs(20), cluster.left()).await.is_err());
