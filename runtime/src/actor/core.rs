@@ -13,22 +13,22 @@ use synod_protocols::Timestamp;
 use synod_transport::{CloseReason, Lane, PeerName, Role};
 use tokio::sync::Notify;
 
-use super::bonds::table::Bonds;
+use super::bond_table::Bonds;
 use super::catalogue::Catalogue;
 use super::counters::ActorCounters;
 use super::dead_letter::DeadLetter;
+use super::entity_router::EntityRouterSlot;
+use super::failures::ActorFailures;
 use super::incarnation::CurrentIncarnation;
-use super::lifecycle::failures::ActorFailures;
-use super::lifecycle::shutdown_state::ShutdownState;
-use super::lifecycle::terminated::{Reason, Terminated};
 use super::mailbox::ask_deadlines::AskDeadlines;
 use super::mailbox::ask_table::{AskEvent, NewAsk};
 use super::mailbox::item::{LocalItem, MailboxItem};
 use super::mailbox::queue::Mailbox;
 use super::mailbox::window_accounts::WindowUpdate;
 use super::registry::{ActorWatcher, Registry};
-use super::sending::entity_router::EntityRouterSlot;
 use super::settings::Settings;
+use super::shutdown_state::ShutdownState;
+use super::terminated::{Reason, Terminated};
 use crate::cluster::{
     Admission, Greetings, LinkDeadlines, LinkSendError, Links, Origin, Session, Unsent, put,
     reply_after_messages,

@@ -1,6 +1,6 @@
 //! The metrics of an actor system.
 
-use super::lifecycle::terminated::Reason;
+use super::terminated::Reason;
 use crate::error::Cause;
 use crate::telemetry::{Counter, CounterFamily, Gauge, Metrics};
 

@@ -7,9 +7,9 @@ use std::any::TypeId;
 use actix::{Actor, Context, Supervised};
 
 use super::catalogue::InterfaceKey;
-use super::lifecycle::restarts::Restarts;
-use super::mailbox::dispatch::Entry;
+use super::handling::dispatch::Entry;
 use super::remote_message::RemoteMessage;
+use super::restarts::Restarts;
 use crate::cluster::Quarantine;
 use crate::wire::MessageShape;
 

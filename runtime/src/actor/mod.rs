@@ -5,19 +5,25 @@
 //! reference when the handler panics. Nothing vanishes: what is not delivered comes back as an [`crate::error::AskError`] or a
 //! [`DeadLetter`].
 
+mod bond_messages;
+mod bond_table;
 mod bonds;
 mod catalogue;
 mod core;
 mod counters;
 mod dead_letter;
 pub(crate) mod discovery;
+mod entity_router;
 mod error_encoding;
+mod failures;
 mod greeting;
+mod handling;
 mod incarnation;
 mod interface;
 mod invocation;
 mod lifecycle;
 mod link_courier;
+mod lookup;
 mod mailbox;
 mod named;
 mod offer;
@@ -28,48 +34,52 @@ mod recipient;
 mod reference;
 mod registry;
 mod remote_message;
+mod restarts;
 mod sending;
 mod settings;
+mod shutdown_state;
 mod system;
 mod target;
+mod terminated;
+mod untyped;
 
 pub(crate) use self::core::Core;
-pub(crate) use discovery::lookup::answer_lookup;
+pub(crate) use entity_router::{EntityEnvelope, EntityRouter, TRANSIENT, number_of};
+pub(crate) use failures::DeclaredActor;
 pub(crate) use lifecycle::declared::declared;
-pub(crate) use lifecycle::failures::DeclaredActor;
 pub(crate) use lifecycle::watch::{enter_watch, leave_watch};
+pub(crate) use lookup::answer_lookup;
 pub(crate) use mailbox::item::PushedFrames;
 pub(crate) use mailbox::queue::Mailbox;
 pub(crate) use mailbox::window_accounts::{AccountClosing, WindowUpdate};
 #[cfg(test)]
 pub(crate) use parked::Parked;
 pub(crate) use registry::ActorWatcher;
-pub(crate) use sending::entity_router::{EntityEnvelope, EntityRouter, TRANSIENT, number_of};
 pub(crate) use sending::entity_target::EntityTarget;
 
 pub use crate::inbound::SystemError;
 pub use crate::retry::Backoff;
 pub use bonds::bond::BondError;
 pub use dead_letter::{DeadLetter, DeadLetterHook};
-pub use discovery::lookup::LookupError;
+#[doc(hidden)]
+pub use handling::async_method::AsyncMethod;
+#[doc(hidden)]
+pub use handling::dispatch::Entry;
 #[doc(hidden)]
 pub use interface::Served;
 pub use interface::{Accepts, Interface, Remote, Serves};
 pub use invocation::Invocation;
 pub use lifecycle::factory::{Factory, Scope};
-pub use lifecycle::restarts::{Beyond, Restarts, When};
 pub use lifecycle::spawn::{SpawnError, Spawned};
-pub use lifecycle::terminated::{BondEnded, CutOff, Reason, Terminated};
-#[doc(hidden)]
-pub use mailbox::async_method::AsyncMethod;
-#[doc(hidden)]
-pub use mailbox::dispatch::Entry;
+pub use lookup::LookupError;
 pub use named::{NamedAsk, NamedRef};
 pub use policy::{Callers, Policy};
 pub use reference::ActorRef;
 pub use remote_message::{RemoteMessage, RemoteValue};
+pub use restarts::{Beyond, Restarts, When};
 pub use sending::ask::Ask;
-#[doc(hidden)]
-pub use sending::untyped::UntypedRef;
 pub use settings::{Limits, Settings};
 pub use system::ActorSystem;
+pub use terminated::{BondEnded, CutOff, Reason, Terminated};
+#[doc(hidden)]
+pub use untyped::UntypedRef;

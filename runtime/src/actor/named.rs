@@ -13,8 +13,8 @@ use parking_lot::Mutex;
 use synod_transport::PeerName;
 use tokio::time::{Instant, timeout_at};
 
-use super::discovery::lookup::LookupError;
 use super::interface::{Accepts, Interface};
+use super::lookup::LookupError;
 use super::reference::ActorRef;
 use super::remote_message::RemoteMessage;
 use super::system::ActorSystem;

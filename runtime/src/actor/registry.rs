@@ -8,9 +8,9 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use tokio::sync::oneshot;
 
-use super::lifecycle::terminated::{Reason, Terminated};
 use super::mailbox::queue::Mailbox;
 use super::offer::Offer;
+use super::terminated::{Reason, Terminated};
 use crate::cluster::Session;
 use crate::error::Cause;
 

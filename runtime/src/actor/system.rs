@@ -13,12 +13,12 @@ use synod_transport::{Address, PeerName, Role, Transport};
 
 use super::core::Core;
 use super::dead_letter::DeadLetter;
+use super::entity_router::EntityEnvelope;
 use super::interface::Interface;
-use super::lifecycle::terminated::Reason;
 use super::link_courier::LinkCourier;
 use super::mailbox::queue::Mailbox;
 use super::reference::ActorRef;
-use super::sending::entity_router::EntityEnvelope;
+use super::terminated::Reason;
 use crate::cluster::Courier;
 use crate::env::Env;
 use crate::error::AskError;

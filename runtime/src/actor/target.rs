@@ -2,7 +2,7 @@
 
 use synod_transport::PeerName;
 
-use super::lifecycle::terminated::{BondEnded, Terminated};
+use super::terminated::{BondEnded, Terminated};
 
 /// Which actor.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -8,9 +8,6 @@ use crate::file_cycles::{is_node, shortest};
 use crate::imports::Edge;
 use crate::workspace::Violation;
 
-/// The one folder in which only cycles of files are refused. `Core` owns parts of its subfolders, whose other parts use `Core`.
-const EXEMPT: &str = "runtime/src/actor";
-
 /// Reports every import between two siblings that is part of a cycle, with the shortest way back.
 pub(crate) fn check(edges: &[Edge], found: &mut Vec<Violation>) {
     let mut graph: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
@@ -19,7 +16,6 @@ pub(crate) fn check(edges: &[Edge], found: &mut Vec<Violation>) {
         let siblings = ancestors(&edge.from).zip(ancestors(&edge.to)).find(|(from, to)| from != to);
         if let Some((from, to)) = siblings
             && !from.ends_with("/src/prelude")
-            && from.rsplit_once('/').is_some_and(|(folder, _)| folder != EXEMPT)
         {
             graph.entry(from).or_default().insert(to);
             imports.push((edge, from, to));

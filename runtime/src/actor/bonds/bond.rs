@@ -7,18 +7,18 @@ use synod_macros::boxed;
 use synod_transport::PeerName;
 
 use super::half::{half_of, hold, is_over, is_within, other_of, pass_on};
-use super::messages::{Bind, Bound, Loosen, Party};
 use super::server::{Binding, BondServer, name_on};
-use super::table::{Half, HalfRequester};
-use crate::actor::discovery::lookup::LookupError;
+use crate::actor::bond_messages::{Bind, Bound, Loosen, Party};
+use crate::actor::bond_table::{Half, HalfRequester};
 use crate::actor::interface::Interface;
 use crate::actor::lifecycle::factory::Scope;
 use crate::actor::lifecycle::spawn::SpawnError;
-use crate::actor::lifecycle::terminated::{BondEnded, CutOff, Reason, Terminated};
+use crate::actor::lookup::LookupError;
 use crate::actor::offer::is_of_the_node;
 use crate::actor::reference::ActorRef;
 use crate::actor::system::ActorSystem;
 use crate::actor::target::Target;
+use crate::actor::terminated::{BondEnded, CutOff, Reason, Terminated};
 use crate::error::{AskError, Cause};
 
 /// Why two actors were not bound, or not loosened.

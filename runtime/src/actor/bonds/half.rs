@@ -8,14 +8,14 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use super::messages::Bound;
-use super::table::{Half, HalfInsertion, HalfRequester};
+use crate::actor::bond_messages::Bound;
+use crate::actor::bond_table::{Half, HalfInsertion, HalfRequester};
 use crate::actor::core::Core;
-use crate::actor::lifecycle::terminated::{BondEnded, CutOff, Reason, Terminated};
 use crate::actor::lifecycle::watch::{end_here, end_of};
 use crate::actor::mailbox::queue::Mailbox;
 use crate::actor::registry::ActorWatcher;
 use crate::actor::target::Target;
+use crate::actor::terminated::{BondEnded, CutOff, Reason, Terminated};
 use crate::cluster::{Quarantine, Reachability};
 
 /// How long a watch rests that was refused.

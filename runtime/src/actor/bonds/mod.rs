@@ -2,6 +2,4 @@
 
 pub(crate) mod bond;
 pub(crate) mod half;
-pub(crate) mod messages;
 pub(crate) mod server;
-pub(crate) mod table;

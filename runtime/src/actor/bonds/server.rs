@@ -7,8 +7,8 @@ use synod_macros::{Remote, interface};
 use synod_transport::PeerName;
 
 use super::half::hold;
-use super::messages::{Bind, Bound, Loosen, Party};
-use super::table::{Half, HalfRequester};
+use crate::actor::bond_messages::{Bind, Bound, Loosen, Party};
+use crate::actor::bond_table::{Half, HalfRequester};
 use crate::actor::lifecycle::factory::Scope;
 
 interface!(pub(crate) Binding = "synod.bond" { Bind, Loosen });

@@ -1,5 +1,4 @@
-//! Finds actors by name, and nodes by number.
+//! The messages of a lookup, and the search for a node by its number.
 
-pub(crate) mod lookup;
 pub(crate) mod messages;
 pub(crate) mod node_search;

@@ -8,9 +8,9 @@ use std::task::{Context, Poll};
 
 use tokio::time::{Sleep, sleep};
 
-use super::terminated::Reason;
 use crate::actor::core::Core;
 use crate::actor::mailbox::signals::Signals;
+use crate::actor::terminated::Reason;
 
 /// One child after the other is asked to stop, the youngest first, and ended when it takes too long.
 #[derive(Default)]

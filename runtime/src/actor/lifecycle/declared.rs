@@ -1,8 +1,8 @@
 //! Spawns the actors whose failure is a problem of their node.
 
 use super::factory::{Factory, Scope};
-use super::failures::DeclaredActor;
 use super::spawn::{SpawnError, Spawned};
+use crate::actor::failures::DeclaredActor;
 use crate::actor::interface::Remote;
 use crate::actor::system::ActorSystem;
 

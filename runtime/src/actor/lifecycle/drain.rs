@@ -13,7 +13,6 @@ use synod_transport::CloseReason;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::spawn::Spawned;
-use super::terminated::Reason;
 use super::watch::end_here;
 use crate::actor::core::Core;
 use crate::actor::discovery::messages::{LookupReply, LookupRequest, STOPPING};
@@ -22,6 +21,7 @@ use crate::actor::mailbox::queue::Mailbox;
 use crate::actor::reference::ActorRef;
 use crate::actor::sending::route::request;
 use crate::actor::system::ActorSystem;
+use crate::actor::terminated::Reason;
 use crate::cluster::Session;
 use crate::wire::{Head, decode, encode_body};
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use actix::{Actor, ActorContext};
 
-use super::terminated::Reason;
 use crate::actor::interface::Interface;
 use crate::actor::mailbox::queue::Mailbox;
 use crate::actor::reference::ActorRef;
 use crate::actor::system::ActorSystem;
+use crate::actor::terminated::Reason;
 use crate::env::Env;
 
 /// What an actor may keep of its surroundings when it is made: the way for its handlers to reach the node.

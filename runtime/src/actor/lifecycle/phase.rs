@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Sleep;
 
 use super::child_shutdown::ChildShutdown;
-use super::terminated::Reason;
+use crate::actor::terminated::Reason;
 
 /// What the actor is at.
 pub(super) enum Phase {

@@ -8,8 +8,8 @@ use tokio::sync::oneshot;
 
 use super::factory::{Factory, Scope};
 use super::spawn::{PendingSpawn, SpawnError, Spawned};
+use crate::actor::handling::actor_type::ActorType;
 use crate::actor::interface::Remote;
-use crate::actor::mailbox::actor_type::ActorType;
 use crate::actor::system::ActorSystem;
 
 /// How many come to life before others on their thread have their turn.

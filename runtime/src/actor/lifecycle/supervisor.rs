@@ -20,15 +20,15 @@ use tokio::time::sleep;
 
 use super::child_shutdown::ChildShutdown;
 use super::factory::Scope;
-use super::failures::{DeclaredActor, PAUSE};
 use super::phase::{Next, Phase, StoppingChildren};
-use super::restarts::{History, Restarts, When};
-use super::terminated::Reason;
+use super::pump::{Pump, PumpSource};
+use crate::actor::failures::{DeclaredActor, PAUSE};
+use crate::actor::handling::actor_type::ActorType;
+use crate::actor::handling::open_answers::AnswerProgress;
 use crate::actor::interface::Remote;
-use crate::actor::mailbox::actor_type::ActorType;
-use crate::actor::mailbox::open_answers::AnswerProgress;
-use crate::actor::mailbox::pump::{Pump, PumpSource};
 use crate::actor::mailbox::signals::Leaving;
+use crate::actor::restarts::{History, Restarts, When};
+use crate::actor::terminated::Reason;
 use crate::error::Cause;
 use crate::scope::{replace_spare, with_successor};
 

@@ -11,8 +11,7 @@ use tokio::sync::oneshot;
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use super::terminated::{CutOff, Reason, Terminated};
-use crate::actor::bonds::table::HALVES_MAX;
+use crate::actor::bond_table::HALVES_MAX;
 use crate::actor::core::Core;
 use crate::actor::interface::Interface;
 use crate::actor::reference::ActorRef;
@@ -20,6 +19,7 @@ use crate::actor::registry::ActorWatcher;
 use crate::actor::sending::route::linked;
 use crate::actor::system::ActorSystem;
 use crate::actor::target::Target;
+use crate::actor::terminated::{CutOff, Reason, Terminated};
 use crate::cluster::{Quarantine, Reachability, ReplyFuture, Session};
 use crate::error::Cause;
 use crate::wire::{Head, decode, encode_body};

@@ -9,8 +9,8 @@ use std::task::Waker;
 
 use parking_lot::Mutex;
 
-use crate::actor::lifecycle::failures::DeclaredActor;
-use crate::actor::lifecycle::terminated::{BondEnded, Reason};
+use crate::actor::failures::DeclaredActor;
+use crate::actor::terminated::{BondEnded, Reason};
 
 const STOP: u8 = 1;
 const KILL: u8 = 2;

@@ -8,8 +8,8 @@ use synod_transport::PeerName;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::entity_router::{EntityEnvelope, EntityReplySender, EntityRouter, TRANSIENT, number_of};
 use crate::actor::core::Core;
+use crate::actor::entity_router::{EntityEnvelope, EntityReplySender, EntityRouter, TRANSIENT, number_of};
 use crate::actor::remote_message::{ErasedMessage, RemoteMessage, RemoteValue};
 use crate::error::{AskError, Cause};
 use crate::telemetry::TraceContext;

@@ -287,7 +287,7 @@ async fn describe(
 }
 
 /// Asks the peer for the manifest of an interface, and keeps it.
-pub(super) async fn learn_manifest(
+pub(crate) async fn learn_manifest(
     core: &Core,
     session: &Arc<Session>,
     interface: &str,

@@ -9,7 +9,7 @@ use synod_transport::{Peer, PeerName, Role};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-use crate::actor::target::Target;
+use super::target::Target;
 
 /// How many halves a node keeps at most; beyond, a bond is refused.
 pub(crate) const HALVES_MAX: usize = 1 << 20;

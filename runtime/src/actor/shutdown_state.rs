@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use tokio::sync::SetOnce;
 
-use crate::actor::offer::Offer;
+use super::offer::Offer;
 
 #[derive(Default)]
 pub(crate) struct ShutdownState {

@@ -11,12 +11,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use synod_transport::PeerName;
 
-use super::remote_send::RemoteSend;
-use super::route::{Destination, Local, learn_manifest, linked};
-use crate::actor::core::Core;
-use crate::actor::offer::{EncodedCall, is_of_the_node};
-use crate::actor::system::ActorSystem;
-use crate::actor::target::Target;
+use super::core::Core;
+use super::offer::{EncodedCall, is_of_the_node};
+use super::sending::remote_send::RemoteSend;
+use super::sending::route::{Destination, Local, learn_manifest, linked};
+use super::system::ActorSystem;
+use super::target::Target;
 use crate::cluster::{Quarantine, ReplyBody};
 use crate::error::{AskError, Cause};
 use crate::wire::{Form, Schema, Wire, WireId, encode};

@@ -13,10 +13,10 @@ use bytes::Bytes;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 
-use super::ask_table::{AskEvent, AskId};
 use super::deferred::{Answering, Executor};
-use super::queue::Mailbox;
 use crate::actor::core::Core;
+use crate::actor::mailbox::ask_table::{AskEvent, AskId};
+use crate::actor::mailbox::queue::Mailbox;
 use crate::cluster::Session;
 use crate::env::spawn_boxed;
 use crate::error::{AskError, Cause};

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 use synod_transport::{Peer, PeerName};
 
-use crate::actor::lifecycle::terminated::CutOff;
-use crate::actor::target::Target;
+use super::target::Target;
+use super::terminated::CutOff;
 
 /// Hold the half of the actor `here`, which is the receiver's, bound to the actor `there`, which is the sender's.
 #[derive(Message, Wire, Serialize, Deserialize)]
