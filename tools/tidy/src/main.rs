@@ -10,6 +10,7 @@ mod file_cycles;
 mod hosting_imports;
 mod imports;
 mod links;
+mod local_spawns;
 mod minimum_versions;
 mod module_cycles;
 mod modules;
@@ -49,6 +50,7 @@ fn violations(tree: &Tree) -> Vec<Violation> {
         let edges = imports::edges(member, &modules);
         protocol_imports::check(member, &edges, &mut found);
         hosting_imports::check(member, &edges, &mut found);
+        local_spawns::check(member, &mut found);
         file_cycles::check(&edges, &mut found);
         module_cycles::check(&edges, &mut found);
     }
