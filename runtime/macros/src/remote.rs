@@ -54,9 +54,13 @@ fn implement(input: &DeriveInput, constants: Option<TokenStream>) -> syn::Result
     let (has_own_restarts, has_own_supervised) = (restarts.is_some(), options.has_own_supervised);
     let supervised = quote! {
         impl #implementation #synod::actix::Supervised for #ident #types #conditions {
-            fn restarting(&mut self, _: &mut #synod::actix::Context<Self>) {
+            fn restarting(&mut self, context: &mut #synod::actix::Context<Self>) {
                 if let ::std::option::Option::Some(successor) = #synod::scope::take_successor::<Self>() {
                     *self = successor;
+                } else if let ::std::option::Option::Some(hook) =
+                    #synod::scope::take_successor::<fn(&mut Self, &mut #synod::actix::Context<Self>)>()
+                {
+                    hook(self, context);
                 }
             }
         }

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use synod_macros::boxed;
-use synod_transport::{Peer, PeerName, Refusal};
+use synod_transport::{Lane, Peer, PeerName, Refusal};
 use tokio::time::sleep;
 
 use super::core::Core;
-use super::discovery::messages::{LookupReply, LookupRequest, NODE, STOPPING};
+use super::discovery::messages::{CLOSING, LookupReply, LookupRequest, NODE, STOPPING};
 use super::discovery::node_search;
 use super::interface::Interface;
 use super::reference::ActorRef;
@@ -20,7 +20,7 @@ use super::sending::route::request;
 use super::system::ActorSystem;
 use super::target::Target;
 use super::untyped::UntypedRef;
-use crate::cluster::Session;
+use crate::cluster::{Session, reply_after_messages};
 use crate::error::Cause;
 use crate::wire::{Head, decode, encode_body};
 
@@ -196,14 +196,28 @@ async fn ask_peer(core: &Core, session: Arc<Session>, body: Bytes) -> (Option<Lo
     (answer.and_then(|body| decode(&body, limit).ok()), session)
 }
 
-/// Answers a peer's question; `None` when it is none.
-pub(crate) fn answer_lookup(core: &Core, from: &Peer, body: &[u8]) -> Option<Bytes> {
-    let question: LookupRequest = decode(body, NAME_BYTES_MAX).ok()?;
+/// Replies to a peer's lookup. Returns `false` if it is malformed.
+pub(crate) fn answer_lookup(core: &Core, session: &Arc<Session>, correlation: u64, body: &[u8]) -> bool {
+    let Ok(question) = decode::<LookupRequest>(body, NAME_BYTES_MAX) else { return false };
+    let (head, body) =
+        (Head::Reply { correlation, stream: false }, reply_to(core, session.peer(), &question));
+    if question.interface == CLOSING && !session.flows.is_closed() {
+        session.flows.close();
+        if let Some(task) = reply_after_messages(session.clone(), head, body) {
+            core.run(0, task);
+        }
+    } else {
+        core.send(session.clone(), Lane::Control, head, body);
+    }
+    true
+}
+
+fn reply_to(core: &Core, from: &Peer, question: &LookupRequest) -> Bytes {
     if question.interface == NODE {
-        return Some(node_search::answer(core, from, &question));
+        return node_search::answer(core, from, question);
     }
     if question.interface == STOPPING && core.shutdown.needs_peers.load(Ordering::Relaxed) {
-        return Some(encode_body(&LookupReply::Found(0)));
+        return encode_body(&LookupReply::Found(0));
     }
     let told = match core.registry.named(&question.name).filter(|it| !core.shutdown.hides(&it.offer)) {
         None => LookupReply::NotFound,
@@ -220,5 +234,5 @@ pub(crate) fn answer_lookup(core: &Core, from: &Peer, body: &[u8]) -> Option<Byt
             }
         }
     };
-    Some(encode_body(&told))
+    encode_body(&told)
 }

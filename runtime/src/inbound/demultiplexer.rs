@@ -321,10 +321,7 @@ fn take(core: &Core, session: &Arc<Session>, peeked: Peeked, mut frame: Bytes, s
             session.pending.answer(correlation, Err(error));
             true
         }
-        Head::Lookup(correlation) => match answer_lookup(core, session.peer(), &body) {
-            Some(answer) => reply(core, session, correlation, answer),
-            None => false,
-        },
+        Head::Lookup(correlation) => answer_lookup(core, session, correlation, &body),
         Head::Describe(correlation) => match decode::<String>(&body, MANIFEST_BYTES_MAX) {
             Ok(name) => reply(core, session, correlation, encode_body(&core.catalogue.manifest(&name))),
             Err(_) => false,

@@ -18,15 +18,32 @@ impl Node {
     /// 3. They stop, children first. Maps, entities and links still work, so `stopping` can save.
     /// 4. The node hands leadership over, makes the log durable, gives the directory back and closes the links.
     ///    A node with a directory first waits for peers that are in an earlier phase.
+    ///
+    /// If this future is dropped after its first poll, the shutdown goes on in the background.
     #[boxed]
     pub async fn shutdown(&self, grace: Duration) {
-        self.shutdown_with(grace, grace).await;
+        let node = self.clone();
+        let guard = self.system().on_cancel(Box::pin(async move { node.shutdown_with(grace, grace).await }));
+        self.stop_work(grace, grace).await;
+        guard.disarm();
+        // The log must not be closed twice.
+        let node = self.clone();
+        let guard = self.system().on_cancel(Box::pin(async move { node.close_links(grace).await }));
+        self.close_links(grace).await;
+        guard.disarm();
     }
 
-    /// The same, with another grace for the steps that wait for the program's actors.
+    /// The same, with another grace for the steps that wait for the program's actors. Dropping this future abandons the shutdown.
     #[doc(hidden)]
     #[boxed]
     pub async fn shutdown_with(&self, actor_grace: Duration, grace: Duration) {
+        self.stop_work(actor_grace, grace).await;
+        self.close_links(grace).await;
+    }
+
+    /// Each step may be interrupted and repeated.
+    #[boxed]
+    async fn stop_work(&self, actor_grace: Duration, grace: Duration) {
         self.announce_shutdown();
         join_all(self.services().iter().map(|service| service.stop_serving())).await;
         tracing::info!(node = %self.name(), "shutting down: stopping the actors");
@@ -50,6 +67,10 @@ impl Node {
                 Err(_late) => tracing::error!(node = %self.name(), "the disk did not answer in time"),
             }
         }
+    }
+
+    #[boxed]
+    async fn close_links(&self, grace: Duration) {
         tracing::info!(node = %self.name(), "shutting down: closing the links");
         self.system().close(grace).await;
         self.detach();

@@ -167,7 +167,7 @@ fn a_child_that_falls_falls_alone() {
         for (kin, noted) in [(&root, 1), (&branches[0], 0), (&leaves[0], 1), (&leaves[1], 0)] {
             assert_eq!(kin.ask(Noted).await.unwrap().len(), noted, "the same references, anew where it fell");
         }
-        assert_eq!(taken(&log), ["branch 1 made", "leaf 2 made"]);
+        assert_eq!(taken(&log), ["branch 1 stopped", "branch 1 made", "leaf 2 stopped", "leaf 2 made"]);
     });
 }
 
@@ -188,7 +188,8 @@ fn a_parent_that_falls_stops_its_children_and_makes_them_anew() {
         children(&after[1]).await;
         let seen = taken(&log);
         assert_eq!(seen[..4], ["branch 2 stopped", "leaf 2 stopped", "leaf 1 stopped", "branch 1 stopped"]);
-        assert_eq!(seen[4..], UP);
+        assert_eq!(seen[4], "root stopped");
+        assert_eq!(seen[5..], UP);
         assert_eq!(before[0].ask(Noted).await, Err(STOPPED));
         assert_eq!(after[0].ask(Noted).await, Ok(vec![]));
         assert!(system.metrics().render().contains("synod_actors 5"));

@@ -88,6 +88,44 @@ fn a_singleton_task_and_a_group_do_not_wait_for_a_busy_actor() {
 }
 
 #[test]
+fn a_singleton_actor_moves_after_its_own_work() {
+    SimCluster::run(1, &NAMES, founder, async |cluster| {
+        let (a, b) = (cluster.node("a").await, cluster.node("b").await);
+        let instances = [Worker::default(), Worker::default()];
+        for (node, instance) in [&a, &b].into_iter().zip(instances.clone()) {
+            node.singleton("one", move |_, _| instance.clone()).unwrap();
+            pause(2_000).await;
+        }
+        let find = async || WorkerRef::from(b.lookup("one").await.unwrap());
+        let (first, busy) = (find().await, Worker::default().spawn(a.system(), "busy").await);
+        for (to, id, ms) in [(&busy, 0, 4_500), (&first, 1, 300), (&first, 2, 300)] {
+            Style::Async.tell(to, id, ms).await.unwrap();
+        }
+        pause(100).await;
+        assert!(timeout(Duration::from_secs(3), a.shutdown(GRACE)).await.is_err(), "an actor is busy");
+        Style::Async.ask(&find().await, 3, 0).await.unwrap();
+        assert_eq!(instances.map(|it| it.done.lock().clone()), [vec![1, 2], vec![3]]);
+        assert_eq!(b.watch(&first).await.reason, Reason::Shutdown);
+    });
+}
+
+#[test]
+fn a_dropped_shutdown_finishes() {
+    for ms in [0, 50, 105, 110, 120] {
+        SimCluster::run(1, &["a", "b"], founder, async |cluster| {
+            let (a, b, worker) = (cluster.node("a").await, cluster.node("b").await, Worker::default());
+            Style::Async.tell(&worker.spawn(a.system(), "worker").await, 0, 100).await.unwrap();
+            let _dropped = timeout(Duration::from_millis(ms), a.shutdown(GRACE)).await;
+            while !b.system().members().is_empty() {
+                assert!(a.uptime() < 4 * GRACE, "the node is half stopped after {ms} ms");
+                pause(100).await;
+            }
+            assert_eq!((worker.done.lock().len(), worker.stops.lock().len()), (1, 1));
+        });
+    }
+}
+
+#[test]
 fn an_idle_node_waits_for_no_grace() {
     SimCluster::run(1, &NAMES, founder, async |cluster| {
         let node = cluster.node("a").await;

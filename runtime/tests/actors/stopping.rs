@@ -1,7 +1,12 @@
 //! What becomes of accepted messages when an actor or its system stops.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use actix::SpawnHandle;
+use futures_util::FutureExt;
+use futures_util::future::join_all;
+use parking_lot::Mutex;
 use synod::prelude::*;
 use tokio::time::timeout;
 
@@ -74,5 +79,74 @@ fn a_shutdown_waits_for_the_future_of_an_actor_that_has_ended() {
         assert!(system.stop(&actor));
         timeout(GRACE, system.shutdown(2 * GRACE)).await.unwrap();
         assert_eq!(*worker.done.lock(), [1]);
+    });
+}
+
+#[test]
+fn an_ask_that_crosses_the_close_of_the_link_is_not_executed() {
+    run(async {
+        let world = World::new();
+        let (a, b) = world.pair().await;
+        // One actor for each ask, because the first refusal ends all sending to an actor.
+        let mut actors = Vec::new();
+        for number in 0..20 {
+            actors.push(Worker::default().spawn(&a, &number.to_string()).await.seen_from(&b));
+        }
+        actors[0].increment().await.unwrap();
+        let asks = actors.iter().zip(0..).map(async |(actor, ms)| {
+            pause(ms).await;
+            assert_eq!(
+                actor.increment().await.map_err(|it| it.outcome),
+                Err(Outcome::NotExecuted),
+                "{ms} ms"
+            );
+        });
+        assert!(a.shutdown(GRACE).now_or_never().is_none());
+        join_all(asks).await;
+        assert!(b.members().is_empty(), "the shutdown went on without its caller");
+    });
+}
+
+struct Hooked(Arc<Mutex<Vec<&'static str>>>, SpawnHandle);
+
+#[actor("test.hooked")]
+impl Hooked {
+    pub(crate) async fn job(&self, id: u64) {
+        pause(10).await;
+        assert!(id != BAD, "on purpose");
+    }
+
+    fn started(&mut self, context: &mut Context<Self>) {
+        self.0.lock().push("started");
+        self.1 = context.run_later(GRACE, |actor, _| actor.0.lock().push("timer"));
+    }
+
+    fn stopped(&mut self, context: &mut Context<Self>) {
+        self.0.lock().push("stopped");
+        context.cancel_future(self.1);
+    }
+}
+
+#[test]
+fn stopped_runs_before_a_restart_and_cancels_nothing_of_the_successor() {
+    run(async {
+        let (system, events) = (World::new().node("a", &[]), Arc::<Mutex<Vec<_>>>::default());
+        let shared = events.clone();
+        let spawned = system.spawn("hooked", move || Hooked(shared.clone(), SpawnHandle::default())).await;
+        let actor = HookedRef::from(spawned.unwrap().reference());
+        assert_eq!((actor.job(BAD).await, actor.job(0).await), (Err(PANICKED), Ok(())));
+        pause(6_000).await;
+        assert_eq!(*events.lock(), ["started", "stopped", "started", "timer"]);
+    });
+}
+
+#[test]
+#[should_panic = "use `node.spawn`"]
+fn an_async_method_without_a_node_names_the_remedy() {
+    run(async {
+        let actor = Context::new().into_future(Worker::default());
+        actor.address().do_send(WorkerIncrement);
+        let _address = actor.address();
+        actor.await;
     });
 }

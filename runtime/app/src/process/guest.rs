@@ -189,8 +189,9 @@ async fn serve(
     node.announce_shutdown();
     listeners.stop().await;
     drop(requests);
-    // If the caller of `shutdown` is gone, such as a hook that was dropped above, this thread does its work.
-    if reply.is_some_and(|reply| reply.send(()).is_ok()) {
+    if let Some(reply) = reply {
+        // If the caller of `shutdown` is gone, such as a hook or a route that was dropped above, the node does its work.
+        let _ = reply.send(());
         guest.ended.wait().await;
     } else {
         let _late = timeout(SHUTDOWN_TIMEOUT, node.shutdown_with(ACTOR_GRACE, GRACE)).await;

@@ -8,6 +8,10 @@ pub(crate) const NODE: &str = "synod.node";
 /// The interface that is found on a node while it stops its program's actors. Earlier versions never find it.
 pub(crate) const STOPPING: &str = "synod.stopping";
 
+/// The interface that a node looks up before it closes a link. The peer sends no more messages to actors, and replies after its last one.
+/// Earlier versions reply at once.
+pub(crate) const CLOSING: &str = "synod.closing";
+
 /// What a node asks: an actor by its name, to be called by an interface.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct LookupRequest {

@@ -28,8 +28,8 @@ impl<A: Actor<Context = Context<A>>, R: 'static> AsyncMethod<A, R> {
         let span = TraceContext::current().map(TraceSpan::passing);
         let borrow = move |(), place: &mut A, _: &mut Context<A>| {
             let spare = replace_spare(None).and_then(|spare| spare.downcast::<A>().ok());
-            let mut actor =
-                spare.expect("an actor with an `async fn` is spawned by a node, and not by actix");
+            let mut actor = spare
+                .expect("an actor with an `async fn` needs a node: use `node.spawn`, not actix's `start`");
             mem::swap(place, &mut *actor);
             wrap_future::<_, A>(async move {
                 // A flood of methods that never wait must not keep the thread.

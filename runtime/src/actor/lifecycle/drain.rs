@@ -7,15 +7,18 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use synod_macros::boxed;
+use synod_protocols::Timestamp;
 use synod_transport::CloseReason;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::factory::Scope;
 use super::spawn::Spawned;
 use super::watch::end_here;
 use crate::actor::core::Core;
-use crate::actor::discovery::messages::{LookupReply, LookupRequest, STOPPING};
+use crate::actor::discovery::messages::{CLOSING, LookupReply, LookupRequest, STOPPING};
 use crate::actor::interface::{Interface, Remote};
 use crate::actor::mailbox::queue::Mailbox;
 use crate::actor::reference::ActorRef;
@@ -31,11 +34,29 @@ const KILL_TIMEOUT: Duration = Duration::from_millis(100);
 const PEER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a peer may take beyond two round trips to answer whether it stops.
 const PEER_TIMEOUT: Duration = Duration::from_millis(100);
+/// How long a peer may take beyond eight round trips to send its last messages.
+const CLOSING_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl<A: Remote> Spawned<A> {
     /// As [`ActorSystem::drain`].
     pub fn drain(&self) {
         begin_drain(&self.scope.system.core, self.scope.mailbox.clone());
+    }
+}
+
+impl Scope {
+    /// In a shutdown, stops this actor as soon as it and its children are idle, without waiting for other actors.
+    #[boxed]
+    pub(crate) async fn stop_early_at_shutdown(&self) {
+        let core = &*self.system.core;
+        core.shutdown.closed.wait().await;
+        if !core.shutdown.hides(&self.mailbox.offer) {
+            return std::future::pending().await;
+        }
+        while !is_tree_idle(core, self.mailbox.actor) {
+            sleep(POLL_INTERVAL).await;
+        }
+        drain_tree(core, self.mailbox.clone(), Reason::Shutdown).await;
     }
 }
 
@@ -50,10 +71,19 @@ impl ActorSystem {
     }
 
     /// Lets the actors finish what they accepted, stops them, sends what is left and closes the links. Each step takes at most `grace`.
+    ///
+    /// If this future is dropped after its first poll, the shutdown goes on in the background.
     #[boxed]
     pub async fn shutdown(&self, grace: Duration) {
-        self.stop_program_actors(grace).await;
-        self.close(grace).await;
+        let stop = |system: Self| {
+            Box::pin(async move {
+                system.stop_program_actors(grace).await;
+                system.close(grace).await;
+            })
+        };
+        let guard = self.on_cancel(stop(self.clone()));
+        stop(self.clone()).await;
+        guard.disarm();
     }
 
     /// Asks the peers that stop at the same time to wait for the program's actors on this node.
@@ -104,6 +134,10 @@ impl ActorSystem {
         // Parents stop their children. Actors that do not stop in time end with their thread.
         end_all(core, roots(core.registry.mailboxes()), grace, |it| it.stop(Reason::Shutdown)).await;
         let sent = async {
+            // Messages that are on their way are refused while the links can still carry the refusals.
+            let peers = core.links.all().into_iter().filter(|peer| peer.carrier().is_some());
+            let announcements: Vec<_> = peers.map(|peer| announce_close(core, peer)).collect();
+            join_all(announcements).await;
             while !core.links.all().iter().all(|session| session.has_sent_all()) {
                 sleep(POLL_INTERVAL).await;
             }
@@ -172,6 +206,11 @@ async fn until_idle(core: &Core, mailbox: &Mailbox) {
     }
 }
 
+fn is_tree_idle(core: &Core, actor: u64) -> bool {
+    let Ok(mailbox) = core.registry.find(actor) else { return true };
+    mailbox.is_idle() && mailbox.signals.children().into_iter().all(|child| is_tree_idle(core, child))
+}
+
 /// A second request would interrupt an actor that saves its state.
 fn stop_once(mailbox: &Mailbox, reason: Reason) {
     mailbox.seal();
@@ -191,10 +230,19 @@ async fn end_all(core: &Core, actors: Vec<Arc<Mailbox>>, limit: Duration, signal
 }
 
 async fn is_stopping(core: &Core, peer: &Arc<Session>) -> bool {
-    let question = encode_body(&LookupRequest { name: STOPPING.to_owned(), interface: STOPPING.to_owned() });
     let deadline = core.deadline(PEER_TIMEOUT + 2 * peer.link().round_trip());
-    let answer = request(core, peer, Head::Lookup, question, deadline).await;
+    let answer = request(core, peer, Head::Lookup, lookup_of(STOPPING), deadline).await;
     answer.is_ok_and(|body| {
         matches!(decode(&body, core.settings.limits.message_bytes_max), Ok(LookupReply::Found(_)))
     })
+}
+
+/// Completes when the peer's last message to an actor has arrived.
+async fn announce_close(core: &Core, peer: Arc<Session>) {
+    let confirmed = request(core, &peer, Head::Lookup, lookup_of(CLOSING), Timestamp::NEVER);
+    let _silent = timeout(CLOSING_TIMEOUT + 8 * peer.link().round_trip(), confirmed).await;
+}
+
+fn lookup_of(interface: &str) -> Bytes {
+    encode_body(&LookupRequest { name: interface.to_owned(), interface: interface.to_owned() })
 }

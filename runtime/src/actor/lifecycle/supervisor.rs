@@ -22,6 +22,7 @@ use super::child_shutdown::ChildShutdown;
 use super::factory::Scope;
 use super::phase::{Next, Phase, StoppingChildren};
 use super::pump::{Pump, PumpSource};
+use super::stopped_hook::call_stopped;
 use crate::actor::failures::{DeclaredActor, PAUSE};
 use crate::actor::handling::actor_type::ActorType;
 use crate::actor::handling::open_answers::AnswerProgress;
@@ -254,11 +255,14 @@ impl<A: Remote> Supervisor<A> {
         self.source.mailbox().signals.open_family();
         // The maker may panic as well, and so may the old actor when it is dropped: each is one more fall.
         let restarted = catch_unwind(AssertUnwindSafe(|| {
-            if A::HAS_ASYNC_METHODS && self.spare.is_none() {
-                self.spare = Some(Box::new((self.make)(&self.source.scope)));
-            }
             // An actor without an address is not started again.
             let _address = running.address();
+            if A::HAS_ASYNC_METHODS && self.spare.is_none() {
+                // The context holds the spare, which gets no hook.
+                running.ctx().terminate();
+                self.spare = Some(Box::new((self.make)(&self.source.scope)));
+            }
+            call_stopped(running);
             if A::HAS_OWN_SUPERVISED {
                 return running.restart();
             }

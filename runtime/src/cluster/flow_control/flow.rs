@@ -251,7 +251,9 @@ impl Flows {
             }
         };
         // Of one that was forgotten because nothing was outstanding, there is nothing to say.
-        let Some(flow) = flow else { return spent == Load::default() || grant == Grant::Gone };
+        let Some(flow) = flow else {
+            return spent == Load::default() || grant == Grant::Gone || self.is_closed();
+        };
         let understood = flow.release(spent);
         match grant {
             Grant::Same => {}
@@ -266,7 +268,11 @@ impl Flows {
         understood || grant == Grant::Gone
     }
 
-    /// The link has ended: whoever waits has to look for another.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.state.lock().closed
+    }
+
+    /// The link has ended, or the peer is about to close it. Senders have to look for another.
     pub(crate) fn close(&self) {
         let all = {
             let mut state = self.state.lock();

@@ -58,8 +58,11 @@ impl<F> Candidate<F> {
             match self.begin(ownership).await {
                 Ok(mut instance) => {
                     tracing::info!(%node, name, token = ownership.token(), "the singleton runs here");
+                    let scope = instance.scope.clone();
                     tokio::select! {
                         () = instance.ended() => {}
+                        // Other nodes cannot reach it from the start of a shutdown.
+                        () = scope.stop_early_at_shutdown() => {}
                         () = ownership.lost() => {}
                         () = self.holder.leaving() => {}
                     }

@@ -10,7 +10,7 @@ use crate::services::locks::Ownership;
 
 /// A living actor, whatever its type.
 pub(super) struct Instance {
-    scope: Scope,
+    pub(super) scope: Scope,
     /// `None` when it has ended.
     ended: Option<oneshot::Receiver<Terminated>>,
     /// Whether it has ended by a panic of its own, a child or a bonded actor.

@@ -3,6 +3,7 @@
 use std::future::pending;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::{join_all, try_join_all};
 use synod_app::cli::processes::{Place, prepare};
 use synod_app::prelude::*;
@@ -89,6 +90,27 @@ async fn a_dropped_start_stops_its_node() {
         Ok(node) = hooked => node,
     };
     soon(App::ended(&node)).await.unwrap();
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_shutdown_outlives_the_route_that_awaits_it() {
+    let (places, _kept) = files(1);
+    let stop = async |node: Data<Node>| {
+        node.shutdown(GRACE).await;
+        "stopped"
+    };
+    let node = App::start(places[0].config(), move || app().get("/", stop)).await.unwrap();
+    let _cut_off = http::get(places[0].app.unwrap(), "/");
+    soon(App::ended(&node)).await.unwrap();
+}
+
+#[test]
+fn a_shutdown_outlives_the_runtime_that_began_it() {
+    let node = in_task(App::start_temporary(app)).unwrap();
+    let stopping = node.clone();
+    in_task(async move { stopping.shutdown(GRACE).now_or_never() });
+    in_task(async move { soon(App::ended(&node)).await.unwrap() });
 }
 
 #[tokio::test]
