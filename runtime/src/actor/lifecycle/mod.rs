@@ -1,16 +1,15 @@
 //! Spawns, supervises, restarts and watches actors.
 
+mod cancel_guard;
 pub(crate) mod child_shutdown;
 pub(crate) mod children;
 pub(crate) mod declared;
 mod drain;
 pub(crate) mod factory;
-pub(crate) mod failures;
 mod phase;
-pub(crate) mod restarts;
-pub(crate) mod shutdown_state;
+pub(crate) mod pump;
 pub(crate) mod spawn;
 pub(crate) mod spawn_all;
+mod stopped_hook;
 pub(crate) mod supervisor;
-pub(crate) mod terminated;
 pub(crate) mod watch;

@@ -20,15 +20,16 @@ use tokio::time::sleep;
 
 use super::child_shutdown::ChildShutdown;
 use super::factory::Scope;
-use super::failures::{DeclaredActor, PAUSE};
 use super::phase::{Next, Phase, StoppingChildren};
-use super::restarts::{History, Restarts, When};
-use super::terminated::Reason;
+use super::pump::{Pump, PumpSource};
+use super::stopped_hook::call_stopped;
+use crate::actor::failures::{DeclaredActor, PAUSE};
+use crate::actor::handling::actor_type::ActorType;
+use crate::actor::handling::open_answers::AnswerProgress;
 use crate::actor::interface::Remote;
-use crate::actor::mailbox::actor_type::ActorType;
-use crate::actor::mailbox::open_answers::AnswerProgress;
-use crate::actor::mailbox::pump::{Pump, PumpSource};
 use crate::actor::mailbox::signals::Leaving;
+use crate::actor::restarts::{History, Restarts, When};
+use crate::actor::terminated::Reason;
 use crate::error::Cause;
 use crate::scope::{replace_spare, with_successor};
 
@@ -254,11 +255,14 @@ impl<A: Remote> Supervisor<A> {
         self.source.mailbox().signals.open_family();
         // The maker may panic as well, and so may the old actor when it is dropped: each is one more fall.
         let restarted = catch_unwind(AssertUnwindSafe(|| {
-            if A::HAS_ASYNC_METHODS && self.spare.is_none() {
-                self.spare = Some(Box::new((self.make)(&self.source.scope)));
-            }
             // An actor without an address is not started again.
             let _address = running.address();
+            if A::HAS_ASYNC_METHODS && self.spare.is_none() {
+                // The context holds the spare, which gets no hook.
+                running.ctx().terminate();
+                self.spare = Some(Box::new((self.make)(&self.source.scope)));
+            }
+            call_stopped(running);
             if A::HAS_OWN_SUPERVISED {
                 return running.restart();
             }
