@@ -4,3 +4,6 @@ mod manual;
 mod register;
 mod rolling;
 mod samples;
+#[allow(dead_code, unreachable_pub, reason = "it is a program of its own")]
+#[path = "../template/src/main.rs"]
+mod template;
