@@ -10,6 +10,7 @@ mod guest;
 mod jobs;
 #[cfg(feature = "sim")]
 mod live;
+mod other_systems;
 #[cfg(feature = "sim")]
 mod overload;
 mod process;

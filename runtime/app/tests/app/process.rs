@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::net::SocketAddr;
+use std::process::Command;
 
 use clap::Parser;
 use synod_app::cli::processes::{Place, prepare};
@@ -13,6 +14,7 @@ use synod_testkit::{Ports, Process, child_arguments, http, test_as_child};
 use tempfile::TempDir;
 
 use crate::greeter::Greeter;
+use crate::other_systems::with_flags;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -100,6 +102,8 @@ fn program() {
         "feature" => app.feature::<Greeter>(),
         "own page" => app.feature::<OwnPage>(),
         "backup" => app.feature::<OwnBackup>(),
+        "2 shards" => with_flags(app, 2),
+        "256 shards" => with_flags(app, 256),
         "own" => app.serve(async |node, listener| {
             let (stream, _) = actix_rt::net::TcpListener::from_std(listener)?.accept().await?;
             stream.writable().await?;
@@ -119,6 +123,11 @@ pub(crate) struct Program {
 
 impl Program {
     pub(crate) fn start(program: &str, section: &str, options: &[&str]) -> Self {
+        Self::start_under(&["env"], program, section, options)
+    }
+
+    /// Appends the program's command line to `wrapper`.
+    pub(crate) fn start_under(wrapper: &[&str], program: &str, section: &str, options: &[&str]) -> Self {
         let (root, any) = (tempfile::tempdir().unwrap(), SocketAddr::from(([127, 0, 0, 1], 0)));
         let ports = Ports::reserve();
         let mut places = Place::all(root.path(), &[any], &[ports.port(0)]);
@@ -127,7 +136,9 @@ impl Program {
         let config = places[0].config();
         write!(std::fs::File::options().append(true).open(&config).unwrap(), "[app]\n{section}").unwrap();
         let line = [&["greeter", program, config.to_str().unwrap(), "--exit-with-stdin"], options].concat();
-        let mut command = test_as_child("process::program", &line);
+        let (child, mut command) = (test_as_child("process::program", &line), Command::new(wrapper[0]));
+        command.args(&wrapper[1..]).arg(child.get_program()).args(child.get_args());
+        command.envs(child.get_envs().filter_map(|(name, value)| Some((name, value?))));
         command.envs([("SYNOD_APP_TIMES", "2"), ("SYNOD_LOG", "info"), ("SYNOD_GREETER_NAME", "you")]);
         Self { child: Process::spawn(&mut command), _root: root, _ports: ports }
     }
