@@ -4,7 +4,9 @@
 
 use std::num::NonZeroUsize;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
+#[cfg(target_os = "linux")]
+use std::sync::atomic::Ordering;
 use std::sync::mpsc;
 use std::thread::{self, available_parallelism};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -21,6 +23,7 @@ use crate::storage::{ThreadWorker, Worker};
 
 /// Monotonic time since this clock was made. On Linux it goes on while the machine is suspended (`CLOCK_BOOTTIME`), so that nobody who wakes
 /// holds a lease or a leader for younger than it is.
+#[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has the coarse clock"))]
 pub(crate) struct SystemClock {
     origin: Duration,
     /// The tick of the operating system's coarse clock at which the time was read last, and what it was then.
