@@ -74,6 +74,7 @@ fn implement(input: &DeriveInput, constants: Option<TokenStream>) -> syn::Result
             #constants
             const HAS_OWN_RESTARTS: bool = #has_own_restarts;
             const HAS_OWN_SUPERVISED: bool = #has_own_supervised;
+            const HAS_DERIVED_SUPERVISED: bool = !<Self as #synod::actor::Remote>::HAS_OWN_SUPERVISED;
 
             fn serves() -> ::std::vec::Vec<#synod::actor::Served<Self>> {
                 ::std::vec![#(#served),*]

@@ -60,6 +60,9 @@ pub trait Remote: Actor<Context = Context<Self>> + Supervised {
     const HAS_OWN_RESTARTS: bool = false;
     #[doc(hidden)]
     const HAS_OWN_SUPERVISED: bool = false;
+    /// An `impl Remote` by hand sets neither.
+    #[doc(hidden)]
+    const HAS_DERIVED_SUPERVISED: bool = false;
     #[doc(hidden)]
     const HAS_ASYNC_METHODS: bool = false;
 

@@ -19,7 +19,7 @@ impl Node {
     /// 4. The node hands leadership over, makes the log durable, gives the directory back and closes the links.
     ///    A node with a directory first waits for peers that are in an earlier phase.
     ///
-    /// If this future is dropped after its first poll, the shutdown goes on in the background.
+    /// If this future is dropped after its first poll, the shutdown goes on in the background. The hooks of services may then run again.
     #[boxed]
     pub async fn shutdown(&self, grace: Duration) {
         let node = self.clone();

@@ -50,7 +50,10 @@ impl Scope {
     pub(crate) async fn stop_early_at_shutdown(&self) {
         let core = &*self.system.core;
         core.shutdown.closed.wait().await;
-        if !core.shutdown.hides(&self.mailbox.offer) {
+        // Without a node that could take over, it goes on serving the local actors.
+        let peers =
+            core.links.members().into_iter().map(|peer| async move { is_stopping(core, &peer).await });
+        if !core.shutdown.hides(&self.mailbox.offer) || !join_all(peers).await.contains(&false) {
             return std::future::pending().await;
         }
         while !is_tree_idle(core, self.mailbox.actor) {

@@ -10,7 +10,7 @@ use crate::scope::with_successor;
 
 /// Drops the actor's futures and calls the hook, unless the actor has stopped already.
 pub(super) fn call_stopped<A: Remote>(failed: &mut ContextFut<A, Context<A>>) {
-    if A::HAS_OWN_SUPERVISED || failed.ctx().state() == ActorState::Stopped {
+    if !A::HAS_DERIVED_SUPERVISED || failed.ctx().state() == ActorState::Stopped {
         return;
     }
     let hook: fn(&mut A, &mut Context<A>) = |actor, context| {

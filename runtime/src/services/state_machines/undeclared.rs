@@ -1,6 +1,6 @@
 //! Guards the replicas on this node's disk that its program does not declare, as after a roll-back. Nothing can move them.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, ready};
@@ -20,7 +20,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 struct UndeclaredMachines {
     cluster: Cluster,
-    services: Vec<String>,
+    /// Unset until the first map has answered.
+    services: OnceLock<Vec<String>>,
 }
 
 impl Node {
@@ -31,8 +32,10 @@ impl Node {
         else {
             return;
         };
-        cluster.clone().spawn_task(async move {
-            while guard(&cluster).await.is_none() {
+        let guard = Arc::new(UndeclaredMachines { cluster: cluster.clone(), services: OnceLock::new() });
+        self.add_service(guard.clone());
+        cluster.spawn_task(async move {
+            while find_undeclared(&guard.cluster).await.map(|found| guard.services.set(found)).is_none() {
                 sleep(RETRY_INTERVAL).await;
             }
         });
@@ -40,7 +43,7 @@ impl Node {
 }
 
 /// `None` means to try again.
-async fn guard(cluster: &Cluster) -> Option<()> {
+async fn find_undeclared(cluster: &Cluster) -> Option<Vec<String>> {
     let (rows, mut services) = (list(cluster.map(), MACHINE_KEYS).await.ok()?, Vec::new());
     let node = cluster.node()?;
     for row in rows {
@@ -55,10 +58,7 @@ async fn guard(cluster: &Cluster) -> Option<()> {
             services.push(service);
         }
     }
-    if !services.is_empty() {
-        node.add_service(Arc::new(UndeclaredMachines { cluster: cluster.clone(), services }));
-    }
-    Some(())
+    Some(services)
 }
 
 impl Service for UndeclaredMachines {
@@ -68,16 +68,15 @@ impl Service for UndeclaredMachines {
             let mend = "run a program that declares it, or that removes it with Node::remove_replicated";
             Problem::new("replicas", format!("this node cannot leave, because it stores {service}: {mend}"))
         };
-        Box::pin(ready(
-            self.services.iter().filter(|_| own == Some(MemberState::Leaving)).map(problem).collect(),
-        ))
+        let services = self.services.get().filter(|_| own == Some(MemberState::Leaving));
+        Box::pin(ready(services.into_iter().flatten().map(problem).collect()))
     }
 
     fn unreplicated_data(&self) -> Vec<String> {
-        self.services.clone()
+        self.services.get().cloned().unwrap_or_default()
     }
 
     fn drain<'a>(&'a self, _: &'a Drain) -> BoxFuture<'a, bool> {
-        Box::pin(ready(false))
+        Box::pin(ready(self.services.get().is_some_and(Vec::is_empty)))
     }
 }
