@@ -47,7 +47,7 @@ const PLAIN: Deployment = Deployment { app: plain, ..DECLARING };
 
 fn plain() -> App {
     let raft = RaftConfig { snapshot_entries: 8, keep_entries: 2, ..RaftConfig::default() };
-    App::new("test").configure_node(|node| node.raft(raft))
+    App::new("test").configure_node(move |node| node.raft(raft))
 }
 
 fn declaring() -> App {
