@@ -38,7 +38,7 @@ impl FailureDetector {
         PeerName::new(node).is_some_and(|node| self.0.lock().trusted.contains(&node))
     }
 
-    /// All such members, including this node. It is empty until the node has a view of its cluster.
+    /// All such members, including this node. The others appear once it has a view of its cluster.
     #[must_use]
     pub fn trusted(&self) -> BTreeSet<PeerName> {
         self.0.lock().trusted.clone()
@@ -59,9 +59,11 @@ impl FailureDetector {
     }
 
     /// Takes the view, and the members that this node's probes do not reach.
-    pub(crate) fn update(&self, view: &View, unreachable: &BTreeSet<PeerName>) {
+    pub(crate) fn update(&self, own: &PeerName, view: &View, unreachable: &BTreeSet<PeerName>) {
         let admitted = view.present().filter(|(_, member)| member.state != MemberState::Joining);
         let trusted = admitted.map(|(name, _)| name).filter(|name| !unreachable.contains(name));
+        // The others may take this node for dead, but it must not clean up after itself.
+        let trusted = trusted.chain([own]);
         let mut state = self.0.lock();
         let before = std::mem::replace(&mut state.trusted, trusted.cloned().collect());
         let suspected = before.difference(&state.trusted).cloned().map(TrustChange::Suspect);

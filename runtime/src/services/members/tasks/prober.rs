@@ -64,7 +64,7 @@ pub(crate) async fn watch_over(local: Arc<LocalView>, detector: Machine<Detector
         unreachable.retain(|name| before.contains(name) && subjects.contains(&node_id(name)));
         before.clone_from(&members);
         loop {
-            local.detector.update(&view, &unreachable);
+            local.detector.update(local.system.name(), &view, &unreachable);
             // An empty report only withdraws earlier ones, and those expire.
             if !unreachable.is_empty() || last_accusation.elapsed() <= REPORT_LIFETIME + REPORT_INTERVAL {
                 report(&local, &unreachable).await;
