@@ -8,7 +8,7 @@ use std::time::Duration;
 use synod::node::{Founders, RestoreOptions};
 use synod::protocols::prng::Prng;
 use synod::services::SerdeStateMachine;
-use synod::services::backup::ClusterBackupOptions;
+use synod::services::backup::{BackupError, ClusterBackupOptions};
 use synod::services::members::{Entry, TrustChange};
 use synod::services::replicated::Change;
 use synod::services::verdict::Absence;
@@ -120,12 +120,17 @@ impl Operator {
     }
 
     async fn roll_out(&self, deployment: Deployment) {
+        self.restart_each(deployment).await;
+        self.settle().await;
+    }
+
+    async fn restart_each(&self, deployment: Deployment) {
         self.deployment.set(deployment);
         for name in &self.running {
             self.cluster.restart(name);
             self.await_ready(name).await;
         }
-        self.settle().await;
+        sleep(Duration::from_secs(3)).await;
     }
 
     async fn first_map(&self) -> Cluster {
@@ -236,7 +241,7 @@ fn a_node_keeps_an_undeclared_state_machine_until_a_program_removes_it() {
     let with = |app| Deployment { voters: &["a"], witnesses: &[], app };
     operate(7, &NODES[..2], with(declaring), async |mut operator| {
         operator.check().await;
-        operator.roll_out(with(plain)).await;
+        operator.restart_each(with(plain)).await;
         let node = operator.cluster.node("a").await;
         assert!(node.backup_all(ClusterBackupOptions::default()).await.is_err());
         let cluster = node.cluster().unwrap();
@@ -244,7 +249,7 @@ fn a_node_keeps_an_undeclared_state_machine_until_a_program_removes_it() {
         assert!(reasons.concat().contains("last copy of writes to synod/machines/counter"), "{reasons:?}");
         cluster.drain("a").await.unwrap();
         assert!(timeout(Duration::from_secs(20), cluster.left()).await.is_err());
-        assert!(format!("{:?}", node.problems().await).contains("it stores synod/machines/counter"));
+        assert!(format!("{:?}", node.problems().await).contains("this node stores synod/machines/counter"));
         cluster.cancel_drain("a").await.unwrap();
         operator
             .roll_out(with(|| {
@@ -265,6 +270,48 @@ fn a_node_keeps_an_undeclared_state_machine_until_a_program_removes_it() {
             None
         );
         operator.drain("a").await;
+    });
+}
+
+#[test]
+fn a_roll_back_over_a_new_field_is_a_problem_and_keeps_the_field() {
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Next {
+        extra: u64,
+        total: u64,
+    }
+
+    impl SerdeStateMachine for Next {
+        type Command = u64;
+        type Reply = u64;
+
+        fn update(&mut self, amount: u64) -> u64 {
+            self.total += amount;
+            self.total
+        }
+    }
+
+    let with = |app| Deployment { voters: &["a"], witnesses: &[], app };
+    let next: fn() -> App = || plain().state_machine("counter", Next { extra: 7, total: 0 });
+    operate(8, &NODES[..1], with(next), async |mut operator| {
+        let back_up = async |node: Node| {
+            let mut options = ClusterBackupOptions::default();
+            options.timeout = Duration::from_secs(3);
+            let mut backup = node.backup_all(options).await?;
+            while backup.next().await?.is_some() {}
+            Ok::<_, BackupError>(())
+        };
+        // It writes a snapshot.
+        back_up(operator.cluster.node("a").await).await.unwrap();
+        operator.restart_each(with(declaring)).await;
+        operator.check().await;
+        let node = operator.cluster.node("a").await;
+        for text in [format!("{:?}", node.problems().await), format!("{:?}", back_up(node).await)] {
+            assert!(text.contains("extra") && text.contains("the version that wrote it"), "{text}");
+        }
+        operator.roll_out(with(next)).await;
+        let counter = operator.cluster.node("a").await.state_machine::<Next>("counter").unwrap();
+        assert!(matches!(counter.query(&(), DEADLINE).await, Ok((Next { extra: 7, total: 1 }, _))));
     });
 }
 
@@ -311,7 +358,7 @@ fn no_seed_loses_declared_data() {
                 match rng.below(6) {
                     0 => operator.running.iter().for_each(|name| operator.cluster.restart(name)),
                     1 => {
-                        operator.roll_out(PLAIN).await;
+                        operator.restart_each(PLAIN).await;
                         operator.roll_out(DECLARING).await;
                     }
                     2 | 3 if operator.running.len() > 3 => operator.drain(name).await,
@@ -384,5 +431,9 @@ fn an_actor_learns_each_suspicion_and_its_end_once_also_without_a_majority() {
         cluster.restart("c");
         assert_eq!(changes_within(15).await, "+b +c");
         assert_eq!(Vec::from_iter(detector.trusted()), named(&NODES[..3]));
+        cluster.pause("a");
+        sleep(Duration::from_secs(12)).await;
+        cluster.resume("a");
+        assert!(!changes_within(10).await.contains('a'));
     });
 }

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::address::MachineId;
 use crate::node::{Drain, Node, Problem, Service};
-use crate::services::members::{Cluster, MemberState};
+use crate::services::members::Cluster;
 use crate::services::replicated::{VOTER_MACHINES, founding_of};
 use crate::services::row_requests::list;
 use crate::services::state_machines::founding::{MACHINE_KEYS, MachineFounders};
@@ -19,7 +19,6 @@ use crate::wire::decode;
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 struct UndeclaredMachines {
-    cluster: Cluster,
     /// Unset until the first map has answered.
     services: OnceLock<Vec<String>>,
 }
@@ -32,10 +31,10 @@ impl Node {
         else {
             return;
         };
-        let guard = Arc::new(UndeclaredMachines { cluster: cluster.clone(), services: OnceLock::new() });
+        let guard = Arc::new(UndeclaredMachines { services: OnceLock::new() });
         self.add_service(guard.clone());
-        cluster.spawn_task(async move {
-            while find_undeclared(&guard.cluster).await.map(|found| guard.services.set(found)).is_none() {
+        cluster.clone().spawn_task(async move {
+            while find_undeclared(&cluster).await.map(|found| guard.services.set(found)).is_none() {
                 sleep(RETRY_INTERVAL).await;
             }
         });
@@ -63,13 +62,14 @@ async fn find_undeclared(cluster: &Cluster) -> Option<Vec<String>> {
 
 impl Service for UndeclaredMachines {
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
-        let own = self.cluster.view().members.get(self.cluster.system().name()).map(|it| it.state);
         let problem = |service| {
             let mend = "run a program that declares it, or that removes it with Node::remove_replicated";
-            Problem::new("replicas", format!("this node cannot leave, because it stores {service}: {mend}"))
+            Problem::new(
+                "replicas",
+                format!("this node stores {service}, and cannot run, move or back it up: {mend}"),
+            )
         };
-        let services = self.services.get().filter(|_| own == Some(MemberState::Leaving));
-        Box::pin(ready(services.into_iter().flatten().map(problem).collect()))
+        Box::pin(ready(self.services.get().into_iter().flatten().map(problem).collect()))
     }
 
     fn unreplicated_data(&self) -> Vec<String> {

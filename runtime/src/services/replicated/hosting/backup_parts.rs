@@ -53,8 +53,9 @@ pub(crate) async fn part_of<S: StateMachine>(
     else {
         return Err(BackupError::Elsewhere);
     };
-    let backup =
-        Backup::of(&replica, seen, &cluster, &names, SNAPSHOT_TIMEOUT).await.map_err(BackupError::of)?;
+    let backup = Backup::of(&replica, seen, &cluster, &names, SNAPSHOT_TIMEOUT).await.map_err(|error| {
+        BackupError::of(replica.shared.snapshot_refusal().unwrap_or_else(|| error.to_string()))
+    })?;
     let data = stream::try_unfold(backup, |mut backup| async move {
         Ok(backup.next().await.map_err(io::Error::other)?.map(|piece| (piece, backup)))
     });

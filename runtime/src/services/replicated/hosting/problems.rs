@@ -15,6 +15,10 @@ pub(crate) fn stopped(service: &str) -> Problem {
     Problem::new(SERVICE, format!("the replica of {service} has stopped: the node's log says why"))
 }
 
+pub(crate) fn without_snapshots(service: &str, reason: &str) -> Problem {
+    Problem::new(SERVICE, format!("backups of {service} fail and its log grows, because {reason}"))
+}
+
 pub(crate) fn leaderless(service: &str) -> Problem {
     let cause = "most of its voters are down or lost their disks. Start them on their volumes";
     Problem::new(SERVICE, format!("the service {service} has no leader: {cause}"))

@@ -249,6 +249,9 @@ impl Service for Replicas {
             if standing.has_stopped {
                 return vec![problems::stopped(&service)];
             }
+            if let Some(reason) = replica.snapshot_refusal() {
+                return vec![problems::without_snapshots(&service, &reason)];
+            }
             // `/status` has the flaws of the first map, and others mend their own.
             if standing.role != Role::Leader || *service == *KV || readds_members(&service) {
                 return Vec::new();

@@ -42,6 +42,7 @@ pub(crate) trait ErasedReplica: Send + Sync {
     fn answer(&self, from: Audience, request: LeaderRequest) -> LeaderAnswer;
     fn status(&self) -> BoxFuture<'static, Result<Status, ReplicaError>>;
     fn standing(&self) -> LeaderStatus;
+    fn snapshot_refusal(&self) -> Option<String>;
     fn follow_early(&self, term: Term, leader: NodeId);
     fn backup(&self, cluster: String, names: Names) -> BoxFuture<'static, Result<BackupPart, BackupError>>;
 }
@@ -78,6 +79,10 @@ impl<S: StateMachine> ErasedReplica for Replica<S> {
 
     fn standing(&self) -> LeaderStatus {
         self.shared.standing().get()
+    }
+
+    fn snapshot_refusal(&self) -> Option<String> {
+        self.shared.snapshot_refusal()
     }
 
     fn follow_early(&self, term: Term, leader: NodeId) {

@@ -17,7 +17,7 @@ pub struct Application<S> {
     /// The last entry whose effect the state contains.
     pub(crate) applied: LogIndex,
     /// What the last restored snapshot holds and this version does not know, in words. Each idle service has one, so the pointer is thin.
-    unknown: Option<Arc<String>>,
+    pub(crate) unknown: Option<Arc<String>>,
 }
 
 impl<S> Application<S> {

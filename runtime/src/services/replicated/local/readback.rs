@@ -18,9 +18,7 @@ pub(crate) fn snapshot<S: StateMachine>(machine: &S, service: &str, unknown: Opt
     }
     let refusal = format!("the log of {service} is kept and grows, because");
     if let Some(unknown) = unknown {
-        let reason = format!(
-            "{refusal} its last snapshot has {unknown}, which this version does not know: run the version that wrote it, or see StateMachine::REMOVED"
-        );
+        let reason = format!("{refusal} {}", unknown_part_reason(&unknown));
         return Frozen::new(move |_| Err(io::Error::new(io::ErrorKind::InvalidData, reason)));
     }
     let frozen = machine.snapshot();
@@ -34,6 +32,12 @@ pub(crate) fn snapshot<S: StateMachine>(machine: &S, service: &str, unknown: Opt
         })?;
         writer.write_all(&bytes)
     })
+}
+
+pub(crate) fn unknown_part_reason(unknown: &str) -> String {
+    format!(
+        "its last snapshot has {unknown}, which this version does not know: run the version that wrote it, or see StateMachine::REMOVED"
+    )
 }
 
 /// The state in a snapshot, and a part of it that this version would lose, in words.

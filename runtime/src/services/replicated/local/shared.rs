@@ -13,6 +13,7 @@ use synod_protocols::{LogIndex, NodeId, Term, Timestamp};
 use crate::env::Clock;
 use crate::services::replicated::leader_status::LeaderStatus;
 use crate::services::replicated::local::application::Application;
+use crate::services::replicated::local::readback::unknown_part_reason;
 use crate::services::replicated::routing::leader_cache::LeaderCache;
 use crate::services::replicated::watched::{Watched, WatchedReceiver};
 use crate::services::state_machine::StateMachine;
@@ -44,6 +45,12 @@ pub(crate) struct SharedReplica<S> {
 }
 
 impl<S: StateMachine> SharedReplica<S> {
+    /// Why the replica writes no snapshot, if it would lose a part of the last one.
+    pub(crate) fn snapshot_refusal(&self) -> Option<String> {
+        let unknown = S::VERIFIES_SNAPSHOTS.then(|| self.state().application.unknown.clone())??;
+        Some(unknown_part_reason(&unknown))
+    }
+
     /// Answers from the state as it is, unless it holds half a change: then the replica is about to stop, and gives the query back once that is
     /// known to all.
     pub(crate) async fn ask(&self, query: S::Query) -> Result<(S::Answer, LogIndex), S::Query> {
