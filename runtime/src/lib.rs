@@ -116,6 +116,7 @@ pub mod driver;
 pub mod env;
 pub mod error;
 mod inbound;
+mod join;
 pub mod node;
 pub mod prelude;
 #[doc(hidden)]

@@ -21,7 +21,7 @@ use crate::actor::{
 use crate::address::node_id;
 use crate::cluster::FormatLevel;
 use crate::driver::CreateError;
-use crate::env::Env;
+use crate::env::{Env, spawn_boxed};
 use crate::node::actor_health::ActorHealth;
 use crate::node::config::RaftConfig;
 use crate::node::drivers::Drivers;
@@ -126,7 +126,7 @@ impl Node {
         inner.attached.set(Some(inner.clone()));
         let guard = NodeEndGuard(Arc::downgrade(&inner.attached));
         let stay = move || {
-            actix_rt::spawn(async move {
+            spawn_boxed(async move {
                 let _guard = guard;
                 std::future::pending::<()>().await;
             });

@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join, join_all, ready};
+use futures_util::future::{BoxFuture, join, ready};
 use parking_lot::Mutex;
 use serde_json::Value;
 use synod_protocols::NodeId;
 use tokio::sync::SetOnce;
 use tokio::time::{Instant, timeout};
 
+use crate::join::join_all;
 use crate::node::backup_part::{BackupError, BackupPart};
 use crate::node::facts::CopySet;
 use crate::node::health::{Problem, ProblemKind};

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use synod_macros::boxed;
 use tokio::time::timeout;
 
+use crate::join::join_all;
 use crate::node::handle::Node;
 use crate::node::service::Service;
 

@@ -6,13 +6,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 use serde::{Deserialize, Serialize};
 use synod_macros::boxed;
 use synod_protocols::paxos::registers::Standing;
 use synod_protocols::raft::{Role, Status};
 use tokio::time::timeout;
 
+use crate::join::join_all;
 use crate::node::Node;
 use crate::services::caches::cache_names;
 use crate::services::registers::{Registers, register_stores};

@@ -6,7 +6,7 @@ use futures_util::future::{BoxFuture, ready};
 use synod_transport::quic::acceptable;
 use synod_transport::{Identity, RenewError, Revoked};
 
-use crate::env::{Clock, Spawner};
+use crate::env::{Clock, Spawner, spawn_boxed};
 use crate::node::{Node, Problem, ProblemKind, Service, TlsConfig};
 use crate::start::error::StartError;
 use crate::telemetry::{CERTIFICATES_PERIOD, Certificates, Metrics, Purpose};
@@ -71,7 +71,7 @@ pub(crate) fn watch_certificates(
     let certificates = metrics.show_certificates(Arc::new(move || clock.wall()));
     hold(&certificates, identity);
     let warn = move || {
-        actix_rt::spawn(async move {
+        spawn_boxed(async move {
             loop {
                 tokio::time::sleep(CERTIFICATES_PERIOD).await;
                 certificates.warn();

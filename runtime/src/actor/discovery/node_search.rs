@@ -6,7 +6,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
 use synod_protocols::NodeId;
 use synod_transport::{Peer, PeerName, Role, check_endpoint};
 use tokio::time::sleep;
@@ -16,6 +15,7 @@ use crate::actor::core::Core;
 use crate::actor::sending::route::request;
 use crate::address::node_id;
 use crate::cluster::Session;
+use crate::join::join_all;
 use crate::retry::{Backoff, Pauses};
 use crate::wire::{Head, decode, encode_body};
 

@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 
 use crate::actor::core::Core;
 use crate::cluster::{LinkSendError, Session, put_value};
+use crate::env::spawn_boxed;
 use crate::error::{AskError, Cause};
 use crate::wire::slice::slice_of_field;
 use crate::wire::{Encodable, Form, Head, gather};
@@ -59,7 +60,7 @@ impl ReplyPath {
         let session = self.session.clone();
         session.shares.asks.add(1);
         let answering = Self { within_turn: false, ..self };
-        actix_rt::spawn(async move {
+        spawn_boxed(async move {
             match receiver.await {
                 Ok(result) => answering.give(&core, &result),
                 Err(_) => answering.fail(&core, AskError::unknown(Cause::Cancelled)),

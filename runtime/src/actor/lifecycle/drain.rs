@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use synod_macros::boxed;
 use synod_protocols::Timestamp;
 use synod_transport::CloseReason;
@@ -26,6 +26,7 @@ use crate::actor::sending::route::request;
 use crate::actor::system::ActorSystem;
 use crate::actor::terminated::Reason;
 use crate::cluster::Session;
+use crate::join::join_all;
 use crate::wire::{Head, decode, encode_body};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

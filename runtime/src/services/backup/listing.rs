@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use futures_util::future::join_all;
-
 use crate::address::MachineId;
+use crate::join::join_all;
 use crate::node::{BackupError, KV, Node};
 use crate::services::backup_parts::messages::ListParts;
 use crate::services::backup_parts::pending::pending_parts;

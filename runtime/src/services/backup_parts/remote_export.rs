@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
 use futures_util::{Stream, TryStreamExt, stream};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use crate::actor::{ActorSystem, NamedRef};
+use crate::join::join_all;
 use crate::node::Node;
 use crate::services::backup_parts::exports::{Exports, LEASE};
 use crate::services::backup_parts::messages::{ExportApi, ExportPiece, LeaseExports, ReadExport, server_on};

@@ -11,6 +11,7 @@ use synod_transport::PeerName;
 use tokio::time::{Instant, timeout_at};
 
 use crate::address::node_id;
+use crate::env::spawn_boxed;
 use crate::node::Founders;
 use crate::node::Node;
 use crate::services::groups::candidates::Candidates;
@@ -61,7 +62,7 @@ impl Groups {
             limits,
             running: running.clone(),
         };
-        let keep = move || drop(actix_rt::spawn(controller.keep()));
+        let keep = move || drop(spawn_boxed(controller.keep()));
         node.env().spawner.start_at(0, Box::new(keep));
         Self { first, own, candidates, directory, running }
     }

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use synod_protocols::NodeId;
 use synod_transport::PeerName;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
+use crate::join::join_all;
 use crate::node::{Problem, Service};
 use crate::services::groups::directory::Listed;
 use crate::services::kv::{Consistency, Kv};

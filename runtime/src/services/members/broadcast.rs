@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::time::{Instant, timeout};
 
 use crate::actor::{Accepts, Interface, RemoteMessage};
 use crate::error::{AskError, Cause};
+use crate::join::join_all;
 use crate::node::Node;
 use crate::services::members::handle::Cluster;
 use crate::services::members::view::MemberState;

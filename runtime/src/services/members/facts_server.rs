@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Message, ResponseFuture};
-use futures_util::future::{join_all, join3};
+use futures_util::future::join3;
 use serde::{Deserialize, Serialize};
 use synod_macros::{Remote, Wire, interface};
 use tokio::time::timeout;
 
 use crate::actor::SpawnError;
+use crate::join::join_all;
 use crate::node::{Node, Problem};
 use crate::services::cluster_facts::NodeFacts;
 use crate::services::members::LocalView;

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use synod_protocols::prng::Prng;
 use synod_protocols::raft::Raft;
 use synod_protocols::{LogIndex, Protocol};
@@ -13,6 +12,7 @@ use tokio::time::{sleep, timeout};
 use crate::actor::ActorSystem;
 use crate::address::MachineId;
 use crate::cluster::{ClusterIdentity, FormatLevel};
+use crate::join::join_all;
 use crate::node::{Founders, KV, Node};
 use crate::services::error::ServiceError;
 use crate::services::kv::Kv;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use synod_protocols::NodeId;
 use synod_protocols::paxos::registers::Standing;
@@ -12,6 +12,7 @@ use synod_protocols::vec_map::VecMap;
 use tokio::time::timeout;
 
 use crate::cluster::{Greetings, Links};
+use crate::join::join_all;
 use crate::node::{CopySet, CopyState, Drain, Node, Problem, Service};
 use crate::services::registers::founding::PROBE_KEY;
 use crate::services::registers::handle::Registers;

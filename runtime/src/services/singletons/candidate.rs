@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 
 use crate::actor::{Remote, Scope, SpawnError};
 use crate::address::stable_hash;
+use crate::env::spawn_boxed;
 use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::locks::{Leaseholder, Ownership};
@@ -39,7 +40,7 @@ impl Node {
     {
         let (holder, make) = (Leaseholder::of(self)?, Arc::new(Mutex::new(make)));
         let candidate = Candidate { holder, name: name.to_owned(), make };
-        let run = move || drop(actix_rt::spawn(candidate.run()));
+        let run = move || drop(spawn_boxed(candidate.run()));
         self.env().spawner.start_at(stable_hash(name.as_bytes()) as usize, Box::new(run));
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 use synod_macros::boxed;
 use synod_transport::PeerName;
 use tokio::sync::Mutex;
@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use crate::actor::ActorSystem;
 use crate::address::node_id;
 use crate::error::{AskError, Cause};
+use crate::join::join_all;
 use crate::node::{CopySet, Node, Service};
 use crate::services::cluster_facts::{ClusterFacts, Contact, NodeFacts, SurveyedNode};
 use crate::services::entities::placed_shards;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::Message;
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 use serde_json::Value;
 use synod_macros::boxed;
 use synod_transport::Role;
@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::actor::{Accepts, ActorRef, RemoteMessage, RemoteValue, number_of};
 use crate::error::Cause;
+use crate::join::join_all;
 use crate::services::entities::admin::reports::{
     CollectionReport, EntityReport, IdPage, InspectError, KindList, MessageContent, PendingMessage,
     RetryOutcome, ScheduledReminder,

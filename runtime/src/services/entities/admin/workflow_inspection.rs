@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use synod_macros::boxed;
 use tokio::time::Instant;
 
 use crate::error::Cause;
+use crate::join::join_all;
 use crate::services::entities::admin::inspection::PAGE_MAX;
 use crate::services::entities::admin::reports::InspectError;
 use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;

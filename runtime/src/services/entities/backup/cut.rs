@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use synod_protocols::LogIndex;
 use synod_protocols::raft::Restoration;
 use synod_protocols::shard::Placement;
@@ -20,6 +20,7 @@ use tokio::time::sleep;
 
 use crate::actor::{ActorRef, ActorSystem};
 use crate::error::Cause;
+use crate::join::join_all;
 use crate::node::{BackupError, BackupPart, Node, Service};
 use crate::services::backup_parts::pending::pending_parts;
 use crate::services::backup_parts::remote_export::RemoteExports;

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join_all, ready};
+use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 use synod_protocols::LogIndex;
 use synod_protocols::shard::ShardPlace;
@@ -13,6 +13,7 @@ use synod_protocols::vec_map::VecMap;
 use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
+use crate::join::join_all;
 use crate::node::{Node, Problem, Service, Serving};
 use crate::services::backup_parts::pending::read_pending_row;
 use crate::services::entities::pool::PoolName;

@@ -6,13 +6,14 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use synod_protocols::raft::Raft;
 use synod_protocols::{LogIndex, Protocol};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use crate::address::MachineId;
+use crate::join::join_all;
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::persistence::erasure::without_erased;
 use crate::services::entities::persistence::feed_segments::{FEEDS, split_segment};

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use synod_protocols::NodeId;
 use synod_protocols::raft::{Flaw, Role, Status};
 use synod_protocols::shard::{Placement, ShardPlace};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::join::join_all;
 use crate::services::entities::control::gauges::ShardGauges;
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::control::replica_health::is_impaired;

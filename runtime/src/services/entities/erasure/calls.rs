@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use synod_macros::boxed;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::actor::{ActorRef, ActorSystem, EntityTarget};
 use crate::error::Cause;
+use crate::join::join_all;
 use crate::services::entities::admin::reports::InspectError;
 use crate::services::entities::entity::millis;
 use crate::services::entities::erasure::handling::PAGE_MAX;

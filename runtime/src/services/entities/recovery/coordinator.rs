@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use synod_macros::boxed;
 use synod_protocols::NodeId;
@@ -12,6 +11,7 @@ use synod_transport::PeerName;
 use tokio::time::timeout;
 
 use crate::address::node_id;
+use crate::join::join_all;
 use crate::services::entities::backup::cut::read_placements;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::messages::interfaces::{HostDiskApi, PLACEMENT_SERVER};

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use futures_util::future::{AbortHandle, BoxFuture, abortable, join_all, ready};
+use futures_util::future::{AbortHandle, BoxFuture, abortable, ready};
 use futures_util::stream::FuturesUnordered;
 use parking_lot::{Mutex, RwLock};
 use synod_macros::boxed;
@@ -16,6 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::actor::{ActorSystem, EntityEnvelope, EntityRouter};
 use crate::error::AskError;
+use crate::join::join_all;
 use crate::node::{Node, Service};
 use crate::services::entities::messages::placement::PoolListing;
 use crate::services::entities::name::kind_of;

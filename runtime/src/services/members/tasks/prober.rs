@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use synod_protocols::detector::{Command, Config, Detector, Event, subjects};
 use synod_transport::PeerName;
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
@@ -12,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::address::node_id;
 use crate::driver::PlainHost;
+use crate::join::join_all;
 use crate::node::{Machine, Node};
 use crate::services::error::ServiceError;
 use crate::services::members::local_view::{LocalView, REPORT_LIFETIME};

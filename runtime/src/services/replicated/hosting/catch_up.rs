@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use parking_lot::Mutex;
 use synod_protocols::raft::Status;
 use synod_transport::PeerName;
@@ -15,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::actor::ActorSystem;
 use crate::address::node_id;
 use crate::error::Cause;
+use crate::join::join_all;
 use crate::node::{Node, Problem, ProblemKind};
 use crate::services::replicated::hosting::progress_server::{
     LogProgress, PeerReplica, SERVICES_MAX, progress_on,

@@ -1,12 +1,12 @@
 //! Moves leadership away from a node whose disk hangs.
 
-use futures_util::future::join_all;
 use synod_protocols::NodeId;
 use synod_protocols::quorum::Tally;
 use synod_protocols::raft::Role;
 
 use crate::address::node_id;
 use crate::error::Cause;
+use crate::join::join_all;
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::hosting::progress_server::{SERVICES_MAX, progress_on};
 use crate::services::replicated::hosting::replicas::Replicas;

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Message, ResponseFuture};
-use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use synod_macros::{Remote, Wire, interface};
 use synod_protocols::raft::{Raft, Role, Status};
@@ -18,6 +17,7 @@ use tokio::time::timeout;
 use crate::actor::ActorSystem;
 use crate::address::{MachineId, node_id};
 use crate::error::Cause;
+use crate::join::join_all;
 use crate::node::Node;
 use crate::services::replicated::hosting::server::OpenReplicas;
 

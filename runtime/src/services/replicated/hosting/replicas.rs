@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use futures_util::future::{BoxFuture, join, join_all, ready};
+use futures_util::future::{BoxFuture, join, ready};
 use parking_lot::Mutex;
 use synod_protocols::raft::{Config, Restoration, Role, Status};
 use synod_protocols::{LogIndex, NodeId};
@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use crate::actor::{ActorSystem, SpawnError};
 use crate::address::{MachineId, node_id};
+use crate::join::join_all;
 use crate::node::{BackupError, BackupPart, CopySet, Drain, KV, Problem, Service};
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::error::ReplicaError;

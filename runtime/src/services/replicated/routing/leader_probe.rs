@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use synod_protocols::NodeId;
 use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
 use crate::address::node_id;
+use crate::join::join_all;
 use crate::services::replicated::proof::Proof;
 use crate::services::replicated::request::LeaderRequest;
 use crate::services::replicated::routing::actor_forwarder::{ActorForwarder, ServerRefs};
