@@ -398,6 +398,7 @@ impl Handler<TrustChange> for Monitor {
         notes.lock().unwrap().push(match change {
             TrustChange::Suspect(node) => format!("-{node}"),
             TrustChange::Trust(node) => format!("+{node}"),
+            other => format!("{other:?}"),
         });
     }
 }

@@ -18,6 +18,7 @@ pub struct FailureDetector(Arc<Mutex<State>>);
 /// A change of this node's opinion of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
+#[non_exhaustive]
 pub enum TrustChange {
     /// The member does not answer, restarts or has left. It may only be slow or cut off.
     Suspect(PeerName),

@@ -135,7 +135,8 @@ impl Service for MachineController {
                 State::Running { .. } if !self.replicas.has_leader(&self.service).await => self.problem(
                     "has no leader: start most voters on their volumes, with a program that declares it",
                 ),
-                State::Running { .. } | State::Failed(_) => return Vec::new(),
+                State::Failed(cause) => self.problem(&format!("did not start on this node: {cause}")),
+                State::Running { .. } => return Vec::new(),
             }]
         })
     }
