@@ -9,7 +9,7 @@ mod disasters;
 mod fleet;
 mod oracle;
 mod outcomes;
-mod program;
+pub(crate) mod program;
 mod steps;
 mod traffic;
 

@@ -8,6 +8,7 @@
 mod bond_messages;
 mod bond_table;
 mod bonds;
+mod call_outcomes;
 mod catalogue;
 mod core;
 mod counters;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod::Node;
-use synod::node::{Group, Groups, NodeBuilder};
+use synod::node::{Group, Groups, NodeBuilder, RaftConfig};
 use synod::protocols::prng::Prng;
 use synod::services::entities::{EntityOptions, Kinds};
 use synod::services::kv::{Kv, KvLimits};
@@ -197,6 +197,7 @@ impl Fleet {
         let builder =
             Node::builder("test", name).log(LogOptions::sim()).bind(([0, 0, 0, 0], port(name)).into());
         let builder = builder.join(join.map(|other| self.simulation.endpoint(&named(other), port(other))));
+        let builder = builder.raft(self.timing());
         let (layout, started) = (self.layout, self.started.clone());
         self.simulation.start(&named(name), |mut env| async move {
             env.disk = other_disk.or(env.disk);
@@ -204,6 +205,15 @@ impl Fleet {
             member.iter().for_each(|it| it.cluster.set_repair_delay(repair_delay));
             started.borrow_mut().insert(name, member.map_err(|error| error.to_string()));
         });
+    }
+
+    /// Heartbeats take most of a simulation's time, so few seeds of uniform clusters have the default rate.
+    fn timing(&self) -> RaftConfig {
+        if self.layout != Layout::Uniform || self.simulation.seed() % 41 == 40 {
+            return RaftConfig::default();
+        }
+        let heartbeat = Duration::from_millis(300);
+        RaftConfig { heartbeat, election_timeout: 3 * heartbeat, ..RaftConfig::default() }
     }
 
     /// Waits for the end of a node's start.

@@ -207,6 +207,10 @@ impl Oracle {
         let fleet = &self.fleet;
         let mut events = fleet.draw(fleet.pick(2..=5), [Lose, Remove, Remove, Add, Add]);
         events.insert(fleet.pick(0..2), Lose);
+        if fleet.names().len() == self.voters && fleet.pick([true, true, false]) {
+            // Without a spare, the cluster has to remember what it lacks.
+            events.splice(..0, [Lose, Remove]);
+        }
         for event in events {
             let dead = self.faults.borrow().dead.first().copied();
             match (event, dead) {
@@ -215,9 +219,14 @@ impl Oracle {
                     fleet.eventually(&format!("{name} is removed"), async || self.remove(name).await).await;
                 }
                 (Remove, None) => continue,
+                (Add, _) if fleet.pick(0..4) == 0 => {
+                    self.fill(self.add().await);
+                    // No node can know of it before the next probe of the disk.
+                    sleep(6 * SECOND).await;
+                }
                 (Add, _) => _ = self.add().await,
             }
-            fleet.traffic(fleet.pick([0, 3, 25])).await;
+            fleet.traffic(fleet.pick([0, 3, 3, 25])).await;
         }
         self.follow_advice().await;
         let seen = self.observe(GRACE / 2, 5).await;
@@ -230,6 +239,7 @@ impl Oracle {
         let (fleet, verdict) = (&self.fleet, self.verdict().await);
         let mut names = fleet.draw(usize::MAX, fleet.running().into_keys()).into_iter();
         if let Some(name) = names.find(|name| verdict.may_stop(&[name], Absence::Permanent).is_ok()) {
+            self.faults.borrow_mut().full.retain(|it| *it != name);
             println!("  {name} is lost");
             fleet.kill(&[name]);
             fleet.files.borrow_mut().remove(name);
@@ -283,7 +293,16 @@ impl Oracle {
             }
         } else if let Some(name) = advised("remove") {
             self.remove(name).await;
-        } else if text.contains("add a node") {
+        } else if let Some(old) = advised("replace") {
+            let new = self.add().await;
+            let node = self.fleet.pick(self.fleet.running().into_values()).node;
+            let is_done = async || {
+                sleep(SECOND).await;
+                node.replace_member(old, new).await.is_ok_and(|left| left.is_empty())
+            };
+            self.fleet.eventually(&format!("{new} replaces {old}"), is_done).await;
+            self.faults.borrow_mut().dead.retain(|it| it != old);
+        } else if text.contains("add a node") || text.contains("add a host") {
             self.add().await;
         } else {
             return false;

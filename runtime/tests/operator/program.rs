@@ -9,7 +9,7 @@ use synod::services::entities::Kinds;
 use crate::counter::Counter;
 
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Purse(i64);
+pub(crate) struct Purse(i64);
 
 #[entity("purse")]
 impl Purse {
@@ -25,9 +25,9 @@ impl Purse {
 #[derive(Clone, Message, Wire, Serialize, Deserialize)]
 #[rtype(result = "()")]
 #[wire(id = "test.operator.Ping")]
-pub(super) struct Ping;
+pub(crate) struct Ping;
 
-interface!(pub(super) Pings = "test.operator.pings" { Ping });
+interface!(pub(crate) Pings = "test.operator.pings" { Ping });
 
 #[derive(Remote)]
 #[remote(Pings)]
@@ -43,8 +43,8 @@ impl Handler<Ping> for Ponger {
     fn handle(&mut self, Ping: Ping, _: &mut Context<Self>) {}
 }
 
-/// Gives the kinds to host.
-pub(super) fn declare(node: &Node) -> Result<Kinds, Box<dyn Error>> {
+/// Starts the singleton and the state machine. Gives the kinds to host.
+pub(crate) fn declare(node: &Node) -> Result<Kinds, Box<dyn Error>> {
     node.singleton("ponger", |_, _| Ponger)?;
     node.host_state_machine("counter", Counter(0))?;
     Ok(Kinds::default().entity::<Purse>())

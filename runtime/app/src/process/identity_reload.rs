@@ -73,6 +73,10 @@ impl IdentityFiles {
 }
 
 impl Service for RefusedIdentity {
+    fn start_obstacle(&self) -> Option<String> {
+        self.0.borrow().as_ref().map(|reason| format!("it has refused the files of [tls] ({reason})"))
+    }
+
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         let problem = |reason: &String| {
             let text =

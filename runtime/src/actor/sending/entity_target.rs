@@ -96,6 +96,7 @@ impl EntityTarget {
     async fn submit(&self, mut envelope: EntityEnvelope) -> Result<(), AskError> {
         while let Err(refused) = self.router()?.accept(envelope) {
             if Instant::now() >= refused.until {
+                self.core()?.outcomes.entities.count_call(Some(Cause::MailboxFull));
                 return Err(AskError::not_executed(Cause::MailboxFull));
             }
             envelope = refused;

@@ -10,7 +10,7 @@ use synod_macros::{Remote, Wire, interface};
 use tokio::time::timeout;
 
 use crate::actor::SpawnError;
-use crate::node::{Node, Problem};
+use crate::node::{Node, Problem, ProblemKind};
 use crate::services::cluster_facts::NodeFacts;
 use crate::services::members::LocalView;
 
@@ -75,6 +75,8 @@ async fn collect(node: &Node, local: &LocalView, limit: Duration) -> NodeFacts {
         sets.truncate(SETS_MAX);
         problems.push(Problem::late_report());
     }
+    let failing = local.system.core.outcomes.complaints().into_iter();
+    problems.extend(failing.map(|text| Problem::new("requests", text).of_kind(ProblemKind::FailingRequests)));
     // The first of each kind stays, because kinds decide whether copies count.
     let mut kinds = Vec::new();
     problems.retain(|problem| {
@@ -90,5 +92,15 @@ async fn collect(node: &Node, local: &LocalView, limit: Duration) -> NodeFacts {
     let suspects = local.unreachable().remove(node.name()).unwrap_or_default();
     let unlinked = suspects.iter().filter(|name| local.system.core.links.member(name.as_str()).is_none());
     let unreachable = unlinked.map(ToString::to_string).collect();
-    NodeFacts { sets, unreplicated, problems, unreachable, wall_ms: (received_ms, wall_ms(node)) }
+    NodeFacts {
+        sets,
+        unreplicated,
+        problems,
+        unreachable,
+        linked: Some(local.system.members().iter().map(ToString::to_string).collect()),
+        broken_links: local.broken_links().iter().map(ToString::to_string).collect(),
+        is_fenced: local.exclusion().is_some(),
+        start_obstacle: services.iter().find_map(|service| service.start_obstacle()),
+        wall_ms: (received_ms, wall_ms(node)),
+    }
 }

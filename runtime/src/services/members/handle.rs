@@ -10,7 +10,7 @@ use synod_protocols::LogIndex;
 use tokio::sync::watch;
 
 use crate::actor::ActorSystem;
-use crate::node::{Founders, Node, Problem, Profile, Service};
+use crate::node::{Founders, Node, Problem, Profile, Service, Serving};
 use crate::services::backup_parts::exports::Exports;
 use crate::services::error::ServiceError;
 use crate::services::kv::{Consistency, Kv, KvError};
@@ -54,6 +54,13 @@ pub struct Cluster {
 impl Service for Cluster {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         Box::pin(readiness(&self.local))
+    }
+
+    fn serving(&self) -> BoxFuture<'_, Result<Serving, Problem>> {
+        Box::pin(async {
+            readiness(&self.local).await?;
+            self.local.exclusion().map_or(Ok(Serving::Neutral), Err)
+        })
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
@@ -156,6 +163,13 @@ impl Cluster {
     #[must_use]
     pub fn view(&self) -> Arc<View> {
         self.local.view()
+    }
+
+    /// Whether this node has joined, and has a link to every member that is not down.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reaches_all_members(&self) -> bool {
+        self.local.reaches_all_members()
     }
 
     /// The members with every change that was made before this call.

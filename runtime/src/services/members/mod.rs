@@ -16,6 +16,7 @@ mod labels;
 mod local_view;
 mod maintenance;
 mod messages;
+mod own_reach;
 mod problems;
 mod repair;
 mod rows;

@@ -64,7 +64,8 @@ fn unfounded(local: &LocalView) -> Option<String> {
     (!names.is_empty()).then(|| {
         format!(
             "the cluster is founded once every founder has answered that it is empty, and {} did not. \
-             Start all founders. For a new cluster only, you can set members.found_with_majority = true",
+             Start all founders, and let the network carry UDP between them, with an MTU of at least 1,280. \
+             For a new cluster only, you can set members.found_with_majority = true",
             names.join(", ")
         )
     })

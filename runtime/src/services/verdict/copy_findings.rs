@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use synod_protocols::vec_map::VecMap;
 
 use crate::node::{CopyState, ProblemKind};
-use crate::services::cluster_facts::{ClusterFacts, SurveyedNode};
+use crate::services::cluster_facts::{ClusterFacts, Contact};
 use crate::services::verdict::copies::CopyCondition::{self, Absent, BadDisk, Reported, Silent, Unknown};
 use crate::services::verdict::copies::MergedSet;
 use crate::services::verdict::finding::{Finding, listed};
+use crate::services::verdict::link_graph::{LinkGraph, NETWORK_ADVICE};
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum CopyFault {
@@ -22,9 +23,12 @@ enum CopyFault {
     Behind,
 }
 
-pub(super) fn of_copies(facts: &ClusterFacts, sets: &[MergedSet]) -> Vec<Finding> {
+pub(super) fn of_copies(facts: &ClusterFacts, sets: &[MergedSet], links: &LinkGraph) -> Vec<Finding> {
+    if facts.is_unfounded {
+        return vec![unfounded(facts)];
+    }
     // A node without facts may have what no other node reports.
-    let is_complete = !facts.members().any(SurveyedNode::lacks_facts);
+    let is_complete = !facts.members().any(|it| it.lacks_facts() || links.is_cut_off(&it.name));
     let mut alike = VecMap::<_, Vec<&MergedSet>>::new();
     for merged in sets.iter().filter(|it| is_complete || !it.set.quorums.is_empty()) {
         for fault in faults(merged) {
@@ -51,6 +55,14 @@ pub(super) fn subject(sets: &[&MergedSet]) -> String {
 pub(super) fn members(sets: &[&MergedSet], pick: fn(CopyCondition) -> bool) -> Vec<String> {
     let members: BTreeSet<String> = sets.iter().flat_map(|it| it.members_with(pick)).collect();
     members.into_iter().collect()
+}
+
+/// An empty founder has nothing to recover. It cannot tell a first start from a missing volume.
+fn unfounded(facts: &ClusterFacts) -> Finding {
+    let silent = facts.members().filter(|it| it.contact == Contact::NoAnswer).map(|it| it.name.clone());
+    let what = "This node has no data, and has not formed a cluster with the other founders".to_owned();
+    let advice = format!("Start all founders on their volumes, and check that {NETWORK_ADVICE}.");
+    Finding::new(ProblemKind::NoQuorum, what, &advice, silent.collect())
 }
 
 fn faults(merged: &MergedSet) -> Vec<CopyFault> {
@@ -126,7 +138,8 @@ fn without_quorum(sets: &[&MergedSet], has: &str, recovery: Option<String>) -> F
     if nodes.is_empty() {
         advice.push("No node that answers has a copy. Start all nodes on their volumes.".to_owned());
     }
-    advice.extend(recovery.filter(|_| !lost.is_empty()));
+    let may_be_intact = sets.iter().any(|it| it.links.may_hide_copies());
+    advice.extend(recovery.filter(|_| !lost.is_empty() && !may_be_intact));
     Finding::new(ProblemKind::NoQuorum, what, &advice.join(" "), nodes)
 }
 

@@ -9,6 +9,7 @@ mod copy_findings;
 mod finding;
 mod gauges;
 mod judgement;
+mod link_graph;
 mod node_findings;
 mod survey;
 

@@ -37,6 +37,8 @@ struct Findings {
     hostless: VecMap<u32, Instant>,
     /// Whether the pool has never begun. A rollout may have yet to give it to its founders.
     is_new: bool,
+    /// Whether the pool has ever let `/servingz` pass.
+    has_served_callers: bool,
 }
 
 impl Service for HostProbe {
@@ -46,12 +48,7 @@ impl Service for HostProbe {
     }
 
     fn serving(&self) -> BoxFuture<'_, Result<Serving, Problem>> {
-        let mut own = Node::around(&self.2).map(|node| node.replica_summaries()).unwrap_or_default();
-        own.retain(|replica| replica.shard().is_some());
-        if !own.is_empty() && own.iter().all(|replica| replica.leader.is_none()) {
-            return Box::pin(ready(Err(Problem::new("shards", "none of this node's shards has a host"))));
-        }
-        Box::pin(ready(self.check_served().map(|()| Serving::Independent)))
+        Box::pin(ready(self.check_serving().map(|()| Serving::Independent)))
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
@@ -72,6 +69,26 @@ impl Service for HostProbe {
 }
 
 impl HostProbe {
+    fn check_serving(&self) -> Result<(), Problem> {
+        let node = Node::around(&self.2);
+        let local = node.as_ref().and_then(|node| node.cluster().ok()).map(|cluster| cluster.local);
+        // Shards without a host then fail at all nodes alike, and callers need the rest of the program.
+        if self.0.lock().has_served_callers && local.as_ref().is_some_and(|it| it.reaches_all_members()) {
+            return Ok(());
+        }
+        let mut own = node.map(|node| node.replica_summaries()).unwrap_or_default();
+        own.retain(|replica| replica.shard().is_some());
+        let hostless = own.iter().filter(|replica| replica.leader.is_none()).count();
+        if hostless > 0 && hostless == own.len() {
+            return Err(Problem::new("shards", "none of this node's shards has a host"));
+        }
+        let misses_shards = hostless > 0 || !self.0.lock().late().is_empty();
+        if misses_shards && local.is_some_and(|it| it.is_in_minority()) {
+            return Err(Problem::new("shards", "this node reaches few members, and not all shards"));
+        }
+        self.check_served().inspect(|()| self.0.lock().has_served_callers = true)
+    }
+
     fn check_served(&self) -> Result<(), Problem> {
         let findings = self.0.lock();
         // Probes of nodes that are down take a while, so the time alone shows nothing.
@@ -131,7 +148,8 @@ pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl 
                 && placement.shards.iter().all(|place| placements.is_unfounded(place));
             let was_new = probe.0.lock().is_new;
             let is_new = may_be_new && (was_new || is_pool_new(&placements).await);
-            *probe.0.lock() = Findings { served, hostless, is_new };
+            let has_served_callers = probe.0.lock().has_served_callers;
+            *probe.0.lock() = Findings { served, hostless, is_new, has_served_callers };
             sleep(if served.is_none() && !may_be_new { INTERVALS.0 } else { INTERVALS.1 }).await;
         }
     }

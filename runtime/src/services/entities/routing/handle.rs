@@ -30,6 +30,13 @@ impl Entities {
         self.placements.pool.as_str()
     }
 
+    /// The name of a shard's Raft group.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn group_name(&self, shard: u32) -> String {
+        self.placements.pool.group(shard)
+    }
+
     pub(crate) fn new(system: &ActorSystem, placements: Arc<PlacementStore>) -> Arc<Self> {
         let sender = PoolSender::new(system, &placements, 0);
         Arc::new(Self {

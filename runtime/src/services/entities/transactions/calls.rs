@@ -124,7 +124,14 @@ impl TransactionOptions {
             let system = ActorSystem::around(core);
             let is_keyed = self.key.is_some();
             let reply = send(&system, list, self.key, limit.min(Duration::from_millis(LIMIT_MAX_MS))).await;
-            match reply.and_then(TransactionReply::into_answers) {
+            let answers = reply.and_then(TransactionReply::into_answers);
+            system.core.outcomes.transactions.count_call(match &answers {
+                Err(
+                    TransactionError::Failed { cause, .. } | TransactionError::Ask(AskError { cause, .. }),
+                ) => Some(*cause),
+                Ok(_) | Err(_) => None,
+            });
+            match answers {
                 Ok(answers) => Ok((answers, system.core as AnyNode)),
                 // The key was not read. The lock in the way may be that of an earlier attempt, which goes on to commit.
                 Err(

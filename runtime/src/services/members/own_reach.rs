@@ -1,0 +1,47 @@
+//! Whether the network puts this node at a disadvantage. Only then do callers fare better at another node.
+
+use synod_transport::PeerName;
+
+use crate::node::{Problem, ProblemKind};
+use crate::services::members::local_view::LocalView;
+use crate::services::members::view::{ClusterMember, MemberState};
+
+impl LocalView {
+    /// Why the cluster works around this node, if it does.
+    pub(crate) fn exclusion(&self) -> Option<Problem> {
+        let has_fallen = |own: ClusterMember| {
+            own.state == MemberState::Down || own.state == MemberState::Joining && own.falls > 0
+        };
+        let text = if self.is_fenced() {
+            "this node is fenced, because of a broken link: `synod status` names it"
+        } else if self.own_row().is_some_and(has_fallen) && !self.reaches_all_members() {
+            "other members cannot reach this node: `synod status` names the links"
+        } else {
+            return None;
+        };
+        Some(Problem::new("network", text).of_kind(ProblemKind::Network))
+    }
+
+    /// Whether this process has joined, and has a link to every member that is not down.
+    pub(crate) fn reaches_all_members(&self) -> bool {
+        self.own_row().is_some() && self.view().present().all(|(name, _)| self.has_link_to(name))
+    }
+
+    /// Whether it has links to neither most voters nor most members. The others may be dead, or serve behind a partition.
+    pub(crate) fn is_in_minority(&self) -> bool {
+        let (voters, view) = (self.core().founders(), self.view());
+        let reaches_most =
+            |all: Vec<&PeerName>| 2 * all.iter().filter(|it| self.has_link_to(it)).count() > all.len();
+        !reaches_most(voters.voters.iter().chain(&voters.witnesses).collect())
+            && !reaches_most(view.present().map(|(name, _)| name).collect())
+    }
+
+    fn own_row(&self) -> Option<ClusterMember> {
+        let own = self.view().members.get(self.system.name()).cloned();
+        own.filter(|own| own.incarnation == self.system.incarnation())
+    }
+
+    fn has_link_to(&self, name: &PeerName) -> bool {
+        name == self.system.name() || self.system.core.links.member(name.as_str()).is_some()
+    }
+}
