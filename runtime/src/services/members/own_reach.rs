@@ -24,14 +24,14 @@ impl LocalView {
 
     /// Whether this process has joined, and has a link to every member that is not down.
     pub(crate) fn reaches_all_members(&self) -> bool {
-        self.own_row().is_some() && self.view().present().all(|(name, _)| self.has_link_to(name))
+        self.own_row().is_some() && self.view().present().all(|(name, _)| self.is_linked(name))
     }
 
     /// Whether it has links to neither most voters nor most members. The others may be dead, or serve behind a partition.
     pub(crate) fn is_in_minority(&self) -> bool {
         let (voters, view) = (self.core().founders(), self.view());
         let reaches_most =
-            |all: Vec<&PeerName>| 2 * all.iter().filter(|it| self.has_link_to(it)).count() > all.len();
+            |all: Vec<&PeerName>| 2 * all.iter().filter(|it| self.is_linked(it)).count() > all.len();
         !reaches_most(voters.voters.iter().chain(&voters.witnesses).collect())
             && !reaches_most(view.present().map(|(name, _)| name).collect())
     }
@@ -39,9 +39,5 @@ impl LocalView {
     fn own_row(&self) -> Option<ClusterMember> {
         let own = self.view().members.get(self.system.name()).cloned();
         own.filter(|own| own.incarnation == self.system.incarnation())
-    }
-
-    fn has_link_to(&self, name: &PeerName) -> bool {
-        name == self.system.name() || self.system.core.links.member(name.as_str()).is_some()
     }
 }
