@@ -3,6 +3,7 @@
 //! A table, told by the demultiplexer what comes and goes; it reads no frames.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -161,7 +162,10 @@ impl Links {
         let name = state.nodes.get(&node)?.clone();
         let session = state.sessions.get(&name);
         let met = || Some(session?.link().remote_address()?.to_string());
-        let endpoint = state.targets.named.get(&name).cloned().or_else(met);
+        // The peer may have moved since it was dialled. Only a host name follows it.
+        let dialled = state.targets.named.get(&name);
+        let host_name = dialled.filter(|it| it.parse::<SocketAddr>().is_err());
+        let endpoint = host_name.cloned().or_else(met).or_else(|| dialled.cloned());
         Some((name, endpoint, session.is_some_and(|session| session.carrier().is_some())))
     }
 

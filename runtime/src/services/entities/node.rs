@@ -330,7 +330,11 @@ impl Node {
             return Err(ServiceError::Settings(rule.to_owned()));
         }
         let founders = founders.into_iter().map(|(node, name)| (node, name.to_string()));
-        Ok(PlacementStore::new(pool, Placement::founding(founders, options.shards), self.cluster().ok()))
+        let (mut founding, cluster) = (Placement::founding(founders, options.shards), self.cluster().ok());
+        if cluster.is_some() {
+            founding.deal_leaders();
+        }
+        Ok(PlacementStore::new(pool, founding, cluster))
     }
 
     fn begin_entities(

@@ -8,6 +8,7 @@ mod broadcast;
 mod departure;
 pub(crate) mod facts_server;
 mod failure_detector;
+mod fencing;
 mod founded_services;
 mod founding;
 mod handle;

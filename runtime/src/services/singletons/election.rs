@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_macros::boxed;
 use tokio::time::{Instant, sleep};
 
 use crate::address::stable_hash;
@@ -24,6 +25,22 @@ const BACKOFF: Backoff = Backoff::between(RECLAIM_DELAY, Duration::from_secs(120
 pub(super) enum InstanceEnd {
     Orderly,
     Failed,
+}
+
+/// Completes when the instance on this node is to end, because the node shuts down or gets fenced.
+#[boxed]
+pub(super) async fn until_resigning(holder: &Leaseholder) {
+    let Some(cluster) = Node::around(&holder.system).and_then(|node| node.cluster().ok()) else { return };
+    let fenced = async {
+        // An instance that began behind a fence has no other candidate.
+        cluster.local.until_unfenced().await;
+        cluster.local.until_fenced().await;
+    };
+    tokio::select! {
+        biased;
+        () = holder.leaving() => {}
+        () = fenced => {}
+    }
 }
 
 /// Calls `run` each time this node becomes the owner, until the node shuts down. `run` returns once its instance has ended.

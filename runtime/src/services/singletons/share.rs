@@ -1,12 +1,12 @@
 //! Spreads singletons over their candidates: a node that runs its share leaves a free one to the others for a moment.
 //!
-//! It only delays claims, so it has no bearing on safety. A running singleton is never moved.
+//! It only delays claims, so it has no bearing on safety. Only a fence moves a running singleton.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::node::{Node, Service};
 use crate::services::locks::Vacancy;
@@ -17,6 +17,8 @@ const START_DELAY: Duration = Duration::from_secs(2);
 /// A node's share grows by one after each step, because other members may be no candidates. After the last one it takes all.
 const STEP: Duration = Duration::from_millis(100);
 const STEPS: u128 = 10;
+/// How long a fenced node leaves a free singleton to others. It may be the only candidate.
+const FENCED_DELAY: Duration = Duration::from_secs(15);
 
 /// The singletons of one node.
 pub(super) struct Share {
@@ -47,6 +49,7 @@ impl Share {
 
     /// Waits until this node may claim one more singleton.
     pub(super) async fn turn(&self, vacancy: Vacancy) -> SharePermit<'_> {
+        let _still_fenced = timeout(FENCED_DELAY, self.cluster.local.until_unfenced()).await;
         let grows_from = match vacancy {
             Vacancy::Found => Instant::now() + START_DELAY,
             Vacancy::Left => Instant::now(),

@@ -10,6 +10,7 @@ mod finding;
 mod gauges;
 mod judgement;
 mod node_findings;
+mod replacement;
 mod survey;
 
 pub use crate::services::cluster_facts::ClusterFacts;

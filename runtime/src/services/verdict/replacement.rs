@@ -1,0 +1,90 @@
+//! Replaces one member by another. The services move their copies, and the verdict shows what is left.
+
+use synod_macros::boxed;
+use synod_protocols::shard::{Placement, ShardHost};
+use synod_transport::PeerName;
+
+use crate::address::node_id;
+use crate::node::Node;
+use crate::services::entities::stored_placements;
+use crate::services::members::{DepartureError, MemberState};
+use crate::services::verdict::copies::MergedSet;
+use crate::services::verdict::finding::listed;
+use crate::services::verdict::judgement::Verdict;
+
+impl Node {
+    /// Takes the next step to replace the member `old` by `new`, and gives what is left, a sentence each. Repeat it until nothing is.
+    ///
+    /// Nothing changes until `new` can take over. With equal names, the groups accept the member's new disk.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn replace_member(&self, old: &str, new: &str) -> Result<Vec<String>, DepartureError> {
+        let unknown = |name: &str| DepartureError::Unknown(name.to_owned());
+        let cluster = self.cluster().map_err(|_none| unknown(old))?;
+        let view = cluster.read_view().await?;
+        let old =
+            PeerName::new(old).filter(|it| view.members.contains_key(it)).ok_or_else(|| unknown(old))?;
+        let (new, state) = (PeerName::new(new).ok_or_else(|| unknown(new))?, view.members[&old].state);
+        let unfit = cluster.local.fencing.unfit();
+        if view.members.get(&new).is_none_or(|it| it.state != MemberState::Up) {
+            return Ok(vec![format!("{new} is not up: start it")]);
+        }
+        if unfit.contains(&node_id(&new)) {
+            return Ok(vec![format!("{new} has a broken link or a bad disk: see `synod status`")]);
+        }
+        let Some(pools) = stored_placements(self).await else {
+            return Ok(vec!["this node cannot read where the shards are".to_owned()]);
+        };
+        if let Some((pool, _)) = pools.iter().find(|(_, it)| is_host(it, &old) && !is_host(it, &new)) {
+            return Ok(vec![format!(
+                "{new} does not host the pool {pool}: start it with the program and roles of {old}"
+            )]);
+        }
+        let verdict = self.verdict().await;
+        let is_on_old = |it: &MergedSet| it.copies.lookup(old.as_str()).is_some();
+        if let Some(sets) = verdict.names(&|it| is_on_old(it) && it.lacks_quorum()) {
+            return Ok(vec![format!(
+                "{sets} cannot move without a quorum: keep the disk of {old}, and see `synod status`"
+            )]);
+        }
+        let lacks_votes = cluster.name_successor(&view, &old, &new).await?;
+        let is_behind = |it: &MergedSet| match it.copies.lookup(new.as_str()) {
+            Some(copy) => !copy.counts(),
+            None => lacks_votes && it.set.is_first_map(),
+        };
+        let mut left = Vec::from_iter(
+            verdict.names(&is_behind).map(|sets| format!("{new} has no current copy of {sets}")),
+        );
+        if old == new {
+            return Ok(left);
+        }
+        match state {
+            MemberState::Joining | MemberState::Up => drop(cluster.drain(old.as_str()).await?),
+            MemberState::Down => drop(cluster.remove(old.as_str()).await?),
+            MemberState::Leaving | MemberState::Removed => {}
+        }
+        let is_leaving = (state != MemberState::Removed).then(|| format!("{old} is leaving"));
+        left.extend(
+            verdict.names(&is_on_old).map(|sets| format!("{old} has a place in {sets}")).or(is_leaving),
+        );
+        let up = view.present().map(|(name, _)| node_id(name)).collect();
+        for (pool, placement) in pools.iter().filter(|(_, it)| is_host(it, &new)) {
+            let moves = placement.moves().len() + placement.forecast_around(&up, &unfit).0.len();
+            left.extend((moves > 0).then(|| format!("moves left in the pool {pool}: {moves}")));
+        }
+        Ok(left)
+    }
+}
+
+impl Verdict {
+    /// Lists the replicated things that `pick` chooses, if there are any.
+    fn names(&self, pick: &dyn Fn(&MergedSet) -> bool) -> Option<String> {
+        let names: Vec<String> =
+            self.sets.iter().filter(|it| pick(it)).map(|it| it.set.name.clone()).collect();
+        (!names.is_empty()).then(|| listed(&names))
+    }
+}
+
+fn is_host(placement: &Placement, node: &PeerName) -> bool {
+    placement.hosts.get(&node_id(node)).is_some_and(ShardHost::is_wanted)
+}
