@@ -37,7 +37,7 @@ impl Placement {
     /// Cuts the owners on the ring to the number of replicas. Later ones stand in for unfit ones that lack the shard.
     fn substitute(&self, owners: &mut Vec<NodeId>, place: &ShardPlace, unfit: &BTreeSet<NodeId>) {
         let later = owners.split_off(REPLICAS.min(owners.len()));
-        let is_barred = |node: &NodeId| unfit.contains(node) && place.on(*node).is_none();
+        let is_barred = |node: &NodeId| unfit.contains(node) && place.on(*node).is_none_or(|it| it.leaves);
         let zone = |node: &NodeId| Some(&self.hosts[node].zone).filter(|zone| !zone.is_empty());
         while let Some(barred) = owners.iter().position(is_barred) {
             let shares_zone = |node: &NodeId| {

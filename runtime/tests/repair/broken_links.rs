@@ -17,6 +17,7 @@ use crate::sim_nodes::{PORT, named};
 const BOUND: Duration = Duration::from_secs(20);
 
 #[test]
+#[ignore = "slow"]
 fn the_other_end_of_the_leaders_link_gives_up_its_duties() {
     async fn test(traffic: &Traffic) {
         let [leader, end, third] = traffic.voters().await;

@@ -30,16 +30,11 @@ pub(super) enum InstanceEnd {
 /// Completes when the instance on this node is to end, because the node shuts down or gets fenced.
 #[boxed]
 pub(super) async fn until_resigning(holder: &Leaseholder) {
-    let Some(cluster) = Node::around(&holder.system).and_then(|node| node.cluster().ok()) else { return };
-    let fenced = async {
-        // An instance that began behind a fence has no other candidate.
-        cluster.local.until_unfenced().await;
-        cluster.local.until_fenced().await;
-    };
+    let Some(share) = Node::around(&holder.system).and_then(|node| node.service::<Share>()) else { return };
     tokio::select! {
         biased;
         () = holder.leaving() => {}
-        () = fenced => {}
+        () = share.until_fenced() => {}
     }
 }
 

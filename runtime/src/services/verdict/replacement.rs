@@ -42,7 +42,7 @@ impl Node {
         }
         let verdict = self.verdict().await;
         let is_on_old = |it: &MergedSet| it.copies.lookup(old.as_str()).is_some();
-        if let Some(sets) = verdict.names(&|it| is_on_old(it) && it.lacks_quorum()) {
+        if let Some(sets) = verdict.names(&|it| old != new && is_on_old(it) && it.lacks_quorum()) {
             return Ok(vec![format!(
                 "{sets} cannot move without a quorum: keep the disk of {old}, and see `synod status`"
             )]);

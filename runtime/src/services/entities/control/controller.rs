@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use synod_protocols::NodeId;
+use synod_protocols::raft::Restoration;
 use synod_protocols::shard::{Move, MoveReason, Placement, REPLICAS, ShardHost};
+use synod_protocols::{LogIndex, NodeId};
 use tokio::time::{Instant, sleep};
 
 use crate::address::node_id;
@@ -209,10 +210,17 @@ impl Controller<'_> {
 fn missing_host(placement: &Placement, view: &View) -> Option<String> {
     let hosts = placement.hosts.values().filter(|host| host.is_wanted()).count();
     let is_missed = |host: &&ShardHost| {
-        let is_last_change = host.left == Some(placement.view);
-        is_last_change && !host.is_drained && view.present().all(|(name, _)| name.as_str() != host.name)
+        let is_removed = match view.members.iter().find(|(name, _)| name.as_str() == host.name) {
+            Some((_, member)) => member.state == MemberState::Removed,
+            // The view forgets a removed member after a day, and all members at a recovery.
+            None => {
+                view.number > placement.view
+                    && !Restoration::parts(LogIndex(placement.view), LogIndex(view.number))
+            }
+        };
+        is_removed && host.left == Some(placement.view) && !host.is_drained
     };
-    let name = &placement.hosts.values().find(is_missed).filter(|_| hosts < REPLICAS)?.name;
+    let name = &placement.hosts.values().filter(|_| hosts < REPLICAS).find(is_missed)?.name;
     Some(format!(
         "shards have {hosts} of {REPLICAS} replicas since {name} was removed: add a host, or accept that with `synod shards drain {name}`"
     ))

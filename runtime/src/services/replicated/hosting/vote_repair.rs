@@ -98,7 +98,7 @@ impl Replicas {
         let mut spares = demand.spares.clone();
         let plan = loop {
             let plan = demand.plan(&present, &going, wanted, &spares);
-            match self.first_without_replica(service, &plan.voters - &present.voters).await {
+            match self.first_without_replica(service, &(&plan.voters - &present.voters) - &voters).await {
                 Some(unfit) => spares.remove(&unfit),
                 None => break plan,
             };
