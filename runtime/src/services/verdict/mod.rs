@@ -11,6 +11,7 @@ mod gauges;
 mod judgement;
 mod link_graph;
 mod node_findings;
+mod replacement;
 mod survey;
 
 pub use crate::services::cluster_facts::ClusterFacts;
