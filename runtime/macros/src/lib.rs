@@ -59,6 +59,7 @@ pub fn interface(input: TokenStream) -> TokenStream {
 ///
 /// | option | effect |
 /// |---|---|
+/// | `strict` | an `Err` changes nothing, a cancel fails all later steps, and keys that would sort wrongly are refused |
 /// | `clients` | opens the kind to clients and to HTTP |
 /// | `gateway` | opens only what the routes of the API gateway name |
 /// | `transact_last` | puts the kind last in transactions, where it holds no lock |

@@ -14,7 +14,7 @@ pub struct User {
     pub euros: u64,
 }
 
-#[entity("user", gateway)]
+#[entity("user", strict, gateway)]
 impl User {
     fn apply(&mut self, next: User) {
         *self = next;

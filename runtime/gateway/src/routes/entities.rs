@@ -127,6 +127,7 @@ impl From<IdempotencyError> for HttpError {
             IdempotencyError::Ask(error) => Fault::Entity(error).into(),
             IdempotencyError::Key => Self::bad_request(error),
             IdempotencyError::Conflict => Self::new(StatusCode::UNPROCESSABLE_ENTITY, error),
+            IdempotencyError::OverShare => Self::new(StatusCode::TOO_MANY_REQUESTS, error),
             // The message had its effect, and a retry cannot do better.
             _ => Self::new(StatusCode::UNPROCESSABLE_ENTITY, error).with_outcome(Outcome::Unknown),
         }

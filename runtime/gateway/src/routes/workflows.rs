@@ -107,9 +107,9 @@ impl From<WorkflowError> for HttpError {
             WorkflowError::Ask(error) => return Fault::Entity(error).into(),
             WorkflowError::Name => StatusCode::BAD_REQUEST,
             WorkflowError::NotFound => StatusCode::NOT_FOUND,
-            WorkflowError::TooLate => StatusCode::CONFLICT,
+            WorkflowError::TooLate | WorkflowError::NeedsForce => StatusCode::CONFLICT,
             WorkflowError::Conflict | WorkflowError::SignalPending => StatusCode::UNPROCESSABLE_ENTITY,
-            WorkflowError::TooManySignals => StatusCode::TOO_MANY_REQUESTS,
+            WorkflowError::TooManySignals | WorkflowError::OverShare => StatusCode::TOO_MANY_REQUESTS,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
         Self::new(status, error)

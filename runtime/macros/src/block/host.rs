@@ -88,6 +88,7 @@ impl Host<'_> {
             }
         });
         let indexes = self.declared_indexes();
+        let is_strict = self.options.hosting.iter().any(|it| it.path().is_ident("strict"));
         Ok(quote! {
             #state
             #(#receivers)*
@@ -101,6 +102,7 @@ impl Host<'_> {
             impl #entities::HostedEntity for #ty {
                 const IS_OPEN: bool = #is_open;
                 const IS_OPEN_TO_GATEWAY: bool = #is_for_gateway;
+                const IS_STRICT_KIND: bool = #is_strict;
                 #indexes
 
                 #[allow(unused_variables)]

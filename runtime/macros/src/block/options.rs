@@ -20,7 +20,7 @@ pub(super) struct BlockOptions {
     pub(super) messages: Vec<Path>,
     pub(super) derives: Vec<Path>,
     pub(super) transact_last: Option<Path>,
-    /// Options of the implementation: `clients`, `gateway`, and those of `#[remote(…)]`.
+    /// Options of the implementation: `clients`, `gateway`, `strict`, and those of `#[remote(…)]`.
     pub(super) hosting: Vec<Meta>,
 }
 
@@ -80,7 +80,9 @@ impl BlockOptions {
             ("messages", _) => self.messages.extend(paths(&option)?),
             ("derive", _) => self.derives.extend(paths(&option)?),
             ("clients", _) if matches!(option, Meta::Path(_)) => self.hosting.push(option),
-            ("gateway", Target::Entity) if matches!(option, Meta::Path(_)) => self.hosting.push(option),
+            ("gateway" | "strict", Target::Entity) if matches!(option, Meta::Path(_)) => {
+                self.hosting.push(option)
+            }
             ("transact_last", Target::Entity) => {
                 self.transact_last = Some(option.require_path_only()?.clone())
             }
@@ -88,7 +90,7 @@ impl BlockOptions {
                 self.hosting.push(option)
             }
             (_, Target::Entity) => {
-                let cure = "write the kind in quotes, then `clients`, `gateway`, `transact_last`, \
+                let cure = "write the kind in quotes, then `clients`, `gateway`, `strict`, `transact_last`, \
                             `messages(…)` or `derive(…)`";
                 return Err(Error::new_spanned(option, cure));
             }

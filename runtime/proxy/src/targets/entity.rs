@@ -11,7 +11,7 @@ use hyper::{Method, Response, StatusCode};
 use serde_json::json;
 use synod::error::Outcome;
 use synod::services::entities::{
-    Entities, GatewayAccess, IdempotencyError, RawWorkflow, WorkflowError, WorkflowStatus,
+    CallerShare, Entities, GatewayAccess, IdempotencyError, RawWorkflow, WorkflowError, WorkflowStatus,
 };
 use synod::wire::{Form, encode};
 use synod_discovery::calls::Failure;
@@ -24,6 +24,7 @@ use crate::document::target::{EntityTarget, WorkflowRule};
 use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
+use crate::network::counted_address;
 use crate::targets::access::{KindCall, with_caller};
 use crate::targets::clients::RouteCall;
 use crate::targets::{errors, json};
@@ -83,12 +84,14 @@ impl EntityRequest<'_> {
                 .await
                 .map_err(IdempotencyError::Ask),
             Some(key) => {
-                Box::pin(pool.call_once_with(access, entity, &key, &rule.id, body, self.left())).await
+                let key = (key.as_str(), Some(share_of(self.variables)));
+                Box::pin(pool.call_once_in_share(access, entity, key, &rule.id, body, self.left())).await
             }
         };
         match answer {
             Ok(answer) => json::answer(rule, &answer),
             Err(IdempotencyError::Ask(error)) => Err(errors::of_ask(error, &rule.id)),
+            Err(error @ IdempotencyError::OverShare) => Err(over_share(&error.into())),
             Err(error) => Err(converted(&error.into(), "idempotency_key")),
         }
     }
@@ -127,6 +130,7 @@ impl EntityRequest<'_> {
         let (start, method) = (&self.target.message.id, &self.variables.head.method);
         let failed = |error| match error {
             WorkflowError::Ask(error) => errors::of_ask(error, start),
+            WorkflowError::OverShare => over_share(&error.into()),
             error => converted(&error.into(), "workflow"),
         };
         let accepted = || json::response(StatusCode::ACCEPTED, &json!({ "state": "accepted" }));
@@ -139,6 +143,7 @@ impl EntityRequest<'_> {
         if let Some(signal) = &rule.signal {
             return workflow.signal(signal, self.message.clone()).await.map(|()| accepted()).map_err(failed);
         }
+        let workflow = workflow.in_share(share_of(self.variables));
         workflow.start(start, with_caller(access, &self.message, self.variables)?).await.map_err(failed)?;
         if rule.wait.is_zero() {
             return Ok(accepted());
@@ -210,6 +215,15 @@ fn idempotency_key(route: &ProxyRoute, variables: Variables<'_>) -> Result<Optio
         key.ok_or_else(|| ProxyError::bad_request("idempotency_key", "give one Idempotency-Key, in ASCII"))?;
     let client = variables.identity.map_or("", |identity| &identity.name);
     Ok(Some(token_hash(&format!("{key}\n{client}\n{}", route.authentication.label()))))
+}
+
+fn share_of(variables: Variables<'_>) -> CallerShare {
+    let address = || counted_address(variables.address).to_string();
+    CallerShare::of(&variables.identity.map_or_else(address, |identity| identity.principal.id()))
+}
+
+fn over_share(error: &HttpError) -> ProxyError {
+    converted(error, "over_share").with_retry_after(Some(Duration::from_secs(1)))
 }
 
 fn status_response(code: StatusCode, status: WorkflowStatus<Bytes>) -> Result<Response<Body>, ProxyError> {

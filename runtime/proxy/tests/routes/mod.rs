@@ -17,5 +17,6 @@ mod openapi;
 mod origin;
 mod program_port;
 mod sign_in;
+mod sweep;
 mod tls;
 mod traces;

@@ -17,6 +17,7 @@ use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::state_version::StateVersion;
+use crate::services::entities::strict::{is_error, is_strict};
 use crate::services::entities::turn_rows::TurnRows;
 use crate::services::entities::unique_ids::UniqueIds;
 use crate::wire::{Form, Unwritten, decode, encode_within, widen_header};
@@ -37,7 +38,7 @@ pub const EVENT_BYTES_MAX: usize = 1 << 20;
 ///     items: Vec<String>,
 /// }
 ///
-/// #[entity("cart")]
+/// #[entity("cart", strict)]
 /// impl Cart {
 ///     // The attribute implements `Entity` from this method, with `Event = String`.
 ///     fn apply(&mut self, added: String) {
@@ -88,7 +89,7 @@ pub trait Receive<M: RemoteMessage>: Entity {
 ///     holder: Option<String>,
 /// }
 ///
-/// #[entity("seat")]
+/// #[entity("seat", strict)]
 /// impl Seat {
 ///     fn apply(&mut self, holder: Option<String>) {
 ///         self.holder = holder;
@@ -129,6 +130,10 @@ pub(crate) struct EntityTurn {
     pub(crate) rows: TurnRows,
     /// Whether the entity is erased before the actions.
     pub(crate) is_erasure: bool,
+    /// Whether it has returned an `Err` under the rules of a strict kind.
+    pub(crate) is_refused: bool,
+    /// Whether its changes take effect even then.
+    pub(crate) keeps_changes: bool,
     /// Why nothing of it can take effect.
     pub(crate) fault: Option<Cause>,
 }
@@ -145,8 +150,15 @@ impl EntityTurn {
             actions: Vec::new(),
             rows: TurnRows::default(),
             is_erasure: false,
+            is_refused: false,
+            keeps_changes: false,
             fault: None,
         }
+    }
+
+    /// Takes the encoded answer of a method that returns a `Result`.
+    pub(crate) fn note_result(&mut self, answer: &[u8]) {
+        self.is_refused = is_error(answer) && is_strict(&self.settings, &self.name);
     }
 }
 
@@ -171,6 +183,13 @@ impl<E: Entity> Live<'_, E> {
                 self.state.apply(event);
             }
         }
+    }
+
+    /// Lets all changes of this message take effect although it returns `Err`, as when it counts a wrong password.
+    ///
+    /// Only a strict kind needs it. In a transaction, an `Err` still undoes everything.
+    pub fn keep_changes_on_error(&mut self) {
+        self.turn.keeps_changes = true;
     }
 
     /// Deletes the entity with its events, collections and reminders. The next message finds it as new. To remove its data everywhere, call [`Live::erase_entity`].

@@ -18,6 +18,7 @@
 
 mod admin;
 mod backup;
+mod caller_shares;
 mod collections;
 mod control;
 mod entity;
@@ -52,6 +53,7 @@ mod schemas;
 mod settings;
 mod shard_turn;
 mod state_version;
+mod strict;
 mod testing;
 mod transactions;
 mod turn_failure;
@@ -75,6 +77,8 @@ pub use admin::workflow_export::ExportedWorkflow;
 pub use admin::workflow_inspection::WorkflowQuery;
 pub use admin::workflow_reports::{StepReport, WorkflowPage, WorkflowReport};
 pub(crate) use backup::cut::EntityBackup;
+#[doc(hidden)]
+pub use caller_shares::CallerShare;
 pub use collections::collection::Collection;
 pub use collections::page::{ParseRowCursorError, RowCursor, RowPage};
 pub use collections::range::RowRange;
@@ -130,7 +134,8 @@ pub use routing::handle::Entities;
 pub use routing::pools::Pools;
 pub use state_version::StateVersion;
 pub use testing::sent_message::SentMessage;
-pub use testing::test_entity::{StoredStateError, TestEntity};
+pub use testing::stored_state::StoredStateError;
+pub use testing::test_entity::TestEntity;
 pub use testing::test_transaction::TestTransaction;
 pub use testing::test_workflow::TestWorkflow;
 pub use transactions::calls::Transaction;

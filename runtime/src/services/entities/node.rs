@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use crate::actor::{ActorRef, Interface};
 use crate::node::{Node, Service};
+use crate::services::entities::caller_shares::KeptShares;
 use crate::services::entities::control::availability::monitor;
 use crate::services::entities::control::claim::{ClaimObstacle, KindClaim};
 use crate::services::entities::control::controller::control;
@@ -139,7 +140,8 @@ impl Node {
         self.check_undeclared(&placements.pool)?;
         SchemaCache::of(&pools).hosted.lock().extend(kinds.routable_types());
         let resources = self.host_resources(&pools, store).await?;
-        let kinds = kinds.with_settings(UniqueIds::new(self.env().seed, name));
+        let shares = KeptShares::new(&kinds.settings, kinds.keys_kept());
+        let kinds = kinds.with_settings(UniqueIds::new(self.env().seed, name)).with_settings(shares);
         Projections::host(self, &kinds);
         resources.quarantine.watch_kinds(&kinds);
         let host = self.host_context(&resources, kinds, options, placements.clone());

@@ -26,7 +26,9 @@ use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, is_send_by_key
 use crate::services::entities::quarantine::work::{UserWork, WorkSort};
 use crate::services::entities::routing::packing::{CallResult, EntityCall, take_answer};
 use crate::services::entities::row_access::{UPGRADE_UNFINISHED, writes_rows};
-use crate::services::entities::shard_turn::{CallOrigin, CallOutcome, Changed, SideMessage, check_size};
+use crate::services::entities::shard_turn::{
+    CallOrigin, CallOutcome, Changed, SideMessage, UndoneTurn, check_size,
+};
 use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
 use crate::telemetry::{TraceContext, TraceSpan};
 
@@ -206,7 +208,7 @@ impl Region {
             // Its workflow is noted.
             EntityWork::Change(_) => (WorkSort::Workflow, Ok(None)),
         };
-        let _running = admitted.map_err(|it| Failed { why: it.into(), is_torn: false, reason: None })?;
+        let running = admitted.map_err(|it| Failed { why: it.into(), is_torn: false, reason: None })?;
         let span = TraceContext::current().and_then(|parent| self.span_of(parent, name, &work));
         let _entered = span.as_ref().map(TraceSpan::enter);
         let HostContext { system, kinds, .. } = &*self.host;
@@ -229,6 +231,10 @@ impl Region {
         }
         self.metrics.handled += 1;
         let (answer, changed) = ran.inspect_err(|_| span.iter().for_each(TraceSpan::record_failure))?;
+        drop(running);
+        if changed.undone == Some(UndoneTurn::Torn) {
+            self.roll_back(name);
+        }
         if erases(&changed.actions) && !self.host.system.is_upgrade_finished() {
             return Err(Failed::at_limit(Cause::Unsupported, ErasureError::UpgradeUnfinished.to_string()));
         }

@@ -65,7 +65,7 @@ impl Region {
     pub(crate) fn side_records_of(name: &str, call: &EntityCall) -> Vec<String> {
         let names = match call.message {
             REQUEST => side_body(call).map(|WorkflowRequest { id, .. }| {
-                vec![SideRecord::Open.name(name, &id), SideRecord::Ended.name(name, &id)]
+                [SideRecord::Open, SideRecord::Ended, SideRecord::Uses].map(|it| it.name(name, &id)).into()
             }),
             KEYED => {
                 side_body(call).map(|KeyedMessage { key, .. }| vec![SideRecord::Answer.name(name, &key)])

@@ -23,7 +23,7 @@ use crate::services::entities::settings::{EntitySettings, LiveSettings};
 use crate::services::entities::turn_failure::Failed;
 use crate::services::entities::workflow_steps::options::WorkflowOptions;
 use crate::services::entities::workflow_steps::pending::ChangeFn;
-use crate::wire::{Decoder, Form, Rewriter, Schema, encode};
+use crate::wire::{Decoder, Form, Rewriter, Schema, Wire, encode};
 
 /// An interface all of whose messages the entity `E` receives. `interface!` implements it.
 #[diagnostic::on_unimplemented(
@@ -73,6 +73,9 @@ fn receive<E: Receive<M>, M: RemoteMessage>(
     let answer = E::receive(live, message);
     let mut out = BytesMut::new();
     encode(&answer, Form::Named, &mut out).map_err(|_| AskError::not_executed(Cause::Encode))?;
+    if <M::Result as Wire>::IS_STD_RESULT {
+        live.turn.note_result(&out);
+    }
     Ok(out.freeze())
 }
 
@@ -93,7 +96,7 @@ pub struct Kinds {
     pub(crate) exposures: Exposures,
     pub(crate) settings: EntitySettings,
     workflows: VecMap<String, KindWorkflows>,
-    indexes: VecMap<String, Vec<IndexDefinition>>,
+    pub(super) indexes: VecMap<String, Vec<IndexDefinition>>,
     message_types: VecMap<String, Vec<CallTypes>>,
     keys_kept: Option<Duration>,
     /// Names that are none, or are given twice.

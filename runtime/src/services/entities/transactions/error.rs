@@ -39,7 +39,7 @@ pub enum TransactionError {
     /// The idempotency key breaks its rule. Nothing was sent.
     #[error("an idempotency key has {LABEL_RULE}")]
     Key,
-    /// The entity of the first message has the idempotency key from another request.
+    /// One of its entities has the idempotency key from another request.
     #[error("the idempotency key belongs to another request: choose a new key")]
     Conflict,
     /// An operator has committed the transaction after the loss of a shard.
@@ -102,7 +102,7 @@ impl TransactionReply {
             Self::Failed(position, code) => {
                 TransactionError::Failed { position: position.into(), cause: Cause::from_code(code) }
             }
-            Self::Conflict => TransactionError::Conflict,
+            Self::Conflict | Self::IfRepeated(..) => TransactionError::Conflict,
             Self::Unavailable => TransactionError::Unavailable,
             Self::Resolved => TransactionError::Resolved,
         })

@@ -9,7 +9,7 @@ use synod_protocols::shard::MessageId;
 use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
 use crate::services::entities::kinds::registry::Kinds;
-use crate::services::entities::messages::transactions::TransactionKey;
+use crate::services::entities::messages::transactions::{TransactionKey, encode_named};
 use crate::services::entities::persistence::annotations::date_in;
 use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange};
 use crate::services::entities::persistence::feed_segments::kind_of_segment;
@@ -86,7 +86,8 @@ impl Intent {
     }
 
     pub(super) fn store(&self, id: IntentId) -> ShardChange {
-        RowUpdate::Put { key: key_of(id), value: encode_body(self) }.into()
+        let value = if self.key.is_some() { encode_named(self) } else { encode_body(self) };
+        RowUpdate::Put { key: key_of(id), value }.into()
     }
 
     pub(super) fn remove(id: IntentId) -> ShardChange {

@@ -15,12 +15,14 @@ use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
 const INSERTED_CHILD_WAIT_MS: u64 = 10_000;
 
 impl Execution {
-    /// The child's id is the step's key. So its calls keep their keys after a restore.
+    /// The child's id is the step's key. So its calls keep their keys after a restore, and get new ones with those of its parent.
     pub(super) fn start_child(
         &mut self,
         step: String,
         WorkflowStart { entity, workflow, input }: WorkflowStart,
+        env: &ExecutionEnv<'_>,
     ) {
+        self.count_use(env);
         let start = WorkflowOperation::StartChild {
             workflow: workflow.to_owned(),
             input,
@@ -68,7 +70,7 @@ impl Execution {
     }
 
     fn send_to_child(&mut self, entity: &str, step: &str, operation: WorkflowOperation) {
-        let id = self.name.key(self.history.run.number, step);
+        let id = self.name.key(self.history.run.generation, self.history.run.number, step);
         self.change(SideRecord::Open, EntityAction::Send(request_to(entity, &id, operation)));
     }
 
