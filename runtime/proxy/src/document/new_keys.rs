@@ -5,6 +5,9 @@ use crate::document::values::OneOrMany;
 use crate::login::jwt_keys::JwtKey;
 
 pub(super) fn first_new_key(document: &DocumentSyntax) -> Option<&'static str> {
+    if document.strict.is_some() {
+        return Some("strict");
+    }
     let mut routes = document.route.iter().map(|it| it.get_ref()).chain([&document.defaults]);
     routes.find_map(of_route).or_else(|| document.jwt.values().find_map(|it| of_issuer(it.get_ref())))
 }

@@ -18,7 +18,9 @@ use crate::document::header_edits::HeaderEdits;
 use crate::document::matcher::Matcher;
 use crate::document::mesh_names::MESH_TAG;
 use crate::document::sticky::StickyCookie;
-use crate::document::syntax::{BreakerSyntax, Key, RateLimitSyntax, RouteSyntax, TargetSyntax};
+use crate::document::syntax::{
+    BreakerSyntax, DocumentSyntax, Key, RateLimitSyntax, RouteSyntax, TargetSyntax,
+};
 use crate::document::target::RouteTarget;
 use crate::document::template::{Template, TemplateScope};
 use crate::document::values::{OneOrMany, Period};
@@ -34,6 +36,8 @@ const DEFAULT_MAX_CONCURRENT: u32 = 10_000;
 #[derive(Debug)]
 pub(crate) struct ProxyRoute {
     pub(crate) name: String,
+    /// Its document has `strict = true`.
+    pub(crate) is_strict: bool,
     pub(crate) matcher: Matcher,
     pub(crate) authentication: Authentication,
     pub(crate) access: AccessRules,
@@ -79,10 +83,10 @@ pub(super) type Issuers = BTreeMap<String, Arc<JwtIssuer>>;
 impl ProxyRoute {
     pub(super) fn read(
         written: &Spanned<RouteSyntax>,
-        defaults: &RouteSyntax,
+        document: &DocumentSyntax,
         issuers: &Issuers,
     ) -> Checked<Self> {
-        let route = &written.get_ref().clone().or(defaults.clone());
+        let route = &written.get_ref().clone().or(document.defaults.clone());
         let missing = |key| Mistake::at(written, format_args!("this route lacks the key `{key}`"));
         let name = read(route.name.as_ref().ok_or_else(|| missing("name"))?, |name| route_name(name))?;
         let matcher = Matcher::read(route, route.path.as_ref().ok_or_else(|| missing("path"))?)?;
@@ -109,6 +113,7 @@ impl ProxyRoute {
         let sticky = route.sticky.as_ref().and_then(|it| it.get_ref().0.as_ref()).filter(|_| has_http);
         let rewrite = route.rewrite.as_ref().map(|it| read(it, |it| Template::parse_path(it, scope)));
         let checked = Self {
+            is_strict: document.strict == Some(true),
             access: AccessRules::read(route, scope)?,
             ends_with_token: ends.is_some()
                 || targets

@@ -15,6 +15,7 @@ pub(super) type Key<T> = Option<Spanned<T>>;
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct DocumentSyntax {
+    pub(super) strict: Option<bool>,
     pub(super) defaults: RouteSyntax,
     pub(super) route: Vec<Spanned<RouteSyntax>>,
     pub(super) jwt: BTreeMap<String, Spanned<JwtSyntax>>,

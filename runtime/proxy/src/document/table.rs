@@ -96,7 +96,7 @@ impl RouteTable {
         let has_caller =
             syntax.route.iter().any(|it| uses_caller(&it.get_ref().clone().or(syntax.defaults.clone())));
         for written in &syntax.route {
-            let route = ProxyRoute::read(written, &syntax.defaults, &issuers)?;
+            let route = ProxyRoute::read(written, syntax, &issuers)?;
             let is_verified = has_caller || matches!(route.authentication, Authentication::Login);
             let hides_caller = is_verified && route.matcher.path.part("caller").is_some();
             absent(
