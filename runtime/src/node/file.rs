@@ -227,6 +227,8 @@ struct Listen {
 #[serde(deny_unknown_fields, default)]
 struct Http {
     allow_clear_text: bool,
+    #[serde(rename = "allow_everybody")]
+    _allow_everybody: bool,
     certificate: Option<PathBuf>,
     key: Option<PathBuf>,
     max_body_bytes: usize,
@@ -242,6 +244,7 @@ impl Default for Http {
     fn default() -> Self {
         Self {
             allow_clear_text: false,
+            _allow_everybody: false,
             certificate: None,
             key: None,
             max_body_bytes: 1 << 20,
