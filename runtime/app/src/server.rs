@@ -24,6 +24,7 @@ use crate::methods;
 use crate::request_metrics::RequestMetrics;
 use crate::settings::Settings;
 use crate::startup::StepFuture;
+use crate::token_end::keep_private;
 
 /// Maximum time for open requests after a stop.
 const GRACE_SECONDS: u64 = 5;
@@ -170,7 +171,9 @@ async fn admit(
     let Some(_ticket) = shedder.admit(node, &|| request.match_pattern().unwrap_or_default()).await else {
         return Ok(request.into_response(HttpError::overload_response()));
     };
-    methods::dispatch(request, next).await
+    let mut answer = methods::dispatch(request, next).await?;
+    keep_private(&mut answer);
+    Ok(answer)
 }
 
 fn json_refusal(error: &JsonPayloadError) -> Error {

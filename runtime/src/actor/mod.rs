@@ -34,6 +34,7 @@ mod recipient;
 mod reference;
 mod registry;
 mod remote_message;
+pub(crate) mod request_schemas;
 mod restarts;
 mod sending;
 mod settings;

@@ -14,7 +14,7 @@ use synod_transport::{Peer, Role};
 use super::policy::Callers;
 use crate::cluster::Quarantine;
 use crate::error::AskError;
-use crate::wire::{INITIAL_BYTES, Load};
+use crate::wire::{INITIAL_BYTES, JsonTypeFn, Load};
 
 /// What every actor of one type offers.
 pub(crate) struct Offer {
@@ -42,6 +42,7 @@ pub(crate) struct Offered {
     pub(crate) callers: Option<Callers>,
     /// The id of each message, and how a caller on this node asks without its type.
     pub(crate) named_asks: Vec<(&'static str, EncodedAsk)>,
+    pub(crate) request_types: Vec<(&'static str, JsonTypeFn)>,
 }
 
 /// Decodes one type of message, asks an actor of this node, and encodes the answer.

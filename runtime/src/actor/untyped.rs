@@ -27,8 +27,8 @@ const UNSUPPORTED: AskError = AskError::not_executed(Cause::Unsupported);
 #[derive(Clone)]
 pub struct UntypedRef {
     core: Arc<Core>,
-    target: Target,
-    interface: Arc<str>,
+    pub(super) target: Target,
+    pub(super) interface: Arc<str>,
 }
 
 #[derive(Serialize, Deserialize)]

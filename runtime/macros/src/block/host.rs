@@ -71,7 +71,8 @@ impl Host<'_> {
             let (message, call) = (self.message(method), self.call(method, &quote!(workflow)));
             let call =
                 if method.has_own_error { quote!(workflow.clone().with_own_error(#call)) } else { call };
-            quote!(#entities::WorkflowDefinition::of::<Self, #message, _>(|workflow, message| #call))
+            let signals = method.signals.as_ref().map(|names| quote!(.with_signals(&[#(#names),*])));
+            quote!(#entities::WorkflowDefinition::of::<Self, #message, _>(|workflow, message| #call) #signals)
         });
         let receivers = self.methods.iter().filter(|method| !method.is_workflow).map(|method| {
             let (message, call) = (self.message(method), self.call(method, &quote!(entity)));
@@ -87,7 +88,7 @@ impl Host<'_> {
                 }
             }
         });
-        let indexes = self.declared_indexes();
+        let (indexes, writing) = (self.declared_indexes(), self.writing_messages());
         Ok(quote! {
             #state
             #(#receivers)*
@@ -102,6 +103,7 @@ impl Host<'_> {
                 const IS_OPEN: bool = #is_open;
                 const IS_OPEN_TO_GATEWAY: bool = #is_for_gateway;
                 #indexes
+                #writing
 
                 #[allow(unused_variables)]
                 fn workflows() -> ::std::vec::Vec<#entities::WorkflowDefinition> {
@@ -125,6 +127,12 @@ impl Host<'_> {
             )),
             (clients, gateway) => Ok((clients.is_some(), gateway.is_some())),
         }
+    }
+
+    fn writing_messages(&self) -> TokenStream {
+        let (synod, messages) =
+            (root(), self.methods.iter().filter(|it| it.may_write).map(|it| self.message(it)));
+        quote!(const WRITING_MESSAGES: &'static [&'static str] = &[#(<#messages as #synod::wire::WireId>::ID),*];)
     }
 
     fn declared_indexes(&self) -> Option<TokenStream> {

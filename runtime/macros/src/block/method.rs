@@ -36,6 +36,10 @@ pub(super) struct Method {
     pub(super) is_async: bool,
     /// Whether its return type names an error other than `StepError`, or none.
     pub(super) has_own_error: bool,
+    /// Whether it takes `&mut Live`.
+    pub(super) may_write: bool,
+    /// The names of all signals of a workflow, if its body shows them.
+    pub(super) signals: Option<Vec<TokenStream>>,
 }
 
 pub(super) enum Parameter {
@@ -117,6 +121,8 @@ impl Method {
             is_workflow,
             is_async,
             has_own_error,
+            may_write: may_write(signature),
+            signals: None,
         })
     }
 
@@ -157,6 +163,11 @@ pub(super) fn last_segment(ty: &Type) -> Option<&PathSegment> {
         Type::Group(group) => last_segment(&group.elem),
         _ => None,
     }
+}
+
+fn may_write(signature: &Signature) -> bool {
+    let Some(FnArg::Typed(first)) = signature.inputs.first() else { return false };
+    matches!(&*first.ty, Type::Reference(it) if it.mutability.is_some())
 }
 
 fn check_signature(target: Target, signature: &Signature) -> syn::Result<()> {

@@ -18,6 +18,7 @@ use crate::document::header_edits::HeaderEdits;
 use crate::document::matcher::Matcher;
 use crate::document::mesh_names::MESH_TAG;
 use crate::document::sticky::StickyCookie;
+use crate::document::strict;
 use crate::document::syntax::{
     BreakerSyntax, DocumentSyntax, Key, RateLimitSyntax, RouteSyntax, TargetSyntax,
 };
@@ -45,6 +46,8 @@ pub(crate) struct ProxyRoute {
     pub(crate) body_bytes_max: Option<u64>,
     pub(crate) sticky: Option<StickyCookie>,
     pub(crate) rate_limit: Option<RateLimit>,
+    /// The `max_concurrent` of which each client has a share. With it, a route without `rate_limit` has the default one.
+    pub(crate) shared_concurrency: Option<usize>,
     pub(crate) cors: Option<Cors>,
     pub(crate) rewrite: Option<Template>,
     pub(crate) request_headers: HeaderEdits,
@@ -64,6 +67,8 @@ pub(crate) struct ProxyRoute {
 pub(crate) struct WeightedTarget {
     pub(crate) target: RouteTarget,
     pub(crate) weight: u64,
+    /// Its place in the document.
+    pub(super) offset: usize,
     /// The name in the metrics of calls.
     pub(crate) callee: String,
     pub(crate) policy: Policy,
@@ -89,6 +94,7 @@ impl ProxyRoute {
         let route = &written.get_ref().clone().or(document.defaults.clone());
         let missing = |key| Mistake::at(written, format_args!("this route lacks the key `{key}`"));
         let name = read(route.name.as_ref().ok_or_else(|| missing("name"))?, |name| route_name(name))?;
+        strict::check_keys(document, route, &name).map_err(|reason| Mistake::at(written, reason))?;
         let matcher = Matcher::read(route, route.path.as_ref().ok_or_else(|| missing("path"))?)?;
         let authentication = match &route.auth {
             Some(auth) => read(auth, |auth| authentication(auth, issuers))?,
@@ -113,8 +119,8 @@ impl ProxyRoute {
         let sticky = route.sticky.as_ref().and_then(|it| it.get_ref().0.as_ref()).filter(|_| has_http);
         let rewrite = route.rewrite.as_ref().map(|it| read(it, |it| Template::parse_path(it, scope)));
         let checked = Self {
-            is_strict: document.strict == Some(true),
-            access: AccessRules::read(route, scope)?,
+            is_strict: document.is_strict(),
+            access: strict::access(document, route, scope)?,
             ends_with_token: ends.is_some()
                 || targets
                     .iter()
@@ -122,6 +128,10 @@ impl ProxyRoute {
             body_bytes_max: route.max_body_bytes.filter(|bytes| *bytes > 0),
             sticky: sticky.map(|it| StickyCookie::read(it, &name, cors.as_ref())).transpose()?,
             rate_limit: limit.map(|limit| rate_limit(limit, scope)).transpose()?,
+            shared_concurrency: strict::has_limits(document, route, targets.iter().map(|it| &it.target))
+                .then(|| {
+                    route.max_concurrent.as_ref().map_or(DEFAULT_MAX_CONCURRENT, |it| *it.get_ref()) as usize
+                }),
             cors,
             rewrite: rewrite.transpose()?,
             request_headers: HeaderEdits::read(route.request_headers.as_ref(), scope)?,
@@ -141,12 +151,8 @@ impl ProxyRoute {
             timeout,
             targets,
         };
-        absent(
-            route.sticky.as_ref().filter(|_| {
-                sticky.is_some() && route.balancer.is_some_and(|it| it != Strategy::ConsistentHash)
-            }),
-            "sticky needs the balancer consistent_hash",
-        )?;
+        let is_unhashed = sticky.is_some() && route.balancer.is_some_and(|it| it != Strategy::ConsistentHash);
+        absent(route.sticky.as_ref().filter(|_| is_unhashed), "sticky needs the balancer consistent_hash")?;
         checked.check_cookies(written.get_ref()).map_err(|reason| Mistake::at(written, reason))?;
         Ok(checked)
     }
@@ -170,6 +176,10 @@ impl ProxyRoute {
             ),
             _ => Ok(()),
         }
+    }
+
+    pub(crate) const fn is_limited(&self) -> bool {
+        self.rate_limit.is_some() || self.shared_concurrency.is_some()
     }
 
     pub(crate) fn carries_reads(&self) -> bool {
@@ -277,7 +287,14 @@ fn targets(
                 (format!("entities/{}", entity.kind), entity_policy(policy, route, entity.wait()))
             }
         };
-        Ok(WeightedTarget { target, weight: weight(written), callee, policy, scope: name.to_owned() })
+        Ok(WeightedTarget {
+            target,
+            weight: weight(written),
+            offset: written.span().start,
+            callee,
+            policy,
+            scope: name.to_owned(),
+        })
     };
     written.iter().map(weighted).collect()
 }

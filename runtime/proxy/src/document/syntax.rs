@@ -83,6 +83,7 @@ pub(super) struct TargetSyntax {
     pub(super) per_caller: Key<bool>,
     pub(super) exact_run: Key<bool>,
     pub(super) file: Key<String>,
+    pub(super) fallback: Key<String>,
     pub(super) sign_in: Key<bool>,
     pub(super) redirect: Key<String>,
     pub(super) status: Key<u16>,

@@ -18,7 +18,7 @@ use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
 use crate::targets::clients::RouteCall;
-use crate::targets::{errors, json};
+use crate::targets::{errors, json, schemas};
 
 pub(crate) async fn ask(
     call: RouteCall<'_>,
@@ -26,7 +26,9 @@ pub(crate) async fn ask(
     variables: Variables<'_>,
     body: Body,
 ) -> Result<Response<Body>, ProxyError> {
-    let message = &json::message(&target.message, variables, body).await?;
+    let mut message = json::message(&target.message, variables, body).await?;
+    schemas::guard(call, &target.message, &mut message).await?;
+    let message = &message;
     let answer = if registered_actors(call.node, &target.name) {
         let attempt = |to: CallTarget| async move {
             let actor = to.instance().untyped_actor().ok_or(AskError::not_executed(Cause::NoSuchActor));

@@ -20,13 +20,14 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::document::route::ProxyRoute;
 use crate::document::run_scope::RunScope;
+use crate::document::signature::EntityAction;
 use crate::document::target::{EntityTarget, WorkflowRule};
 use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
 use crate::targets::access::{KindCall, with_caller};
 use crate::targets::clients::RouteCall;
-use crate::targets::{errors, json};
+use crate::targets::{errors, json, schemas};
 
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// Begins the id of a run that belongs to one caller.
@@ -48,7 +49,13 @@ pub(crate) async fn ask(
     variables: Variables<'_>,
     body: Body,
 ) -> Result<Response<Body>, ProxyError> {
-    let (id, message) = addressed(target, variables, body).await?;
+    if target.signal().is_some()
+        && call.route.matcher.methods.is_empty()
+        && variables.head.method == Method::DELETE
+    {
+        return Ok(ProxyError::wrong_method("GET, HEAD, POST, PUT"));
+    }
+    let (id, message) = addressed(call, target, variables, body).await?;
     let until = Instant::now() + call.route.timeout;
     let request = &EntityRequest { call, target, variables, id: &id, message, until };
     // In a box, because each layer of the policy holds a copy of the future.
@@ -124,19 +131,19 @@ impl EntityRequest<'_> {
         rule: &WorkflowRule,
         access: GatewayAccess,
     ) -> Result<Response<Body>, ProxyError> {
-        let (start, method) = (&self.target.message.id, &self.variables.head.method);
+        let (start, action) = (&self.target.message.id, self.target.action(&self.variables.head.method));
         let failed = |error| match error {
             WorkflowError::Ask(error) => errors::of_ask(error, start),
             error => converted(&error.into(), "workflow"),
         };
         let accepted = || json::response(StatusCode::ACCEPTED, &json!({ "state": "accepted" }));
-        if method.is_safe() {
+        if action == EntityAction::ReadStatus {
             return status_response(StatusCode::OK, workflow.status(rule.wait).await.map_err(failed)?);
         }
-        if method == Method::DELETE {
+        if action == EntityAction::Cancel {
             return workflow.cancel().await.map(|()| accepted()).map_err(failed);
         }
-        if let Some(signal) = &rule.signal {
+        if let EntityAction::Signal(signal) = action {
             return workflow.signal(signal, self.message.clone()).await.map(|()| accepted()).map_err(failed);
         }
         workflow.start(start, with_caller(access, &self.message, self.variables)?).await.map_err(failed)?;
@@ -162,6 +169,7 @@ impl EntityRequest<'_> {
 
 /// The entity's id and the encoded message.
 pub(super) async fn addressed<'a>(
+    call: RouteCall<'_>,
     target: &'a EntityTarget,
     variables: Variables<'a>,
     body: Body,
@@ -170,7 +178,10 @@ pub(super) async fn addressed<'a>(
     if id.is_empty() {
         return Err(ProxyError::bad_request("bad_value", "the id of the entity is empty"));
     }
-    let (value, mut message) = (json::message(&target.message, variables, body).await?, BytesMut::new());
+    let (mut value, mut message) = (json::message(&target.message, variables, body).await?, BytesMut::new());
+    if matches!(target.action(&variables.head.method), EntityAction::Ask | EntityAction::Start) {
+        schemas::guard(call, &target.message, &mut value).await?;
+    }
     encode(&value, Form::Named, &mut message).map_err(|error| {
         ProxyError::bad_request("bad_json", format_args!("the body is no message: {error}"))
     })?;

@@ -31,6 +31,10 @@ pub(super) async fn message(
         _ => return Err(bad_json("has to be a JSON object")),
     };
     for (name, argument) in &rule.arguments {
+        if argument.optional().is_some_and(|it| it.is_left_out(variables)) {
+            fields.remove(name);
+            continue;
+        }
         fields.insert(name.clone(), value(name, argument, variables)?);
     }
     Ok(Value::Object(fields))

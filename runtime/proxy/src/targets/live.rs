@@ -35,7 +35,7 @@ async fn raw_read(
     target: &EntityTarget,
     variables: Variables<'_>,
 ) -> Result<RawLiveRead, ProxyError> {
-    let (id, body) = addressed(target, variables, Body::default()).await?;
+    let (id, body) = addressed(call, target, variables, Body::default()).await?;
     let (kind, message) = (target.kind.as_str(), target.message.id.as_str());
     let pool = &*pool_of(call, kind, Instant::now() + call.route.timeout).await?;
     let access = KindCall { call, pool, kind, message: Some(message) }.access().await?;

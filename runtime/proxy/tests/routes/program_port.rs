@@ -97,6 +97,8 @@ async fn a_trial_cookie_and_the_files_are_the_same_at_both_ports_of_all_nodes() 
     let cookie = cookie_of(&request(first.own, "POST /sign-in", &[LOCAL], NAME).await);
     assert_eq!(request(second.gateway, "GET /me", &[LOCAL, &cookie], "").await.status, 200);
     assert_eq!(request(first.own, "GET /who", &[LOCAL, &cookie], "").await.json, "synod:trial <b>Zoë 0");
+    let private = request(first.own, "GET /who", &[LOCAL, &cookie], "").await;
+    assert_eq!(private.header("cache-control"), Some("private, no-store"));
     let forwarded = request(first.own, "GET /who", &[LOCAL, &cookie, "x-forwarded-proto: https"], "").await;
     assert_eq!(forwarded.error(), NOT_LOOPBACK);
     for public in [first.gateway, second.own] {
@@ -118,6 +120,21 @@ async fn a_trial_cookie_and_the_files_are_the_same_at_both_ports_of_all_nodes() 
     }
 }
 
+#[tokio::test]
+async fn an_http_api_that_admits_everybody_is_a_problem_of_a_ready_node() {
+    for is_meant in [false, true] {
+        let (root, ports) = (tempfile::tempdir().unwrap(), Ports::reserve());
+        let word = format!("http.allow_everybody={is_meant}");
+        let settings = ["listen.http=0.0.0.0:0", "http.allow_clear_text=true", &word];
+        let node = start(&places(root.path(), &ports)[0], &settings).await;
+        for probe in ["GET /readyz", "GET /servingz"] {
+            eventually(probe, async || request(node.operator, probe, &[LOCAL], "").await.status == 200).await;
+        }
+        let status = request(node.operator, "GET /status", &[LOCAL], "").await.json;
+        assert_eq!(status["problems"].to_string().contains("admits everybody"), !is_meant, "{status}");
+    }
+}
+
 async fn serves_the_files(port: SocketAddr) {
     let get =
         async |name: &str, headers: &[&str]| request(port, &format!("GET /page/{name}"), headers, "").await;
@@ -131,8 +148,17 @@ async fn serves_the_files(port: SocketAddr) {
     let head = request(port, "HEAD /page/data.json", &[], "").await;
     assert_eq!((head.header("content-length"), &head.json), (Some("2"), &json!(null)));
     assert_eq!(request(port, "POST /page/data.json", &[], "").await.header("allow"), Some("GET, HEAD"));
-    for name in ["none", ".hidden", "../rsa.json", "%2e%2e/rsa.json", "..%2frsa.json", "data.json%00", "%ff"]
-    {
+    for name in [
+        "none",
+        ".hidden",
+        "../rsa.json",
+        "%2e%2e/rsa.json",
+        "..%2frsa.json",
+        "data.json%00",
+        "%ff",
+        "help%2findex.html",
+        "help%%32Findex.html",
+    ] {
         assert!(matches!(get(name, &[]).await.status, 400 | 404), "{name}");
     }
 }

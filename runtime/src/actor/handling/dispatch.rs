@@ -31,7 +31,7 @@ use crate::cluster::Session;
 use crate::error::{AskError, Cause};
 use crate::scope::DecodeRefusals;
 use crate::telemetry::{TraceContext, TraceSampler, TraceSpan};
-use crate::wire::{Call, Decoder, Form, Head, Schema, SharedSlice};
+use crate::wire::{Call, Decoder, Form, Head, JsonTypeFn, Schema, SharedSlice};
 
 /// A tell up to this size is copied while its future runs, so that it does not keep its receive buffer in memory.
 const COPY_BYTES_MAX: usize = 16 << 10;
@@ -46,6 +46,7 @@ pub struct Entry<A: Actor<Context = Context<A>>> {
     /// The message's id, and how to ask without its type.
     pub(crate) named_ask: (&'static str, EncodedAsk),
     pub(crate) takes_caller: bool,
+    pub(crate) request_type: JsonTypeFn,
 }
 
 /// Gives what an asker is to be told.
@@ -82,6 +83,7 @@ impl<A: Actor<Context = Context<A>>> Entry<A> {
             remote: remote::<A, M>,
             named_ask: (M::ID, ask_encoded::<M> as EncodedAsk),
             takes_caller: Schema::has_caller(M::describe),
+            request_type: M::wire_json_type,
         }
     }
 }

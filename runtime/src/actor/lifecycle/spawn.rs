@@ -271,7 +271,9 @@ impl ActorSystem {
         let callers = self.core.settings.policy.of(key.name);
         let InterfaceKey { id: key, name, quarantine, .. } = key;
         let named_asks = served.entries.iter().map(|entry| entry.named_ask).collect();
-        Ok(Offered { key, name, quarantine, number, clients: served.clients, window, callers, named_asks })
+        let request_types = served.entries.iter().map(|it| (it.named_ask.0, it.request_type)).collect();
+        let clients = served.clients;
+        Ok(Offered { key, name, quarantine, number, clients, window, callers, named_asks, request_types })
     }
 }
 

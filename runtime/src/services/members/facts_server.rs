@@ -10,12 +10,13 @@ use synod_macros::{Remote, Wire, interface};
 use tokio::time::timeout;
 
 use crate::actor::SpawnError;
+use crate::actor::request_schemas::{ActorSchemaApi, AskActorSchemas, FACTS_ACTOR};
 use crate::node::{Node, Problem};
 use crate::services::cluster_facts::NodeFacts;
 use crate::services::members::LocalView;
 
 /// The name of the actor on each member.
-pub(crate) const ACTOR: &str = "synod/facts";
+pub(crate) const ACTOR: &str = FACTS_ACTOR;
 /// Maximum number of problems of a node, and of bytes in the text of each.
 const PROBLEMS_MAX: usize = 64;
 const TEXT_BYTES_MAX: usize = 1_000;
@@ -34,7 +35,7 @@ pub(crate) struct AskFacts {
 interface!(pub(crate) FactsApi = "synod.facts" { AskFacts });
 
 #[derive(Remote)]
-#[remote(FactsApi)]
+#[remote(FactsApi, ActorSchemaApi)]
 struct FactServer(Arc<LocalView>);
 
 pub(crate) async fn serve_facts(node: &Node, local: Arc<LocalView>) -> Result<(), SpawnError> {
@@ -47,6 +48,14 @@ pub(crate) fn wall_ms(node: &Node) -> i64 {
 
 impl Actor for FactServer {
     type Context = Context<Self>;
+}
+
+impl Handler<AskActorSchemas> for FactServer {
+    type Result = Option<String>;
+
+    fn handle(&mut self, ask: AskActorSchemas, _: &mut Context<Self>) -> Option<String> {
+        ask.answer(&self.0.system)
+    }
 }
 
 impl Handler<AskFacts> for FactServer {

@@ -6,8 +6,8 @@ use crate::address::stable_hash;
 use crate::wire::fingerprint::json_type::{JsonType, JsonTypeFn};
 use crate::wire::json_schema::declared::{DeclaredItem, JsonDirection};
 use crate::wire::json_schema::forms::{
-    ALIASES, CHECKED, NULL, OBJECT, any, any_of, constant, described, list, map, merge, parsed, tuple, with,
-    with_required,
+    ALIASES, CHECKED, NULL, OBJECT, any, any_of, constant, described, list, map, merge, optional_fields,
+    parsed, tuple, with, with_required,
 };
 
 /// Maximum nesting of declarations that stand in place. Only a type that contains itself reaches it.
@@ -200,9 +200,7 @@ impl SchemaBuilder {
             let name = field.field_name(item.text("rename_all").or(rule));
             if field.has("flatten") {
                 let part = match field.json_type() {
-                    JsonType::Option(inner) => {
-                        with(any(), "properties", self.in_place(inner())["properties"].take())
-                    }
+                    JsonType::Option(inner) => optional_fields(&self.in_place(inner())),
                     other => self.in_place(other),
                 };
                 merge(&mut object, &part);

@@ -93,6 +93,28 @@ pub(super) fn map(key: Value, value: Value, direction: JsonDirection) -> Value {
     with(object, "propertyNames", names)
 }
 
+/// The fields of a flattened `Option`: those of all variants, and none is required.
+pub(super) fn optional_fields(part: &Value) -> Value {
+    let mut flat = parsed(OBJECT);
+    merge(&mut flat, part);
+    flat["required"].take();
+    for variant in elements(&flat["allOf"].take())
+        .iter()
+        .flat_map(|it| it["anyOf"].as_array().map_or(std::slice::from_ref(it), Vec::as_slice))
+    {
+        let mut fields = optional_fields(variant);
+        for (name, field) in fields["properties"].as_object_mut().into_iter().flatten() {
+            if let Some(earlier) = flat["properties"].get(name).filter(|it| *it != field) {
+                let mut forms = earlier["anyOf"].as_array().cloned().unwrap_or_else(|| vec![earlier.clone()]);
+                forms.push(field.take());
+                *field = any_of(forms);
+            }
+        }
+        merge(&mut flat, &fields);
+    }
+    flat
+}
+
 /// Adds the fields of `part` to an object, as `flatten` and `tag` do.
 pub(super) fn merge(object: &mut Value, part: &Value) {
     for key in ["properties", ALIASES] {
@@ -117,7 +139,8 @@ pub(super) fn merge(object: &mut Value, part: &Value) {
         push(&mut object["allOf"], any_of(variants));
     }
     // The values of a map are not stated: TypeScript would demand their type of all other fields too.
-    if part["additionalProperties"].is_object() || part["additionalProperties"] == true {
+    let is_unknown = part["type"].is_null() && part["anyOf"].is_null() && part["const"].is_null();
+    if is_unknown || part["additionalProperties"].is_object() || part["additionalProperties"] == true {
         object["additionalProperties"] = true.into();
     }
 }

@@ -1,6 +1,6 @@
 //! The types of a kind, and their JSON schemas.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use serde_json::Value;
 
@@ -22,7 +22,10 @@ pub(crate) struct KindTypes {
     calls: Vec<CallTypes>,
     /// The name and the key of each.
     indexes: Vec<(&'static str, JsonTypeFn)>,
+    /// What the schemas say beside the types.
+    rules: Value,
     text: OnceLock<Option<String>>,
+    value: OnceLock<Arc<Value>>,
 }
 
 impl CallTypes {
@@ -32,8 +35,16 @@ impl CallTypes {
 }
 
 impl KindTypes {
-    pub(crate) const fn new(calls: Vec<CallTypes>, indexes: Vec<(&'static str, JsonTypeFn)>) -> Self {
-        Self { calls, indexes, text: OnceLock::new() }
+    pub(crate) const fn new(
+        calls: Vec<CallTypes>,
+        indexes: Vec<(&'static str, JsonTypeFn)>,
+        rules: Value,
+    ) -> Self {
+        Self { calls, indexes, rules, text: OnceLock::new(), value: OnceLock::new() }
+    }
+
+    pub(crate) fn value(&self) -> Arc<Value> {
+        self.value.get_or_init(|| Arc::new(self.schemas())).clone()
     }
 
     /// The schemas as JSON, unless they are too large.
@@ -51,7 +62,7 @@ impl KindTypes {
 
     fn schemas(&self) -> Value {
         let mut requests = SchemaBuilder::new(JsonDirection::Request);
-        let (mut answers, mut all) = (SchemaBuilder::new(JsonDirection::Answer), Value::Null);
+        let (mut answers, mut all) = (SchemaBuilder::new(JsonDirection::Answer), self.rules.clone());
         for CallTypes { id, request, answer } in &self.calls {
             all["calls"][id]["request"] = requests.in_place(request());
             all["calls"][id]["answer"] = answers.schema(answer());

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use serde_json::Value;
 use synod_protocols::vec_map::VecMap;
 
 use crate::actor::{Interface, RemoteMessage, number_of};
@@ -206,8 +207,32 @@ impl Kinds {
         self.message_types.iter().filter(move |(kind, _)| is_routable(kind)).map(|(kind, messages)| {
             let workflows = self.workflows(kind).definitions.values().map(|it| it.types);
             let indexes = self.indexes(kind).iter().map(|it| (it.name, it.key_type)).collect();
-            (kind.clone(), KindTypes::new(messages.iter().copied().chain(workflows).collect(), indexes))
+            (
+                kind.clone(),
+                KindTypes::new(
+                    messages.iter().copied().chain(workflows).collect(),
+                    indexes,
+                    self.rules_of_routes(kind),
+                ),
+            )
         })
+    }
+
+    /// What a route has to respect beside the types.
+    fn rules_of_routes(&self, kind: &str) -> Value {
+        let mut rules = Value::Null;
+        let Some(exposure) = self.exposures.of(kind) else { return rules };
+        (rules["is_for_gateway"], rules["has_all_fields"]) = (exposure.is_for_gateway.into(), true.into());
+        for (id, takes_caller) in &exposure.messages {
+            let (call, workflow) = (&mut rules["calls"][id], self.workflows(kind).definitions.get(id));
+            call["takes_caller"] = (*takes_caller).into();
+            call["may_write"] = exposure.writing.contains(id).into();
+            call["is_workflow"] = workflow.is_some().into();
+            if let Some(names) = workflow.and_then(|it| it.signals.clone()) {
+                call["signals"] = names;
+            }
+        }
+        rules
     }
 
     pub(crate) fn keys_kept(&self) -> Duration {

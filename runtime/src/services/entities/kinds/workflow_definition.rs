@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
+use serde_json::Value;
 use synod_protocols::vec_map::VecMap;
 
 use crate::actor::RemoteMessage;
@@ -31,6 +32,8 @@ pub struct WorkflowDefinition {
     pub(crate) takes_caller: bool,
     rewriter: Rewriter,
     pub(crate) types: CallTypes,
+    /// An object with the name of each signal as a key, if all are known.
+    pub(crate) signals: Option<Value>,
     /// Reads the arguments, and runs none of the function's code yet.
     pub(crate) begin: Arc<BeginFn>,
 }
@@ -58,9 +61,19 @@ impl WorkflowDefinition {
             id: M::ID,
             takes_caller: Schema::has_caller(M::describe),
             types: CallTypes::of::<M>(),
+            signals: None,
             rewriter: Rewriter::of::<M>(),
             begin: Arc::new(begin),
         }
+    }
+
+    /// It waits for no other signals.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_signals(self, names: &[&str]) -> Self {
+        let mut signals = Value::Null;
+        names.iter().for_each(|name| signals[name] = true.into());
+        Self { signals: Some(signals), ..self }
     }
 }
 

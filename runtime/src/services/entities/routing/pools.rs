@@ -165,6 +165,10 @@ impl Pools {
         Some(self.routes.read().listed.as_ref()?.contains_key(kind))
     }
 
+    pub(crate) fn hosts(&self, kind: &str) -> bool {
+        self.routes.read().hosted.keys().any(|it| it == kind)
+    }
+
     pub(crate) fn is_declared(&self, pool: &PoolName) -> bool {
         self.routes.read().declared.contains(pool)
     }

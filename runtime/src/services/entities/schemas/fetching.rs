@@ -10,8 +10,9 @@ use serde_json::Value;
 use synod_macros::boxed;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::error::Cause;
 use crate::services::entities::json::json_of;
-use crate::services::entities::kinds::kind_types::SCHEMA_BYTES_MAX;
+use crate::services::entities::kinds::kind_types::{KindTypes, SCHEMA_BYTES_MAX};
 use crate::services::entities::messages::gateway::AskSchemas;
 use crate::services::entities::messages::interfaces::{PLACEMENT_SERVER, SchemaApi};
 use crate::services::entities::routing::placement_server::PlacementServer;
@@ -32,10 +33,29 @@ impl Pools {
     #[doc(hidden)]
     #[boxed]
     pub async fn json_schemas(&self, kind: &str) -> Option<Arc<Value>> {
+        self.recent_schemas(kind, MAX_AGE).await.filter(|it| **it != false)
+    }
+
+    /// The same of a kind that this node hosts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hosted_schemas(&self, kind: &str) -> Option<Arc<Value>> {
+        let described = SchemaCache::of(self).hosted.lock().lookup(kind).map(KindTypes::value);
+        described.or_else(|| self.hosts(kind).then(Arc::default))
+    }
+
+    /// The same with a maximum age. They are `true` if they are too large, and `false` from a release without schemas.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn recent_schemas(&self, kind: &str, max_age: Duration) -> Option<Arc<Value>> {
+        if let Some(own) = self.hosted_schemas(kind) {
+            return Some(own);
+        }
         let slot = SchemaCache::of(self).slot(kind);
         let mut known = slot.lock().await;
-        if known.at.is_none_or(|at| at.elapsed() >= MAX_AGE) {
-            if let Some(schemas) = self.fetch_schemas(kind).await {
+        if known.at.is_none_or(|at| at.elapsed() >= max_age) {
+            let fetched = self.fetch_schemas(kind).await;
+            if let Some(schemas) = fetched.filter(|it| *it != false || known.schemas.is_none()) {
                 known.schemas = Some(Arc::new(schemas));
             }
             known.at = Some(Instant::now());
@@ -66,17 +86,21 @@ impl Pools {
         while let Ok(Some(answer)) = timeout_at(until, answers.next()).await {
             match answer {
                 // Another host may have the kind already.
-                None | Some(Value::Null) => found = found.or(answer),
+                None | Some(Value::Bool(false)) => found = found.or(answer),
+                Some(Value::Null) => found = answer,
                 Some(_) => return answer,
             }
         }
         found
     }
 
-    /// `None` from a host that is down, or of a release without schemas.
+    /// `None` from a host that is down.
     async fn ask_schemas(&self, host: &str, kind: &str, delay: Duration) -> Option<Value> {
         sleep(delay).await;
-        let server = self.system.lookup_on::<SchemaApi>(host, PLACEMENT_SERVER).await?;
+        let server = match self.system.find_on::<SchemaApi>(host, PLACEMENT_SERVER).await {
+            Ok(server) => server,
+            Err(cause) => return (cause == Cause::Unsupported).then_some(false.into()),
+        };
         match server.ask(AskSchemas(kind.to_owned())).deadline(TIMEOUT).await.ok()? {
             Some(text) if text.len() <= SCHEMA_BYTES_MAX => serde_json::from_str(&text).ok(),
             Some(_) | None => Some(Value::Null),
@@ -88,6 +112,6 @@ impl Handler<AskSchemas> for PlacementServer {
     type Result = Option<String>;
 
     fn handle(&mut self, AskSchemas(kind): AskSchemas, _: &mut Context<Self>) -> Option<String> {
-        SchemaCache::of(&self.0).hosted.lock().get(&kind)?.text(&kind)
+        SchemaCache::of(&self.0).hosted.lock().get(&kind)?.text(&kind).or_else(|| Some(true.to_string()))
     }
 }
