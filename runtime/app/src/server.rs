@@ -2,17 +2,20 @@
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
-use std::pin::pin;
+use std::pin::{pin};
 use std::rc::Rc;
 use std::sync::Arc;
 
 use actix_web::body::BoxBody;
 use actix_web::dev::{ServerHandle, Service, ServiceFactory, ServiceRequest, ServiceResponse};
 use actix_web::error::JsonPayloadError;
+use actix_web::http::StatusCode;
 use actix_web::middleware::{Next, from_fn};
 use actix_web::web::{Data, FormConfig, JsonConfig, PathConfig, QueryConfig, ServiceConfig};
 use actix_web::{Error, HttpServer, ResponseError};
 use socket2::{Domain, Socket, Type};
+use synod::actor::CallRules;
+use synod::error::Cause;
 use synod::node::Node;
 use synod::telemetry::TraceSpan;
 use synod_gateway::{LoadShedder, ReloadingTls, end_request_span, request_span};
@@ -170,7 +173,14 @@ async fn admit(
     let Some(_ticket) = shedder.admit(node, &|| request.match_pattern().unwrap_or_default()).await else {
         return Ok(request.into_response(HttpError::overload_response()));
     };
-    methods::dispatch(request, next).await
+    // The check of a token that may only read tightens these rules.
+    let (response, refusal) = CallRules::default().around(pin!(methods::dispatch(request, next))).await;
+    let response = response?;
+    if refusal.is_some_and(|it| it.error().cause == Cause::Denied) && response.status().is_server_error() {
+        let message = "the route writes, and the token may only read";
+        return Ok(response.error_response(HttpError::new(StatusCode::FORBIDDEN, message)));
+    }
+    Ok(response)
 }
 
 fn json_refusal(error: &JsonPayloadError) -> Error {

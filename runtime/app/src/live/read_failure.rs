@@ -36,7 +36,10 @@ impl From<LiveReadError> for ReadFailure {
         let (status, cause) = match error {
             LiveReadError::Ask(failed) => match failed.cause {
                 Cause::Decode | Cause::Encode => (400, "bad_message"),
-                Cause::TooLarge => (413, "message_too_large"),
+                Cause::TooLarge => {
+                    let error = "a live read has a message of at most 16 KiB, and reads at most 16 MiB of rows in 1,000 scans";
+                    return Self { status: 413, cause: "message_too_large", error: error.into() };
+                }
                 Cause::Denied => (502, "denied"),
                 Cause::Panicked => (502, "panicked"),
                 _ => (503, "unavailable"),

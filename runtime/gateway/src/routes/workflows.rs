@@ -2,6 +2,7 @@
 //!
 //! The entity's id may contain slashes, so the workflow's id is the last segment, and all other names are in the query.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
@@ -16,7 +17,7 @@ use tokio::sync::SemaphorePermit;
 use crate::fault::Fault;
 use crate::request::deadline::Deadline;
 use crate::request::query::Query;
-use crate::routes::entities::{answer_json, explained, message_of, parts_below};
+use crate::routes::entities::{answer_json, converted, explained, message_of, parts_below};
 use crate::routes::entity_admin::required;
 use crate::routes::pools::for_call;
 use crate::routing::HttpError;
@@ -34,7 +35,9 @@ pub(crate) async fn start(
     let (wait, _place) = admit_wait(&query, &state)?;
     let input = message_of(&request, payload, &state, deadline).await?;
     let _ticket = state.admit("start", deadline).await?;
-    match workflow.clone().deadline(deadline.left()).start(&name, input.clone()).await {
+    match converted(&name, pin!(workflow.clone().deadline(deadline.left()).start(&name, input.clone())))
+        .await?
+    {
         Err(WorkflowError::Ask(error)) if error.cause == Cause::Decode => {
             return Err(explained(error, &state, (&parts(&request)?.0, &name), &input, deadline)
                 .await
@@ -76,7 +79,9 @@ pub(crate) async fn signal(
     let (workflow, name) = (named(&request, &state, deadline).await?, required(&query, "signal")?);
     let value = message_of(&request, payload, &state, deadline).await?;
     let _ticket = state.admit("signal", deadline).await?;
-    workflow.deadline(deadline.left()).signal(&name, value).await.map_err(HttpError::from)?;
+    converted(&name, pin!(workflow.deadline(deadline.left()).signal(&name, value)))
+        .await?
+        .map_err(HttpError::from)?;
     Ok(accepted())
 }
 

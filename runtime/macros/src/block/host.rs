@@ -75,8 +75,11 @@ impl Host<'_> {
         });
         let receivers = self.methods.iter().filter(|method| !method.is_workflow).map(|method| {
             let (message, call) = (self.message(method), self.call(method, &quote!(entity)));
+            let is_reading = method.is_reading;
             quote! {
                 impl #entities::Receive<#message> for #ty {
+                    const IS_READING_METHOD: bool = #is_reading;
+
                     #[allow(unused_variables)]
                     fn receive(
                         entity: &mut #entities::Live<'_, Self>,
@@ -146,8 +149,11 @@ impl Host<'_> {
         let (synod, api, hosting) = (root(), self.api(), &options.hosting);
         let has_async = self.methods.iter().any(|method| method.is_async);
         let constants = quote!(const HAS_ASYNC_METHODS: bool = #has_async;);
-        let remote =
-            remote::derive(&parse_quote!(#[remote(#api, #(#hosting),*)] struct #ty;), Some(constants));
+        let reads = self.methods.iter().filter(|it| it.is_reading).map(|it| self.message(it));
+        let remote = remote::derive(
+            &parse_quote!(#[remote(#api, reads(#(#reads),*), #(#hosting),*)] struct #ty;),
+            Some(constants),
+        );
         let handlers = self.methods.iter().map(|method| {
             let (message, call) = (self.message(method), self.call(method, &quote!(self)));
             let (result, body) = match &method.deferred {

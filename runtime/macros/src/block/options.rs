@@ -84,7 +84,7 @@ impl BlockOptions {
             ("transact_last", Target::Entity) => {
                 self.transact_last = Some(option.require_path_only()?.clone())
             }
-            ("mailbox" | "futures" | "supervised" | "restart" | "restarts", Target::Actor) => {
+            ("mailbox" | "futures" | "supervised" | "restart" | "restarts" | "reads", Target::Actor) => {
                 self.hosting.push(option)
             }
             (_, Target::Entity) => {
@@ -94,7 +94,7 @@ impl BlockOptions {
             }
             (_, Target::Actor) => {
                 let cure = "write the name in quotes, then `clients`, `messages(…)`, `derive(…)`, `mailbox = …`, \
-                            `futures = …`, `supervised`, `restart(…)` or `restarts = …`";
+                            `futures = …`, `supervised`, `reads(…)`, `restart(…)` or `restarts = …`";
                 return Err(Error::new_spanned(option, cure));
             }
         }

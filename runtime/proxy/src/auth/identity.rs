@@ -85,6 +85,12 @@ impl Authentication {
 }
 
 impl ClientIdentity {
+    /// Only a token of the file can lack this right.
+    pub(crate) fn may_write(&self, route: &str) -> bool {
+        let TokenSource::File { token, tokens } = &self.source else { return true };
+        client_of_token(token, &Method::POST, route, tokens).is_ok()
+    }
+
     /// The moment at which a JWT expires, or a token of the file loses its right to this request.
     pub(crate) fn end(&self, method: &Method, route: &str) -> Cutoff {
         match &self.source {

@@ -12,6 +12,7 @@ use hyper::header::{HOST, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Request, Response, Version};
 use synod::Node;
+use synod::actor::CallRules;
 use synod::services::entities::Principal;
 use synod_app::http::TokenEnd;
 use synod_macros::boxed;
@@ -53,6 +54,12 @@ impl SignedIn {
         self.identity.claims.text(name)
     }
 
+    /// `false` for a token of the file that may only read. Stored entities then refuse the handler's writes. Check it before other effects.
+    #[must_use]
+    pub fn may_write(&self) -> bool {
+        self.identity.may_write(ROUTE)
+    }
+
     /// Whether the JWT lists this word in `scope` or `scp`.
     #[must_use]
     pub fn has_scope(&self, scope: &str) -> bool {
@@ -67,6 +74,9 @@ impl SignedIn {
     async fn check(node: &Node, request: &HttpRequest) -> Result<Self, ProxyError> {
         let mut head = head_of(request)?;
         let identity = check_login(node, &mut head, ROUTE).await?;
+        if !identity.may_write(ROUTE) {
+            CallRules::forbid_writes();
+        }
         let mut cutoff = identity.end(&head.method, ROUTE);
         let end = TokenEnd(
             std::future::poll_fn(move |task| cutoff.poll_reached(task).map(drop)).boxed_local().shared(),

@@ -58,7 +58,7 @@ async fn schemas_of(call: RouteCall<'_>, route: &ProxyRoute) -> Result<Arc<Value
     else {
         return Ok(Arc::default());
     };
-    call.node.reach_pools().json_schemas(kind).await.ok_or_else(|| {
+    call.node.reach_pools().json_schemas_in(kind, route.json_form()).await.ok_or_else(|| {
         let message = format_args!(
             "no host has described the kind {kind}: they are down, or of version 0.2.0 or earlier"
         );

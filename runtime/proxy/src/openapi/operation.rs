@@ -133,7 +133,8 @@ impl<'a> OperationWriter<'a> {
         }
         let (types, mut values, mut errors) = (&self.kind[ANSWER_TYPES], Vec::new(), Vec::new());
         let mut is_result = false;
-        for alternative in alternatives(answer, types) {
+        let is_data = self.kind["calls"][&rule.id]["is_result"] == false;
+        for alternative in alternatives(answer, types).into_iter().filter(|_| !is_data) {
             let fields = resolved(alternative, types)["properties"].as_object().filter(|it| it.len() == 1);
             let (value, error) = (fields.and_then(|it| it.get("Ok")), fields.and_then(|it| it.get("Err")));
             is_result |= value.or(error).is_some();

@@ -1,6 +1,7 @@
 //! Sends a message to an entity, or starts, reads, signals or cancels one of its workflows.
 
 use std::borrow::Cow;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,9 +10,10 @@ use bytes::{Bytes, BytesMut};
 use futures_util::TryFutureExt;
 use hyper::{Method, Response, StatusCode};
 use serde_json::json;
+use synod::actor::{CallEffect, CallRules};
 use synod::error::Outcome;
 use synod::services::entities::{
-    Entities, GatewayAccess, IdempotencyError, RawWorkflow, WorkflowError, WorkflowStatus,
+    Entities, GatewayAccess, IdempotencyError, RawWorkflow, WorkflowError, WorkflowStatus, json_of,
 };
 use synod::wire::{Form, encode};
 use synod_discovery::calls::Failure;
@@ -28,6 +30,8 @@ use crate::targets::access::{KindCall, with_caller};
 use crate::targets::clients::RouteCall;
 use crate::targets::{errors, json};
 
+/// As hosts have it.
+const ID_BYTES_MAX: usize = 1024;
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// Begins the id of a run that belongs to one caller.
 const CALLER_MARK: &str = "caller:";
@@ -39,6 +43,7 @@ struct EntityRequest<'a> {
     variables: Variables<'a>,
     id: &'a str,
     message: Bytes,
+    effect: CallEffect,
     until: Instant,
 }
 
@@ -50,7 +55,8 @@ pub(crate) async fn ask(
 ) -> Result<Response<Body>, ProxyError> {
     let (id, message) = addressed(target, variables, body).await?;
     let until = Instant::now() + call.route.timeout;
-    let request = &EntityRequest { call, target, variables, id: &id, message, until };
+    let effect = call.route.effect(variables);
+    let request = &EntityRequest { call, effect, target, variables, id: &id, message, until };
     // In a box, because each layer of the policy holds a copy of the future.
     let attempt = |_| Box::pin(request.send()).map_err(failure_of);
     let error = match call.single()?.call(attempt).await {
@@ -65,8 +71,23 @@ impl EntityRequest<'_> {
         let (call, EntityTarget { kind, message, .. }) = (self.call, self.target);
         let pool = &*pool_of(call, kind, self.until).await?;
         KindCall { call, pool, kind, message: Some(&message.id) }
-            .run(async |access| self.send_with(pool, access).await)
+            .run(async |access| self.send_by_rules(pool, access).await)
             .await
+    }
+
+    async fn send_by_rules(
+        &self,
+        pool: &Entities,
+        access: GatewayAccess,
+    ) -> Result<Response<Body>, ProxyError> {
+        let route = self.call.route;
+        let rules = CallRules::of_route(route.json_form(), self.effect);
+        match rules.around(pin!(self.send_with(pool, access))).await {
+            (Err(_), Some(refusal)) => {
+                Err(errors::of_refusal(refusal, &self.target.message.id, route, self.variables))
+            }
+            (result, _) => result,
+        }
     }
 
     async fn send_with(&self, pool: &Entities, access: GatewayAccess) -> Result<Response<Body>, ProxyError> {
@@ -77,7 +98,8 @@ impl EntityRequest<'_> {
             return Box::pin(self.run(handle.deadline(self.left()), workflow, access)).await;
         }
         let body = with_caller(access, &self.message, self.variables)?;
-        let answer = match idempotency_key(self.call.route, self.variables)? {
+        let key = idempotency_key(self.call.route, self.variables)?;
+        let answer = match key.filter(|_| self.effect != CallEffect::ReadOnly) {
             None => pool
                 .call_with(access, entity, &rule.id, body, self.left())
                 .await
@@ -131,7 +153,9 @@ impl EntityRequest<'_> {
         };
         let accepted = || json::response(StatusCode::ACCEPTED, &json!({ "state": "accepted" }));
         if method.is_safe() {
-            return status_response(StatusCode::OK, workflow.status(rule.wait).await.map_err(failed)?);
+            return self
+                .status_response(StatusCode::OK, workflow.status(rule.wait).await.map_err(failed)?)
+                .await;
         }
         if method == Method::DELETE {
             return workflow.cancel().await.map(|()| accepted()).map_err(failed);
@@ -145,14 +169,36 @@ impl EntityRequest<'_> {
         }
         match workflow.deadline(self.left()).status(rule.wait).await {
             Ok(status @ (WorkflowStatus::Running | WorkflowStatus::Paused)) => {
-                status_response(StatusCode::ACCEPTED, status)
+                self.status_response(StatusCode::ACCEPTED, status).await
             }
-            Ok(status) => {
-                status_response(StatusCode::OK, status).map_err(|it| it.with_outcome(Outcome::Unknown))
-            }
+            Ok(status) => self
+                .status_response(StatusCode::OK, status)
+                .await
+                .map_err(|it| it.with_outcome(Outcome::Unknown)),
             // The start is committed, and an error would deny that.
             Err(_) => Ok(accepted()),
         }
+    }
+
+    async fn status_response(
+        &self,
+        code: StatusCode,
+        status: WorkflowStatus<Bytes>,
+    ) -> Result<Response<Body>, ProxyError> {
+        let mut value =
+            workflow_status_json(status.clone()).map_err(|error| converted(&error, "bad_response"))?;
+        if let WorkflowStatus::Done(stored) = status {
+            let (EntityTarget { kind, message, .. }, form) = (self.target, self.call.route.json_form());
+            let result = pool_of(self.call, kind, self.until)
+                .await?
+                .json_result(kind, &message.id, form, stored)
+                .await;
+            value["result"] = result.and_then(|it| json_of(&it).ok()).ok_or_else(|| {
+                let message = "the workflow is done, but no host gives the JSON of its result";
+                ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message)
+            })?;
+        }
+        Ok(json::response(code, &value))
     }
 
     fn left(&self) -> Duration {
@@ -169,6 +215,10 @@ pub(super) async fn addressed<'a>(
     let id = target.id.text(variables)?;
     if id.is_empty() {
         return Err(ProxyError::bad_request("bad_value", "the id of the entity is empty"));
+    }
+    if id.len() > ID_BYTES_MAX {
+        let message = format_args!("the id of the entity has more than {ID_BYTES_MAX} bytes");
+        return Err(ProxyError::new(StatusCode::PAYLOAD_TOO_LARGE, "message_too_large", message));
     }
     let (value, mut message) = (json::message(&target.message, variables, body).await?, BytesMut::new());
     encode(&value, Form::Named, &mut message).map_err(|error| {
@@ -210,11 +260,6 @@ fn idempotency_key(route: &ProxyRoute, variables: Variables<'_>) -> Result<Optio
         key.ok_or_else(|| ProxyError::bad_request("idempotency_key", "give one Idempotency-Key, in ASCII"))?;
     let client = variables.identity.map_or("", |identity| &identity.name);
     Ok(Some(token_hash(&format!("{key}\n{client}\n{}", route.authentication.label()))))
-}
-
-fn status_response(code: StatusCode, status: WorkflowStatus<Bytes>) -> Result<Response<Body>, ProxyError> {
-    let value = workflow_status_json(status).map_err(|error| converted(&error, "bad_response"))?;
-    Ok(json::response(code, &value))
 }
 
 /// With the status that the operator's port gives.

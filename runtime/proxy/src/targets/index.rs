@@ -35,7 +35,11 @@ async fn page(
     let read = async |access: GatewayAccess| {
         let query = narrowed(pool.raw_index(&target.kind, &target.name), target, variables)?;
         let query = if access.is_outsider() { query.for_outsider() } else { query };
-        query.deadline(until.duration_since(Instant::now())).json_page().await.map_err(refusal)
+        query
+            .deadline(until.duration_since(Instant::now()))
+            .json_page_in(call.route.json_form())
+            .await
+            .map_err(refusal)
     };
     let page = KindCall { call, pool, kind: &target.kind, message: None }.run(read).await?;
     Ok(json::response(StatusCode::OK, &json!(page)))

@@ -36,7 +36,7 @@ pub(super) async fn message(
     Ok(Value::Object(fields))
 }
 
-/// An answer that is a `Result` gives its value, or its error with the route's status.
+/// An answer that is a `Result` gives its value, or its error with the route's status. The host puts an `Ok` around data that looks like one.
 pub(super) fn answer(rule: &MessageRule, encoded: &[u8]) -> Result<Response<Body>, ProxyError> {
     let answer = json_of(encoded).map_err(|_| {
         let error = ProxyError::new(StatusCode::BAD_GATEWAY, "bad_response", "the answer has no JSON form");

@@ -40,6 +40,7 @@ async fn raw_read(
     let pool = &*pool_of(call, kind, Instant::now() + call.route.timeout).await?;
     let access = KindCall { call, pool, kind, message: Some(message) }.access().await?;
     let read = pool.live(kind, &id, message, with_caller(access, &body, variables)?);
+    let read = read.with_json(call.route.json_form());
     let read = if access.is_outsider() { read.for_outsider() } else { read };
     Ok(if target.live == Some(LiveMode::Follow) { read.following() } else { read })
 }

@@ -75,13 +75,13 @@ leeway = "0s"
 "#;
 
 /// A client like a browser's `EventSource`. With HTTP/1.0 the body has no chunks.
-struct Source {
+pub(super) struct Source {
     wire: Wire,
     last_id: String,
 }
 
 impl Source {
-    async fn open(gateway: &Gateway, path: &str, header: &str) -> Self {
+    pub(super) async fn open(gateway: &Gateway, path: &str, header: &str) -> Self {
         let head = format!("GET {path} HTTP/1.0\r\naccept: text/event-stream\r\n{header}");
         let mut wire = Wire::connect(gateway.address, &format!("{}\r\n\r\n", head.trim_end())).await;
         assert_has(&wire.head().await, &["200 OK", "content-type: text/event-stream", "no-store"]);
@@ -89,7 +89,7 @@ impl Source {
     }
 
     /// The name and data of the next event.
-    async fn next(&mut self) -> (String, Value) {
+    pub(super) async fn next(&mut self) -> (String, Value) {
         for _ in 0..3 {
             let block = self.wire.until("\n\n").await;
             let field = |name: &str| block.lines().find_map(|line| line.strip_prefix(name));

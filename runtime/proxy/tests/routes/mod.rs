@@ -7,6 +7,7 @@ mod failures;
 mod gateway;
 mod health;
 mod identity;
+mod json;
 mod key_sets;
 mod limits;
 mod live;

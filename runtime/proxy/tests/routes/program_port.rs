@@ -17,6 +17,7 @@ use tokio::io::AsyncWriteExt;
 
 use super::callers::Lot;
 use super::identity::{SECRET, with_secret};
+use super::json::program::Shelf;
 use super::origin::{Answer, request};
 use super::sign_in::{LOCAL, NAME, NOT_LOOPBACK, ROUTES, cookie_of};
 use crate::data_path::node::{Arguments, connect, write_certificate};
@@ -32,6 +33,10 @@ async fn who(node: Data<Node>, user: SignedIn) -> HttpResult<Json<String>> {
     Ok(Json(node.entities_of::<Lot>()?.get("1").who(user.caller(), 0).await?))
 }
 
+async fn bump(node: Data<Node>, _user: SignedIn) -> HttpResult<Json<u32>> {
+    Ok(Json(node.entities_of::<Shelf>()?.get("1").bump().await?))
+}
+
 async fn wait(user: SignedIn) -> Json<(Option<String>, bool)> {
     user.ended().await;
     Json((user.claim("team").map(String::from), user.has_scope("read")))
@@ -43,6 +48,7 @@ fn process() {
     let Some(arguments) = child_arguments() else { return };
     let app = App::new("test")
         .entity::<Lot>()
+        .entity::<Shelf>()
         .entity_options(EntityOptions { shards: 1, ..EntityOptions::default() });
     let app = app.feature::<Login>().feature::<Proxy>().on_start(async |node| {
         let gateway = SocketAddr::from(([127, 0, 0, 1], node.service::<Proxy>().unwrap().address().port()));
@@ -55,7 +61,12 @@ fn process() {
         Ok(set_default_routes(&node, ROUTES)?)
     });
     let app = app.files(embed_files!("tests/routes/page")).get("/page/{file:.*}", static_file);
-    let app = app.post("/sign-in", trial_sign_in).get("/who", who).post("/who", who).get("/wait", wait);
+    let app = app
+        .post("/sign-in", trial_sign_in)
+        .get("/who", who)
+        .post("/who", who)
+        .get("/wait", wait)
+        .get("/bump", bump);
     assert!(run_node(app, arguments[0].clone().into(), Arguments::parse_from(&arguments).options).is_ok());
 }
 
@@ -171,6 +182,8 @@ async fn the_port_reloads_its_certificate_and_takes_both_sorts_of_tokens() {
         assert_eq!(answer.json.get("cause").unwrap_or(&answer.json), expected, "{line} {headers}");
         assert_eq!(answer.header("www-authenticate").is_some(), answer.status == 401);
     }
+    assert_eq!(with_tls(node.own, &old, "GET /bump", "authorization: Bearer synod_1").await.status, 403);
+    assert_eq!(with_tls(node.own, &old, "GET /bump", &cookie(json!({}))).await.json, 1);
     let new = write_certificate(&place.directory);
     node.process.stderr.after("uses a new certificate");
     let now = || UNIX_EPOCH.elapsed().unwrap().as_secs();

@@ -19,7 +19,7 @@ use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::state_version::StateVersion;
 use crate::services::entities::turn_rows::TurnRows;
 use crate::services::entities::unique_ids::UniqueIds;
-use crate::wire::{Form, Unwritten, decode, encode_within, widen_header};
+use crate::wire::{Form, JsonAnswer, Unwritten, decode, encode_within, widen_header};
 
 /// Maximum size of an encoded event, and of the encoded state of an entity, in bytes. One message may change three times as much.
 pub const EVENT_BYTES_MAX: usize = 1 << 20;
@@ -72,6 +72,9 @@ pub trait Entity: Default + Serialize + DeserializeOwned + Send + 'static {
     note = "implement `Receive<{M}>` for it"
 )]
 pub trait Receive<M: RemoteMessage>: Entity {
+    #[doc(hidden)]
+    const IS_READING_METHOD: bool = false;
+
     /// Answers a message. The events that it persists take effect together or not at all, and the answer leaves once they are in the log of a
     /// majority. After a panic none of them takes effect.
     fn receive(entity: &mut Live<'_, Self>, message: M) -> M::Result;
@@ -127,6 +130,7 @@ pub(crate) struct EntityTurn {
     pub(crate) node: Option<AnyNode>,
     pub(crate) actions: Vec<EntityAction>,
     pub(crate) rows: TurnRows,
+    pub(crate) json_answer: Option<JsonAnswer>,
     /// Whether the entity is erased before the actions.
     pub(crate) is_erasure: bool,
     /// Why nothing of it can take effect.
@@ -144,6 +148,7 @@ impl EntityTurn {
             node: None,
             actions: Vec::new(),
             rows: TurnRows::default(),
+            json_answer: None,
             is_erasure: false,
             fault: None,
         }

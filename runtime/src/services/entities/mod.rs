@@ -28,7 +28,6 @@ mod feeds;
 mod hosting;
 mod idempotency;
 mod indexes;
-mod json;
 mod keys;
 mod kinds;
 mod live;
@@ -62,6 +61,8 @@ mod unique_values;
 mod workflow_steps;
 mod workflows;
 
+#[doc(hidden)]
+pub use crate::wire::json::untyped::json_of;
 pub use admin::failed_sends::FailedSends;
 pub use admin::feed_pages::FeedPage;
 pub use admin::open_transactions::{Resolution, ResolveError};
@@ -90,8 +91,6 @@ pub use indexes::page::{IndexCursor, IndexEntry, IndexPage};
 pub use indexes::query::IndexQuery;
 #[doc(hidden)]
 pub use indexes::raw_query::RawIndexQuery;
-#[doc(hidden)]
-pub use json::json_of;
 pub use keys::typed::{KeyLike, KeyTuple};
 pub use kinds::index_definition::EntityIndex;
 #[doc(hidden)]

@@ -76,7 +76,7 @@ pub(crate) trait ShardTurn {
     /// Gives the last round with these changes.
     fn stage_work(&mut self, entity: &str, changed: Changed) -> u64;
 
-    /// Lets the entity handle a wrapped message, and replies.
+    /// Lets the entity handle a wrapped message, and replies. For a read of an HTTP request it stores nothing, and does not call `wrap`.
     fn run_and_reply(
         &mut self,
         message: SideMessage<'_>,

@@ -45,7 +45,7 @@ const REFUSALS: &str = r#"
 {"Flat": {"in": 1, "_secret": 1, "Posted": {}, "value": 1, "children": []}} => form.Flat.Posted.days is missing
 {"Lines": [{"item": "a"}, {"title": 1}]} => form.Lines[1].title has to be a string
 {"Bytes": ["text", [256]]} => form.Bytes[1][0] has to be a whole number from 0 to 255
-{"WideKeys": {"x": 1}} => form.WideKeys.x needs a name that is a whole number from 0 to 18446744073709551615
+{"WideKeys": {"x": 1}} => form.WideKeys.x has a value that its type refuses
 {"Email": "nobody"} => form.Email has a value that its type refuses
 {"Address": "127.0.0.1"} => form.Address has a value that its type refuses
 {"Cents": 1.5} => form.Cents has to be a whole number from 0 to 18446744073709551615
@@ -199,7 +199,7 @@ fn operations_have_only_what_a_client_sets(document: &Value) {
 }
 
 #[track_caller]
-fn assert_meets(document: &Value, body: &Value, value: &Value) {
+pub(crate) fn assert_meets(document: &Value, body: &Value, value: &Value) {
     assert_eq!(mismatch(document, body, value), None, "{value}");
 }
 

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 
 use crate::services::entities::admin::workflow_reports::{StepReport, WorkflowReport};
-use crate::services::entities::json::json_of;
 use crate::services::entities::messages::workflow_inspection::{
     AskWorkflow, AskWorkflows, ShardWorkflows, StoredWorkflow, WorkflowState, WorkflowSummary,
 };
@@ -24,6 +23,7 @@ use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::services::entities::workflow_steps::step_record::{StepRecord, StepState};
 use crate::services::entities::workflows::executions::Executions;
 use crate::services::entities::workflows::task::WorkflowTask;
+use crate::wire::json::untyped::json_of;
 
 /// Maximum number of workflows that one answer looks at, and that it lists.
 const SEARCHED_MAX: usize = 2_000;

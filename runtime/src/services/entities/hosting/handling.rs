@@ -166,7 +166,7 @@ impl Region {
     }
 
     /// Lets an entity that is awake handle a message.
-    fn run(
+    pub(super) fn run(
         &mut self,
         letter: CallOrigin,
         name: &str,
@@ -216,6 +216,7 @@ impl Region {
             token: self.tenure.map_or(0, |tenure| tenure.0),
             node: Some(system.core.clone()),
             rows,
+            json_answer: self.ruled.json_answer.take(),
             ..EntityTurn::new(resident.name.clone(), now, kinds.settings.clone())
         };
         let limit = system.core.settings.limits.message_bytes_max;
@@ -229,6 +230,7 @@ impl Region {
         }
         self.metrics.handled += 1;
         let (answer, changed) = ran.inspect_err(|_| span.iter().for_each(TraceSpan::record_failure))?;
+        self.ruled.check(&changed)?;
         if erases(&changed.actions) && !self.host.system.is_upgrade_finished() {
             return Err(Failed::at_limit(Cause::Unsupported, ErasureError::UpgradeUnfinished.to_string()));
         }
@@ -254,6 +256,9 @@ impl Region {
     pub(crate) fn undo(&mut self, name: &str, Failed { why, is_torn, reason }: Failed) -> Unhandled {
         if let Some(reason) = reason {
             self.complain(name, "a message to an entity fails", &reason);
+            if why == Cause::TooLarge.into() {
+                self.ruled.note_limit(&reason);
+            }
         }
         if is_torn {
             self.renew(name);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::timeout;
 
+use crate::actor::CallRules;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::kinds::registry::EntityWork;
 use crate::services::entities::messages::live::{LiveAsk, LiveReply};
@@ -25,11 +26,13 @@ impl Region {
         self.ensure_awake(entity)?;
         let began = self.host.system.core.now();
         let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
+        self.ruled.rules = CallRules { message: ask.json, answer: ask.json, ..CallRules::default() };
+        let body = self.stored_message(entity, ask.message, &ask.body)?;
         let followed = ask
             .follows
             .then(|| Arc::new(FollowedPage { after: ask.after.clone(), read: Default::default() }));
         self.rows.followed.clone_from(&followed);
-        let ran = self.run_entity(entity, EntityWork::Message(ask.message, &ask.body));
+        let ran = self.run_entity(entity, EntityWork::Message(ask.message, &body));
         let ran = ran.map_err(|failed| self.undo(entity, failed));
         let time = self.host.system.core.now().since(began);
         self.metrics.count_message(kind_of(entity), time, ran.as_ref().err().copied());

@@ -61,7 +61,9 @@ impl IdempotencyKeys {
         let bytes_max = KEPT_BYTES_MAX.min(turn.shard().round_bytes_max / 4);
         let kept_ms = millis(turn.shard().kinds.keys_kept());
         let keep = if turn.shard().system.is_upgrade_finished() { kept_for } else { kept_until_reminder };
+        let mut is_stored = false;
         let outcome = turn.run_and_reply(keyed, EntityWork::Message(message, &body), &mut |answer| {
+            is_stored = true;
             kept.answer = Some(answer.clone()).filter(|answer| answer.len() <= bytes_max);
             let request = (!kept.request.is_empty()).then(|| ShardChange::Entity {
                 name: record.clone(),
@@ -70,7 +72,9 @@ impl IdempotencyKeys {
             let changes = keep(&record, encode_body(&kept), kept_ms).into_iter().chain(request);
             Ok((encode_body(&KeyedReply::Answer(answer)), changes.collect()))
         })?;
-        self.staged.insert(record, (turn.last_round(), kept));
+        if is_stored {
+            self.staged.insert(record, (turn.last_round(), kept));
+        }
         Ok(outcome)
     }
 

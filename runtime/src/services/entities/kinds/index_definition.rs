@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use crate::address::stable_hash;
 use crate::error::Cause;
-use crate::services::entities::keys::decoding::{convert_prefix, decode_key};
+use crate::services::entities::keys::decoding::{convert_prefix, decode_key, shown_key};
 use crate::services::entities::keys::encoding::encode_key;
 use crate::services::entities::keys::parts::KeyError;
 use crate::wire::JsonTypeFn;
@@ -45,6 +45,7 @@ pub struct IndexDefinition {
     pub(crate) key_type: JsonTypeFn,
     keys: Arc<KeyFn>,
     convert: fn(&[u8]) -> Result<Vec<u8>, KeyError>,
+    show: fn(&[u8]) -> Option<Vec<u8>>,
 }
 
 /// The keys of one entity in one index, sorted and distinct.
@@ -74,6 +75,7 @@ impl IndexDefinition {
             key_type,
             keys: Arc::new(keys),
             convert: convert_prefix::<X::Key>,
+            show: shown_key::<X::Key>,
         }
     }
 
@@ -95,6 +97,12 @@ impl IndexDefinition {
             return Err(failed(Cause::TooLarge, &rule));
         }
         Ok(keys)
+    }
+
+    /// A stored key, for JSON.
+    pub(crate) fn shown(&self, key: &[u8]) -> Option<Vec<u8>> {
+        let show = self.show;
+        catch_unwind(|| show(key)).ok()?
     }
 
     /// The stored form of the first parts of a key, as a caller has given them.

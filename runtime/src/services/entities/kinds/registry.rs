@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use synod_protocols::vec_map::VecMap;
 
-use crate::actor::{Interface, RemoteMessage, number_of};
+use crate::actor::{Interface, RemoteMessage, RuledMessage, number_of};
 use crate::error::{AskError, Cause};
 use crate::scope::DecodeRefusals;
 use crate::services::entities::entity::{Entity, EntityTurn, Live, Receive, stored_record};
@@ -23,7 +23,7 @@ use crate::services::entities::settings::{EntitySettings, LiveSettings};
 use crate::services::entities::turn_failure::Failed;
 use crate::services::entities::workflow_steps::options::WorkflowOptions;
 use crate::services::entities::workflow_steps::pending::ChangeFn;
-use crate::wire::{Decoder, Form, Rewriter, Schema, encode};
+use crate::wire::{Decoder, Form, Rewriter, Schema, encode, encode_answer};
 
 /// An interface all of whose messages the entity `E` receives. `interface!` implements it.
 #[diagnostic::on_unimplemented(
@@ -41,6 +41,7 @@ pub struct Receiver<E> {
     takes_caller: bool,
     rewriter: Rewriter,
     types: CallTypes,
+    ruled: RuledMessage,
     receive: ReceiveFn<E>,
 }
 
@@ -55,6 +56,7 @@ impl<E: Entity> Receiver<E> {
             id: M::ID,
             takes_caller: Schema::has_caller(M::describe),
             types: CallTypes::of::<M>(),
+            ruled: RuledMessage { is_reading: E::IS_READING_METHOD, ..RuledMessage::of::<M>() },
             rewriter: Rewriter::of::<M>(),
             receive: receive::<E, M>,
         }
@@ -71,9 +73,7 @@ fn receive<E: Receive<M>, M: RemoteMessage>(
     let message = refusals.during(|| decoder.decode_guarded(body, limit));
     let message: M = message.map_err(|_| AskError::not_executed(Cause::Decode))?;
     let answer = E::receive(live, message);
-    let mut out = BytesMut::new();
-    encode(&answer, Form::Named, &mut out).map_err(|_| AskError::not_executed(Cause::Encode))?;
-    Ok(out.freeze())
+    encode_answer(&answer, live.turn.json_answer).ok_or(AskError::not_executed(Cause::Encode))
 }
 
 /// The kinds of entities that a program has, by name.
@@ -109,6 +109,7 @@ impl Kinds {
         }
         let receivers = I::receivers();
         self.exposures.entry(kind).messages.extend(receivers.iter().map(|it| (it.id, it.takes_caller)));
+        receivers.iter().for_each(|it| self.exposures.add_ruled(kind, it.id, &it.ruled));
         self.message_types.insert(kind.to_owned(), receivers.iter().map(|it| it.types).collect());
         let messages = receivers.iter().map(|it| it.id).collect();
         let rewriters = receivers.iter().map(|it| it.rewriter).collect();

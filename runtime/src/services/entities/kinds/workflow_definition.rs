@@ -17,7 +17,7 @@ use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflow_steps::options::WorkflowOptions;
 use crate::services::entities::workflow_steps::pending::SharedScope;
 use crate::services::entities::workflow_steps::step_record::StepResult;
-use crate::wire::{DecodeError, Rewriter, Schema};
+use crate::wire::{DecodeError, JsonCodec, Rewriter, Schema};
 
 /// A function that runs. It gives its result, or the reason why that cannot be stored.
 pub(crate) type WorkflowFuture = LocalBoxFuture<'static, Result<StepResult, String>>;
@@ -31,6 +31,8 @@ pub struct WorkflowDefinition {
     pub(crate) takes_caller: bool,
     rewriter: Rewriter,
     pub(crate) types: CallTypes,
+    pub(crate) json_input: Arc<JsonCodec>,
+    pub(crate) json_result: Arc<JsonCodec>,
     /// Reads the arguments, and runs none of the function's code yet.
     pub(crate) begin: Arc<BeginFn>,
 }
@@ -58,6 +60,8 @@ impl WorkflowDefinition {
             id: M::ID,
             takes_caller: Schema::has_caller(M::describe),
             types: CallTypes::of::<M>(),
+            json_input: Arc::new(JsonCodec::of::<M>()),
+            json_result: Arc::new(JsonCodec::of::<M::Result>()),
             rewriter: Rewriter::of::<M>(),
             begin: Arc::new(begin),
         }

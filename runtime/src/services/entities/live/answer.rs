@@ -5,10 +5,10 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 
 use crate::services::entities::collections::page::RowCursor;
-use crate::services::entities::json::json_of;
 use crate::services::entities::live::error::LiveReadError;
 use crate::services::entities::turn_rows::PagesRead;
 use crate::telemetry::Gauge;
+use crate::wire::json::untyped::json_of;
 
 /// Maximum memory for the readers, questions and answers of a node.
 const BYTES_MAX: i64 = 512 << 20;

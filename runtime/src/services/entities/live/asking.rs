@@ -21,7 +21,7 @@ use crate::services::entities::messages::live::{LIVE_ASK, LiveAsk, LiveReply, Wa
 use crate::services::entities::name::kind_of;
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::pools::Pools;
-use crate::wire::{decode, encode_body};
+use crate::wire::{decode, encode_body, encode_named};
 
 /// Minimum time between two asks, so that a busy entity or many new readers cause few.
 pub(super) const ASK_INTERVAL: Duration = Duration::from_millis(10);
@@ -91,7 +91,9 @@ async fn ask(
         return Err(if is_unknown { Cause::Unsupported } else { Cause::Unreachable });
     };
     let watch = WatchId { process: all.process, question: question.id };
-    let body = encode_body(&LiveAsk { watch, message, body, follows, after });
+    let ask = LiveAsk { watch, message, body, follows, after, json: question.key.json };
+    let body =
+        if ask.json.is_some() { encode_named(&ask, None).ok_or(Cause::Encode)? } else { encode_body(&ask) };
     let (until, (sender, reply)) = (Instant::now() + ASK_TIMEOUT, oneshot::channel());
     let envelope = EntityEnvelope {
         entity,

@@ -19,6 +19,7 @@ use crate::services::entities::live::answer::{LiveAnswer, LiveMemory};
 use crate::services::entities::live::error::LiveReadError;
 use crate::services::entities::name::EntityName;
 use crate::telemetry::{Counter, Gauge};
+use crate::wire::JsonForm;
 
 /// About what a reader takes beside its message, and a question with its task.
 const READER_BYTES: usize = 1_000;
@@ -67,6 +68,7 @@ pub(super) struct QuestionKey {
     pub(super) is_foreign: bool,
     /// Whether the answer may be a `Result`.
     pub(super) is_fallible: bool,
+    pub(super) json: Option<JsonForm>,
     pub(super) follows: bool,
     pub(super) after: Option<Bytes>,
 }

@@ -17,6 +17,7 @@ use crate::services::entities::live::questions::{LiveQuestions, LiveResult, Ques
 use crate::services::entities::name::{ID_BYTES_MAX, id_of, name_of};
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::pools::Pools;
+use crate::wire::JsonForm;
 
 /// Maximum size of the encoded message.
 const BODY_BYTES_MAX: usize = 16 << 10;
@@ -56,6 +57,12 @@ impl RawLiveRead {
     /// Reaches only the kinds that are open to clients.
     pub const fn for_outsider(mut self) -> Self {
         self.key.is_foreign = true;
+        self
+    }
+
+    /// For a message that was JSON of this form, and answers that become it.
+    pub const fn with_json(mut self, form: JsonForm) -> Self {
+        self.key.json = Some(form);
         self
     }
 

@@ -9,6 +9,7 @@ use synod_macros::Wire;
 
 use crate::actor::number_of;
 use crate::services::entities::turn_rows::PagesRead;
+use crate::wire::JsonForm;
 
 /// The number of a [`LiveAsk`]. Release 8216cee refuses it, and runs no method.
 pub(crate) const LIVE_ASK: u32 = number_of("synod.entities.Live");
@@ -26,6 +27,9 @@ pub(crate) struct LiveAsk {
     pub(crate) follows: bool,
     /// The key of the last row that a follower has.
     pub(crate) after: Option<Bytes>,
+    /// The form of message and answer, for a route. With one the ask has named fields, so that release 20efa77 ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) json: Option<JsonForm>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -10,14 +10,14 @@ use serde_json::Value;
 use synod_macros::boxed;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::services::entities::json::json_of;
 use crate::services::entities::kinds::kind_types::SCHEMA_BYTES_MAX;
 use crate::services::entities::messages::gateway::AskSchemas;
 use crate::services::entities::messages::interfaces::{PLACEMENT_SERVER, SchemaApi};
 use crate::services::entities::routing::placement_server::PlacementServer;
 use crate::services::entities::routing::pools::Pools;
 use crate::services::entities::schemas::cache::SchemaCache;
-use crate::wire::FieldError;
+use crate::wire::json::untyped::json_of;
+use crate::wire::{FieldError, JsonForm};
 
 /// How long a node keeps using schemas, or the lack of them, before it asks again.
 const MAX_AGE: Duration = Duration::from_secs(3);
@@ -25,7 +25,23 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// The time between the requests to two hosts. So all nodes prefer the same host during a deploy.
 const HEDGE_DELAY: Duration = Duration::from_millis(50);
 
+/// After the name of a kind, it asks for the strict form. To release 20efa77 that is an unknown kind.
+const STRICT: &str = "/strict";
+
 impl Pools {
+    /// As [`Pools::json_schemas`], for one form of JSON.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn json_schemas_in(&self, kind: &str, form: JsonForm) -> Option<Arc<Value>> {
+        if form == JsonForm::Strict {
+            let schemas = self.json_schemas(&format!("{kind}{STRICT}")).await?;
+            if !schemas.is_null() {
+                return Some(schemas);
+            }
+        }
+        self.json_schemas(kind).await
+    }
+
     /// The schemas of a kind: `calls` with `request` and `answer` by id, `indexes` by name, `request_types` and `answer_types`.
     ///
     /// They are `null` for a kind that no route may reach. While no host answers they are the last known ones, or `None`.
@@ -57,7 +73,12 @@ impl Pools {
 
     async fn fetch_schemas(&self, kind: &str) -> Option<Value> {
         let until = Instant::now() + TIMEOUT;
-        let placement = timeout_at(until, self.of_kind(kind)).await.ok()??.placements().known().1;
+        let placement = timeout_at(until, self.of_kind(kind.trim_end_matches(STRICT)))
+            .await
+            .ok()??
+            .placements()
+            .known()
+            .1;
         let delay = HEDGE_DELAY.min(TIMEOUT / (2 * placement.hosts.len() as u32 + 1));
         let (mut answers, mut found) = (FuturesUnordered::new(), None);
         for (position, host) in (0..).zip(placement.hosts.values()) {
@@ -88,6 +109,8 @@ impl Handler<AskSchemas> for PlacementServer {
     type Result = Option<String>;
 
     fn handle(&mut self, AskSchemas(kind): AskSchemas, _: &mut Context<Self>) -> Option<String> {
-        SchemaCache::of(&self.0).hosted.lock().get(&kind)?.text(&kind)
+        let (kind, form) =
+            kind.strip_suffix(STRICT).map_or((&*kind, JsonForm::Loose), |it| (it, JsonForm::Strict));
+        SchemaCache::of(&self.0).hosted.lock().lookup(kind)?.text(kind, form)
     }
 }

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::actor::{ActorSystem, Core, EntityEnvelope};
+use crate::actor::{ActorSystem, CallRules, Core, EntityEnvelope};
 use crate::error::{AskError, Cause};
 use crate::node::Node;
 use crate::scope::AnyNode;
@@ -146,6 +146,7 @@ async fn send(
     key: Option<String>,
     limit: Duration,
 ) -> Result<TransactionReply, TransactionError> {
+    CallRules::check_write()?;
     let (until, is_foreign) = (Instant::now() + limit, list.is_foreign);
     let pools = timeout_at(until, pools_of(system, &list.calls)).await;
     let pools = pools.map_err(|_late| AskError::not_executed(Cause::Timeout))??;

@@ -7,9 +7,9 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use synod_protocols::Outcome;
 
 use crate::error::{AskError, Cause};
-use crate::services::entities::json::json_of;
 use crate::services::entities::messages::transactions::TransactionReply;
 use crate::services::entities::persistence::side_records::LABEL_RULE;
+use crate::wire::json::untyped::json_of;
 use crate::wire::{decode, encode_body};
 
 /// Why a transaction has no answers. No entity has changed, unless [`TransactionError::outcome`] is unknown.

@@ -27,7 +27,7 @@ use crate::services::entities::workflow_steps::pending::{
     CancelMode, ChangeFn, SharedScope, StepAction, StepPolicy, StepTimer,
 };
 use crate::telemetry::TraceSpan;
-use crate::wire::{DecodeError, Decoder};
+use crate::wire::{DecodeError, Decoder, decode_any_json};
 
 /// A running workflow of an entity of type `E`. Each step has a name of its own, and its result is stored under that name.
 ///
@@ -168,10 +168,15 @@ impl<E: Entity> Workflow<E> {
         name: impl Into<String>,
         deadline: Duration,
     ) -> Result<Option<T>, StepError> {
-        let check =
-            |bytes: &Bytes| decode_foreign::<T>(Arc::new(()), bytes).map(drop).map_err(|it| it.to_string());
+        let check = |bytes: &Bytes| match decode_any_json::<T>(bytes) {
+            Some(_) => Ok(()),
+            None => decode_foreign::<T>(Arc::new(()), bytes).map(drop).map_err(|it| it.to_string()),
+        };
         let step = self.enter(name.into(), StepAction::Signal(StepTimer::After(millis(deadline)), check));
         let bytes = step.result().await?;
+        if let Some(value) = step.signalled(&bytes) {
+            return Ok(Some(value));
+        }
         Ok(if bytes.is_empty() { None } else { Some(step.decoded(&bytes, DecodeRefusals::CALLERS).await) })
     }
 }

@@ -12,7 +12,7 @@ pub(crate) mod executions;
 pub(crate) mod handle;
 mod operations;
 mod replay;
-mod scheduler;
+pub(crate) mod scheduler;
 mod signals;
 pub(crate) mod stepping;
 pub(crate) mod task;

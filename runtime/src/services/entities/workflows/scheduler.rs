@@ -268,7 +268,7 @@ impl Executions {
 }
 
 /// The changes of a step with such a value fit into a round.
-pub(super) fn value_bytes_max(turn: &dyn ShardTurn) -> usize {
+pub(crate) fn value_bytes_max(turn: &dyn ShardTurn) -> usize {
     VALUE_BYTES_MAX.min(turn.shard().round_bytes_max / 4)
 }
 

@@ -1,0 +1,110 @@
+//! Each answer is valid input with the same value, and fits the document.
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::{Value, json};
+use synod_testkit::eventually;
+
+use super::super::gateway::Gateway;
+use super::super::live::Source;
+use super::super::openapi::document::assert_meets;
+use super::program::{LOOSE, STRICT, TARGETS, serve};
+
+#[test]
+fn values_come_back_in_the_loose_form() {
+    let key = json!(["0x000000ff", { "V4": [10, 0, 0, 1] }, 0.1, -5, "0x01ff"]);
+    serve(LOOSE, async |gateway| come_back(gateway, &key).await);
+}
+
+#[test]
+fn values_come_back_in_the_strict_form() {
+    let key = json!(["000000ff", "10.0.0.1", 0.1, -5, [1, 255]]);
+    serve(STRICT, async |gateway| come_back(gateway, &key).await);
+}
+
+#[test]
+#[ignore = "slow"]
+fn values_of_many_seeds_come_back() {
+    for head in [LOOSE, STRICT] {
+        serve(head, async |gateway| {
+            let document = gateway.send("GET /openapi.json", &[]).await.json;
+            for seed in 100..200 {
+                by_route_and_live_read(gateway, &document, seed).await;
+            }
+        });
+    }
+}
+
+#[test]
+fn data_is_no_result_and_no_body_is_an_empty_object() {
+    serve(LOOSE, async |gateway| {
+        let cases = [
+            ("Votes?word=Ok", json!({ "Ok": 1 })),
+            ("Votes?word=Err", json!({ "Err": 1 })),
+            ("Count", json!(0)),
+        ];
+        for (path, expected) in cases {
+            for target in TARGETS {
+                assert_eq!(
+                    gateway.send(&format!("GET /{target}/{path}"), &[]).await.json,
+                    expected,
+                    "{target}"
+                );
+            }
+            assert_eq!(Source::open(gateway, &format!("/shelf/{path}"), "").await.next().await.1, expected);
+        }
+    });
+}
+
+async fn come_back(gateway: &Gateway, key: &Value) {
+    let document = &gateway.send("GET /openapi.json", &[]).await.json;
+    for seed in 0..6 {
+        let body = json!({ "items": by_route_and_live_read(gateway, document, seed).await });
+        for (path, body) in [("pass", &body), ("pass", &body), ("key", key), ("key", key)] {
+            let answer = gateway.post(&format!("/{path}/{seed}"), &[], &body.to_string()).await;
+            assert_eq!(answer.status, 202, "{path} {answer:?}");
+        }
+        let status = gateway.send(&format!("GET /passed/{seed}"), &[]).await.json;
+        assert_meets(document, &document["paths"]["/passed/{run}"]["get"]["responses"]["200"], &status);
+        assert_eq!(&status["result"][1], key);
+        assert_drawn(gateway, "shelf", seed, &status["result"][0], &[]).await;
+    }
+    by_index_key(gateway, document).await;
+}
+
+async fn by_route_and_live_read(gateway: &Gateway, document: &Value, seed: u64) -> Value {
+    let paths = &document["paths"];
+    for target in TARGETS {
+        let items = gateway.send(&format!("GET /{target}/Draw?seed={seed}"), &[]).await.json;
+        assert_meets(document, &paths["/shelf/Draw"]["get"]["responses"]["200"], &items);
+        assert_meets(
+            document,
+            &paths["/shelf/Compare"]["post"]["requestBody"],
+            &json!({ "seed": seed, "items": items }),
+        );
+        assert_drawn(gateway, target, seed, &items, &[]).await;
+    }
+    let items = Source::open(gateway, &format!("/shelf/Draw?seed={seed}"), "").await.next().await.1;
+    let key = format!("idempotency-key: {seed}");
+    let first = assert_drawn(gateway, "shelf", seed, &items, &[&key]).await;
+    assert_eq!(assert_drawn(gateway, "shelf", seed, &items, &[&key]).await, first);
+    items
+}
+
+async fn assert_drawn(gateway: &Gateway, target: &str, seed: u64, items: &Value, headers: &[&str]) -> Value {
+    let body = json!({ "seed": seed, "items": items }).to_string();
+    let answer = gateway.post(&format!("/{target}/Compare"), headers, &body).await;
+    assert_eq!(answer.status, 200, "{target} {} {body}", answer.json);
+    answer.json
+}
+
+async fn by_index_key(gateway: &Gateway, document: &Value) {
+    eventually("the index is built", async || gateway.send("GET /keys", &[]).await.status == 200).await;
+    let page = gateway.send("GET /keys", &[]).await.json;
+    assert_meets(document, &document["paths"]["/keys"]["get"]["responses"]["200"], &page);
+    for entry in (0..8).map(|at| &page["entries"][at]) {
+        assert!(entry["key"][2] == 0.1 || entry["key"][2] == -7.3, "{entry}");
+        let line =
+            format!("GET /keys?prefix={}", utf8_percent_encode(&entry["key"].to_string(), NON_ALPHANUMERIC));
+        assert_eq!(gateway.send(&line, &[]).await.json["entries"], json!([entry]));
+    }
+}
