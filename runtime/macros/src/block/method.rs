@@ -34,10 +34,10 @@ pub(super) struct Method {
     /// Whether it is an `async fn` of an entity. Its message starts it, and is not in the interface.
     pub(super) is_workflow: bool,
     pub(super) is_async: bool,
+    /// Whether it gets nothing by which it could change its actor or entity.
+    pub(super) is_reading: bool,
     /// Whether its return type names an error other than `StepError`, or none.
     pub(super) has_own_error: bool,
-    /// Whether it takes `&mut Live`.
-    pub(super) may_write: bool,
     /// The names of all signals of a workflow, if its body shows them.
     pub(super) signals: Option<Vec<TokenStream>>,
 }
@@ -107,6 +107,7 @@ impl Method {
             (Some(_), Target::Entity) => return Err(Error::new_spanned(returned, ENTITY_CANNOT_WAIT)),
         };
         check_owned(&answer)?;
+        let is_reading = is_reading(signature, deferred.as_ref());
         let (ident, id) = (signature.ident.clone(), Form::of(&ours)?.id);
         let description = Form::of(&ours)?.doc.unwrap_or_else(|| doc_comment(attributes));
         Ok(Self {
@@ -120,8 +121,8 @@ impl Method {
             deferred,
             is_workflow,
             is_async,
+            is_reading,
             has_own_error,
-            may_write: may_write(signature),
             signals: None,
         })
     }
@@ -165,11 +166,6 @@ pub(super) fn last_segment(ty: &Type) -> Option<&PathSegment> {
     }
 }
 
-fn may_write(signature: &Signature) -> bool {
-    let Some(FnArg::Typed(first)) = signature.inputs.first() else { return false };
-    matches!(&*first.ty, Type::Reference(it) if it.mutability.is_some())
-}
-
 fn check_signature(target: Target, signature: &Signature) -> syn::Result<()> {
     let is_workflow = target == Target::Entity
         && matches!(signature.inputs.first(), Some(FnArg::Typed(it)) if is_named(&it.ty, "Workflow"));
@@ -206,6 +202,14 @@ fn check_signature(target: Target, signature: &Signature) -> syn::Result<()> {
         }
     };
     Err(Error::new_spanned(signature, cure))
+}
+
+fn is_reading(signature: &Signature, deferred: Option<&Type>) -> bool {
+    let is_shared = |input: &FnArg| match input {
+        FnArg::Receiver(receiver) => receiver.mutability.is_none(),
+        FnArg::Typed(typed) => !matches!(&*typed.ty, Type::Reference(it) if it.mutability.is_some()),
+    };
+    signature.inputs.iter().all(is_shared) && deferred.is_none_or(|it| is_named(it, "ResponseFuture"))
 }
 
 fn parameter(target: Target, typed: &mut PatType) -> syn::Result<Parameter> {

@@ -27,6 +27,7 @@ impl ProxyRoute {
             index.signature(schemas).map(drop)
         } else if let RouteTarget::Actor(actor) = &to.target {
             named(&schemas["calls"], "message", &actor.name, &actor.message.id).and_then(|call| {
+                self.check_reads(&actor.message.id, call, "&self")?;
                 actor.message.signature(call, &call["request"], &schemas[REQUEST_TYPES]).map(drop)
             })
         } else {
@@ -71,14 +72,12 @@ impl ProxyRoute {
         let methods = if listed.is_empty() { &[Method::POST][..] } else { listed };
         let sends =
             methods.iter().any(|it| matches!(target.action(it), EntityAction::Ask | EntityAction::Start));
-        let only_reads = self.is_strict && scope.is_none() && methods.iter().any(Method::is_safe);
-        let lacks_body = only_reads && methods.iter().all(|it| matches!(*it, Method::GET | Method::HEAD));
+        let lacks_body =
+            self.is_strict && sends && methods.iter().all(|it| matches!(*it, Method::GET | Method::HEAD));
+        self.check_reads(id, call, "&Live<Self>")?;
         Err(match (scope, body["required"][0].as_str()) {
             _ if sends && call["takes_caller"] == true && matches!(self.authentication, Authentication::None) => {
                 format!("auth: {id} takes its caller: set another auth than \"none\"")
-            }
-            _ if only_reads && call["may_write"] == true => {
-                format!("methods: {id} may write, and GET only reads: write [\"POST\"], or let the method take &Live<Self>")
             }
             (Some(RunScope::Unstated), _) if kind["is_for_gateway"] == true => {
                 "to.run: it is open whose runs the route reaches: set per_caller, or exact_run to keep existing ids".to_owned()
@@ -91,6 +90,14 @@ impl ProxyRoute {
             }
             _ => return Ok(()),
         })
+    }
+
+    fn check_reads(&self, id: &str, call: &Value, receiver: &str) -> Result<(), String> {
+        if self.is_strict && call["may_write"] == true && self.matcher.methods.iter().any(Method::is_safe) {
+            let mend = format!("write [\"POST\"], or let the method take {receiver}");
+            return Err(format!("methods: {id} may write, and GET only reads: {mend}"));
+        }
+        Ok(())
     }
 
     /// The kind to which a target passes `{client}`, and the issuer of those names.

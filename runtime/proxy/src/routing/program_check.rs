@@ -21,7 +21,8 @@ const PROBLEMS_MAX: usize = 20;
 /// Checks strict routes to the kinds that this node hosts. Other hosts may start later.
 pub(super) fn at_start(node: &Node, table: &RouteTable) -> Checked<()> {
     targets(table).filter(|(route, _)| route.is_strict).try_for_each(|(route, to)| {
-        let schemas = to.target.kind().and_then(|kind| node.reach_pools().hosted_schemas(kind));
+        let schemas =
+            to.target.kind().and_then(|kind| node.reach_pools().hosted_schemas(kind, route.json_form()));
         schemas.map_or(Ok(()), |it| route.check_program(to, &it))
     })
 }
@@ -64,6 +65,7 @@ fn targets(table: &RouteTable) -> impl Iterator<Item = (&ProxyRoute, &WeightedTa
 
 /// In the order of [`targets`].
 async fn schemas(node: &Node, table: &RouteTable) -> Vec<Option<Arc<Value>>> {
-    let fetches: Vec<_> = targets(table).map(|(_, to)| fetch(node, &to.target)).collect();
+    let fetches: Vec<_> =
+        targets(table).map(|(route, to)| fetch(node, &to.target, route.json_form())).collect();
     join_all(fetches).await
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use serde_json::Value;
 use synod::Node;
+use synod::wire::JsonForm;
 use synod_discovery::registry::Registry;
 use tokio::time::timeout;
 
@@ -23,12 +24,12 @@ const ACTOR_TIMEOUT: Duration = Duration::from_secs(1);
 const ACTORS_MAX: usize = 3;
 
 /// `None` if no host answers, and for a target without types.
-pub(crate) async fn fetch(node: &Node, target: &RouteTarget) -> Option<Arc<Value>> {
+pub(crate) async fn fetch(node: &Node, target: &RouteTarget, form: JsonForm) -> Option<Arc<Value>> {
     if let RouteTarget::Actor(actor) = target {
-        return Box::pin(of_actor(node, actor)).await.map(Arc::new);
+        return Box::pin(of_actor(node, actor, form)).await.map(Arc::new);
     }
     let kind = target.kind()?;
-    node.reach_pools().recent_schemas(kind, MAX_AGE).await
+    node.reach_pools().recent_schemas(kind, form, MAX_AGE).await
 }
 
 /// Checks the arguments of a message, and removes the fields that are no parameters.
@@ -47,7 +48,8 @@ pub(super) async fn guard(
     let failure = |status, cause, reason: &str| {
         ProxyError::new(status, cause, format_args!("the message {} failed: {reason}", rule.id))
     };
-    let schemas = Box::pin(fetch(call.node, &call.route.targets[call.position].target)).await.or(known);
+    let target = &call.route.targets[call.position].target;
+    let schemas = Box::pin(fetch(call.node, target, call.route.json_form())).await.or(known);
     let schemas =
         schemas.ok_or_else(|| failure(StatusCode::SERVICE_UNAVAILABLE, "unavailable", "no host answers"))?;
     *kept.lock() = Some(schemas.clone());
@@ -73,7 +75,7 @@ pub(super) async fn guard(
     Ok(())
 }
 
-async fn of_actor(node: &Node, target: &ActorTarget) -> Option<Value> {
+async fn of_actor(node: &Node, target: &ActorTarget, form: JsonForm) -> Option<Value> {
     let list = Registry::of(node).map(|registry| registry.instances(&target.name));
     let mut actors: Vec<_> = list
         .iter()
@@ -90,7 +92,7 @@ async fn of_actor(node: &Node, target: &ActorTarget) -> Option<Value> {
         );
     }
     for actor in actors {
-        if let Ok(Some(schemas)) = timeout(ACTOR_TIMEOUT, node.system().request_schemas(&actor)).await {
+        if let Ok(Some(schemas)) = timeout(ACTOR_TIMEOUT, node.system().request_schemas(&actor, form)).await {
             return Some(schemas);
         }
     }

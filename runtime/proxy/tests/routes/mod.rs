@@ -8,6 +8,7 @@ mod fit;
 mod gateway;
 mod health;
 mod identity;
+mod json;
 mod key_sets;
 mod limits;
 mod live;

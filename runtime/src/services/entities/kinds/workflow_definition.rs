@@ -18,7 +18,7 @@ use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflow_steps::options::WorkflowOptions;
 use crate::services::entities::workflow_steps::pending::SharedScope;
 use crate::services::entities::workflow_steps::step_record::StepResult;
-use crate::wire::{DecodeError, Rewriter, Schema};
+use crate::wire::{DecodeError, JsonCodec, Rewriter, Schema};
 
 /// A function that runs. It gives its result, or the reason why that cannot be stored.
 pub(crate) type WorkflowFuture = LocalBoxFuture<'static, Result<StepResult, String>>;
@@ -34,6 +34,8 @@ pub struct WorkflowDefinition {
     pub(crate) types: CallTypes,
     /// An object with the name of each signal as a key, if all are known.
     pub(crate) signals: Option<Value>,
+    pub(crate) json_input: Arc<JsonCodec>,
+    pub(crate) json_result: Arc<JsonCodec>,
     /// Reads the arguments, and runs none of the function's code yet.
     pub(crate) begin: Arc<BeginFn>,
 }
@@ -62,6 +64,8 @@ impl WorkflowDefinition {
             takes_caller: Schema::has_caller(M::describe),
             types: CallTypes::of::<M>(),
             signals: None,
+            json_input: Arc::new(JsonCodec::of::<M>()),
+            json_result: Arc::new(JsonCodec::of::<M::Result>()),
             rewriter: Rewriter::of::<M>(),
             begin: Arc::new(begin),
         }
