@@ -190,5 +190,5 @@ impl Drop for RulesGuard<'_> {
 }
 
 fn with_state<T>(access: impl FnOnce(&mut RequestState) -> T) -> Option<T> {
-    with_rules_slot(|slot| slot.as_mut()?.downcast_mut().map(access))
+    with_rules_slot(|slot| slot.as_mut()?.downcast_mut::<RequestState>().map(access))
 }

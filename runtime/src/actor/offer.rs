@@ -138,5 +138,5 @@ impl MailboxLimits {
 
 /// Whether an interface is one by which nodes serve each other.
 pub(crate) const fn is_of_the_node(interface: &str) -> bool {
-    matches!(interface.as_bytes().first_chunk(), Some(b"synod."))
+    matches!(interface.as_bytes().first_chunk::<6>(), Some(b"synod."))
 }

@@ -2,7 +2,6 @@
 //!
 //! The entity's id may contain slashes, so the workflow's id is the last segment, and all other names are in the query.
 
-use std::pin::pin;
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
@@ -35,7 +34,7 @@ pub(crate) async fn start(
     let (wait, _place) = admit_wait(&query, &state)?;
     let input = message_of(&request, payload, &state, deadline).await?;
     let _ticket = state.admit("start", deadline).await?;
-    match converted(&name, pin!(workflow.clone().deadline(deadline.left()).start(&name, input.clone())))
+    match converted(&name, Box::pin(workflow.clone().deadline(deadline.left()).start(&name, input.clone())))
         .await?
     {
         Err(WorkflowError::Ask(error)) if error.cause == Cause::Decode => {
@@ -79,7 +78,7 @@ pub(crate) async fn signal(
     let (workflow, name) = (named(&request, &state, deadline).await?, required(&query, "signal")?);
     let value = message_of(&request, payload, &state, deadline).await?;
     let _ticket = state.admit("signal", deadline).await?;
-    converted(&name, pin!(workflow.deadline(deadline.left()).signal(&name, value)))
+    converted(&name, Box::pin(workflow.deadline(deadline.left()).signal(&name, value)))
         .await?
         .map_err(HttpError::from)?;
     Ok(accepted())

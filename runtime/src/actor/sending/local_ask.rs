@@ -30,7 +30,7 @@ pub(crate) fn ask_ruled(
     let (RuledCall { rules, message, mut body }, interface) = (call, to.interface);
     let UntypedEntry { ask, ruled, .. } =
         to.mailbox.offer.interfaces[usize::from(interface)].named_asks[message as usize].clone();
-    let refuse = |refusal: CallRefusal| Box::pin(ready(Ok(refusal.to_answer())));
+    let refuse = |refusal: CallRefusal| Box::pin(ready(Ok::<_, AskError>(refusal.to_answer())));
     if rules.is_read_only() && !ruled.as_ref().is_some_and(|it| it.is_reading) {
         let reason = "this request may only read, and the method neither takes `&self` nor is in `reads(…)`";
         return refuse(CallRefusal::new(Cause::Denied, reason));

@@ -147,10 +147,10 @@ fn changed(json: &[u8], reading: &JsonReading, value: &dyn Encodable) -> Option<
         out.extend_from_slice(&match part {
             StoredPart::Scalar(scalar) => encode_body(&scalar),
             StoredPart::Bytes(bytes) => encode_body(&Bytes::from(bytes)),
-            StoredPart::MapHeader(length) => map_header(length as usize).into(),
+            StoredPart::MapHeader(length) => Bytes::from(map_header(length as usize)),
             StoredPart::Nothing => Bytes::new(),
             StoredPart::Binary => {
-                Bytes::copy_from_slice(forms.get(&json[place]).filter(|it| !it.is_empty())?)
+                Bytes::copy_from_slice(forms.get(&json[place]).copied().filter(|it| !it.is_empty())?)
             }
         });
     }
