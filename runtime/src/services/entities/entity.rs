@@ -20,7 +20,7 @@ use crate::services::entities::state_version::StateVersion;
 use crate::services::entities::strict::{is_error, is_strict};
 use crate::services::entities::turn_rows::TurnRows;
 use crate::services::entities::unique_ids::UniqueIds;
-use crate::wire::{Form, Unwritten, decode, encode_within, widen_header};
+use crate::wire::{Form, JsonAnswer, Unwritten, decode, encode_within, widen_header};
 
 /// Maximum size of an encoded event, and of the encoded state of an entity, in bytes. One message may change three times as much.
 pub const EVENT_BYTES_MAX: usize = 1 << 20;
@@ -73,6 +73,9 @@ pub trait Entity: Default + Serialize + DeserializeOwned + Send + 'static {
     note = "implement `Receive<{M}>` for it"
 )]
 pub trait Receive<M: RemoteMessage>: Entity {
+    #[doc(hidden)]
+    const IS_READING_METHOD: bool = false;
+
     /// Answers a message. The events that it persists take effect together or not at all, and the answer leaves once they are in the log of a
     /// majority. After a panic none of them takes effect.
     fn receive(entity: &mut Live<'_, Self>, message: M) -> M::Result;
@@ -128,6 +131,7 @@ pub(crate) struct EntityTurn {
     pub(crate) node: Option<AnyNode>,
     pub(crate) actions: Vec<EntityAction>,
     pub(crate) rows: TurnRows,
+    pub(crate) json_answer: Option<JsonAnswer>,
     /// Whether the entity is erased before the actions.
     pub(crate) is_erasure: bool,
     /// Whether it has returned an `Err` under the rules of a strict kind.
@@ -149,6 +153,7 @@ impl EntityTurn {
             node: None,
             actions: Vec::new(),
             rows: TurnRows::default(),
+            json_answer: None,
             is_erasure: false,
             is_refused: false,
             keeps_changes: false,

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use crate::address::stable_hash;
 use crate::error::Cause;
-use crate::services::entities::keys::decoding::{convert_prefix, decode_key};
+use crate::services::entities::keys::decoding::{convert_prefix, decode_key, shown_key};
 use crate::services::entities::keys::encoding::{KeyOrder, encode_key_in};
 use crate::services::entities::keys::parts::KeyError;
 use crate::wire::JsonTypeFn;
@@ -47,6 +47,7 @@ pub struct IndexDefinition {
     order: KeyOrder,
     keys: Arc<KeyFn>,
     convert: fn(&[u8]) -> Result<Vec<u8>, KeyError>,
+    show: fn(&[u8]) -> Option<Vec<u8>>,
 }
 
 /// The keys of one entity in one index, sorted and distinct.
@@ -78,6 +79,7 @@ impl IndexDefinition {
             order: KeyOrder::Unchecked,
             keys: Arc::new(keys),
             convert: convert_prefix::<X::Key>,
+            show: shown_key::<X::Key>,
         }
     }
 
@@ -105,6 +107,12 @@ impl IndexDefinition {
             return Err(failed(Cause::TooLarge, &rule));
         }
         Ok(keys)
+    }
+
+    /// A stored key, for JSON.
+    pub(crate) fn shown(&self, key: &[u8]) -> Option<Vec<u8>> {
+        let show = self.show;
+        catch_unwind(|| show(key)).ok()?
     }
 
     /// The stored form of the first parts of a key, as a caller has given them.

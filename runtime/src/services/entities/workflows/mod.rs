@@ -13,7 +13,7 @@ pub(crate) mod handle;
 mod operations;
 mod pauses;
 mod replay;
-mod scheduler;
+pub(crate) mod scheduler;
 mod signals;
 mod starts;
 pub(crate) mod stepping;
