@@ -19,7 +19,8 @@ const LEVELS: [(Capability, &str); 3] = [
     (
         Capability::FormatLevel3,
         "new keys for the calls of a workflow whose id is used again; \
-     retries of transactions over several pools after a change of their messages",
+     retries of transactions over several pools after a change of their messages; \
+     strict routes and their new keys",
     ),
 ];
 

@@ -57,7 +57,7 @@ pub(super) fn hash_at(position: u8, call: &TransactionCall, fingerprint: u64) ->
 
 pub(super) fn compare(calls: &[&TransactionCall], kept: &KeptAnswer, kinds: &Kinds) -> RetryMatch {
     let Ok(first) = decode::<Vec<KeptCall>>(&kept.request, usize::MAX) else {
-        return compare_fingerprint(calls, kept.fingerprint);
+        return compare_fingerprint(calls, kept);
     };
     let entities: Vec<u64> = calls.iter().map(|call| stable_hash(call.entity.as_bytes())).collect();
     let (mut order, mut unverified) = (Vec::new(), Vec::new());
@@ -115,16 +115,19 @@ fn may_follow(calls: &[&TransactionCall], order: &[usize], next: usize) -> bool 
 }
 
 /// Release 0.2.1 kept only the fingerprint, so this searches for an order that gives it.
-fn compare_fingerprint(calls: &[&TransactionCall], stored: u64) -> RetryMatch {
+fn compare_fingerprint(calls: &[&TransactionCall], kept: &KeptAnswer) -> RetryMatch {
     if !(1..=SEARCHED_MAX).contains(&calls.len()) {
-        return RetryMatch::Unrelated;
+        // With as many answers it may be a retry, which must not run again.
+        let reply = decode(kept.answer.as_deref().unwrap_or_default(), usize::MAX);
+        let may_repeat = matches!(reply, Ok(TransactionReply::Done(answers)) if answers.len() == calls.len());
+        return if may_repeat { RetryMatch::Different } else { RetryMatch::Unrelated };
     }
     let (mut hashes, mut order) = (Vec::new(), Vec::new());
     for call in calls {
         let body = fingerprint(&call.body);
         hashes.extend((0..calls.len()).map(|position| hash_at(position as u8, call, body)));
     }
-    if complete_order(calls, &hashes, stored, &mut order) {
+    if complete_order(calls, &hashes, kept.fingerprint, &mut order) {
         return RetryMatch::Same { order, unverified: Vec::new() };
     }
     RetryMatch::Unrelated
