@@ -188,7 +188,7 @@ fn resume_all(pool: &PoolClient<'_>, wanted: &ListArguments) -> Result<(), Failu
     })?;
     if gaps > 0 {
         return Err(Failure::new(
-            "some workflows may still be paused, as listed above: run the command again",
+            "some workflows may still be paused: remove the causes above, and run the command again",
         ));
     }
     if count == 0 && pool.form == Form::People { print("No workflow is paused.\n") } else { Ok(()) }

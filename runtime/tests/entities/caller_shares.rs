@@ -36,7 +36,7 @@ fn run(test: impl AsyncFnOnce(Arc<Entities>)) {
         let mut options = WorkflowOptions::default();
         options.calls_max = 80;
         let kinds = Kinds::default().entity::<Printer>().with_workflow_options("printer", options);
-        host(boot, kinds.with_keys_kept(KEPT).with_kept_answers_budget(1_000_000))
+        host(boot, kinds.with_keys_kept(KEPT).with_kept_answers_budget(960_000))
     };
     SimCluster::run(1, &["a"], start, async |cluster| {
         test(cluster.node("a").await.entities().unwrap()).await
@@ -45,7 +45,9 @@ fn run(test: impl AsyncFnOnce(Arc<Entities>)) {
 
 async fn stall(entities: &Entities, caller: &str, id: u32) -> Result<(), WorkflowError> {
     sleep(Duration::from_millis(10)).await;
-    let workflow = entities.workflow("printer", caller, &id.to_string()).in_share(CallerShare::of(caller));
+    let workflow = entities
+        .workflow("printer", caller, &id.to_string())
+        .in_share(CallerShare::of(caller).of_strict_route());
     workflow.start("printer.Stall", NO_FIELDS).await
 }
 
@@ -54,7 +56,7 @@ fn kept_answers_have_shares() {
     run(async |entities| {
         let print = async |caller: &str, key: u32| {
             let (key, entity) = (key.to_string(), ("printer", caller));
-            let key = (key.as_str(), Some(CallerShare::of(caller)));
+            let key = (key.as_str(), Some(CallerShare::of(caller).of_strict_route()));
             entities
                 .call_once_in_share(GatewayAccess::Member, entity, key, "printer.Print", NO_FIELDS, TIMEOUT)
                 .await
@@ -80,6 +82,12 @@ fn running_workflows_have_shares() {
             }
             assert_eq!(stall(&entities, caller, count).await, Err(WorkflowError::OverShare));
         }
+        let lenient = entities.workflow("printer", "hog", "other").in_share(CallerShare::of("hog"));
+        assert_eq!(
+            lenient.start("printer.Stall", NO_FIELDS).await,
+            Ok(()),
+            "neither kind nor route is strict"
+        );
         entities.workflow("printer", "ann", "0").kill().await.unwrap();
         assert_eq!(stall(&entities, "ann", 32).await, Ok(()));
     });

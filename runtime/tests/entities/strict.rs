@@ -65,6 +65,15 @@ impl Meter {
         Ok(vec![changed, flow.ask("ask", Self::at(flow.entity_id()).refuse(false)).await?])
     }
 
+    /// Continues at a signal, and then does as `outlast`.
+    pub(crate) async fn renew(flow: Workflow<Self>, is_first: bool) -> Result<bool, StepError> {
+        if !is_first {
+            return Self::outlast(flow).await;
+        }
+        flow.signal::<bool>("next", 3_600 * SECOND).await?;
+        flow.continue_as(Self::at(flow.entity_id()).renew(false)).await
+    }
+
     /// Gives whether a step runs after the cancel.
     pub(crate) async fn outlast(flow: Workflow<Self>) -> Result<bool, StepError> {
         let _cancelled = flow.sleep("wait", 3_600 * SECOND).await;
@@ -151,12 +160,18 @@ fn a_running_workflow_keeps_the_rules_of_its_start() {
     run(async |cluster| {
         for id in ["strict", "lenient"] {
             meter(&cluster).await.outlast().start(id).await.unwrap();
+            meter(&cluster).await.renew(true).start(&format!("{id} loop")).await.unwrap();
             IS_STRICT.set(!IS_STRICT.get());
             cluster.restart("a");
             let workflow = meter(&cluster).await.workflow::<MeterOutlast>(id);
             workflow.cancel().await.unwrap();
             assert_eq!(workflow.result().await, Ok(id == "lenient"));
         }
+        let continued = meter(&cluster).await.workflow::<MeterRenew>("lenient loop");
+        continued.signal("next", true).await.unwrap();
+        cluster.sleep(SECOND).await;
+        continued.cancel().await.unwrap();
+        assert_eq!(continued.result().await, Ok(false), "its next run is strict");
     });
 }
 

@@ -114,7 +114,7 @@ impl EntityRequest<'_> {
                 .await
                 .map_err(IdempotencyError::Ask),
             Some(key) => {
-                let key = (key.as_str(), Some(share_of(self.variables)));
+                let key = (key.as_str(), Some(share_of(self.call.route, self.variables)));
                 Box::pin(pool.call_once_in_share(access, entity, key, &rule.id, body, self.left())).await
             }
         };
@@ -175,7 +175,7 @@ impl EntityRequest<'_> {
         if let EntityAction::Signal(signal) = action {
             return workflow.signal(signal, self.message.clone()).await.map(|()| accepted()).map_err(failed);
         }
-        let workflow = workflow.in_share(share_of(self.variables));
+        let workflow = workflow.in_share(share_of(self.call.route, self.variables));
         workflow.start(start, with_caller(access, &self.message, self.variables)?).await.map_err(failed)?;
         if rule.wait.is_zero() {
             return Ok(accepted());
@@ -279,9 +279,10 @@ fn idempotency_key(route: &ProxyRoute, variables: Variables<'_>) -> Result<Optio
     Ok(Some(token_hash(&format!("{key}\n{client}\n{}", route.authentication.label()))))
 }
 
-fn share_of(variables: Variables<'_>) -> CallerShare {
+fn share_of(route: &ProxyRoute, variables: Variables<'_>) -> CallerShare {
     let address = || counted_address(variables.address).to_string();
-    CallerShare::of(&variables.identity.map_or_else(address, |identity| identity.principal.id()))
+    let share = CallerShare::of(&variables.identity.map_or_else(address, |identity| identity.principal.id()));
+    if route.is_strict { share.of_strict_route() } else { share }
 }
 
 fn over_share(error: &HttpError) -> ProxyError {

@@ -2,9 +2,12 @@
 
 use futures_util::future::join;
 use synod::prelude::*;
-use synod::services::entities::TransactionError;
+use synod::services::entities::{Resolution, ResolveError, TransactionError};
+use tokio::time::sleep;
 
-use super::accounts::{Lacks, id, run};
+use super::accounts::{Lacks, SECOND, id, run};
+use crate::entities::world::NAMES;
+use crate::sim_nodes::named;
 
 /// The shards of two accounts.
 const PAIRS: [(u32, u32); 3] = [(0, 0), (1, 2), (3, 1)];
@@ -78,5 +81,21 @@ fn a_parameter_with_a_default_does_not_count_in_any_pool() {
             assert_eq!(bank.transact(again).idempotent("key").await, expected);
         }
         assert_eq!((bank.vault().store(0).await, bank.open().await), (Ok(3), vec![]));
+    });
+}
+
+#[test]
+fn an_operator_cannot_commit_a_refusal_that_is_looking_for_its_key() {
+    run(7, |bank| async move {
+        let (ann, bob) = (bank.funded("ann", 1, 1).await, bank.funded("bob", 0, 1).await);
+        let (pools, delay) = (bank.core().reach_pools(), SECOND / 6);
+        assert_eq!(bank.open().await, []);
+        NAMES.iter().for_each(|name| bank.simulation.distance(&named("far"), &named(name), delay));
+        let messages = (bob.deposit(5), ann.withdraw(5), bank.vault().store(0));
+        let running = actix::spawn(bank.transact(messages).idempotent("key").into_future());
+        sleep(delay).await;
+        let id = pools.open_transactions().await.unwrap().remove(0).id;
+        assert_eq!(pools.resolve_transaction(&id, Resolution::Commit).await, Err(ResolveError::Refused));
+        assert_eq!(running.await.unwrap().unwrap_err().refusal(), Some(Lacks(4)));
     });
 }

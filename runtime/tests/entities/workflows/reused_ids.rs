@@ -34,6 +34,11 @@ impl Purchase {
         flow.continue_as(Self::at(flow.entity_id()).pay(keys)).await
     }
 
+    pub(crate) async fn prepay(flow: Workflow<Self>) -> Result<(), StepError> {
+        flow.call("charge", async |_| Ok(())).await?;
+        flow.sleep("ship", 5 * SECOND).await
+    }
+
     /// Gives the id of its child.
     pub(crate) async fn delegate(flow: Workflow<Self>) -> Result<String, StepError> {
         flow.child("child", Self::at("other").identify()).await
@@ -109,7 +114,13 @@ fn uses_are_counted_from_the_finish_of_an_upgrade() {
             };
             assert_eq!([key().await, key().await], [FIRST_KEY; 2]);
             assert!(node.fixes_awaiting_upgrade().concat().contains("whose id is used again"));
+            cluster.sleep(3 * SECOND).await;
+            let open =
+                node.entities_of::<Purchase>().unwrap().get("7").prepay().start("first").await.unwrap();
+            cluster.sleep(SECOND).await;
             node.finish_upgrade().await.unwrap();
+            open.result().await.unwrap();
+            assert_ne!(key().await, FIRST_KEY);
             assert_ne!(key().await, key().await);
         },
     );

@@ -163,7 +163,8 @@ impl FoundWorkflow {
                 "ready".clone_into(&mut step.state);
             }
             if let StepState::Child { entity, .. } = history.state_of(&step.name) {
-                step.result = json!({ "entity": entity, "id": self.name.key(history.run.generation, history.run.number, &step.name) });
+                let id = self.name.key(history.run.generation, history.run.number, &step.name);
+                step.result = json!({ "entity": entity, "id": id });
             }
         }
         let result = match &history.ended {

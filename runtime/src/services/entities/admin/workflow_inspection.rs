@@ -126,6 +126,9 @@ impl Entities {
                 Ok(()) => page.workflows.push(it),
                 // It was cancelled or killed meanwhile.
                 Err(WorkflowError::TooLate | WorkflowError::NotFound) => {}
+                Err(error @ WorkflowError::NeedsForce) => page
+                    .incomplete
+                    .push(format!("workflow {} of {}/{} stays paused: {error}", it.id, it.kind, it.entity)),
                 Err(error) => page.incomplete.push(format!(
                     "workflow {} of {}/{} may not be resumed: {error}",
                     it.id, it.kind, it.entity

@@ -75,6 +75,8 @@ impl Region {
             KEYED => {
                 let mut keyed: KeyedMessage = side_body(&call)?;
                 keyed.body = self.stored_message(entity, keyed.message, &keyed.body)?;
+                let method = self.host.kinds.exposures.ruled(kind_of(entity), keyed.message);
+                keyed.share.take_if(|_| method.is_some_and(|it| it.is_reading));
                 encode_body(&keyed)
             }
             _ if handler.is_some() && self.ruled.rules.is_read_only() => {

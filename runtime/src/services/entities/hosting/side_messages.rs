@@ -12,7 +12,7 @@ use crate::services::entities::messages::erasure::EraseEntity;
 use crate::services::entities::messages::gateway::RULED;
 use crate::services::entities::messages::idempotency::KeyedMessage;
 use crate::services::entities::messages::live::LIVE_ASK;
-use crate::services::entities::messages::workflows::{StepAsk, WorkflowRequest};
+use crate::services::entities::messages::workflows::{StepAsk, WorkflowOperation, WorkflowRequest};
 use crate::services::entities::name::{ID_BYTES_MAX, id_of};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::{EXPIRE, SideRecord};
@@ -69,8 +69,12 @@ impl Region {
     /// The side records that handling a message reads.
     pub(crate) fn side_records_of(name: &str, call: &EntityCall) -> Vec<String> {
         let names = match call.message {
-            REQUEST => side_body(call).map(|WorkflowRequest { id, .. }| {
-                [SideRecord::Open, SideRecord::Ended, SideRecord::Uses].map(|it| it.name(name, &id)).into()
+            REQUEST => side_body(call).map(|WorkflowRequest { id, operation, .. }| {
+                let mut names = vec![SideRecord::Open.name(name, &id), SideRecord::Ended.name(name, &id)];
+                if let WorkflowOperation::Start { .. } | WorkflowOperation::StartChild { .. } = operation {
+                    names.push(SideRecord::Uses.name(name, &id));
+                }
+                names
             }),
             KEYED => {
                 side_body(call).map(|KeyedMessage { key, .. }| vec![SideRecord::Answer.name(name, &key)])

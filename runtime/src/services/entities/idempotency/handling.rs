@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::error::Cause;
-use crate::services::entities::caller_shares::{KeptBudget, KeptShares};
+use crate::services::entities::caller_shares::{KEPT_ADVICE, KeptBudget, KeptShares, OVER_SHARE};
 use crate::services::entities::entity::millis;
 use crate::services::entities::kinds::registry::{EntityWork, Kinds};
 use crate::services::entities::messages::idempotency::{KeptAnswer, KeyedMessage, KeyedReply};
@@ -34,7 +34,7 @@ pub(crate) struct IdempotencyKeys {
 impl Kinds {
     /// Bytes that callers of the API gateway may have this host keep under idempotency keys and ids of workflows. Default 2 GiB.
     ///
-    /// Once half of it is used, a caller with more than a 256th gets status 429 for new keys and starts.
+    /// Once half of it is used, a caller with more than a 256th gets status 429 for new keys and starts. That needs a strict kind or route.
     #[must_use]
     pub fn with_kept_answers_budget(self, bytes: u64) -> Self {
         self.with_settings(Arc::new(KeptBudget(bytes)))
@@ -66,7 +66,9 @@ impl IdempotencyKeys {
                 turn.reply(keyed, SideTurn { answer: encode_body(&reply), changes: Vec::new(), after })
             );
         }
+        let share = share.filter(|it| it.applies(&turn.shard().kinds.settings, keyed.entity));
         if share.is_some_and(|share| KeptShares::of(&turn.shard().kinds.settings).is_exceeded(share)) {
+            turn.warn(keyed.entity, OVER_SHARE, KEPT_ADVICE);
             let answer = encode_body(&KeyedReply::OverShare);
             return Ok(turn.reply(keyed, SideTurn { answer, ..SideTurn::default() }));
         }

@@ -1,9 +1,10 @@
 //! The messages of transactions. Outboxes, receipts and histories store them by position, so add variants and fields only at the end.
 //!
 //! A chain or an intent with an idempotency key is stored with the names of its fields, so that release 0.2.1 ignores those that it lacks.
+//! So rename no field of them or of their parts.
 
 use actix::Message;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 use synod_protocols::shard::transaction::{ChainRank, OutboxTraffic};
@@ -11,7 +12,7 @@ use synod_protocols::shard::transaction::{ChainRank, OutboxTraffic};
 use crate::actor::number_of;
 use crate::error::Cause;
 use crate::services::entities::strict::is_error;
-use crate::wire::{Encodable, Form, WireId, encode_erased};
+use crate::wire::{Encodable, WireId, encode_named};
 
 /// A [`TransactionRequest`] from a caller.
 pub(crate) const TRANSACT: u32 = number_of("synod.transactions.Request");
@@ -148,6 +149,9 @@ pub(crate) struct ShardIntents {
     pub(crate) open: Vec<OpenTransaction>,
     /// Whether the outbox has a message of the one transaction.
     pub(crate) is_sending: bool,
+    /// Whether a handler has refused the one transaction.
+    #[serde(default)]
+    pub(crate) is_refused: bool,
 }
 
 /// The part of an undecided transaction in one shard.
@@ -205,10 +209,8 @@ impl TransactionReply {
 }
 
 /// Encodes a chain or an intent that has a key.
-pub(crate) fn encode_named(value: &dyn Encodable) -> Bytes {
-    let mut out = BytesMut::new();
-    encode_erased(value, Form::Named, &mut out).expect("a derived Serialize of plain data does not refuse");
-    out.freeze()
+pub(crate) fn encode_keyed(value: &dyn Encodable) -> Bytes {
+    encode_named(value, None).expect("a derived Serialize of plain data does not refuse")
 }
 
 pub(crate) const fn traffic_of(message: u32) -> OutboxTraffic {

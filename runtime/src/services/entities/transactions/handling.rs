@@ -12,7 +12,7 @@ use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::messages::transactions::{
     ANSWERS_BYTES_MAX, DECIDE, IntentDecision, KeySearch, LIMIT_MAX_MS, MESSAGES_MAX, PREPARE, PREPARE_LAST,
     REQUEST_BYTES_MAX, REQUEST_MARK, TRANSACT, TRANSACT_STEP, TransactionChain, TransactionKey,
-    TransactionReply, TransactionRequest, encode_named,
+    TransactionReply, TransactionRequest, encode_keyed,
 };
 use crate::services::entities::messages::workflows::{StepAsk, WorkflowOperation, request_to};
 use crate::services::entities::persistence::annotations::trace_of_sends;
@@ -231,9 +231,10 @@ impl Transactions {
             key,
             later: (next.entity.clone(), later.last().map(|last| last.entity.clone())),
             prepared_ms: now_ms(turn),
+            is_refused: chain.refusal.is_some(),
         };
         let message = if next.ranks_last { PREPARE_LAST } else { PREPARE };
-        let body = if chain.search.is_some() { encode_named(&chain) } else { encode_body(&chain) };
+        let body = if chain.search.is_some() { encode_keyed(&chain) } else { encode_body(&chain) };
         let passed = send(entity, OutboxMessage { to: next.entity.clone(), message, body });
         let mut changes = vec![stored.store(id), passed];
         let states = turns.iter().flat_map(|it| &it.changed.state);

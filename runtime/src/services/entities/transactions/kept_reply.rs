@@ -80,12 +80,14 @@ pub(super) fn earlier_reply(
         let may_compare = !chain.is_foreign && turn.shard().system.may_write_level_3();
         match compare(&all_calls(chain), &kept, turn.shard().kinds) {
             RetryMatch::Unrelated => {}
-            RetryMatch::Same { order, unverified }
-                if is_readable && (unverified.is_empty() || may_compare) =>
-            {
+            RetryMatch::Same { order, unverified } if is_readable => {
                 let reply = reordered(reply()?, &order).ok_or(Cause::Decode)?;
                 if unverified.is_empty() {
                     return Ok(Some(reply));
+                }
+                if !may_compare {
+                    // Its caller reports an unknown outcome. A conflict would advise a new key.
+                    return Ok(Some(TransactionReply::Failed(unverified[0].0, Cause::Unsupported.code())));
                 }
                 return Ok(Some(TransactionReply::IfRepeated(encode_body(&reply), unverified)));
             }

@@ -84,9 +84,9 @@ pub(crate) struct RunRecord {
     /// Whether the workflow took a caller when it got its input, so that no client has written that.
     #[serde(default)]
     pub(crate) has_verified_caller: bool,
-    /// Any but the first needs format level 3. A further field has to store it always.
-    #[serde(default, skip_serializing_if = "IdGeneration::is_first")]
-    pub(crate) generation: IdGeneration,
+    /// `None` if it started before format level 3. A further field has to store it always.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) generation: Option<IdGeneration>,
     /// The date of the entries that are applied next.
     #[serde(skip)]
     pub(crate) now_ms: u64,
@@ -149,7 +149,7 @@ impl WorkflowHistory {
         encode_body(&(self, &self.run, Vec::from_iter(self.steps.values().map(|step| &step.trail))))
     }
 
-    /// For a workflow that starts. Its continuations count on in the lower half of the nonce.
+    /// For a run that begins. Its continuations count on in the lower half of the nonce.
     pub(crate) const fn make_strict(&mut self) {
         self.nonce = STRICT_NONCE << 32 | self.nonce >> 33;
     }

@@ -20,12 +20,6 @@ pub(crate) struct IdGeneration {
     pub(crate) erased_ms: u64,
 }
 
-impl IdGeneration {
-    pub(crate) fn is_first(&self) -> bool {
-        *self == Self::default()
-    }
-}
-
 impl WorkflowName {
     /// `id` has no line feed.
     pub(crate) fn new(entity: &str, id: &str) -> Self {
@@ -55,10 +49,11 @@ impl WorkflowName {
     }
 
     /// The idempotency key of a step: 128 bits of SHA-256, so that no caller can choose an id with the key of another.
-    pub(crate) fn key(&self, generation: IdGeneration, run: u32, step: &str) -> String {
+    pub(crate) fn key(&self, generation: Option<IdGeneration>, run: u32, step: &str) -> String {
+        let IdGeneration { uses, erased_ms } = generation.unwrap_or_default();
         // No step's name has a tab.
         let run = match run {
-            _ if !generation.is_first() => format!("\t{run}\t{}\t{}", generation.uses, generation.erased_ms),
+            _ if uses > 0 || erased_ms > 0 => format!("\t{run}\t{uses}\t{erased_ms}"),
             0 => String::new(),
             _ => format!("\t{run}"),
         };
@@ -83,7 +78,7 @@ mod tests {
         assert_eq!((name.kind(), name.entity(), name.id()), ("order", "order/a\nb/c", "first"));
         assert_eq!(WorkflowName::of_record(&name.record(SideRecord::Runnable)), name);
         assert_eq!(
-            WorkflowName::new("order/7", "first").key(IdGeneration::default(), 0, "charge"),
+            WorkflowName::new("order/7", "first").key(None, 0, "charge"),
             "7062a2320c108c333f6ae40b599473ef"
         );
     }

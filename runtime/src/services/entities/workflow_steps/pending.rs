@@ -41,7 +41,7 @@ pub(crate) struct TaskScope {
     pub(crate) retry: RetryPolicy,
     /// How often the workflow has continued as new.
     pub(crate) run: u32,
-    pub(crate) generation: IdGeneration,
+    pub(crate) generation: Option<IdGeneration>,
     /// Whether its kind was strict when it started.
     pub(crate) is_strict: bool,
     pub(crate) resources: Arc<KindResources>,

@@ -189,9 +189,8 @@ impl Execution {
     /// A step is about to get a key, so the next workflow with this id needs other ones.
     pub(super) fn count_use(&mut self, env: &ExecutionEnv<'_>) {
         let generation = self.history.run.generation;
-        // A later generation proves the format level to a host that has not learned it yet.
-        if (env.counts_uses || !generation.is_first()) && !std::mem::replace(&mut self.is_counted, true) {
-            let uses = generation.uses.saturating_add(1).to_le_bytes();
+        if (env.counts_uses || generation.is_some()) && !std::mem::replace(&mut self.is_counted, true) {
+            let uses = generation.unwrap_or_default().uses.saturating_add(1).to_le_bytes();
             self.change(SideRecord::Uses, EntityAction::State(Bytes::copy_from_slice(&uses)));
         }
     }
@@ -205,6 +204,12 @@ impl Execution {
         self.change(SideRecord::Open, EntityAction::Delete);
         self.notes.clear();
         self.close_signals(env);
+        let WorkflowHistory { run, steps, .. } = &self.history;
+        let has_effect = !run.is_observed || run.number > 0 || steps.values().any(|it| it.trail.has_effect);
+        // It may have made its calls before the upgrade was finished.
+        if run.generation.is_none() && has_effect {
+            self.count_use(env);
+        }
         self.history.end(end, env.now_ms);
         self.tell_parent();
         let (record, kept_ms) =

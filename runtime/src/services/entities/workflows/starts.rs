@@ -3,7 +3,7 @@
 use synod_protocols::Outcome;
 
 use crate::error::Cause;
-use crate::services::entities::caller_shares::{CallerShare, KeptShares};
+use crate::services::entities::caller_shares::{CallerShare, KEPT_ADVICE, KeptShares, OVER_SHARE};
 use crate::services::entities::messages::workflows::{WorkflowOperation, WorkflowReply};
 use crate::services::entities::persistence::annotations::count_in;
 use crate::services::entities::persistence::erasure::ErasureTombstone;
@@ -51,7 +51,9 @@ impl Executions {
             }
             _ => return Ok(Err(WorkflowReply::NotFound)),
         };
-        if share.is_some_and(|share| self.is_exceeded(share, env)) {
+        let share = share.filter(|it| it.applies(env.settings, name.entity()));
+        if let Some(advice) = share.and_then(|share| self.excess(share, env)) {
+            turn.warn(name.entity(), OVER_SHARE, advice);
             return Ok(Err(WorkflowReply::OverShare));
         }
         if self.by_name.len() >= EXECUTIONS_MAX {
@@ -66,11 +68,14 @@ impl Executions {
         Ok(Ok(execution))
     }
 
-    fn is_exceeded(&self, share: CallerShare, env: &ExecutionEnv<'_>) -> bool {
+    /// The advice for the log, if the caller is above a share.
+    fn excess(&self, share: CallerShare, env: &ExecutionEnv<'_>) -> Option<&'static str> {
         let is_half_used = self.by_name.len() >= EXECUTIONS_MAX / 2
             || env.resources.calls.available_permits() <= env.workflows.options.calls_max / 2;
-        (is_half_used && env.resources.running.is_exceeded(share))
-            || KeptShares::of(env.settings).is_exceeded(share)
+        if is_half_used && env.resources.running.is_exceeded(share) {
+            return Some("if it needs so many running workflows, raise WorkflowOptions::calls_max");
+        }
+        KeptShares::of(env.settings).is_exceeded(share).then_some(KEPT_ADVICE)
     }
 }
 
@@ -82,7 +87,7 @@ fn start(
 ) -> Result<Execution, Unhandled> {
     let run = &mut history.run;
     run.generation = generation_of(turn, name, env)?;
-    run.is_observed |= !run.generation.is_first();
+    run.is_observed |= run.generation.is_some();
     run.has_verified_caller = env.workflows.takes_caller(&history.workflow);
     if run.has_verified_caller && !run.is_observed {
         turn.warn(name.entity(), "a workflow does not start", "its #[caller] needs `synod upgrade finish`");
@@ -106,9 +111,10 @@ fn generation_of(
     turn: &dyn ShardTurn,
     name: &WorkflowName,
     env: &ExecutionEnv<'_>,
-) -> Result<IdGeneration, Unhandled> {
+) -> Result<Option<IdGeneration>, Unhandled> {
     let uses = turn.record(&name.record(SideRecord::Uses))?.as_ref().map_or(0, count_in);
     let erasure = turn.shard().journal.inspect(|it| ErasureTombstone::find(it.table(), name.entity()));
-    let erased_ms = erasure.filter(|_| env.counts_uses || uses > 0).map_or(0, |it| it.erased_ms);
-    Ok(IdGeneration { uses, erased_ms })
+    let erased_ms = erasure.map_or(0, |it| it.erased_ms);
+    // A count proves the format level to a host that has not learned it yet.
+    Ok((env.counts_uses || uses > 0).then_some(IdGeneration { uses, erased_ms }))
 }
