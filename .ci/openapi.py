@@ -11,6 +11,8 @@ from pathlib import Path
 from sandbox import Sandbox, request, sandbox
 
 SAMPLE = Path(__file__).resolve().parent.parent / "samples/auction"
+TRIAL = "secret-of-this-check"
+SET_TRIAL = f"--set=login.trial_secret={TRIAL}"
 PYTHON_BIN = Path(sys.executable).parent
 # Not positive_data_acceptance: a method's own Err is a 400. Not negative_data_rejection: serde also reads a struct from an array.
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance,ignored_auth"
@@ -31,7 +33,7 @@ def main() -> None:
     auction, node_bin, seed = sys.argv[1:]
     with sandbox() as box:
         # Below the ports that the kernel gives out.
-        box.start("auction", [auction, "--port", str(random.randrange(20_000, 30_000, 10)), "--json"])
+        box.start("auction", [auction, "--port", str(random.randrange(20_000, 30_000, 10)), "--json", SET_TRIAL])
         try:
             address = box.until("the auction", lambda: gateway_of(box))
             cookie = place_bid(address)
@@ -59,9 +61,9 @@ def place_bid(address: str) -> str:
     headers = {"Origin": f"http://{address}", "Content-Type": "application/json"}
     item = {"title": "A clock", "category": "Clocks", "euros": 1, "seconds": 3600}
     script: list[tuple[str, object]] = [
-        ("POST /sign-in", {"name": "seller"}),
+        (f"POST /sign-in?trial={TRIAL}", {"name": "seller"}),
         ("PUT /api/lots/clock", {"item": item}),
-        ("POST /sign-in", {"name": "bidder"}),
+        (f"POST /sign-in?trial={TRIAL}", {"name": "bidder"}),
         ("PUT /api/me/names/first", {"name": "Bidder"}),
         ("PUT /api/lots/clock/bids/first", {"euros": 2}),
     ]

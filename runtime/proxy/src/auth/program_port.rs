@@ -36,7 +36,11 @@ pub struct SignedIn {
 /// A handler for the trial sign-in: `.post("/sign-in", trial_sign_in)`. It also answers `GET` and `DELETE`.
 #[boxed(local)]
 pub async fn trial_sign_in(node: Data<Node>, request: HttpRequest, body: Bytes) -> HttpResponse {
-    let answer = async { sign_in::answer(&node, head_of(&request)?, &body).await };
+    let answer = async {
+        let mut head = head_of(&request)?;
+        head.uri = request.uri().to_string().parse().unwrap_or_default();
+        sign_in::answer(&node, head, &body).await
+    };
     converted(answer.await.unwrap_or_else(error_response))
 }
 
@@ -59,7 +63,7 @@ impl SignedIn {
         self.identity.claims.has_scope(scope)
     }
 
-    /// Completes when the JWT expires, or a token of the file loses its right. End a stream of your own with it.
+    /// Completes when the JWT expires or its key is withdrawn, or a token of the file loses its right. End a stream of your own with it.
     pub fn ended(&self) -> impl Future<Output = ()> + use<> {
         self.end.0.clone()
     }
@@ -72,6 +76,8 @@ impl SignedIn {
             std::future::poll_fn(move |task| cutoff.poll_reached(task).map(drop)).boxed_local().shared(),
         );
         request.extensions_mut().insert(end.clone());
+        // Its live reads count towards this caller's share.
+        request.extensions_mut().insert(identity.principal.clone());
         Ok(Self { identity, end })
     }
 }

@@ -1,6 +1,7 @@
 //! Verifies JSON Web Tokens (RFC 7519). The key decides which algorithms are valid, never the token (RFC 8725 §3.1).
 
 use std::fmt;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -11,7 +12,7 @@ use parking_lot::Mutex;
 use crate::login::claims::Claims;
 use crate::login::cookie::TokenCookie;
 use crate::login::fetched_keys::{FetchedKeys, KeySource};
-use crate::login::jwt_keys::JwtKey;
+use crate::login::jwt_keys::{JwtKey, KEYS_MAX, KeyHash};
 use crate::login::ring_provider;
 
 const DEFAULT_LEEWAY: Duration = Duration::from_secs(30);
@@ -67,12 +68,15 @@ impl JwtIssuer {
         Self { label: format!("jwt.{name}"), issuer: issuer.to_owned(), cookie, keys, validation }
     }
 
-    /// The claims of a valid token. It waits only if the token's key has to be fetched.
-    pub(crate) async fn verify(&self, token: &str) -> Result<Claims, JwtRefusal> {
+    /// The claims of a valid token, and the key that has signed it. It waits only if the token's key has to be fetched.
+    pub(crate) async fn verify(&self, token: &str) -> Result<(Claims, KeyHash), JwtRefusal> {
         let header = decode_header(token).map_err(|_| JwtRefusal::Invalid("it is no signed JWT"))?;
         // RFC 7515 §4.1.11.
         if header.crit.is_some() {
             return Err(JwtRefusal::Invalid("it has critical extensions"));
+        }
+        if header.typ.as_deref().is_some_and(has_other_purpose) {
+            return Err(JwtRefusal::Invalid("its typ is not that of an access or ID token"));
         }
         let verified = match &self.keys {
             IssuerKeys::Written(keys) => self.verify_with(keys, &header, token),
@@ -99,19 +103,40 @@ impl JwtIssuer {
         end.saturating_sub(UNIX_EPOCH.elapsed().unwrap_or_default())
     }
 
-    /// Why its keys may be outdated.
-    pub(crate) fn problem(&self) -> Option<String> {
-        let IssuerKeys::Fetched { keys, .. } = &self.keys else { return None };
-        Some(format!("cannot fetch the jwks_url of [{}], {}", self.label, keys.lock().as_ref()?.problem()?))
+    /// Completes when a fetch shows that the issuer has withdrawn this key.
+    pub(crate) async fn withdrawn(&self, key: KeyHash) {
+        match self.fetched() {
+            Some(keys) => keys.withdrawn(key).await,
+            None => pending().await,
+        }
     }
 
-    fn verify_with(&self, keys: &[JwtKey], header: &Header, token: &str) -> Result<Claims, &'static str> {
+    /// Why its keys may be outdated.
+    pub(crate) fn problem(&self) -> Option<String> {
+        Some(format!(
+            "cannot fetch keys from the jwks_url of [{}], {}",
+            self.label,
+            self.fetched()?.problem()?
+        ))
+    }
+
+    fn fetched(&self) -> Option<Arc<FetchedKeys>> {
+        let IssuerKeys::Fetched { keys, .. } = &self.keys else { return None };
+        keys.lock().clone()
+    }
+
+    fn verify_with(
+        &self,
+        keys: &[JwtKey],
+        header: &Header,
+        token: &str,
+    ) -> Result<(Claims, KeyHash), &'static str> {
         ring_provider::install();
         let mut validation = self.validation.clone();
-        for key in keys.iter().filter(|key| is_named(key, header)) {
+        for key in keys.iter().filter(|key| is_named(key, header)).take(KEYS_MAX) {
             validation.algorithms.clone_from(&key.algorithms);
             let error = match decode(token, &key.key, &validation) {
-                Ok(data) => return Ok(data.claims),
+                Ok(data) => return Ok((data.claims, key.hash)),
                 Err(error) => error,
             };
             return Err(match error.kind() {
@@ -126,6 +151,14 @@ impl JwtIssuer {
         }
         Err(BAD_SIGNATURE)
     }
+}
+
+/// An issuer signs other tokens with the same keys, such as `logout+jwt` (RFC 8725 §3.11). Plain words such as `JWT` name no purpose.
+fn has_other_purpose(typ: &str) -> bool {
+    let typ = typ.to_ascii_lowercase();
+    let is_login =
+        |name: &str| name.split(['/', '-', '_', '.']).any(|it| matches!(it, "at" | "access" | "id"));
+    typ.contains("refresh") || typ.split_once('+').is_some_and(|(name, _)| !is_login(name))
 }
 
 fn is_named(key: &JwtKey, header: &Header) -> bool {

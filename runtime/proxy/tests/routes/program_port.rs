@@ -68,6 +68,7 @@ fn places(root: &Path, ports: &Ports) -> Vec<Place> {
 async fn start(place: &Place, settings: &[&str]) -> Running {
     let usual = [
         "login.trial=true",
+        "login.trial_secret=secret-of-the-test",
         "members.voters=[\"node-1\"]",
         "listen.app=127.0.0.1:0",
         "proxy.listen=127.0.0.1:0",
@@ -94,7 +95,8 @@ async fn a_trial_cookie_and_the_files_are_the_same_at_both_ports_of_all_nodes() 
     let places = places(root.path(), &ports);
     let first = start(&places[0], &["proxy.listen=0.0.0.0:0"]).await;
     let second = start(&places[1], &["listen.app=0.0.0.0:0"]).await;
-    let cookie = cookie_of(&request(first.own, "POST /sign-in", &[LOCAL], NAME).await);
+    let cookie =
+        cookie_of(&request(first.own, "POST /sign-in?trial=secret-of-the-test", &[LOCAL], NAME).await);
     assert_eq!(request(second.gateway, "GET /me", &[LOCAL, &cookie], "").await.status, 200);
     assert_eq!(request(first.own, "GET /who", &[LOCAL, &cookie], "").await.json, "synod:trial <b>Zoë 0");
     let forwarded = request(first.own, "GET /who", &[LOCAL, &cookie, "x-forwarded-proto: https"], "").await;
