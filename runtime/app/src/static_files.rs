@@ -13,6 +13,9 @@ use crate::app::App;
 use crate::http::{HttpError, HttpResult};
 use crate::startup::Step;
 
+/// The client for browsers, which `docs/guide/browser-client.md` describes.
+const CLIENT: (&str, &[u8]) = ("synod.js", include_bytes!("../browser/synod.js"));
+
 /// The files of [`App::files`]. [`embed_files!`](crate::embed_files) makes them from a folder.
 pub struct StaticFiles(Vec<StaticFile>);
 
@@ -70,11 +73,12 @@ pub async fn static_file(
 }
 
 impl StaticFiles {
-    /// The name of each file, such as `images/logo.svg`, and its content.
+    /// The name of each file, such as `images/logo.svg`, and its content. It adds `synod.js`, unless a file has that name.
     #[must_use]
     pub fn new(files: &[(&'static str, &'static [u8])]) -> Self {
         let mut files: Vec<_> = files
             .iter()
+            .chain(files.iter().all(|(name, _)| *name != CLIENT.0).then_some(&CLIENT))
             .map(|&(name, content)| StaticFile { name, content, hash: stable_hash(content) })
             .collect();
         files.sort_unstable_by_key(|file| file.name);

@@ -20,9 +20,9 @@ impl ReadFailure {
         matches!(self.status, 503 | 504)
     }
 
-    /// Whether it may pass with a deploy, or with a burst of requests.
+    /// Whether it may pass with a deploy, with a burst of requests, or with another cookie.
     pub(super) fn may_pass_later(&self) -> bool {
-        matches!(self.status, 429 | 502) || self.cause == "bad_message"
+        matches!(self.status, 401 | 403 | 429 | 502) || self.cause == "bad_message"
     }
 
     pub(super) fn event(&self, read: Option<&str>) -> String {
@@ -45,6 +45,7 @@ impl From<LiveReadError> for ReadFailure {
             LiveReadError::NotReadOnly => (502, "not_read_only"),
             LiveReadError::NotFollowable => (502, "not_followable"),
             LiveReadError::Restored => (410, "restored"),
+            LiveReadError::AboveShare => (429, "overloaded"),
             _ => (503, "overloaded"),
         };
         Self { status, cause, error: error.to_string().into() }

@@ -39,6 +39,8 @@ impl RouteHandler {
     }
 
     /// The stream also closes when the routes change, so that no reader keeps a right that they have withdrawn.
+    ///
+    /// `cutoffs` has that of each read, and then that of a shared connection.
     fn event_response(
         &self,
         routed: &RoutedRequest<'_>,
@@ -47,9 +49,12 @@ impl RouteHandler {
         cutoffs: Vec<Option<Cutoff>>,
     ) -> Response<Body> {
         let id = head.headers.get("last-event-id").map(HeaderValue::as_bytes);
+        let count = reads.len();
         let mut events = EventStream::new(reads, id, head.uri.query().unwrap_or_default());
-        for mut cutoff in cutoffs.into_iter().flatten() {
-            events.close_at(Box::pin(poll_fn(move |context| cutoff.poll_reached(context).map(drop))));
+        for (position, cutoff) in cutoffs.into_iter().enumerate() {
+            let Some(mut cutoff) = cutoff else { continue };
+            let end = poll_fn(move |context| cutoff.poll_reached(context).map(Into::into));
+            events.fail_at((position < count).then_some(position), Box::pin(end));
         }
         let (mut tables, own) = (self.routing.tables.subscribe(), routed.table.clone());
         events.close_at(Box::pin(async move { drop(tables.wait_for(|it| !Arc::ptr_eq(it, &own)).await) }));

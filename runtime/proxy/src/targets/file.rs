@@ -15,7 +15,9 @@ pub(crate) fn serve(
     name: &Template,
     variables: Variables<'_>,
 ) -> Result<Response<Body>, ProxyError> {
-    let files = node.service::<StaticFiles>().ok_or_else(|| {
+    let only_client =
+        || variables.head.uri.path().ends_with("/synod.js").then(|| StaticFiles::new(&[]).into());
+    let files = node.service::<StaticFiles>().or_else(only_client).ok_or_else(|| {
         ProxyError::new(StatusCode::BAD_GATEWAY, "no_files", "this program has no files: call App::files")
     })?;
     let head = variables.head;

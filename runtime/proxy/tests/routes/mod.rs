@@ -10,6 +10,7 @@ mod identity;
 mod key_sets;
 mod limits;
 mod live;
+mod live_shares;
 mod login;
 mod matching;
 mod messages;

@@ -106,6 +106,8 @@ pub use live::answer::LiveAnswer;
 pub use live::error::LiveReadError;
 #[doc(hidden)]
 pub use live::raw_read::RawLiveRead;
+#[doc(hidden)]
+pub use live::update::LiveUpdate;
 pub use live::typed_read::LiveRead;
 pub use messages::admin::FailedSend;
 pub use messages::admin::KindSummary;

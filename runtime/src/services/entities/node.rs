@@ -30,7 +30,6 @@ use crate::services::entities::hosting::region::HostContext;
 use crate::services::entities::indexes::host::IndexHost;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::live::questions::LiveQuestions;
-use crate::services::entities::memory_budget::MemoryBudget;
 use crate::services::entities::messages::interfaces::PLACEMENT_SERVER;
 use crate::services::entities::name::checked_name;
 use crate::services::entities::options::EntityOptions;
@@ -301,7 +300,8 @@ impl Node {
             (Pages::new(keys, store, self.metrics()), ShardGauges::register(self.metrics()));
         let quarantine = WorkQuarantine::start(self).await;
         pools.spawn(quarantine.clone().follow());
-        let upkeep = TableUpkeep::new(MemoryBudget::new(self.env()), self.metrics());
+        let budget = pools.feature_or_init(|| LiveQuestions::start(self)).budget.clone();
+        let upkeep = TableUpkeep::new(budget, self.metrics());
         self.add_service(upkeep.clone());
         pools.spawn(upkeep.clone().run(pages.clone()));
         let resources = Arc::new(HostResources { pages, upkeep, gauges, quarantine });

@@ -64,7 +64,8 @@ impl Region {
     }
 
     fn set_watch(&mut self, entity: &str, ask: &LiveAsk, encoded: Bytes, pages: PagesRead) -> LiveReply {
-        let Some(id) = self.watches.add(ask.watch, entity, self.names.next_u64()) else {
+        let bytes_max = self.host.budget.live_max();
+        let Some(id) = self.watches.add(ask.watch, entity, self.names.next_u64(), bytes_max) else {
             return LiveReply::Overloaded;
         };
         let era = (self.journal.inspect(|journal| journal.succession().tenure().0) / STRIDE) as u32;

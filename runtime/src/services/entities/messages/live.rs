@@ -36,6 +36,15 @@ pub(crate) struct WatchId {
     pub(crate) question: u64,
 }
 
+impl WatchId {
+    /// Set in `question` if each of its readers belongs to a client with many or large reads. Earlier releases take it as part of the number.
+    pub(crate) const HEAVY: u64 = 1 << 63;
+
+    pub(crate) const fn is_heavy(self) -> bool {
+        self.question & Self::HEAVY != 0
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 pub(crate) enum LiveReply {
     Answer {

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::node::Service;
+use crate::services::entities::messages::live::WatchId;
 use crate::services::entities::routing::locator::{KnownOwners, OwningThreads};
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::pool_sender::PoolSender;
@@ -15,7 +16,7 @@ pub struct Entities {
     /// For transactions across shards. Their answers take several commits, and must not delay other messages.
     chains: OnceLock<PoolSender>,
     /// For live reads, so that they wait for no write to another entity, and need no receipts.
-    live: OnceLock<PoolSender>,
+    live: [OnceLock<PoolSender>; 2],
     placements: Arc<PlacementStore>,
     owners: KnownOwners,
     threads: OwningThreads,
@@ -36,7 +37,7 @@ impl Entities {
             system: system.clone(),
             sender,
             chains: OnceLock::new(),
-            live: OnceLock::new(),
+            live: Default::default(),
             placements,
             owners: KnownOwners::default(),
             threads: OwningThreads::default(),
@@ -64,9 +65,16 @@ impl Entities {
         self.chains.get_or_init(|| PoolSender::new(&self.system, &self.placements, 1)).enqueue(envelope)
     }
 
-    /// As [`Entities::enqueue`], for a live read.
-    pub(crate) fn enqueue_live(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
-        self.live.get_or_init(|| PoolSender::new(&self.system, &self.placements, 2)).enqueue(envelope)
+    /// As [`Entities::enqueue`], for a live read. Heavy clients have their own queues, so that others do not wait behind them.
+    pub(crate) fn enqueue_live(
+        &self,
+        envelope: EntityEnvelope,
+        watch: WatchId,
+    ) -> Result<(), EntityEnvelope> {
+        let lane = usize::from(watch.is_heavy());
+        self.live[lane]
+            .get_or_init(|| PoolSender::new(&self.system, &self.placements, 2 + lane as u64))
+            .enqueue(envelope)
     }
 
     /// Queues an envelope for a shard of this pool, or gives it back because too many wait.
