@@ -43,13 +43,14 @@ const QUERY_BYTES_MAX = 7000;
 
 /** A call or live read that failed. */
 export class CallError extends Error {
+  /** A fixed word. It is "refused" for an `Err` of the method. */
+  cause = "";
   /** @param {number} status 0 without an answer. @param {any} body */
   constructor(status, body) {
     super(typeof body?.error === "string" ? body.error : `The request failed with status ${status}.`);
     this.status = status;
     /** @type {unknown} A sentence, or the `Err` of the method. */
     this.error = body?.error;
-    /** @type {string} A fixed word. It is "refused" for an `Err` of the method. */
     this.cause = body?.cause ?? (this.error !== undefined && !body.outcome ? "refused" : "other");
     /** @type {string | undefined} The part of the body that was refused. */
     this.field = body?.field;
