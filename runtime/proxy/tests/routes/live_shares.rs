@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
 use serde_json::json;
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
@@ -178,7 +179,14 @@ fn readers_that_have_stalled_hold_no_answers_beyond_their_share() {
     SimCluster::run(1, &["a"], start, async |cluster: SimCluster| {
         let sheet = cluster.node("a").await.entities_of::<Sheet>().unwrap().get("1");
         let mut stalled = Vec::from_iter((0..60).map(|tag| read_of(&sheet, tag, 1).into_stream()));
-        join_all(stalled.iter_mut().map(StreamExt::next)).await;
+        let (node, mut firsts) =
+            (cluster.node("a").await, FuturesUnordered::from_iter(stalled.iter_mut().map(StreamExt::next)));
+        firsts.next().await;
+        assert!(
+            !node.metrics().render().contains("synod_live_asks_total 60"),
+            "all answers were under way at once"
+        );
+        firsts.count().await;
         sheet.resize(30_000_usize).await.unwrap();
         cluster.sleep(Duration::from_secs(1)).await;
         // Another client shares each question for a moment.
@@ -204,7 +212,10 @@ fn a_heavy_client_of_a_large_node_leaves_half_of_a_small_host_to_others() {
         let firsts = join_all(reads.iter_mut().map(StreamExt::next)).await;
         assert!(firsts.iter().any(|it| matches!(it, Some(Err(LiveReadError::Overloaded)))));
         assert!(read_of(&sheet, 9_999, 2).into_stream().next().await.unwrap().is_ok());
+        let open = firsts.iter().rposition(|it| matches!(it, Some(Ok(_)))).unwrap();
+        reads.swap(open, 999);
         reads.truncate(1_000);
+        eventually("the host has room", async || gateway.metric("synod_live_watches") <= Some(1_001)).await;
         resize(gateway, "1", 1).await;
         assert!(reads[999].next().await.unwrap().is_ok(), "a heavy client gets changes too");
         drop(reads);

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::actor::EntityEnvelope;
@@ -16,7 +16,7 @@ use crate::services::entities::live::polling::polled_queue;
 use crate::services::entities::live::questions::{
     FinishedAsk, LiveQuestion, LiveQuestions, PolledQueue, QuestionKey,
 };
-use crate::services::entities::live::update::Freshness;
+use crate::services::entities::live::update::ReadFreshness;
 use crate::services::entities::messages::live::{LIVE_ASK, LiveAsk, LiveReply, WatchId};
 use crate::services::entities::name::kind_of;
 use crate::services::entities::routing::handle::Entities;
@@ -30,10 +30,18 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(60);
 /// After this time without an answer a question counts as retrying, and its readers as stale.
 const SLOW_AFTER: Duration = Duration::from_secs(5);
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(20);
+/// A first ask holds its permit at most so long, because its shard may have no host.
+const PERMIT_TIMEOUT: Duration = Duration::from_millis(500);
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1));
 
 /// Runs until the question is closed.
-pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, question: Arc<LiveQuestion>) {
+pub(super) async fn keep_current(
+    pools: Arc<Pools>,
+    all: Arc<LiveQuestions>,
+    question: Arc<LiveQuestion>,
+    first_asks: Option<Arc<Semaphore>>,
+) {
+    let mut permit = Box::pin(permit_of(first_asks, &question)).await;
     let (mut queue, mut pauses) = (None::<Arc<PolledQueue>>, pools.system.pauses(BACKOFF));
     let (mut is_retrying, mut unanswered_since, mut heavy_number) = (false, None, None);
     let mut set_retrying = |is: bool| {
@@ -47,11 +55,14 @@ pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, que
         // In a box, because most questions only wait.
         let reply = Box::pin(async {
             let degrading = async {
+                if let Some(_held) = permit.take() {
+                    sleep(PERMIT_TIMEOUT).await;
+                }
                 sleep_until(since + SLOW_AFTER).await;
                 set_retrying(true);
-                question.degrade(Freshness::Stale);
+                question.degrade(ReadFreshness::Stale);
                 sleep_until(since + UNREACHABLE_AFTER).await;
-                question.degrade(Freshness::Unreachable);
+                question.degrade(ReadFreshness::Unreachable);
                 pending().await
             };
             tokio::select! {
@@ -90,6 +101,18 @@ pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, que
     }
     set_retrying(false);
     queue.iter().for_each(|queue| queue.dropped.lock().extend(heavy_number.into_iter().chain([question.id])));
+}
+
+async fn permit_of(
+    first_asks: Option<Arc<Semaphore>>,
+    question: &LiveQuestion,
+) -> Option<OwnedSemaphorePermit> {
+    let first_asks = first_asks?;
+    tokio::select! {
+        biased;
+        permit = first_asks.acquire_owned() => permit.ok(),
+        () = question.closed() => None,
+    }
 }
 
 async fn ask(

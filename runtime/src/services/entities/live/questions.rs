@@ -18,7 +18,7 @@ use crate::node::{Node, Service};
 use crate::services::entities::live::answer::{LiveAnswer, LiveMemory};
 use crate::services::entities::live::error::LiveReadError;
 use crate::services::entities::live::shares::{ClientShares, ReaderCharge};
-use crate::services::entities::live::update::Freshness;
+use crate::services::entities::live::update::ReadFreshness;
 use crate::services::entities::memory_budget::MemoryBudget;
 use crate::services::entities::messages::live::WatchId;
 use crate::services::entities::name::EntityName;
@@ -93,7 +93,7 @@ struct QuestionState {
     /// When the last ask began.
     asked: u64,
     latest: Option<FinishedAsk>,
-    freshness: Freshness,
+    freshness: ReadFreshness,
     /// Each ask removes those that have left or are refused.
     readers: Vec<Weak<ReaderEntry>>,
     is_closed: bool,
@@ -108,7 +108,7 @@ struct ReaderEntry {
 pub(super) enum QuestionNews {
     /// With the time at which its ask ended.
     Answer(Arc<LiveAnswer>, u64),
-    Freshness(Freshness),
+    Freshness(ReadFreshness),
 }
 
 /// Its times are those of [`LiveQuestions::tick`].
@@ -258,7 +258,7 @@ impl LiveQuestion {
         let mut state = self.state.lock();
         // The earlier one has its JSON already.
         let equal = state.latest.take().map(|it| it.result).filter(|earlier| *earlier == ask.result);
-        let mut has_news = std::mem::take(&mut state.freshness) != Freshness::Current || equal.is_none();
+        let mut has_news = std::mem::take(&mut state.freshness) != ReadFreshness::Current || equal.is_none();
         ask.result = equal.unwrap_or(ask.result);
         let bytes = self.key.charged_bytes(ask.result.as_ref().ok());
         state.readers.retain(|reader| {
@@ -282,13 +282,22 @@ impl LiveQuestion {
     }
 
     /// Tells the readers that the entity does not answer.
-    pub(super) fn degrade(&self, freshness: Freshness) {
+    pub(super) fn degrade(&self, freshness: ReadFreshness) {
         let mut state = self.state.lock();
         if state.freshness < freshness {
             state.freshness = freshness;
             drop(state);
             self.answered.notify_waiters();
             self.changed.notify_waiters();
+        }
+    }
+
+    /// Completes when it is closed. Call it only before the first ask.
+    pub(super) async fn closed(&self) {
+        let changed = self.changed.notified();
+        let is_closed = self.state.lock().is_closed;
+        if !is_closed {
+            changed.await;
         }
     }
 
@@ -305,7 +314,7 @@ impl QuestionShare {
     pub(super) async fn wait(
         &self,
         is_wanted: impl Fn(&Arc<LiveAnswer>) -> bool,
-        known: Freshness,
+        known: ReadFreshness,
     ) -> Result<QuestionNews, LiveReadError> {
         loop {
             let next = {

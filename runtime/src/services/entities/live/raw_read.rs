@@ -17,7 +17,7 @@ use crate::services::entities::live::asking::{ASK_INTERVAL, keep_current};
 use crate::services::entities::live::error::LiveReadError;
 use crate::services::entities::live::questions::{LiveQuestions, QuestionKey, QuestionNews, QuestionShare};
 use crate::services::entities::live::shares::{LiveClient, ReaderCharge};
-use crate::services::entities::live::update::{Freshness, LiveUpdate};
+use crate::services::entities::live::update::{LiveUpdate, ReadFreshness};
 use crate::services::entities::name::{ID_BYTES_MAX, id_of, name_of};
 use crate::services::entities::principal::Principal;
 use crate::services::entities::routing::handle::Entities;
@@ -47,7 +47,7 @@ struct LiveReader {
     /// The time after which its next ask must have begun. The default is when it joins.
     since: Option<u64>,
     /// As it was last reported.
-    freshness: Freshness,
+    freshness: ReadFreshness,
     /// Those that are left of [`UNSUPPORTED_RETRIES`].
     retries: u32,
     /// When it last joined a question. Each page leads to a new one, so this paces a follower.
@@ -158,7 +158,7 @@ impl LiveReader {
                 self.read.advance(&answer);
                 self.share = answer.last.is_none().then_some(share);
                 (self.last, self.since) = (Some(answer.clone()), Some(ended));
-                (self.freshness, self.retries) = (Freshness::Current, UNSUPPORTED_RETRIES.0);
+                (self.freshness, self.retries) = (ReadFreshness::Current, UNSUPPORTED_RETRIES.0);
                 Ok(LiveUpdate::Answer(answer))
             }
             Ok(QuestionNews::Freshness(freshness)) => {
@@ -166,7 +166,7 @@ impl LiveReader {
                 Ok(freshness.update())
             }
             Err(LiveReadError::Unsupported) if self.retries > 0 => {
-                (self.retries, self.since, self.freshness) = (self.retries - 1, None, Freshness::Stale);
+                (self.retries, self.since, self.freshness) = (self.retries - 1, None, ReadFreshness::Stale);
                 sleep(UNSUPPORTED_RETRIES.1).await;
                 Ok(LiveUpdate::Stale)
             }
@@ -184,11 +184,11 @@ impl LiveReader {
         let pools = Pools::of(&system).ok_or(unreachable)?;
         let all = pools.feature::<LiveQuestions>().ok_or(unreachable)?;
         let charge = self.charge.get_or_insert_with(|| all.shares.charge(client.clone())).clone();
-        let (share, is_new) = all.join(key, self.since.unwrap_or_else(|| all.tick()), charge)?;
+        let (share, is_new) = all.join(key, self.since.unwrap_or_else(|| all.tick()), charge.clone())?;
         if is_new {
-            system
-                .core
-                .run(number_of(&key.entity) as usize, keep_current(pools, all, share.question.clone()));
+            let first_asks = charge.first_asks().filter(|_| self.last.is_none());
+            let task = keep_current(pools, all, share.question.clone(), first_asks);
+            system.core.run(number_of(&key.entity) as usize, task);
         }
         Ok(share)
     }

@@ -19,14 +19,14 @@ pub enum LiveUpdate {
 
 /// The state of a question, from best to worst.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Freshness {
+pub(super) enum ReadFreshness {
     #[default]
     Current,
     Stale,
     Unreachable,
 }
 
-impl Freshness {
+impl ReadFreshness {
     pub(super) const fn update(self) -> LiveUpdate {
         match self {
             Self::Current => LiveUpdate::Current,
