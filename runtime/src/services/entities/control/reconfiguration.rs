@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use synod_protocols::NodeId;
 use synod_protocols::raft::{Flaw, Role, Status};
 use synod_protocols::shard::{Placement, ShardPlace};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::join::join_all;
 use crate::services::entities::control::gauges::ShardGauges;
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::control::replica_health::is_impaired;
@@ -93,11 +93,14 @@ async fn hand_over(
     paces: &mut BTreeMap<u32, HandoverTiming>,
 ) -> bool {
     let (now, linked, mut attempts) = (Instant::now(), replicas.node.system().members(), Vec::new());
+    let unfit = replicas.host.placements.unfit();
     for led in led {
         let (place, Some(pace)) = (&placement.shards[led.shard as usize], paces.get_mut(&led.shard)) else {
             continue;
         };
-        let Some(to) = place.voters().next().filter(|to| led.may_hand_to(*to)) else { continue };
+        let Some(to) = place.voters().next().filter(|to| led.may_hand_to(*to) && !unfit.contains(to)) else {
+            continue;
+        };
         if now > pace.tried + RESET_AFTER {
             pace.wait = HANDOVER_DELAYS.0;
         }
