@@ -116,7 +116,8 @@ pub(super) fn serve(head: &str, test: impl AsyncFnOnce(&Gateway)) {
         host.host_pool("shelves", ["b"], Kinds::default().entity::<Shelf>(), options).await.unwrap();
         gateway.node.spawn("here", || Clerk(0)).await.unwrap();
         host.spawn("there", || Clerk(0)).await.unwrap();
-        gateway.apply(&format!("{head}\n{}", routes())).await;
+        // A strict `GET` to a method that writes cannot be stored, but a deploy can cause one.
+        synod_proxy::set_default_routes(&gateway.node, &format!("{head}\n{}", routes())).unwrap();
         eventually("the entity answers", async || gateway.send("GET /shelf/Peek", &[]).await.status == 200)
             .await;
         Box::pin(test(gateway)).await;
