@@ -38,11 +38,12 @@ async fn raw_read(
     target: &EntityTarget,
     variables: Variables<'_>,
 ) -> Result<RawLiveRead, ProxyError> {
-    let (id, body) = addressed(target, variables, Body::default()).await?;
+    let (id, body) = addressed(call, target, variables, Body::default()).await?;
     let (kind, message) = (target.kind.as_str(), target.message.id.as_str());
     let pool = &*pool_of(call, kind, Instant::now() + call.route.timeout).await?;
     let access = KindCall { call, pool, kind, message: Some(message) }.access().await?;
     let read = pool.live(kind, &id, message, with_caller(access, &body, variables)?);
+    let read = read.with_json(call.route.json_form());
     let read = if access.is_outsider() { read.for_outsider() } else { read };
     Ok(if target.live == Some(LiveMode::Follow) { read.following() } else { read })
 }

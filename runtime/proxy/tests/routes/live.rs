@@ -93,7 +93,7 @@ impl Source {
     }
 
     /// The name and data of the next event.
-    async fn next(&mut self) -> (String, Value) {
+    pub(super) async fn next(&mut self) -> (String, Value) {
         for _ in 0..3 {
             let block = self.wire.until("\n\n").await;
             let field = |name: &str| block.lines().find_map(|line| line.strip_prefix(name));

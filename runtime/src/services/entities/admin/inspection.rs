@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::Message;
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 use serde_json::Value;
 use synod_macros::boxed;
 use synod_transport::Role;
@@ -12,12 +12,12 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::actor::{Accepts, ActorRef, RemoteMessage, RemoteValue, number_of};
 use crate::error::Cause;
+use crate::join::join_all;
 use crate::services::entities::admin::reports::{
     CollectionReport, EntityReport, IdPage, InspectError, KindList, MessageContent, PendingMessage,
     RetryOutcome, ScheduledReminder,
 };
 use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;
-use crate::services::entities::json::json_of;
 use crate::services::entities::keys::json::key_to_json;
 use crate::services::entities::messages::admin::{
     AskEntity, AskIds, AskKinds, AskPending, KindSummary, MessageExcerpt, RetrySend, SendProgress,
@@ -27,6 +27,7 @@ use crate::services::entities::messages::interfaces::ShardApi;
 use crate::services::entities::name::checked_name;
 use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::routing::handle::Entities;
+use crate::wire::json::untyped::json_of;
 
 /// Maximum number of ids in a page.
 pub(crate) const PAGE_MAX: usize = 1_000;

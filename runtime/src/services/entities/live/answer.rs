@@ -5,11 +5,11 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 
 use crate::services::entities::collections::page::RowCursor;
-use crate::services::entities::json::json_of;
 use crate::services::entities::live::error::LiveReadError;
 use crate::services::entities::memory_budget::MemoryBudget;
 use crate::services::entities::turn_rows::PagesRead;
 use crate::telemetry::Gauge;
+use crate::wire::json::untyped::json_of;
 
 /// How the two variants of an encoded `Result` begin.
 const OK: &[u8] = b"\x81\xa2Ok";

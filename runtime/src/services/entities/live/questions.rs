@@ -23,6 +23,7 @@ use crate::services::entities::memory_budget::MemoryBudget;
 use crate::services::entities::messages::live::WatchId;
 use crate::services::entities::name::EntityName;
 use crate::telemetry::{Counter, Gauge};
+use crate::wire::JsonForm;
 
 /// About what a reader takes beside its message, and a question with its task.
 const READER_BYTES: usize = 1_000;
@@ -72,6 +73,7 @@ pub(super) struct QuestionKey {
     pub(super) is_foreign: bool,
     /// Whether the answer may be a `Result`.
     pub(super) is_fallible: bool,
+    pub(super) json: Option<JsonForm>,
     pub(super) follows: bool,
     pub(super) after: Option<Bytes>,
 }
