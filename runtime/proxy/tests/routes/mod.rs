@@ -12,6 +12,7 @@ mod json;
 mod key_sets;
 mod limits;
 mod live;
+mod live_shares;
 mod login;
 mod matching;
 mod messages;

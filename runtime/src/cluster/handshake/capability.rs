@@ -13,6 +13,8 @@ pub(crate) enum Capability {
     SortedRows = 3,
     /// Reads the formats of level 3, such as the counts of workflow ids.
     FormatLevel3 = 4,
+    /// Reports broken links, and keeps duties away from members that are fenced or cannot store.
+    Fences = 6,
 }
 
 impl Capability {
@@ -21,7 +23,8 @@ impl Capability {
         | Self::Pools.bit()
         | Self::FormatLevel1.bit()
         | Self::SortedRows.bit()
-        | Self::FormatLevel3.bit();
+        | Self::FormatLevel3.bit()
+        | Self::Fences.bit();
 
     pub(crate) const fn bit(self) -> u64 {
         1 << self as u32
