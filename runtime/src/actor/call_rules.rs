@@ -17,6 +17,7 @@ use crate::wire::{AnswerType, FieldError, JsonCodec, JsonForm, decode, encode_bo
 
 /// No MessagePack begins with it. It marks a refusal among answers, and a [`RuledCall`] among the messages to an actor.
 const MARK: &[u8] = &[0xC1];
+const NIL: &[u8] = &[0xC0];
 
 /// The rules of one request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,6 +109,12 @@ impl CallRules {
     pub(crate) fn check_write() -> Result<(), AskError> {
         let is_refused = Self::current().is_some_and(Self::is_read_only);
         if is_refused { Err(CallRefusal::of_write().reported()) } else { Ok(()) }
+    }
+
+    /// A safe request without a body must not write defaults, as a followed link would.
+    pub(crate) fn after_conversion(self, json: &[u8], stored: &[u8]) -> Self {
+        let is_filled_in = self.effect == CallEffect::Read && json == NIL && stored != NIL;
+        if is_filled_in { Self { effect: CallEffect::ReadOnly, ..self } } else { self }
     }
 
     pub(crate) fn is_read_only(self) -> bool {

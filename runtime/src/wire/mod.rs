@@ -46,7 +46,7 @@ pub use form::Form;
 pub use form::JsonForm;
 pub(crate) use frame_row::{FrameRow, FrameRows, SharedSlice};
 pub(crate) use json::answer::{AnswerType, JsonAnswer, encode_answer};
-pub(crate) use json::codec::{JsonCodec, JsonRefusal, decode_any_json};
+pub(crate) use json::codec::{JsonCodec, JsonRefusal, decode_any_json, marked_as_json};
 pub(crate) use json::untyped::widened;
 pub(crate) use json_schema::builder::SchemaBuilder;
 pub(crate) use json_schema::declared::JsonDirection;

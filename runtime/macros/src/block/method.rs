@@ -34,7 +34,7 @@ pub(super) struct Method {
     /// Whether it is an `async fn` of an entity. Its message starts it, and is not in the interface.
     pub(super) is_workflow: bool,
     pub(super) is_async: bool,
-    /// Whether it gets nothing by which it could change its actor or entity.
+    /// Whether it gets nothing by which it could change its actor or entity, and awaits no other.
     pub(super) is_reading: bool,
     /// Whether its return type names an error other than `StepError`, or none.
     pub(super) has_own_error: bool,
@@ -209,7 +209,7 @@ fn is_reading(signature: &Signature, deferred: Option<&Type>) -> bool {
         FnArg::Receiver(receiver) => receiver.mutability.is_none(),
         FnArg::Typed(typed) => !matches!(&*typed.ty, Type::Reference(it) if it.mutability.is_some()),
     };
-    signature.inputs.iter().all(is_shared) && deferred.is_none_or(|it| is_named(it, "ResponseFuture"))
+    signature.inputs.iter().all(is_shared) && signature.asyncness.is_none() && deferred.is_none()
 }
 
 fn parameter(target: Target, typed: &mut PatType) -> syn::Result<Parameter> {

@@ -198,7 +198,7 @@ impl EntityRequest<'_> {
             let (EntityTarget { kind, message, .. }, form) = (self.target, self.call.route.json_form());
             let result = pool_of(self.call, kind, self.until)
                 .await?
-                .json_result(kind, &message.id, form, stored)
+                .json_result(kind, self.id, &message.id, form, stored)
                 .await;
             value["result"] = result.and_then(|it| json_of(&it).ok()).ok_or_else(|| {
                 let message = "the workflow is done, but no host gives the JSON of its result";

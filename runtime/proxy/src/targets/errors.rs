@@ -76,7 +76,9 @@ pub(super) fn of_refusal(
     let ProxyError { status, cause, .. } = of_ask(refusal.error(), message);
     let (status, cause) = match refusal.error().cause {
         Cause::Denied if route.is_reader(variables) => (StatusCode::FORBIDDEN, "forbidden"),
-        Cause::Denied => (StatusCode::BAD_GATEWAY, "not_read_only"),
+        Cause::Denied if route.is_strict => (StatusCode::BAD_GATEWAY, "not_read_only"),
+        // It lacks a body.
+        Cause::Denied => (StatusCode::BAD_REQUEST, "bad_message"),
         _ => (status, cause),
     };
     let error =

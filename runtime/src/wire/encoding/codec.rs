@@ -12,7 +12,7 @@ use serde::ser::Error as _;
 use synod_transport::FrameWriter;
 
 use super::codec_error::{DecodeError, EncodeError, Unwritten};
-use super::exact::{Exact, LEFT_OUT};
+use super::exact::{Exact, LEFT_OUT, WITHOUT_MAPS};
 use super::gather::{Gathered, Gatherer, ValueSink, ValueWriter};
 use super::scan::check;
 use crate::wire::encoding::declaration::Declaration;
@@ -152,6 +152,15 @@ pub(crate) fn encode_named(value: &dyn Encodable, json: Option<JsonForm>) -> Opt
     let mut writer = ValueWriter { sink, room: usize::MAX, find: |_| None, exceeded: false, json };
     value.write_value(Form::Named, &mut writer).ok()?;
     Some(out.freeze())
+}
+
+/// Whether a value is a variant with content, or an option or newtype of one.
+pub(crate) fn is_variant(value: &dyn Encodable) -> bool {
+    let (mut out, (form, json)) = (BytesMut::new(), WITHOUT_MAPS);
+    let sink = ValueSink::Buffer(&mut out);
+    let _cut_off =
+        value.write_value(form, &mut ValueWriter { sink, room: 1, find: |_| None, exceeded: false, json });
+    out.first() == Some(&0x81)
 }
 
 /// Bytes that are written as they are.

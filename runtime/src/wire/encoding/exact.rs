@@ -17,6 +17,9 @@ pub(crate) const LEFT_OUT: &str = "a struct leaves out a field before others";
 /// The form of structs, and of the JSON that the bytes become, if any.
 pub(crate) type WrittenForm = (Form, Option<JsonForm>);
 
+/// Refuses maps, and writes structs as arrays. So only a variant begins like a map.
+pub(crate) const WITHOUT_MAPS: WrittenForm = (Form::Compact, Some(JsonForm::Loose));
+
 /// A serializer, or a part of one.
 pub(crate) struct Exact<S> {
     inner: S,
@@ -114,9 +117,16 @@ impl<S: Serializer> Serializer for Exact<S> {
         serialize_tuple(length: usize) -> SerializeTuple
         serialize_tuple_struct(name: &'static str, length: usize) -> SerializeTupleStruct
         serialize_tuple_variant(name: &'static str, index: u32, variant: &'static str, length: usize) -> SerializeTupleVariant
-        serialize_map(length: Option<usize>) -> SerializeMap
         serialize_struct(name: &'static str, length: usize) -> SerializeStruct
         serialize_struct_variant(name: &'static str, index: u32, variant: &'static str, length: usize) -> SerializeStructVariant
+    }
+
+    #[inline]
+    fn serialize_map(self, length: Option<usize>) -> Result<Self::SerializeMap, S::Error> {
+        if self.form == WITHOUT_MAPS {
+            return Err(S::Error::custom("it is a map"));
+        }
+        Ok(Exact::new(self.inner.serialize_map(length)?, self.form))
     }
 
     fn serialize_i128(self, value: i128) -> Result<S::Ok, S::Error> {

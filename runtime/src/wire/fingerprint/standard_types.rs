@@ -106,7 +106,7 @@ leaf!("socketv4": SocketAddrV4 => text!("socket-address", "{}"));
 leaf!("socketv6": SocketAddrV6 => text!("socket-address", "{}"));
 
 #[cfg(feature = "uuid")]
-leaf!("uuid": uuid::Uuid => text!("uuid", r#"{"type":"string","format":"hex","x-checked":true}"#));
+leaf!("uuid": uuid::Uuid => text!("uuid", r#"{"type":"string","format":"hex","x-length":16,"x-checked":true}"#));
 
 #[cfg(feature = "chrono")]
 const _: () = {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::wire::encoding::codec::{Encodable, encode_named};
+use crate::wire::encoding::codec::{Encodable, encode_named, is_variant};
 use crate::wire::fingerprint::json_type::JsonTypeFn;
 use crate::wire::fingerprint::schema::Wire;
 use crate::wire::form::JsonForm;
@@ -25,7 +25,7 @@ impl AnswerType {
         Self { is_std_result: T::IS_STD_RESULT, json_type: T::wire_json_type }
     }
 
-    /// Whether `Ok` and `Err` decide the status. Released routes also take them from an option, a newtype or another enum.
+    /// Whether `Ok` and `Err` in its schema decide the status. Released routes also take them from an option, a newtype or another enum.
     pub(crate) fn is_result(self, form: JsonForm) -> bool {
         self.is_std_result || (form == JsonForm::Loose && is_enum((self.json_type)()))
     }
@@ -35,6 +35,7 @@ impl AnswerType {
 pub(crate) fn encode_answer(answer: &dyn Encodable, json: Option<JsonAnswer>) -> Option<Bytes> {
     let Some((of, form)) = json else { return encode_named(answer, None) };
     let encoded = encode_named(answer, Some(form))?;
-    let is_data = (encoded.starts_with(OK) || encoded.starts_with(ERR)) && !of.is_result(form);
+    let is_result = || of.is_std_result || (form == JsonForm::Loose && is_variant(answer));
+    let is_data = (encoded.starts_with(OK) || encoded.starts_with(ERR)) && !is_result();
     Some(if is_data { [OK, &encoded].concat().into() } else { encoded })
 }

@@ -40,14 +40,14 @@ impl RequestSchema {
         if !self.is_buffered {
             return Some(json.clone());
         }
-        self.stored(&mut SchemaWalk::new(&self.types), &self.root, json, 0)
+        self.stored(&mut SchemaWalk::new(&self.types), &self.root, (&json[..], &json_of(json).ok()?), 0)
     }
 
     fn stored<'a>(
         &'a self,
         walk: &mut SchemaWalk<'a>,
         schema: &'a Value,
-        part: &[u8],
+        (part, value): (&[u8], &Value),
         depth: usize,
     ) -> Option<Bytes> {
         let (schema, is_strict) = (walk.resolved(schema), self.form == JsonForm::Strict);
@@ -56,10 +56,12 @@ impl RequestSchema {
             return Some(same());
         }
         if schema["anyOf"].is_array() {
-            let variant = walk.alternative(schema, &json_of(part).ok()?);
-            return self.stored(walk, variant, part, depth + 1);
+            let variant = walk.alternative(schema, value);
+            return self.stored(walk, variant, (part, value), depth + 1);
         }
-        let mut inner = |schema: &'a Value, part: &[u8]| self.stored(walk, schema, part, depth + 1);
+        let mut inner = |schema: &'a Value, part: &[u8], value: &Value| {
+            self.stored(walk, schema, (part, value), depth + 1)
+        };
         let scalar = |hint| scalar_of(hint, token).map_or_else(same, |it| encode_body(&it));
         Some(match (schema["type"].as_str().unwrap_or_default(), token) {
             ("object", Token::Array(_)) if is_strict => return None,
@@ -67,6 +69,7 @@ impl RequestSchema {
             ("string", Token::Text(text)) if schema["format"] == "hex" => text
                 .strip_prefix("0x")
                 .and_then(from_hex)
+                .filter(|bytes| schema["x-length"].as_u64().is_none_or(|it| it == bytes.len() as u64))
                 .map_or_else(same, |it| encode_body(&Bytes::from(it))),
             ("integer", _) => scalar(Hint::Integer),
             ("number", _) => scalar(Hint::F64),
@@ -74,7 +77,8 @@ impl RequestSchema {
                 let (mut edits, mut map) = (Vec::new(), map_header(length as usize));
                 let is_map = schema[PAIRS] == true && is_pairs(part);
                 for (at, item) in parts(part).enumerate() {
-                    let stored = inner(schema["prefixItems"].get(at).unwrap_or(&schema["items"]), item)?;
+                    let stored =
+                        inner(schema["prefixItems"].get(at).unwrap_or(&schema["items"]), item, &value[at])?;
                     if is_map {
                         parts(&stored).for_each(|half| map.extend_from_slice(half));
                     } else if stored != item {
@@ -88,18 +92,23 @@ impl RequestSchema {
                     (Vec::new(), schema.get(VALUES).unwrap_or(&schema["additionalProperties"]));
                 let names = schema.get(KEY).unwrap_or(&schema["propertyNames"]);
                 for (key, field) in entries(part).filter(|(key, _)| text(key) != Some(CALLER_FIELD)) {
-                    let name = text(key).unwrap_or_default();
+                    let Some(Token::Text(name)) = Tokens::new(key).take() else { continue };
                     let own = schema["properties"].get(schema[ALIASES][name].as_str().unwrap_or(name));
                     let number = scalar_of(Hint::Name, Token::Text(name)).filter(|_| has_scalar_keys(schema));
-                    let stored_key = number.map_or_else(|| inner(names, key), |it| Some(encode_body(&it)))?;
-                    for (old, new) in [(key, stored_key), (field, inner(own.unwrap_or(others), field)?)] {
+                    let stored_key = number
+                        .map_or_else(|| inner(names, key, &Value::from(name)), |it| Some(encode_body(&it)))?;
+                    for (old, new) in
+                        [(key, stored_key), (field, inner(own.unwrap_or(others), field, &value[name])?)]
+                    {
                         if new != old {
                             edits.push((old.as_ptr().addr(), Some(new)));
                         }
                     }
                 }
                 let object = Bytes::from(edited(part, edits));
-                elements(&schema["allOf"]).iter().try_fold(object, |object, more| inner(more, &object))?
+                elements(&schema["allOf"])
+                    .iter()
+                    .try_fold(object, |object, more| inner(more, &object, value))?
             }
             _ => same(),
         })

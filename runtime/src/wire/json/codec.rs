@@ -1,7 +1,7 @@
 //! [`JsonCodec`]: converts the values of one type by its own serde.
 //!
 //! A request changes only in the parts whose stored form differs. So equal requests stay equal, whatever their sets and defaults are,
-//! and fields that the type does not write stay in them.
+//! and fields that the type does not write stay in them. Only a part in an unusual spelling makes the type write the whole request.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,6 +18,7 @@ use crate::wire::encoding::codec::{Encodable, encode_body, encode_named};
 use crate::wire::encoding::json_reading::{JsonReading, StoredPart};
 use crate::wire::encoding::probe::{entries, is_map, map_header, text};
 use crate::wire::encoding::scan::{check_nesting, parts};
+use crate::wire::encoding::tokens::{Token, Tokens};
 use crate::wire::encoding::value_reader::ValueReader;
 use crate::wire::fingerprint::json_type::JsonTypeFn;
 use crate::wire::fingerprint::schema::Wire;
@@ -29,6 +30,10 @@ use crate::wire::json_schema::validation::{FieldError, REFUSED};
 /// Maximum memory of a value that is converted, and of a signal, in bytes. Their decoders have the same limits.
 const MEMORY_BYTES_MAX: usize = 512 << 20;
 const SIGNAL_BYTES_MAX: usize = 32 << 20;
+
+const TEXT_32: u8 = 0xDB;
+const ARRAY_32: u8 = 0xDD;
+const MAP_32: u8 = 0xDF;
 
 pub(crate) struct JsonCodec {
     decode: fn(&mut ValueReader<'_>) -> Result<Box<dyn Encodable>, Error>,
@@ -54,8 +59,14 @@ impl JsonCodec {
     }
 
     /// The JSON of a stored value. `None` if the type cannot read it.
-    pub(crate) fn write(&self, form: JsonForm, stored: &[u8]) -> Option<Bytes> {
-        catch_unwind(AssertUnwindSafe(|| encode_named(&*self.decoded(stored)?, Some(form)))).ok()?
+    pub(crate) fn write(&self, form: JsonForm, stored: &Bytes) -> Option<Bytes> {
+        let write = || {
+            let value = self.decoded(stored)?;
+            let json = encode_named(&*value, Some(form))?;
+            // The stored value may have fields that the type does not read.
+            Some(if json == encode_named(&*value, None)? { stored.clone() } else { json })
+        };
+        catch_unwind(AssertUnwindSafe(write)).ok()?
     }
 
     /// The stored form of some JSON.
@@ -90,7 +101,7 @@ impl JsonCodec {
             Ok(_) if reading.changes.borrow().is_empty() => Ok(json.clone()),
             Ok(value) => {
                 let stored = changed(json, &reading, &*value).filter(|it| self.decoded(it).is_some());
-                // For a spelling that the type reads but does not write, such as a UUID in capitals.
+                // For a spelling that the type reads but does not write, such as `0::1`.
                 let rewritten = || encode_named(&*value, None).filter(|_| !schema.has_unwritten_fields);
                 stored.or_else(rewritten).ok_or_else(String::new)
             }
@@ -103,6 +114,20 @@ impl JsonCodec {
     }
 }
 
+/// Gives JSON the longest header, which changes neither its value nor its fingerprint.
+///
+/// Only with it does [`decode_any_json`] prefer the forms of JSON. So a signal that an earlier release has stored keeps its meaning.
+pub(crate) fn marked_as_json(json: &Bytes) -> Bytes {
+    let mut tokens = Tokens::new(json);
+    let (marker, length, content) = match tokens.take() {
+        Some(Token::Text(text)) => (TEXT_32, text.len() as u32, text.as_bytes()),
+        Some(Token::Array(length)) => (ARRAY_32, length, tokens.unread()),
+        Some(Token::Map(length)) => (MAP_32, length, tokens.unread()),
+        _ => return json.clone(),
+    };
+    [&[marker][..], &length.to_be_bytes()[..], content].concat().into()
+}
+
 /// Reads a value that was stored before its type was known, as a signal is. It may be JSON of either form.
 pub(crate) fn decode_any_json<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     let mut value = None;
@@ -113,6 +138,13 @@ pub(crate) fn decode_any_json<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 fn try_forms(bytes: &[u8], decode: &mut dyn FnMut(&mut ValueReader<'_>) -> bool) {
     if DecodeRefusals::current().json_forms || check_nesting(bytes).is_err() {
         return;
+    }
+    if !matches!(bytes, [TEXT_32 | ARRAY_32 | MAP_32, ..]) {
+        let is_read =
+            catch_unwind(AssertUnwindSafe(|| decode(&mut ValueReader::new(bytes, SIGNAL_BYTES_MAX))));
+        if matches!(is_read, Ok(true)) {
+            return;
+        }
     }
     for form in [JsonForm::Loose, JsonForm::Strict] {
         let reading = JsonReading::new(form, bytes);
@@ -134,7 +166,7 @@ fn reader_of<'a>(bytes: &'a [u8], json: &'a JsonReading, budget: usize) -> Value
 fn changed(json: &[u8], reading: &JsonReading, value: &dyn Encodable) -> Option<Bytes> {
     let changes = reading.changes.take();
     let (readable, binary);
-    let (mut forms, mut out, mut copied) = (BTreeMap::new(), Vec::new(), 0);
+    let (mut forms, mut out, mut copied) = (BTreeMap::<&[u8], &[u8]>::new(), Vec::new(), 0);
     if changes.iter().any(|(_, part)| matches!(part, StoredPart::Binary)) {
         (readable, binary) = (encode_named(value, Some(JsonForm::Strict))?, encode_named(value, None)?);
         pair_forms(&readable, &binary, &mut forms);
@@ -150,7 +182,11 @@ fn changed(json: &[u8], reading: &JsonReading, value: &dyn Encodable) -> Option<
             StoredPart::MapHeader(length) => Bytes::from(map_header(length as usize)),
             StoredPart::Nothing => Bytes::new(),
             StoredPart::Binary => {
-                Bytes::copy_from_slice(forms.get(&json[place]).copied().filter(|it| !it.is_empty())?)
+                // Some clients write a UUID in capitals.
+                let found = forms
+                    .get(&json[place.clone()])
+                    .or_else(|| forms.get(&json[place].to_ascii_lowercase()[..]));
+                Bytes::copy_from_slice(found.copied().filter(|it| !it.is_empty())?)
             }
         });
     }

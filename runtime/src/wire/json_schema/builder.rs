@@ -251,7 +251,7 @@ impl SchemaBuilder {
     }
 }
 
-/// Whether a type is an enum with its variants' names as keys, or an option or newtype of one.
+/// Whether a type is an enum, or an option or newtype of one.
 pub(crate) fn is_enum(mut of: JsonType) -> bool {
     for _ in 0..IN_PLACE_MAX {
         if let JsonType::Option(inner) = of {
@@ -259,8 +259,7 @@ pub(crate) fn is_enum(mut of: JsonType) -> bool {
         } else if let JsonType::Declared(_, text, members) = of {
             let item = DeclaredItem { item: &parsed(text), members, direction: JsonDirection::Answer };
             if item.has("variants") {
-                let is_untagged = |it: &DeclaredItem<'_>| it.has("untagged") || it.has("tag");
-                return !is_untagged(&item) && !item.parts("variants").iter().any(is_untagged);
+                return true;
             }
             of = newtype(item).unwrap_or_else(|| item.json_type());
         }

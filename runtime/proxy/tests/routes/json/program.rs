@@ -23,6 +23,14 @@ impl Shelf {
         shelf.0
     }
 
+    pub(crate) fn reset(shelf: &mut Live<Self>, _to: Option<u8>) -> u32 {
+        Self::bump(shelf)
+    }
+
+    pub(crate) fn maybe(&self) -> Option<Result<u8, u8>> {
+        Some(Err(1))
+    }
+
     pub(crate) fn pad(shelf: &mut Live<Self>, bytes: usize, events: u8) {
         (0..events).for_each(|_| shelf.persist("x".repeat(bytes)));
     }
@@ -80,6 +88,11 @@ impl Clerk {
 
     pub(crate) fn count(&self, #[serde(default)] plus: u32) -> u32 {
         self.0 + plus
+    }
+
+    /// It could await a write.
+    pub(crate) async fn reset(&self, _to: Option<u8>) -> u32 {
+        1
     }
 
     pub(crate) fn peek(&mut self) -> u32 {
@@ -145,6 +158,7 @@ fn routes() -> String {
         let live = if target == "shelf" { ", live = true" } else { "" };
         for (method, methods, more) in [
             ("Bump", "'GET', 'POST'", String::new()),
+            ("Reset", "'GET', 'POST'", String::new()),
             ("Peek", "'GET', 'POST'", String::new()),
             ("Count", "'GET', 'POST'", live.to_owned()),
             ("Votes", "'GET'", format!("{live}, arguments.word = '{{query.word}}'")),
@@ -155,7 +169,7 @@ fn routes() -> String {
             add(&format!("/{target}/{method}"), methods, &(target_of(target, method) + &more));
         }
     }
-    for method in ["Pad", "Secret"] {
+    for method in ["Pad", "Maybe", "Secret"] {
         add(&format!("/shelf/{method}"), "'POST'", &target_of("shelf", method));
     }
     let run = "entity = 'shelf', id = '1', workflow = 'shelf.Pass', run = '{run}', exact_run = true";

@@ -54,3 +54,13 @@ fn a_key_keeps_no_answer_of_a_read() {
         }
     });
 }
+
+#[test]
+fn a_followed_link_writes_no_defaults() {
+    serve(LOOSE, async |gateway| {
+        for target in TARGETS {
+            assert_eq!(gateway.send(&format!("GET /{target}/Reset"), &[]).await.status, 400, "{target}");
+            assert_eq!(gateway.post(&format!("/{target}/Reset"), &[], "").await.json, 1);
+        }
+    });
+}

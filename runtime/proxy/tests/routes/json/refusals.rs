@@ -46,7 +46,7 @@ fn a_value_outside_the_schema_gets_400_with_its_field() {
             gateway.post("/pass/1", &[], r#"{"items": [{"Time": [1, 2]}]}"#).await.json["field"],
             "items[0].Time"
         );
-        assert_eq!(gateway.post("/shelf/Secret", &[], r#"{"id": "000000ff", "word": "a"}"#).await.json, "a");
+        assert_eq!(gateway.post("/shelf/Secret", &[], r#"{"id": "000000FF", "word": "a"}"#).await.json, "a");
     });
 }
 

@@ -7,7 +7,7 @@ use synod_testkit::eventually;
 use super::super::gateway::Gateway;
 use super::super::live::Source;
 use super::super::openapi::document::assert_meets;
-use super::program::{LOOSE, STRICT, TARGETS, serve};
+use super::program::{LOOSE, STRICT, TARGETS, serve, target_of};
 
 #[test]
 fn values_come_back_in_the_loose_form() {
@@ -37,6 +37,7 @@ fn values_of_many_seeds_come_back() {
 #[test]
 fn data_is_no_result_and_no_body_is_an_empty_object() {
     serve(LOOSE, async |gateway| {
+        assert_eq!(gateway.post("/shelf/Maybe", &[], "").await.json, json!({ "error": 1 }));
         let cases = [
             ("Votes?word=Ok", json!({ "Ok": 1 })),
             ("Votes?word=Err", json!({ "Err": 1 })),
@@ -51,6 +52,22 @@ fn data_is_no_result_and_no_body_is_an_empty_object() {
                 );
             }
             assert_eq!(Source::open(gateway, &format!("/shelf/{path}"), "").await.next().await.1, expected);
+        }
+    });
+}
+
+#[test]
+fn a_retry_is_recognised_after_its_route_has_become_strict() {
+    serve(LOOSE, async |gateway| {
+        let body = json!({ "seed": 0, "items": [{ "Slice": vec![1; 600] }] }).to_string();
+        for _ in 0..2 {
+            assert_eq!(
+                gateway.post("/shelf/Compare", &["idempotency-key: k"], &body).await.error(),
+                "400 - -"
+            );
+            let to = target_of("shelf", "Compare");
+            let route = "name = 'a', path = '/shelf/Compare', methods = ['POST'], auth = 'none'";
+            gateway.apply(&format!("{STRICT}\nroute = [{{ {route}, to = {{ {to} }} }}]")).await;
         }
     });
 }

@@ -14,12 +14,15 @@ use crate::services::entities::messages::gateway::{AskJson, RULED};
 use crate::services::entities::messages::idempotency::KeyedMessage;
 use crate::services::entities::messages::workflows::{WorkflowOperation, WorkflowRequest};
 use crate::services::entities::name::{ID_BYTES_MAX, kind_of};
+use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::quarantine::work::UserWork;
+use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::services::entities::routing::packing::EntityCall;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
+use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflows::scheduler::value_bytes_max;
-use crate::wire::{JsonCodec, JsonRefusal, encode_body};
+use crate::wire::{JsonCodec, JsonRefusal, encode_body, marked_as_json};
 
 impl Region {
     pub(super) fn handle_ruled_call(&mut self, outer: SideMessage<'_>) -> Result<CallOutcome, Unhandled> {
@@ -61,7 +64,9 @@ impl Region {
             self.ruled.rules.effect = CallEffect::Read;
         }
         let _running = host.quarantine.admit(entity, UserWork::message(message, body))?;
-        self.converted(&ruled.codec, body)
+        let stored = self.converted(&ruled.codec, body)?;
+        self.ruled.rules = self.ruled.rules.after_conversion(body, &stored);
+        Ok(stored)
     }
 
     fn handle_unwrapped(
@@ -74,7 +79,10 @@ impl Region {
             RULED => return Err(Cause::Denied.into()),
             KEYED => {
                 let mut keyed: KeyedMessage = side_body(&call)?;
-                keyed.body = self.stored_message(entity, keyed.message, &keyed.body)?;
+                let stored = self.stored_message(entity, keyed.message, &keyed.body)?;
+                if stored != keyed.body && !self.repeats_unconverted_key(entity, &keyed)? {
+                    keyed.body = stored;
+                }
                 encode_body(&keyed)
             }
             _ if handler.is_some() && self.ruled.rules.is_read_only() => {
@@ -96,7 +104,7 @@ impl Region {
         Ok(self.hold(origin, &call.entity, answer, changed, after))
     }
 
-    /// A signal stays as it is, because it may come before the step that has its type.
+    /// A signal stays JSON, because it may come before the step that has its type.
     fn stored_request(&mut self, entity: &str, mut request: WorkflowRequest) -> Result<Bytes, Unhandled> {
         let (host, most) = (self.host.clone(), value_bytes_max(self));
         self.ruled
@@ -107,9 +115,27 @@ impl Region {
         {
             let running = host.quarantine.admit(entity, UserWork::workflow(&request.id));
             let _running = running.map_err(|_| TurnRefusal::SetAside)?;
-            *input = self.converted(&definition.json_input, input)?;
+            let stored = self.converted(&definition.json_input, input)?;
+            if stored != *input && !self.repeats_unconverted_start(entity, &request.id, input)? {
+                *input = stored;
+            }
+        }
+        if let WorkflowOperation::Signal { value, .. } = &mut request.operation {
+            *value = marked_as_json(value);
         }
         Ok(encode_body(&request))
+    }
+
+    /// Release 20efa77 took the fingerprint of the JSON as it came, and a route without `strict` converts less of it.
+    fn repeats_unconverted_key(&self, entity: &str, keyed: &KeyedMessage) -> Result<bool, Unhandled> {
+        let kept = self.keys.kept_answer(self, &SideRecord::Answer.name(entity, &keyed.key))?;
+        Ok(kept.is_some_and(|(_, kept)| kept.fingerprint == fingerprint(&keyed.body)))
+    }
+
+    fn repeats_unconverted_start(&self, entity: &str, id: &str, json: &[u8]) -> Result<bool, Unhandled> {
+        let [open, ended] = [SideRecord::Open, SideRecord::Ended].map(|it| self.record(&it.name(entity, id)));
+        let history = open?.or(ended?).and_then(|record| WorkflowHistory::read(&record));
+        Ok(history.is_some_and(|it| it.fingerprint == fingerprint(json)))
     }
 
     /// A message that cannot run goes on unchanged. It may repeat one that an earlier version of the program has answered.

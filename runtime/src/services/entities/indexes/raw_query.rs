@@ -114,8 +114,10 @@ impl RawIndexQuery {
             if keys.iter().any(|key| has_long_float(key))
                 && let Some(pool) = pools.and_then(|it| it.known_of_kind(&kind))
             {
-                keys =
-                    pool.ask_json(AskJson { kind, source, form, values: keys.clone() }).await.unwrap_or(keys);
+                keys = pool
+                    .ask_json(0, AskJson { kind, source, form, values: keys.clone() })
+                    .await
+                    .unwrap_or(keys);
             }
             let mut page = IndexPage { entries: Vec::new(), next };
             for (IndexEntry { id, .. }, key) in entries.into_iter().zip(keys) {

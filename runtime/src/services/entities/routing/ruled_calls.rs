@@ -1,14 +1,18 @@
 //! Sends a call with the rules of its request, and asks a host of release 20efa77 in a way that it knows.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use tokio::sync::oneshot;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::actor::{CallRefusal, CallRules, EntityEnvelope, EntityRouter, RuledCall};
 use crate::error::{AskError, Cause};
 use crate::services::entities::messages::gateway::RULED;
 use crate::services::entities::messages::live::{LIVE_ASK, LiveAsk, LiveReply, WatchId};
 use crate::wire::{decode, encode_body};
+
+const PAUSE: Duration = Duration::from_millis(5);
 
 pub(super) async fn ask(
     router: &dyn EntityRouter,
@@ -40,8 +44,15 @@ async fn send(
     body: Bytes,
 ) -> Result<Bytes, AskError> {
     let (sender, answer) = oneshot::channel();
-    let envelope = EntityEnvelope { message, body, answer: Some(sender), ..call.copy() };
-    router.accept(envelope).map_err(|_| AskError::not_executed(Cause::MailboxFull))?;
+    let mut envelope = EntityEnvelope { message, body, answer: Some(sender), ..call.copy() };
+    while let Err(refused) = router.accept(envelope) {
+        // As without rules, only a typed message waits for room.
+        if call.id.is_empty() || Instant::now() >= call.until {
+            return Err(AskError::not_executed(Cause::MailboxFull));
+        }
+        envelope = refused;
+        sleep(PAUSE).await;
+    }
     let answer = timeout_at(call.until, answer).await.map_err(|_late| AskError::unknown(Cause::Timeout))?;
     answer.unwrap_or(Err(AskError::unknown(Cause::Cancelled)))
 }
