@@ -63,7 +63,7 @@ impl ReplyPath {
         let session = self.session.clone();
         session.shares.asks.add(1);
         let answering = Self { within_turn: false, ..self };
-        actix_rt::spawn(async move {
+        spawn_boxed(async move {
             match receiver.await {
                 Ok(result) => answering.give(&core, &result),
                 Err(_) => answering.fail(&core, AskError::unknown(Cause::Cancelled)),

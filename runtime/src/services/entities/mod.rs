@@ -82,7 +82,7 @@ pub use collections::range::RowRange;
 pub use entity::{EVENT_BYTES_MAX, Entity, Live, Receive};
 pub use erasure::reports::{ErasureError, ErasurePage, PurgeReport};
 pub use error::PlacementError;
-pub(crate) use facts::placed_shards;
+pub(crate) use facts::{placed_shards, stored_placements};
 pub use feeds::batch::{FeedBatch, FeedChange, FeedItem};
 pub use feeds::offset::{FeedOffset, ParseOffsetError};
 pub use feeds::projection::Projection;
@@ -105,6 +105,8 @@ pub use live::answer::LiveAnswer;
 pub use live::error::LiveReadError;
 #[doc(hidden)]
 pub use live::raw_read::RawLiveRead;
+#[doc(hidden)]
+pub use live::update::LiveUpdate;
 pub use live::typed_read::LiveRead;
 pub use messages::admin::FailedSend;
 pub use messages::admin::KindSummary;

@@ -7,10 +7,11 @@ use parking_lot::Mutex;
 
 use crate::actor::{Remote, Scope, SpawnError};
 use crate::address::stable_hash;
+use crate::env::spawn_boxed;
 use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::locks::{Leaseholder, Ownership};
-use crate::services::singletons::election::{InstanceEnd, campaign};
+use crate::services::singletons::election::{InstanceEnd, campaign, until_resigning};
 use crate::services::singletons::instance::Instance;
 
 /// What a node needs to run the actor, again and again.
@@ -39,7 +40,7 @@ impl Node {
     {
         let (holder, make) = (Leaseholder::of(self)?, Arc::new(Mutex::new(make)));
         let candidate = Candidate { holder, name: name.to_owned(), make };
-        let run = move || drop(actix_rt::spawn(candidate.run()));
+        let run = move || drop(spawn_boxed(candidate.run()));
         self.env().spawner.start_at(stable_hash(name.as_bytes()) as usize, Box::new(run));
         Ok(())
     }
@@ -64,7 +65,7 @@ impl<F> Candidate<F> {
                         // Other nodes cannot reach it from the start of a shutdown.
                         () = scope.stop_early_at_shutdown() => {}
                         () = ownership.lost() => {}
-                        () = self.holder.leaving() => {}
+                        () = until_resigning(&self.holder) => {}
                     }
                     let end = if instance.has_failed { InstanceEnd::Failed } else { InstanceEnd::Orderly };
                     let time = self.holder.time();
