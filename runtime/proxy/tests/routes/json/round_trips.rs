@@ -1,10 +1,16 @@
 //! Each answer is valid input with the same value, and fits the document.
 
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
+use synod::prelude::*;
+use synod::services::entities::RawLiveRead;
 use synod_testkit::eventually;
 
-use super::super::gateway::Gateway;
+use super::super::gateway::{Gateway, run};
 use super::super::live::Source;
 use super::super::openapi::document::assert_meets;
 use super::program::{LOOSE, STRICT, TARGETS, serve, target_of};
@@ -124,4 +130,28 @@ async fn by_index_key(gateway: &Gateway, document: &Value) {
             format!("GET /keys?prefix={}", utf8_percent_encode(&entry["key"].to_string(), NON_ALPHANUMERIC));
         assert_eq!(gateway.send(&line, &[]).await.json["entries"], json!([entry]));
     }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Badge;
+
+#[entity("badge", strict)]
+impl Badge {
+    fn apply(&mut self, (): ()) {}
+
+    pub(crate) fn icons(&self) -> BTreeMap<String, Bytes> {
+        [("Ok".to_owned(), Bytes::from_static(&[1, 255]))].into()
+    }
+}
+
+#[test]
+fn a_typed_live_read_of_a_strict_kind_shows_its_own_json() {
+    run(async |gateway| {
+        let node = &gateway.node;
+        let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+        node.host_pool("badges", ["a"], Kinds::default().entity::<Badge>(), options).await.unwrap();
+        let read = RawLiveRead::from(node.entities_of::<Badge>().unwrap().get("1").icons().live());
+        let answer = read.into_stream().next().await.unwrap().unwrap();
+        assert_eq!(&answer.json().unwrap()[..], br#"{"Ok":[1,255]}"#);
+    });
 }

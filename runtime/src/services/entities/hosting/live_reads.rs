@@ -13,9 +13,10 @@ use crate::services::entities::messages::live::{LiveAsk, LiveReply};
 use crate::services::entities::name::kind_of;
 use crate::services::entities::recovery_epoch::STRIDE;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
+use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::turn_rows::{FollowedPage, PagesRead};
-use crate::wire::encode_body;
+use crate::wire::{AnswerType, JsonForm, encode_body};
 
 const PROOF_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -28,6 +29,10 @@ impl Region {
         let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
         self.ruled.rules = CallRules { message: ask.json, answer: ask.json, ..CallRules::default() };
         let body = self.stored_message(entity, ask.message, &ask.body)?;
+        if ask.is_shown && is_strict(&self.host.kinds.settings, entity) {
+            // Its reader knows whether it is a `Result`, so no `Ok` is added.
+            self.ruled.json_answer = Some((AnswerType::of::<Result<(), ()>>(), JsonForm::Strict));
+        }
         let followed = ask
             .follows
             .then(|| Arc::new(FollowedPage { after: ask.after.clone(), read: Default::default() }));

@@ -126,9 +126,20 @@ async fn ask(
         let is_unknown = pools.is_listed(kind_of(&entity)) == Some(false);
         return Err(if is_unknown { Cause::Unsupported } else { Cause::Unreachable });
     };
-    let ask = LiveAsk { watch, message, body, follows, after, json: question.key.json };
-    let body =
-        if ask.json.is_some() { encode_named(&ask, None).ok_or(Cause::Encode)? } else { encode_body(&ask) };
+    let ask = LiveAsk {
+        watch,
+        message,
+        body,
+        follows,
+        after,
+        json: question.key.json,
+        is_shown: question.key.is_shown,
+    };
+    let body = if ask.json.is_some() || ask.is_shown {
+        encode_named(&ask, None).ok_or(Cause::Encode)?
+    } else {
+        encode_body(&ask)
+    };
     let (until, (sender, reply)) = (Instant::now() + ASK_TIMEOUT, oneshot::channel());
     let envelope = EntityEnvelope {
         entity,

@@ -74,6 +74,7 @@ pub(super) struct QuestionKey {
     /// Whether the answer may be a `Result`.
     pub(super) is_fallible: bool,
     pub(super) json: Option<JsonForm>,
+    pub(super) is_shown: bool,
     pub(super) follows: bool,
     pub(super) after: Option<Bytes>,
 }

@@ -104,7 +104,8 @@ impl<T: RemoteValue> Stream for LiveRead<T> {
 }
 
 impl<T> From<LiveRead<T>> for RawLiveRead {
-    fn from(typed: LiveRead<T>) -> Self {
+    fn from(mut typed: LiveRead<T>) -> Self {
+        typed.read.key.is_shown = true;
         typed.read
     }
 }

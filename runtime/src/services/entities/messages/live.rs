@@ -30,6 +30,9 @@ pub(crate) struct LiveAsk {
     /// The form of message and answer, for a route. With one the ask has named fields, so that release 20efa77 ignores it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) json: Option<JsonForm>,
+    /// Whether a typed read goes to a page. A strict kind then answers in the strict form. The ask has named fields too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_shown: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

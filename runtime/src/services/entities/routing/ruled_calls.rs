@@ -29,7 +29,15 @@ pub(super) async fn ask(
     }
     // The old host refuses a live read that writes. Each such ask replaces one watch, which expires.
     let watch = WatchId { process: 0, question: 0 };
-    let ask = encode_body(&LiveAsk { watch, message, body, follows: false, after: None, json: None });
+    let ask = encode_body(&LiveAsk {
+        watch,
+        message,
+        body,
+        follows: false,
+        after: None,
+        json: None,
+        is_shown: false,
+    });
     match decode(&send(router, &call, LIVE_ASK, ask).await?, usize::MAX) {
         Ok(LiveReply::Answer { encoded, .. }) => Ok(encoded),
         Ok(LiveReply::NotReadOnly) => Err(CallRefusal::of_write().reported()),
