@@ -31,12 +31,16 @@ pub(super) async fn message(
         _ => return Err(bad_json("has to be a JSON object")),
     };
     for (name, argument) in &rule.arguments {
+        if argument.optional().is_some_and(|it| it.is_left_out(variables)) {
+            fields.remove(name);
+            continue;
+        }
         fields.insert(name.clone(), value(name, argument, variables)?);
     }
     Ok(Value::Object(fields))
 }
 
-/// An answer that is a `Result` gives its value, or its error with the route's status.
+/// An answer that is a `Result` gives its value, or its error with the route's status. The host puts an `Ok` around data that looks like one.
 pub(super) fn answer(rule: &MessageRule, encoded: &[u8]) -> Result<Response<Body>, ProxyError> {
     let answer = json_of(encoded).map_err(|_| {
         let error = ProxyError::new(StatusCode::BAD_GATEWAY, "bad_response", "the answer has no JSON form");

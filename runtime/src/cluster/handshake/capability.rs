@@ -11,6 +11,8 @@ pub(crate) enum Capability {
     FormatLevel1 = 2,
     /// Reads the sorted rows of shards, and so collections, indexes and transactions. That is level 2.
     SortedRows = 3,
+    /// Reads the formats of level 3, such as the counts of workflow ids.
+    FormatLevel3 = 4,
     /// Reports broken links, and keeps duties away from members that are fenced or cannot store.
     Fences = 6,
 }
@@ -21,6 +23,7 @@ impl Capability {
         | Self::Pools.bit()
         | Self::FormatLevel1.bit()
         | Self::SortedRows.bit()
+        | Self::FormatLevel3.bit()
         | Self::Fences.bit();
 
     pub(crate) const fn bit(self) -> u64 {

@@ -18,6 +18,7 @@
 
 mod admin;
 mod backup;
+mod caller_shares;
 mod collections;
 mod control;
 mod entity;
@@ -28,7 +29,6 @@ mod feeds;
 mod hosting;
 mod idempotency;
 mod indexes;
-mod json;
 mod keys;
 mod kinds;
 mod live;
@@ -52,6 +52,7 @@ mod schemas;
 mod settings;
 mod shard_turn;
 mod state_version;
+mod strict;
 mod testing;
 mod transactions;
 mod turn_failure;
@@ -62,6 +63,8 @@ mod unique_values;
 mod workflow_steps;
 mod workflows;
 
+#[doc(hidden)]
+pub use crate::wire::json::untyped::json_of;
 pub use admin::failed_sends::FailedSends;
 pub use admin::feed_pages::FeedPage;
 pub use admin::open_transactions::{Resolution, ResolveError};
@@ -75,6 +78,8 @@ pub use admin::workflow_export::ExportedWorkflow;
 pub use admin::workflow_inspection::WorkflowQuery;
 pub use admin::workflow_reports::{StepReport, WorkflowPage, WorkflowReport};
 pub(crate) use backup::cut::EntityBackup;
+#[doc(hidden)]
+pub use caller_shares::CallerShare;
 pub use collections::collection::Collection;
 pub use collections::page::{ParseRowCursorError, RowCursor, RowPage};
 pub use collections::range::RowRange;
@@ -90,8 +95,6 @@ pub use indexes::page::{IndexCursor, IndexEntry, IndexPage};
 pub use indexes::query::IndexQuery;
 #[doc(hidden)]
 pub use indexes::raw_query::RawIndexQuery;
-#[doc(hidden)]
-pub use json::json_of;
 pub use keys::typed::{KeyLike, KeyTuple};
 pub use kinds::index_definition::EntityIndex;
 #[doc(hidden)]
@@ -106,6 +109,8 @@ pub use live::answer::LiveAnswer;
 pub use live::error::LiveReadError;
 #[doc(hidden)]
 pub use live::raw_read::RawLiveRead;
+#[doc(hidden)]
+pub use live::update::LiveUpdate;
 pub use live::typed_read::LiveRead;
 pub use messages::admin::FailedSend;
 pub use messages::admin::KindSummary;
@@ -130,7 +135,8 @@ pub use routing::handle::Entities;
 pub use routing::pools::Pools;
 pub use state_version::StateVersion;
 pub use testing::sent_message::SentMessage;
-pub use testing::test_entity::{StoredStateError, TestEntity};
+pub use testing::stored_state::StoredStateError;
+pub use testing::test_entity::TestEntity;
 pub use testing::test_transaction::TestTransaction;
 pub use testing::test_workflow::TestWorkflow;
 pub use transactions::calls::Transaction;
