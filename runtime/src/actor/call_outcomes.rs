@@ -25,7 +25,7 @@ impl CallOutcomes {
 }
 
 impl FailureShare {
-    /// Ignores a caller's own mistakes, so that bad input raises no alert.
+    /// Ignores messages that are refused for their content, which any client of a gateway can send.
     pub(crate) fn count_call(&self, failure: Option<Cause>) {
         match failure {
             None => self.succeeded(),

@@ -47,10 +47,6 @@ impl Node {
 struct CertificateExpiry(Certificates);
 
 impl Service for CertificateExpiry {
-    fn start_obstacle(&self) -> Option<String> {
-        self.0.expired_identity()
-    }
-
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         let problem = |text| Problem::new("certificates", text).of_kind(ProblemKind::Certificate);
         Box::pin(ready(self.0.overdue().into_iter().map(problem).collect()))

@@ -117,7 +117,9 @@ impl Certificates {
     }
 
     /// The warning about the node's own certificate, once peers refuse it.
-    pub(crate) fn expired_identity(&self) -> Option<String> {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn expired_identity(&self) -> Option<String> {
         let now = self.now();
         self.held().iter().find(|it| it.usage == Usage::Purpose(Purpose::Node) && it.end < now)?.warning(now)
     }

@@ -102,7 +102,7 @@ fn a_broken_link_keeps_the_leader_from_stopping_and_one_end_from_serving() {
 }
 
 #[test]
-fn failed_calls_are_named_and_close_a_node_only_if_the_cause_may_be_its_own() {
+fn failed_calls_are_named_and_a_dead_pool_closes_no_node() {
     SimCluster::run(1, &["a", "b", "c", "x"], member, async |cluster| {
         let node = cluster.node("a").await;
         sleep(8 * SECOND).await;
@@ -127,7 +127,21 @@ fn failed_calls_are_named_and_close_a_node_only_if_the_cause_may_be_its_own() {
         for work in ["to entities", "transactions", "named actors", "state machines"] {
             assert!(status.contains(&format!("{work} fail")), "{status}");
         }
-        assert!(node.serving().await.is_err());
+    });
+}
+
+#[test]
+fn a_node_whose_network_flaps_stays_closed_between_the_breaks() {
+    SimCluster::run(1, &VOTERS, member, async |cluster| {
+        sleep(5 * SECOND).await;
+        for serves in [true, false] {
+            cluster.partition(&["c"]);
+            sleep(12 * SECOND).await;
+            cluster.heal();
+            sleep(10 * SECOND).await;
+            assert_eq!(cluster.node("c").await.serving().await.is_ok(), serves);
+            assert!(cluster.node("a").await.serving().await.is_ok());
+        }
     });
 }
 

@@ -110,7 +110,8 @@ fn table_of_silent_members_that_others_reach() {
     for (linked, broken, is_down, expected, is_lossy) in [
         (&["a"][..], &[][..], false, "NoQuorum! NodeDown! NodeDown!//", true),
         (&["a", "b"], &[], false, "NoQuorum! NodeDown! NodeDown!//", false),
-        (&["a", "b"], &["b"], false, "Network! NodeDown! CopyMissing!//", false),
+        (&["a", "b"], &["b"], false, "Network! NoQuorum! NodeDown!//", false),
+        (&["a", "b", "c"], &["b"], false, "Network! NoQuorum! NodeDown!//", false),
         (&["a", "b", "c"], &["b", "c"], false, "Network!//", false),
         (&["a", "b", "c"], &[], true, "Network!//", false),
     ] {

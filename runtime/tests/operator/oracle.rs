@@ -45,6 +45,12 @@ pub(super) struct Observation {
     faults: Faults,
 }
 
+impl Faults {
+    fn has_link(&self, one: Name, other: Name) -> bool {
+        !self.cuts.contains(&(one, other)) && !self.cuts.contains(&(other, one))
+    }
+}
+
 impl Oracle {
     /// Runs traffic for `grace` and `seconds`, of which only the latter count.
     pub(super) async fn observe(&self, grace: u64, seconds: u64) -> Observation {
@@ -79,7 +85,7 @@ impl Observation {
         let is_whole = connected.len() == self.verdicts.len();
         let has_broken_link = is_whole && !self.faults.cuts.is_empty() && self.faults.flapping.is_none();
         for (name, verdict) in self.verdicts.iter().filter(|(name, _)| connected.contains(name)) {
-            if self.percent_failed(&|_| true) > 5.0 {
+            if self.names().any(|name| fails(name) > 5.0) {
                 let is_named = verdict.findings.iter().any(|it| self.is_cause(it, &connected));
                 self.require(is_named && verdict.needs_operator(), "status names the cause", name);
             }
@@ -93,8 +99,9 @@ impl Observation {
                 self.require(!is_lossy, "no advice loses data while all nodes run", name);
             }
         }
-        if self.names().any(|name| fails(name) == 0.0) {
-            for name in self.names() {
+        if self.names().any(|name| fails(name) <= 5.0) {
+            // Several nodes behind a partition cannot tell it from the death of all others, after which they have to go on.
+            for name in self.names().filter(|it| connected.contains(it) || self.is_alone(it)) {
                 let misled = self.count(&|it| it.node == name && it.was_serving && it.has_failed);
                 let is_honest = 20 * misled <= self.count(&|it| it.node == name);
                 self.require(is_honest, "a node that fails what others serve fails /servingz", name);
@@ -103,13 +110,24 @@ impl Observation {
     }
 
     /// Whether some nodes pass `/servingz`, and under 1 % of their requests fail.
-    pub(super) fn is_served(&self) -> bool {
+    fn is_served(&self) -> bool {
         self.serving() > 0 && self.percent_failed(&|it| it.was_serving) < 1.0
     }
 
     pub(super) fn check_majority_serves(&self) {
         self.require(self.is_served(), "under 1 % fail at the nodes that serve", "");
         self.require(2 * self.serving() > self.verdicts.len(), "most nodes serve", "");
+    }
+
+    /// If users were served `before` some nodes stopped, they still are, at each of the other nodes.
+    pub(super) fn check_as_served_as(&self, before: &Self) {
+        let is_open = |seen: &Self, name: Name| seen.count(&|it| it.node == name && !it.was_serving) == 0;
+        if before.is_served() {
+            self.require(self.is_served(), "nothing fails after may-stop", "");
+            for name in self.names().filter(|name| is_open(before, *name)) {
+                self.require(is_open(self, name), "may-stop closes no other node", name);
+            }
+        }
     }
 
     pub(super) fn check_healthy(&self) {
@@ -119,7 +137,7 @@ impl Observation {
         }
     }
 
-    pub(super) fn require(&self, holds: bool, rule: &str, at: &str) {
+    fn require(&self, holds: bool, rule: &str, at: &str) {
         let describe = |(name, verdict): &(Name, Verdict)| {
             let failed = self.samples.iter().filter(|it| it.node == *name && it.has_failed);
             let failed: Vec<_> = failed.map(|it| (it.second, it.work)).collect();
@@ -143,7 +161,7 @@ impl Observation {
 
     /// The largest set of running nodes with paths between them.
     fn connected(&self) -> Vec<Name> {
-        let is_linked = |a, b| !self.faults.cuts.contains(&(a, b)) && !self.faults.cuts.contains(&(b, a));
+        let is_linked = |a, b| self.faults.has_link(a, b);
         let around = |first| {
             let mut found = vec![first];
             while let Some(next) =
@@ -154,6 +172,10 @@ impl Observation {
             found
         };
         self.names().map(around).max_by_key(Vec::len).expect("a node runs")
+    }
+
+    fn is_alone(&self, name: Name) -> bool {
+        self.names().all(|other| other == name || !self.faults.has_link(name, other))
     }
 
     fn names(&self) -> impl Iterator<Item = Name> {

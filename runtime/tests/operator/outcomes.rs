@@ -113,8 +113,10 @@ impl Oracle {
         }
         self.faults.borrow_mut().flapping =
             fleet.pick([None, None, Some((fleet.pick(4..12), fleet.pick(1..8)))]);
+        // Only its second break shows that a link flaps.
+        let period = self.faults.borrow().flapping.map_or(0, |(cut, whole)| cut + whole);
         let operator = async {
-            let seen = self.observe(GRACE, LASTING).await;
+            let seen = self.observe(period + GRACE, LASTING).await;
             seen.check_lights();
             if story != Story::AnyLinks {
                 seen.check_majority_serves();
@@ -158,8 +160,7 @@ impl Oracle {
             if fleet.pick([true, false]) { fleet.stop(name).await } else { fleet.kill(&[name]) }
         }
         self.faults.borrow_mut().dead.extend(&stopped);
-        let after = self.observe(GRACE, 10).await;
-        after.require(after.is_served() || !before.is_served(), "nothing fails after may-stop", "");
+        self.observe(GRACE, 10).await.check_as_served_as(before);
         self.faults.borrow_mut().dead.retain(|name| !stopped.contains(name));
         fleet.restart(&stopped, Disk::Own);
     }
@@ -291,7 +292,7 @@ impl Oracle {
                 self.fleet.volumes.borrow()[name.as_str()].set_capacity(None);
                 self.faults.borrow_mut().full.retain(|it| it != name);
             }
-        } else if let Some(name) = advised("remove") {
+        } else if let Some(name) = advised("remove").filter(|_| self.fleet.pick([true, false])) {
             self.remove(name).await;
         } else if let Some(old) = advised("replace") {
             let new = self.add().await;

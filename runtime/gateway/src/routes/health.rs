@@ -96,7 +96,7 @@ pub(crate) async fn servingz(request: HttpRequest, state: Data<GatewayState>) ->
         Some(node) => node.serving().await.map_err(|problem| not_ready(&request, problem))?,
         None => Serving::Neutral,
     };
-    // If such a node gets no answer from a leader, as under overload, no other node does.
+    // With all links up, a missing or overloaded leader is a cause that all nodes share.
     let cluster = state.first.node().and_then(|node| node.cluster().ok());
     if serving == Serving::Neutral && !cluster.is_some_and(|it| it.reaches_all_members()) {
         reach_leader(&state, Deadline::new(state.config.timeout)).await?;

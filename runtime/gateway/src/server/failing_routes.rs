@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::{BoxFuture, ready};
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use synod::Node;
 use synod::node::{Problem, ProblemKind, Service};
 use synod::telemetry::FailureShare;
@@ -16,7 +16,7 @@ pub struct FailingRoutes {
     port: &'static str,
     /// Spares successful requests the lock.
     has_any: AtomicBool,
-    routes: Mutex<Vec<FailingRoute>>,
+    routes: RwLock<Vec<FailingRoute>>,
 }
 
 struct FailingRoute {
@@ -29,7 +29,7 @@ impl FailingRoutes {
     /// Reports to this node. `port` is the owner of the routes, such as `the API gateway`.
     #[must_use]
     pub fn start(node: &Node, port: &'static str) -> Arc<Self> {
-        let routes = Arc::new(Self { port, has_any: AtomicBool::new(false), routes: Mutex::default() });
+        let routes = Arc::new(Self { port, has_any: AtomicBool::new(false), routes: RwLock::default() });
         node.add_service(routes.clone());
         routes
     }
@@ -38,16 +38,17 @@ impl FailingRoutes {
     pub fn succeeded<R: AsRef<str>>(&self, route: impl FnOnce() -> R) {
         if self.has_any.load(Ordering::Relaxed) {
             let name = route();
-            let mut routes = self.routes.lock();
-            routes.iter().filter(|it| it.name == name.as_ref()).for_each(|it| it.share.succeeded());
-            routes.pop_if(|it| !it.share.has_failures());
-            self.has_any.store(!routes.is_empty(), Ordering::Relaxed);
+            self.routes
+                .read()
+                .iter()
+                .filter(|it| it.name == name.as_ref())
+                .for_each(|it| it.share.succeeded());
         }
     }
 
     /// Counts a failure. Every client with a token can read `cause`.
     pub fn failed(&self, name: &str, cause: &str) {
-        let mut routes = self.routes.lock();
+        let mut routes = self.routes.write();
         if !routes.iter().any(|it| it.name == name && it.share.has_failures()) {
             routes.retain(|it| it.share.has_failures());
             routes.push(FailingRoute {
@@ -61,10 +62,10 @@ impl FailingRoutes {
         let Some(route) = routes.iter_mut().find(|it| it.name == name) else { return };
         route.share.failed(&cause);
         if !route.is_reported
-            && let Some(problem) = self.complaint(route)
+            && let Some(cause) = self.complaint(route)
         {
             route.is_reported = true;
-            tracing::warn!(route = name, problem, "requests to {} keep failing", self.port);
+            tracing::warn!(route = name, cause, "requests to {} keep failing", self.port);
         }
     }
 
@@ -72,7 +73,7 @@ impl FailingRoutes {
     #[doc(hidden)]
     #[must_use]
     pub fn has_outage(&self) -> bool {
-        self.routes.lock().iter().any(|it| it.share.fails_mostly())
+        self.routes.read().iter().any(|it| it.share.fails_mostly())
     }
 
     fn complaint(&self, route: &FailingRoute) -> Option<String> {
@@ -83,6 +84,9 @@ impl FailingRoutes {
 impl Service for FailingRoutes {
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         let problem = |text: String| Problem::new("requests", text).of_kind(ProblemKind::FailingRequests);
-        Box::pin(ready(self.routes.lock().iter().filter_map(|it| self.complaint(it)).map(problem).collect()))
+        let mut routes = self.routes.write();
+        routes.retain(|it| it.share.has_failures());
+        self.has_any.store(!routes.is_empty(), Ordering::Relaxed);
+        Box::pin(ready(routes.iter().filter_map(|it| self.complaint(it)).map(problem).collect()))
     }
 }

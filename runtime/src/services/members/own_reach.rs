@@ -1,7 +1,5 @@
 //! Whether the network puts this node at a disadvantage. Only then do callers fare better at another node.
 
-use synod_transport::PeerName;
-
 use crate::node::{Problem, ProblemKind};
 use crate::services::members::local_view::LocalView;
 use crate::services::members::view::{ClusterMember, MemberState};
@@ -14,7 +12,9 @@ impl LocalView {
         };
         let text = if self.is_fenced() {
             "this node is fenced, because of a broken link: `synod status` names it"
-        } else if self.own_row().is_some_and(has_fallen) && !self.reaches_all_members() {
+        } else if self.has_lost_most_links()
+            || self.own_row().is_some_and(has_fallen) && !self.reaches_all_members()
+        {
             "other members cannot reach this node: `synod status` names the links"
         } else {
             return None;
@@ -27,13 +27,11 @@ impl LocalView {
         self.own_row().is_some() && self.view().present().all(|(name, _)| self.is_linked(name))
     }
 
-    /// Whether it has links to neither most voters nor most members. The others may be dead, or serve behind a partition.
-    pub(crate) fn is_in_minority(&self) -> bool {
-        let (voters, view) = (self.core().founders(), self.view());
-        let reaches_most =
-            |all: Vec<&PeerName>| 2 * all.iter().filter(|it| self.is_linked(it)).count() > all.len();
-        !reaches_most(voters.voters.iter().chain(&voters.witnesses).collect())
-            && !reaches_most(view.present().map(|(name, _)| name).collect())
+    /// Whether its links to most members are broken, and no fence covers them. Such a node may not learn of its own fence.
+    fn has_lost_most_links(&self) -> bool {
+        let fenced = self.fenced();
+        let broken = self.broken_links().iter().filter(|it| !fenced.contains(it)).count();
+        broken > 1 && 2 * broken >= self.view().present().count()
     }
 
     fn own_row(&self) -> Option<ClusterMember> {

@@ -109,9 +109,12 @@ impl MergedSet {
         self.copies.keys().filter(|it| !self.links.is_connected(it, &holds, absent)).cloned().collect()
     }
 
-    /// Whether too few copies work, even if all unknown and lagging ones do.
+    /// Whether no copy reaches a quorum that works, even if all unknown and lagging ones do.
     pub(super) fn lacks_quorum(&self) -> bool {
-        self.margin(&|_, copy| copy.may_count()).is_none()
+        let reaches_quorum = |hub: &str| {
+            self.margin(&|member, copy| copy.may_count() && !self.links.is_severed(hub, member)).is_some()
+        };
+        !self.copies.iter().any(|(hub, copy)| copy.may_count() && reaches_quorum(hub))
     }
 
     pub(super) fn members_with(&self, pick: impl Fn(CopyCondition) -> bool) -> Vec<String> {

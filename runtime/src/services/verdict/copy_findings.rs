@@ -135,7 +135,9 @@ fn without_quorum(sets: &[&MergedSet], has: &str, recovery: Option<String>) -> F
     } else {
         (format!("{has} no quorum"), recovery)
     };
-    if nodes.is_empty() {
+    if sets.iter().any(|it| !it.unconnected(&[]).is_empty()) {
+        advice.insert(0, "Mend the broken links.".to_owned());
+    } else if nodes.is_empty() {
         advice.push("No node that answers has a copy. Start all nodes on their volumes.".to_owned());
     }
     let may_be_intact = sets.iter().any(|it| it.links.may_hide_copies());

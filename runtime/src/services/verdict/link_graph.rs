@@ -45,12 +45,13 @@ impl LinkGraph {
             for observer in facts.members().filter(|it| it.name != *name) {
                 let is_missing = has_link(observer) == Some(false);
                 // No member probes one that is down.
-                if is_missing && subject.is_listed_down
+                let is_broken = is_missing && subject.is_listed_down
                     || observer.facts.broken_links.contains(name)
-                    || subject.contact == Contact::Answered && observer.facts.unreachable.contains(name)
-                {
+                    || subject.contact == Contact::Answered && observer.facts.unreachable.contains(name);
+                if is_broken {
                     add(&mut graph.broken, &observer.name, name);
-                } else if is_missing && subject.contact == Contact::Answered {
+                }
+                if is_missing && (is_broken || subject.contact == Contact::Answered) {
                     add(&mut graph.missing, &observer.name, name);
                 }
             }
@@ -60,7 +61,14 @@ impl LinkGraph {
 
     /// Whether a member runs, and broken links explain its silence.
     pub(super) fn is_cut_off(&self, member: &str) -> bool {
-        self.unheard.contains(member) && !self.broken.is_empty()
+        self.unheard.contains(member) && self.broken.lookup(member).is_some()
+    }
+
+    /// Whether a link is broken, and down at this moment.
+    pub(super) fn is_severed(&self, one: &str, other: &str) -> bool {
+        [&self.broken, &self.missing]
+            .iter()
+            .all(|links| links.lookup(one).is_some_and(|it| it.contains(other)))
     }
 
     /// Whether data that seems lost may only be out of reach.

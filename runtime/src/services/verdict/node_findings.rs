@@ -61,7 +61,8 @@ fn down(nodes: Vec<String>, sets: &[MergedSet]) -> Finding {
     } else {
         format!(
             "Start the node again, or mend its network. \
-             If it is lost for good, start a new node and run `synod nodes replace {name} NEW`."
+             If it is lost for good, start a new node and run `synod nodes replace {name} NEW`. \
+             If you need no new one, run `synod nodes remove {name}`."
         )
     };
     Finding::new(ProblemKind::NodeDown, with_verb(&nodes, "is down", "are down"), &advice, nodes)

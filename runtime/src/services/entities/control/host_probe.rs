@@ -13,10 +13,10 @@ use synod_protocols::vec_map::VecMap;
 use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
+use crate::address::node_id;
 use crate::join::join_all;
 use crate::node::{Node, Problem, Service, Serving};
 use crate::services::backup_parts::pending::read_pending_row;
-use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::locator::status_on;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::replicated::QUORUM_GRACE;
@@ -28,7 +28,7 @@ const GRACE: Duration = Duration::from_secs(5);
 /// Maximum number of shards without a host that are followed.
 const FOLLOWED_MAX: usize = 8;
 
-struct HostProbe(Mutex<Findings>, PoolName, ActorSystem);
+struct HostProbe(Mutex<Findings>, Arc<PlacementStore>, ActorSystem);
 
 #[derive(Default)]
 struct Findings {
@@ -65,29 +65,30 @@ impl Service for HostProbe {
         } else {
             return Box::pin(ready(Vec::new()));
         };
-        Box::pin(ready(vec![Problem::new("shards", self.1.label(&text))]))
+        Box::pin(ready(vec![Problem::new("shards", self.1.pool.label(&text))]))
     }
 }
 
 impl HostProbe {
     fn check_serving(&self) -> Result<(), Problem> {
-        let node = Node::around(&self.2);
-        let local = node.as_ref().and_then(|node| node.cluster().ok()).map(|cluster| cluster.local);
         // Shards without a host then fail at all nodes alike, and callers need the rest of the program.
-        if self.0.lock().has_served_callers && local.as_ref().is_some_and(|it| it.reaches_all_members()) {
+        if self.reaches_all_hosts() && self.0.lock().has_served_callers {
             return Ok(());
         }
-        let mut own = node.map(|node| node.replica_summaries()).unwrap_or_default();
+        let mut own = Node::around(&self.2).map(|node| node.replica_summaries()).unwrap_or_default();
         own.retain(|replica| replica.shard().is_some());
-        let hostless = own.iter().filter(|replica| replica.leader.is_none()).count();
-        if hostless > 0 && hostless == own.len() {
+        if !own.is_empty() && own.iter().all(|replica| replica.leader.is_none()) {
             return Err(Problem::new("shards", "none of this node's shards has a host"));
         }
-        let misses_shards = hostless > 0 || !self.0.lock().late().is_empty();
-        if misses_shards && local.is_some_and(|it| it.is_in_minority()) {
-            return Err(Problem::new("shards", "this node reaches few members, and not all shards"));
-        }
         self.check_served().inspect(|()| self.0.lock().has_served_callers = true)
+    }
+
+    /// Whether this node has a link to each host of the pool that is not down.
+    fn reaches_all_hosts(&self) -> bool {
+        let Some(cluster) = &self.1.cluster else { return false };
+        let (view, (_, placement)) = (cluster.view(), self.1.known());
+        let is_fine = |name| cluster.local.is_linked(name) || !placement.hosts.contains_key(&node_id(name));
+        view.number > 0 && view.present().all(|(name, _)| is_fine(name))
     }
 
     fn check_served(&self) -> Result<(), Problem> {
@@ -97,7 +98,7 @@ impl HostProbe {
         let text =
             "this node finds no shard with a host: the hosts are starting, are down or lack their data";
         if findings.served.is_none_or(is_late) {
-            Err(Problem::new("shards", self.1.label(text)))
+            Err(Problem::new("shards", self.1.pool.label(text)))
         } else {
             Ok(())
         }
@@ -113,7 +114,7 @@ impl Findings {
 
 /// Reports the shards of other nodes to `node` from now on, if it is in a cluster. The future runs until it is dropped.
 pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl Future<Output = ()> + use<> {
-    let probe = Arc::new(HostProbe(Mutex::default(), placements.pool.clone(), node.system().clone()));
+    let probe = Arc::new(HostProbe(Mutex::default(), placements.clone(), node.system().clone()));
     let (system, own, is_disk_new) = (node.system().clone(), node.id(), node.is_disk_new());
     if placements.cluster.is_some() {
         node.add_service(probe.clone());

@@ -15,6 +15,8 @@ const BROKEN_AFTER: Duration = Duration::from_secs(4);
 const HEALED_AFTER: Duration = Duration::from_secs(30);
 /// After a longer time between two observations, the node was paused or overloaded.
 const OBSERVATION_GAP_MAX: Duration = Duration::from_millis(1_500);
+/// Links that end for one cause do so within this time.
+const SAME_CAUSE_WITHIN: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(crate) struct LinkHistory {
@@ -24,6 +26,15 @@ pub(crate) struct LinkHistory {
     /// The running members without a link at the last observation.
     missing: Vec<PeerName>,
     suspects: Vec<SuspectLink>,
+    losses: Vec<LinkLosses>,
+}
+
+/// How often the link to one process has ended lately, whatever the cause.
+struct LinkLosses {
+    peer: PeerName,
+    incarnation: u64,
+    count: u32,
+    last_missing: Timestamp,
 }
 
 /// A link that was missing while both ends were steady.
@@ -49,6 +60,7 @@ impl LinkHistory {
             let is_explained = self.disturbed == now || process(view, &link.peer) != Some(link.incarnation);
             (link.is_broken || !is_explained) && now.since(link.last_missing) < HEALED_AFTER
         });
+        self.count_losses(now, view, &missing);
         (self.observed, self.missing) = (now, missing);
     }
 
@@ -80,6 +92,37 @@ impl LinkHistory {
 
     pub(crate) fn broken(&self) -> impl Iterator<Item = &PeerName> {
         self.suspects.iter().filter(|link| link.is_broken).map(|link| &link.peer)
+    }
+
+    /// If all links end together for a second time, this node's own network flaps. No third member can confirm that.
+    fn count_losses(&mut self, now: Timestamp, view: &View, missing: &[PeerName]) {
+        let was_paused = now.since(self.observed) > OBSERVATION_GAP_MAX;
+        self.losses.retain(|it| {
+            !was_paused
+                && process(view, &it.peer) == Some(it.incarnation)
+                && now.since(it.last_missing) < HEALED_AFTER
+        });
+        // A node that rejoins the cluster renews its links between two observations.
+        for peer in missing.iter().filter(|it| self.missing.contains(it)) {
+            if let Some(link) = self.losses.iter_mut().find(|it| it.peer == *peer) {
+                link.count += u32::from(link.last_missing != self.observed);
+                link.last_missing = now;
+            } else if let Some(incarnation) = process(view, peer) {
+                self.losses.push(LinkLosses { peer: peer.clone(), incarnation, count: 1, last_missing: now });
+            }
+        }
+        let flaps = |it: &&LinkLosses| it.count > 1 && now.since(it.last_missing) <= SAME_CAUSE_WITHIN;
+        let flapping = self.losses.iter().filter(flaps).count();
+        if flapping > 1 && flapping + 1 >= view.present().count() {
+            let broken = |it: &LinkLosses| SuspectLink {
+                peer: it.peer.clone(),
+                incarnation: it.incarnation,
+                first_confirmed: now,
+                last_missing: it.last_missing,
+                is_broken: true,
+            };
+            self.suspects = self.losses.iter().map(broken).collect();
+        }
     }
 }
 
