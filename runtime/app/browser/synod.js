@@ -28,18 +28,17 @@
 /**
  * @typedef {object} CallOptions
  * @property {string} [key] The idempotency key. Default: a random one.
- * @property {boolean} [repeat] Whether it may be sent again after an unknown outcome. Default: except POST and PATCH.
+ * @property {boolean} [repeat] Also repeats after an unknown outcome. Default: for GET, and with `key` or `wait`.
  * @property {boolean} [wait] Repeats the start of a workflow while it answers 202.
  * @property {AbortSignal} [signal] Ends all attempts. Default: after a minute.
  */
 /**
- * @typedef {{ name: string, url: string, cursor: string, failures: number, isBehind: boolean,
+ * @typedef {{ name: string, url: string, cursor: string, failures: number, isBehind: boolean, hadAnswer?: true,
  *   onAnswer: (answer: any) => void, onError?: (error: CallError) => void }} Read
  */
 
 const READS_MAX = 100;
-/** nginx takes 8 KB in a request's first line. */
-const QUERY_BYTES_MAX = 7000;
+const QUERY_BYTES_MAX = 7000; // nginx takes 8 KB in a request's first line
 
 /** A call or live read that failed. */
 export class CallError extends Error {
@@ -75,7 +74,7 @@ export class Client {
     this.#options = { base: "", pauseMs: 250, silenceMs: 35_000, ...options };
   }
 
-  /** Whether all live reads are current, apart from those that were refused. */
+  /** Whether all live reads are current, apart from those that have ended or were never admitted. */
   get isLive() {
     return this.#isLive;
   }
@@ -89,22 +88,20 @@ export class Client {
   async call(method, path, input) {
     const given = /** @type {AnyAddress & CallOptions & { body?: unknown }} */ (input ?? {});
     const [verb, url, body] = [method.toUpperCase(), address(path, given), JSON.stringify(given.body)];
-    const { repeat = !["POST", "PATCH"].includes(verb), signal = AbortSignal.timeout(60_000) } = given;
+    const { repeat = verb === "GET" || given.key || given.wait, signal = AbortSignal.timeout(60_000) } = given;
     const headers = new Headers(body ? { "Content-Type": "application/json" } : {});
     if (verb !== "GET") headers.set("Idempotency-Key", given.key ?? newKey());
     let [error, isUnknown, refusals] = [noAnswer(), false, 0];
     for (let attempt = 0; !signal.aborted; attempt++) {
-      await this.#authorize(headers, error.status === 401).catch((reason) => {
-        throw Object.assign(new CallError(401, { error: String(reason), cause: "no_token" }), { isUnknown });
-      });
-      const { status, answer, retryMs } = await this.#attempt(url, { method: verb, headers, body }, signal);
+      const init = this.#authorize({ method: verb, headers, body }, error.status === 401);
+      const { status, answer, retryMs } = await this.#attempt(url, init, signal);
       const isRunning = status === 202 && given.wait;
       if (status >= 200 && status < 300 && !isRunning) return answer;
       error = status === 0 || isRunning ? noAnswer() : new CallError(status, answer);
       isUnknown ||= error.isUnknown;
       const mayPass = status === 401 ? this.#options.token && refusals++ === 0 : isPassing(error);
       if (!isRunning && (!mayPass || error.cause === "refused" || (isUnknown && !repeat))) break;
-      await sleep(Math.max(retryMs, this.#pause(attempt, 8)), signal);
+      await aborted(newWatchdog(signal, Math.max(retryMs, this.#pause(attempt, 8))).signal);
     }
     throw Object.assign(error, { isUnknown });
   }
@@ -133,19 +130,19 @@ export class Client {
     this.#next = { at, timer: setTimeout(() => this.#connect(), delayMs) };
   }
 
-  /** @param {Headers} headers @param {boolean} wasRefused */
-  async #authorize(headers, wasRefused) {
+  /** @param {RequestInit & { headers: Headers }} init @param {boolean} wasRefused */
+  async #authorize(init, wasRefused) {
     const token = await this.#options.token?.(wasRefused);
-    if (token) headers.set("Authorization", `Bearer ${token}`);
-    else headers.delete("Authorization");
-    return headers;
+    if (token) init.headers.set("Authorization", `Bearer ${token}`);
+    else init.headers.delete("Authorization");
+    return init;
   }
 
-  /** @param {string} url @param {RequestInit} init @param {AbortSignal} signal */
+  /** @param {string} url @param {Promise<RequestInit>} init @param {AbortSignal} signal */
   async #attempt(url, init, signal) {
     const watchdog = newWatchdog(signal, this.#options.silenceMs);
     try {
-      const response = await this.#fetch(url, { ...init, signal: watchdog.signal });
+      const response = await this.#fetch(url, init, watchdog.signal);
       const retryMs = 1000 * Math.min(Number(response.headers.get("Retry-After")) || 0, 86_400);
       return { status: response.status, answer: await contentOf(response), retryMs };
     } catch {
@@ -155,9 +152,11 @@ export class Client {
     }
   }
 
-  /** @param {string} url @param {RequestInit} init */
-  #fetch(url, init) {
-    return (this.#options.fetch ?? fetch)(this.#options.base + url, init);
+  /** @param {string} url @param {Promise<RequestInit>} authorizing @param {AbortSignal} signal */
+  async #fetch(url, authorizing, signal) {
+    const init = await Promise.race([authorizing.catch(String), aborted(signal).then(() => "No token came.")]);
+    if (typeof init === "string") return Response.json({ error: init, cause: "no_token" }, { status: 401 });
+    return (this.#options.fetch ?? fetch)(this.#options.base + url, { ...init, signal });
   }
 
   /** @param {number} failures @param {number} factorMax */
@@ -171,7 +170,7 @@ export class Client {
     this.#connections = new AbortController();
     this.#report();
     if (this.#reads.size === 0) return;
-    const headers = this.#authorize(new Headers({ Accept: "text/event-stream" }), this.#wasRefused);
+    const init = this.#authorize({ headers: new Headers({ Accept: "text/event-stream" }) }, this.#wasRefused);
     this.#wasRefused = false;
     const [reads, { live }] = [[...this.#reads], this.#options];
     for (let first = reads[0]; first; first = reads[0]) {
@@ -179,18 +178,18 @@ export class Client {
       while (count > 1 && sharedQuery(reads.slice(0, count)).length > QUERY_BYTES_MAX) count--;
       const group = reads.splice(0, count);
       const resume = first.cursor && `${first.url.includes("?") ? "&" : "?"}last_event_id=${first.cursor}`;
-      this.#listen(live ? `${live}?${sharedQuery(group)}` : first.url + resume, headers, group);
+      this.#listen(live ? `${live}?${sharedQuery(group)}` : first.url + resume, init, group);
     }
   }
 
-  /** @param {string} url @param {Promise<Headers>} headers @param {Read[]} reads */
-  async #listen(url, headers, reads) {
+  /** @param {string} url @param {Promise<RequestInit>} init @param {Read[]} reads */
+  async #listen(url, init, reads) {
     const [{ signal }, { live, silenceMs }] = [this.#connections, this.#options];
     const open = new Map(reads.map((read) => [live ? read.name : "", read]));
     const watchdog = newWatchdog(signal, silenceMs);
     let error = noAnswer();
     try {
-      const response = await this.#fetch(url, { headers: await headers, signal: watchdog.signal });
+      const response = await this.#fetch(url, init, watchdog.signal);
       if (!response.ok) error = new CallError(response.status, await contentOf(response));
       for await (const { event = "", id, data } of response.ok ? events(response, watchdog.feed) : []) {
         if (signal.aborted) break;
@@ -205,7 +204,7 @@ export class Client {
           read.isBehind = !value.live;
         } else {
           const cursor = (live ? new URLSearchParams(id).get(name) : id) ?? read.cursor;
-          Object.assign(read, { cursor, failures: 0, isBehind: false });
+          Object.assign(read, { cursor, failures: 0, isBehind: false, hadAnswer: true });
           queueMicrotask(() => this.#reads.has(read) && read.onAnswer(value));
         }
         this.#report();
@@ -224,8 +223,9 @@ export class Client {
     const { status, cause } = error;
     this.#wasRefused ||= status === 401;
     // A deploy may mend `bad_message`, and a later cookie or token 401 and 403.
-    read.isBehind = cause !== "refused" && (isPassing(error) || status >= 500 || cause === "bad_message");
-    if (read.isBehind || status === 401 || status === 403) {
+    const mayPass = isPassing(error) || status >= 500 || cause === "bad_message";
+    read.isBehind = read.hadAnswer ?? mayPass;
+    if (cause !== "refused" && (mayPass || status === 401 || status === 403)) {
       this.reconnect(this.#pause(status === 429 ? Infinity : read.failures++, status === 0 ? 16 : 64));
     } else this.#reads.delete(read);
     if (status > 0) queueMicrotask(() => read.onError?.(error));
@@ -296,5 +296,5 @@ function newWatchdog(parent, ms) {
   return { signal, stop, feed };
 }
 
-/** @param {number} ms @param {AbortSignal} signal */
-const sleep = (ms, signal) => new Promise((done) => newWatchdog(signal, ms).signal.addEventListener("abort", done));
+/** @param {AbortSignal} signal */
+const aborted = (signal) => new Promise((done) => signal.addEventListener("abort", done));

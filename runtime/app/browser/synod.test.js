@@ -39,12 +39,12 @@ async function until(condition) {
 }
 
 for (const [name, method, input, answers, expected] of [
-  ["a PUT is repeated after any outcome", "put", {}, [LOST, failure(504, "timeout", "unknown"), [502], OK], "ok"],
+  ["a key lets any outcome repeat", "put", { key: "k" }, [LOST, failure(504, "timeout", "unknown"), [502], OK], "ok"],
   ["a POST is repeated if it was not executed", "post", {}, [failure(503, "x"), failure(429, "x"), OK], "ok"],
-  ["a lost POST is not", "post", {}, [LOST], "lost true"],
+  ["a lost write is not", "put", {}, [LOST], "lost true"],
   ["nor one after a proxy's 504", "post", {}, [[504]], "other true"],
   ["unless the caller says so", "post", { repeat: true }, [LOST, OK], "ok"],
-  ["an outcome stays unknown", "put", {}, [LOST, failure(403, "forbidden")], "forbidden true"],
+  ["an outcome stays unknown", "put", { repeat: true }, [LOST, failure(403, "forbidden")], "forbidden true"],
   ["a method's Err is final", "put", {}, [[429, { error: { Full: 1 } }]], "refused false"],
   ["a panic is final", "put", {}, [failure(502, "panicked")], "panicked false"],
   ["a token is renewed once", "post", {}, [failure(401, "a"), failure(401, "b")], "b false"],
@@ -105,6 +105,19 @@ test("a read returns with a fresh token and after a 503, but not after an Err or
   (await next()).send("r0", 1);
   await until(() => api.isLive);
   assert.deepEqual(seen, ["refused", "restored", "invalid_token", "other", 1]);
+});
+
+test("a token that never comes ends a call, and leaves its reads not live", async (t) => {
+  const tokens = ["first"];
+  const { api, watch, next } = await start(t, { token: () => tokens.pop() ?? new Promise(() => {}) });
+  watch("/a");
+  const { send } = await next();
+  send("r0", 1);
+  await until(() => api.isLive);
+  send("end", { read: "r0", status: 401, cause: "invalid_token" });
+  await until(() => !api.isLive);
+  const call = api.call("put", "/a", { signal: AbortSignal.timeout(1) });
+  await assert.rejects(call, { cause: "no_token", isUnknown: false });
 });
 
 test("a silent connection is replaced, also without a shared route", async (t) => {

@@ -41,7 +41,7 @@ function startOffers() {
     const id = newKey();
     const category = CATEGORIES.find((name) => name === field("category")) ?? "Art";
     const item = { title: field("item"), category, euros: Number(field("euros")), seconds: Number(field("seconds")) };
-    await api.call("put", "/api/lots/{id}", { path: { id }, body: { item } });
+    await api.call("put", "/api/lots/{id}", { path: { id }, body: { item }, repeat: true });
     dialog.close();
     location.hash = linkTo(id);
     load(query);

@@ -8,7 +8,10 @@ use crate::login::jwt_keys::JwtKey;
 pub(super) fn first_newest_key(document: &DocumentSyntax) -> Option<&'static str> {
     let text = format!("{:?}{:?}", document.route, document.defaults);
     let mut parameters = text.split("{query.").skip(1).filter_map(|it| it.split(['}', ':']).next());
+    let mut sets = document.jwt.values().filter_map(|it| it.get_ref().jwks.as_ref());
+    let has_null = sets.any(|it| it.get_ref().replace(char::is_whitespace, "").contains(r#""d":null"#));
     first_set(&[
+        (r#""d": null in jwks"#, has_null),
         ("strict", document.strict.is_some()),
         ("fallback", text.contains("fallback: Some(")),
         ("{query.NAME?}", parameters.any(|it| it.ends_with('?'))),

@@ -16,6 +16,9 @@ use crate::login::jwt_keys::{JwtKey, KEYS_MAX, KeyHash};
 use crate::login::ring_provider;
 
 const DEFAULT_LEEWAY: Duration = Duration::from_secs(30);
+/// Words in the `typ` of a JWT that is no login.
+const OTHER_PURPOSES: &str =
+    "logout secevent dpop refresh rt reset introspection req statement statuslist kb sd vc vp";
 const BAD_SIGNATURE: &str = "no key of the issuer has signed it";
 
 /// One table `[jwt.NAME]`.
@@ -153,12 +156,10 @@ impl JwtIssuer {
     }
 }
 
-/// An issuer signs other tokens with the same keys, such as `logout+jwt` (RFC 8725 §3.11). Plain words such as `JWT` name no purpose.
+/// An issuer signs other tokens with the same keys, such as `logout+jwt` (RFC 8725 §3.11). Its logins may have any `typ` of its own.
 fn has_other_purpose(typ: &str) -> bool {
     let typ = typ.to_ascii_lowercase();
-    let is_login =
-        |name: &str| name.split(['/', '-', '_', '.']).any(|it| matches!(it, "at" | "access" | "id"));
-    typ.contains("refresh") || typ.split_once('+').is_some_and(|(name, _)| !is_login(name))
+    typ.split(['/', '+', '-', '_', '.']).any(|word| OTHER_PURPOSES.split(' ').any(|it| it == word))
 }
 
 fn is_named(key: &JwtKey, header: &Header) -> bool {

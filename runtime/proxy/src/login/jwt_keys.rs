@@ -124,6 +124,6 @@ fn keys_in(text: &str) -> Result<Vec<Value>, String> {
 
 /// RFC 7517 §4.2 and §4.3. A public key may have the `key_ops` of its private one.
 fn is_for_signatures(key: &Value) -> bool {
-    let operations = key["key_ops"].as_array();
+    let operations = key["key_ops"].as_array().filter(|all| !all.is_empty());
     key["use"] != "enc" && operations.is_none_or(|all| all.iter().any(|it| it == "verify" || it == "sign"))
 }

@@ -3,13 +3,14 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 
-use futures_util::StreamExt;
 use futures_util::future::join_all;
+use futures_util::{FutureExt, StreamExt};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use hyper::header::{ACCEPT, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
+use synod::services::entities::LiveReadError;
 use synod_app::live::{EVENT_HEADERS, EventRead, EventStream, LAST_EVENT_ID, check_names, query_pairs};
 
 use crate::auth::identity::Authentication;
@@ -45,10 +46,14 @@ impl RouteHandler {
         &self,
         routed: &RoutedRequest<'_>,
         head: &Parts,
-        reads: Vec<EventRead>,
+        mut reads: Vec<EventRead>,
         cutoffs: Vec<Option<Cutoff>>,
     ) -> Response<Body> {
         let id = head.headers.get("last-event-id").map(HeaderValue::as_bytes);
+        let permit = self.routing.streams.admit_share(routed.facts.client, self.routing.connections_max);
+        if permit.is_none() && routed.route.is_strict {
+            reads.iter_mut().for_each(|it| it.read = Err(LiveReadError::AboveShare.into()));
+        }
         let count = reads.len();
         let mut events = EventStream::new(reads, id, head.uri.query().unwrap_or_default());
         for (position, cutoff) in cutoffs.into_iter().enumerate() {
@@ -58,7 +63,7 @@ impl RouteHandler {
         }
         let (mut tables, own) = (self.routing.tables.subscribe(), routed.table.clone());
         events.close_at(Box::pin(async move { drop(tables.wait_for(|it| !Arc::ptr_eq(it, &own)).await) }));
-        events.close_at(Box::pin(self.node.stopping()));
+        events.close_at(Box::pin(self.node.stopping().map(move |()| drop(permit))));
         let mut response =
             Response::new(Body::of_stream(StreamBody::new(events.map(|it| Ok(Frame::data(it))))));
         for (name, value) in EVENT_HEADERS {

@@ -31,6 +31,7 @@ use crate::rate_limit::limiter::ClientLimiter;
 use crate::routing::live_table::{LiveTable, RouteSource};
 use crate::routing::metrics::RouteFamilies;
 use crate::routing::program_check::{self, CHECK_INTERVAL};
+use crate::server::address_limit::AddressLimit;
 
 /// How often a node without a version looks whether a document exists.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -40,6 +41,9 @@ pub(crate) struct Routing {
     pub(super) tables: watch::Sender<Arc<LiveTable>>,
     pub(super) limiter: ClientLimiter,
     pub(super) tokens: Option<TokenFile>,
+    /// The open streams of live reads. Each may hold one of `connections_max` for ever.
+    pub(super) streams: AddressLimit,
+    pub(super) connections_max: usize,
     inputs: Mutex<TableInputs>,
     registry: Registry,
     has_login: AtomicBool,
@@ -125,7 +129,11 @@ pub(super) async fn in_force(node: &Node) -> HttpResult<(Option<u64>, Arc<RouteT
 }
 
 impl Routing {
-    pub(crate) async fn start(node: &Node, tokens: Option<PathBuf>) -> Result<Arc<Self>, Box<dyn Error>> {
+    pub(crate) async fn start(
+        node: &Node,
+        tokens: Option<PathBuf>,
+        connections_max: usize,
+    ) -> Result<Arc<Self>, Box<dyn Error>> {
         let tokens = tokens.map(|path| TokenFile::start(path, node)).transpose()?;
         let limiter = ClientLimiter::start(node).await?;
         let registry = Registry::start(node).await?;
@@ -141,6 +149,8 @@ impl Routing {
             tables,
             limiter,
             tokens,
+            streams: AddressLimit::default(),
+            connections_max,
             registry,
             inputs: Mutex::new(inputs),
             has_login: false.into(),

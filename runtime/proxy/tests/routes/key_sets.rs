@@ -133,7 +133,7 @@ fn a_valid_set_without_a_usable_key_withdraws_it_also_on_the_disk() {
         gateway.apply(&server.routes("100ms")).await;
         let with = |field: &str| set_with(1).replace(r#""kid""#, &format!(r#"{field},"kid""#));
         for (answer, expected) in [
-            (with(r#""d":null"#), 200),
+            (with(r#""d":null,"key_ops":[]"#), 200),
             (with(r#""d":"YWJj""#), 401),
             (with(r#""key_ops":["encrypt"]"#), 401),
             (with(r#""key_ops":["verify"]"#), 200),

@@ -13,7 +13,7 @@ use synod::sim::{SimCluster, for_each_seed};
 use synod_app::App;
 use synod_testkit::eventually;
 
-use super::gateway::{Gateway, run};
+use super::gateway::{Gateway, run, run_with};
 use super::identity::{SECRET, with_secret};
 use super::live::Source;
 
@@ -164,6 +164,25 @@ fn a_modest_client_keeps_its_answers_beside_hogs() {
 #[ignore = "slow"]
 fn whichever_hog_comes_first() {
     for_each_seed(1..6, hog_beside_a_modest_client);
+}
+
+#[test]
+fn the_streams_of_one_address_leave_connections_to_others() {
+    run_with("workers = 1\nconnections_max = 8", &["a"], async |gateway| {
+        let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+        gateway.node.host_entities(["a"], Kinds::default().entity::<Sheet>(), options).await.unwrap();
+        resize(gateway, "1", 1).await;
+        let routes = "strict = true\n[[route]]\nname = 'a'\npath = '/a'\nauth = 'none'\nmethods = ['GET']\n\
+                      to = { entity = 'sheet', id = '1', message = 'sheet.Text', arguments.tag = 'x', live = true }";
+        eventually("the routes are taken", async || gateway.store(routes).await.is_ok()).await;
+        gateway.apply(routes).await;
+        let mut sources = Vec::new();
+        for (address, event) in [(1, "message"); 4].into_iter().chain([(1, "end"), (2, "message")]) {
+            let mut source = Source::open(gateway, "/a", &headers("", address)).await;
+            assert!(source.take(1).await.get(event).is_some(), "{}", sources.len());
+            sources.push(source);
+        }
+    });
 }
 
 fn read_of(sheet: &SheetRef, tag: usize, address: u8) -> RawLiveRead {

@@ -1,11 +1,12 @@
 //! The task of one question: asks the entity, one ask at a time, whenever the answer may have changed.
 
 use std::future::pending;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::actor::EntityEnvelope;
 use crate::error::Cause;
@@ -29,25 +30,24 @@ pub(super) const ASK_INTERVAL: Duration = Duration::from_millis(10);
 const ASK_TIMEOUT: Duration = Duration::from_secs(60);
 /// After this time without an answer a question counts as retrying, and its readers as stale.
 const SLOW_AFTER: Duration = Duration::from_secs(5);
+/// Only for a shard without a host. A slow one would get more load from readers that connect again.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(20);
-/// A first ask holds its permit at most so long, because its shard may have no host.
+/// An ask holds its permit at most so long, because its entity may be locked or its host silent.
 const PERMIT_TIMEOUT: Duration = Duration::from_millis(500);
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1));
 
 /// Runs until the question is closed.
-pub(super) async fn keep_current(
-    pools: Arc<Pools>,
-    all: Arc<LiveQuestions>,
-    question: Arc<LiveQuestion>,
-    first_asks: Option<Arc<Semaphore>>,
-) {
-    let mut permit = Box::pin(permit_of(first_asks, &question)).await;
+pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, question: Arc<LiveQuestion>) {
     let (mut queue, mut pauses) = (None::<Arc<PolledQueue>>, pools.system.pauses(BACKOFF));
     let (mut is_retrying, mut unanswered_since, mut heavy_number) = (false, None, None);
     let mut set_retrying = |is: bool| {
         all.retrying.inc_by(i64::from(is) - i64::from(std::mem::replace(&mut is_retrying, is)));
     };
     while let Some(began) = question.begin_ask(&all) {
+        if question.is_unwanted() {
+            question.outdated.notified().await;
+            continue;
+        }
         let next = Instant::now() + ASK_INTERVAL;
         let since = *unanswered_since.get_or_insert_with(Instant::now);
         let watch = WatchId { process: all.process, question: question.watch_number() };
@@ -55,13 +55,11 @@ pub(super) async fn keep_current(
         // In a box, because most questions only wait.
         let reply = Box::pin(async {
             let degrading = async {
-                if let Some(_held) = permit.take() {
-                    sleep(PERMIT_TIMEOUT).await;
-                }
                 sleep_until(since + SLOW_AFTER).await;
                 set_retrying(true);
                 question.degrade(ReadFreshness::Stale);
                 sleep_until(since + UNREACHABLE_AFTER).await;
+                ownerless(&pools, &question.key.entity, watch).await;
                 question.degrade(ReadFreshness::Unreachable);
                 pending().await
             };
@@ -103,16 +101,29 @@ pub(super) async fn keep_current(
     queue.iter().for_each(|queue| queue.dropped.lock().extend(heavy_number.into_iter().chain([question.id])));
 }
 
-async fn permit_of(
-    first_asks: Option<Arc<Semaphore>>,
-    question: &LiveQuestion,
-) -> Option<OwnedSemaphorePermit> {
-    let first_asks = first_asks?;
-    tokio::select! {
-        biased;
-        permit = first_asks.acquire_owned() => permit.ok(),
-        () = question.closed() => None,
+async fn ownerless(pools: &Pools, entity: &str, watch: WatchId) {
+    while pools.route(kind_of(entity)).await.is_some_and(|it| !it.live_sender(watch).is_ownerless(entity)) {
+        sleep(SLOW_AFTER).await;
     }
+}
+
+/// Stops waiting when another caller joins the question, or its readers leave.
+async fn permit_of(question: &LiveQuestion) -> Option<OwnedSemaphorePermit> {
+    let (mut acquiring, mut is_outdated) = (pin!(question.ask_permits()?.acquire_owned()), false);
+    let permit = loop {
+        tokio::select! {
+            biased;
+            permit = &mut acquiring => break permit.ok(),
+            () = question.outdated.notified() => is_outdated = true,
+        }
+        if question.is_unwanted() || question.ask_permits().is_none() {
+            break None;
+        }
+    };
+    if is_outdated {
+        question.outdated.notify_one();
+    }
+    permit
 }
 
 async fn ask(
@@ -126,6 +137,11 @@ async fn ask(
         let is_unknown = pools.is_listed(kind_of(&entity)) == Some(false);
         return Err(if is_unknown { Cause::Unsupported } else { Cause::Unreachable });
     };
+    let queues = pool.live_sender(watch);
+    let permit = permit_of(question).await.filter(|_| !queues.is_ownerless(&entity));
+    if question.is_unwanted() {
+        return Err(Cause::Stopped);
+    }
     let ask = LiveAsk {
         watch,
         message,
@@ -140,7 +156,7 @@ async fn ask(
     } else {
         encode_body(&ask)
     };
-    let (until, (sender, reply)) = (Instant::now() + ASK_TIMEOUT, oneshot::channel());
+    let (until, (sender, mut reply)) = (Instant::now() + ASK_TIMEOUT, oneshot::channel());
     let envelope = EntityEnvelope {
         entity,
         message: LIVE_ASK,
@@ -151,9 +167,12 @@ async fn ask(
         answer: Some(sender),
         trace: None,
     };
-    pool.enqueue_live(envelope, watch).map_err(|_| Cause::MailboxFull)?;
+    queues.enqueue(envelope).map_err(|_| Cause::MailboxFull)?;
     all.asks.inc();
-    let reply = timeout_at(until, reply).await.map_err(|_| Cause::Timeout)?.map_err(|_| Cause::Cancelled)?;
+    let early = timeout(PERMIT_TIMEOUT, &mut reply).await;
+    drop(permit);
+    let reply = if early.is_ok() { early } else { timeout_at(until, reply).await };
+    let reply = reply.map_err(|_| Cause::Timeout)?.map_err(|_| Cause::Cancelled)?;
     Ok((pool, decode(&reply.map_err(|error| error.cause)?, usize::MAX).map_err(|_| Cause::Decode)?))
 }
 

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use synod_protocols::prng::Prng;
 use synod_protocols::vec_map::VecMap;
-use tokio::sync::{Notify, SetOnce};
+use tokio::sync::{Notify, Semaphore, SetOnce};
 
 use crate::error::Cause;
 use crate::node::{Node, Service};
@@ -28,6 +28,8 @@ use crate::wire::JsonForm;
 /// About what a reader takes beside its message, and a question with its task.
 const READER_BYTES: usize = 1_000;
 const QUESTION_BYTES: usize = 2_000;
+/// So many readers of a question decide whose permit it needs.
+const SAMPLED_READERS: usize = 16;
 
 pub(super) type LiveResult = Result<Arc<LiveAnswer>, LiveReadError>;
 
@@ -295,13 +297,24 @@ impl LiveQuestion {
         }
     }
 
-    /// Completes when it is closed. Call it only before the first ask.
-    pub(super) async fn closed(&self) {
-        let changed = self.changed.notified();
-        let is_closed = self.state.lock().is_closed;
-        if !is_closed {
-            changed.await;
+    /// Whether it is closed, or has only refused readers. The next reader then causes an ask.
+    pub(super) fn is_unwanted(&self) -> bool {
+        let mut state = self.state.lock();
+        if state.readers.is_empty() {
+            state.asked = 0;
         }
+        state.is_closed || state.readers.is_empty()
+    }
+
+    /// Those of its latest reader's caller, unless another caller shares the question and one of them is not heavy.
+    pub(super) fn ask_permits(&self) -> Option<Arc<Semaphore>> {
+        let state = self.state.lock();
+        let readers = || state.readers.iter().rev().filter_map(Weak::upgrade).take(SAMPLED_READERS);
+        let permits = readers().next()?.charge.ask_permits()?;
+        let is_same =
+            |it: Arc<ReaderEntry>| it.charge.ask_permits().is_some_and(|it| Arc::ptr_eq(&it, &permits));
+        let is_limited = readers().all(is_same) || readers().all(|it| it.charge.is_heavy());
+        is_limited.then_some(permits)
     }
 
     fn close(&self) {

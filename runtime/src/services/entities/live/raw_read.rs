@@ -191,10 +191,9 @@ impl LiveReader {
         let pools = Pools::of(&system).ok_or(unreachable)?;
         let all = pools.feature::<LiveQuestions>().ok_or(unreachable)?;
         let charge = self.charge.get_or_insert_with(|| all.shares.charge(client.clone())).clone();
-        let (share, is_new) = all.join(key, self.since.unwrap_or_else(|| all.tick()), charge.clone())?;
+        let (share, is_new) = all.join(key, self.since.unwrap_or_else(|| all.tick()), charge)?;
         if is_new {
-            let first_asks = charge.first_asks().filter(|_| self.last.is_none());
-            let task = keep_current(pools, all, share.question.clone(), first_asks);
+            let task = keep_current(pools, all, share.question.clone());
             system.core.run(number_of(&key.entity) as usize, task);
         }
         Ok(share)

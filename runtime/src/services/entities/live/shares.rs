@@ -18,8 +18,8 @@ const PARTS: usize = 16;
 const CALLERS_PER_ADDRESS: usize = 4;
 /// A caller with more is heavy: it gives way to others in the queues to hosts, and in their tables of watches.
 const HEAVY_BYTES: usize = 1 << 20;
-/// A caller may have one first ask under way for so many bytes of the budget. Its answer counts only when it arrives.
-const BYTES_PER_FIRST_ASK: usize = 8 << 20;
+/// A caller may have one ask under way for so many bytes of the budget. Its answer counts only when it arrives.
+const BYTES_PER_ASK: usize = 8 << 20;
 
 /// An HTTP client. With only one of the fields, it stands for all clients that have that value.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -39,7 +39,7 @@ struct ClientUsage {
     bytes: usize,
     /// The part of them that counts for the address. It is at most a share, so one caller cannot use up that of its neighbours.
     for_address: usize,
-    first_asks: Option<Arc<Semaphore>>,
+    ask_permits: Option<Arc<Semaphore>>,
 }
 
 /// The memory of one reader. It counts for its client until it is dropped.
@@ -104,12 +104,12 @@ impl ReaderCharge {
         of_caller > HEAVY_BYTES || of_address > CALLERS_PER_ADDRESS * self.shares.share().0
     }
 
-    /// The permits for its caller's asks whose answers have an unknown size.
-    pub(super) fn first_asks(&self) -> Option<Arc<Semaphore>> {
-        let permits = self.shares.budget.live_max().div_ceil(BYTES_PER_FIRST_ASK);
+    /// The permits for its caller's asks.
+    pub(super) fn ask_permits(&self) -> Option<Arc<Semaphore>> {
+        let permits = self.shares.budget.live_max().div_ceil(BYTES_PER_ASK);
         let mut usage = self.shares.usage.lock();
         let of_caller = usage.get_mut(&self.client.as_ref()?.caller())?;
-        Some(of_caller.first_asks.get_or_insert_with(|| Arc::new(Semaphore::new(permits))).clone())
+        Some(of_caller.ask_permits.get_or_insert_with(|| Arc::new(Semaphore::new(permits))).clone())
     }
 
     pub(super) fn set(&self, bytes: usize) {
@@ -123,7 +123,7 @@ impl ReaderCharge {
             let bytes = before.bytes + new - old;
             let for_address = bytes.min(share);
             if bytes > 0 {
-                usage.insert(key, ClientUsage { bytes, for_address, first_asks: before.first_asks });
+                usage.insert(key, ClientUsage { bytes, for_address, ask_permits: before.ask_permits });
             }
             (before.for_address, for_address)
         };

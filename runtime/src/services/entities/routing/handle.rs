@@ -72,16 +72,10 @@ impl Entities {
         self.chains.get_or_init(|| PoolSender::new(&self.system, &self.placements, 1)).enqueue(envelope)
     }
 
-    /// As [`Entities::enqueue`], for a live read. Heavy clients have their own queues, so that others do not wait behind them.
-    pub(crate) fn enqueue_live(
-        &self,
-        envelope: EntityEnvelope,
-        watch: WatchId,
-    ) -> Result<(), EntityEnvelope> {
+    /// The queues for a live read. Heavy clients have their own, so that others do not wait behind them.
+    pub(crate) fn live_sender(&self, watch: WatchId) -> &PoolSender {
         let lane = usize::from(watch.is_heavy());
-        self.live[lane]
-            .get_or_init(|| PoolSender::new(&self.system, &self.placements, 2 + lane as u64))
-            .enqueue(envelope)
+        self.live[lane].get_or_init(|| PoolSender::new(&self.system, &self.placements, 2 + lane as u64))
     }
 
     /// Queues an envelope for a shard of this pool, or gives it back because too many wait.
