@@ -121,7 +121,9 @@ impl VotePlan {
             let is_unlike = |node| self.voters.iter().all(|voter| roster.roles(*voter) != roster.roles(node));
             let rank = |node: &NodeId| (self.votes_in_zone(roster, *node, *node), is_unlike(*node));
             let new = spares.difference(&self.electors()).copied().min_by_key(rank);
+            let crowding = new.filter(|node| self.votes_in_zone(roster, *node, *node) > 0);
             self.voters.extend(new);
+            self.stand_ins.extend(crowding);
         }
     }
 

@@ -162,10 +162,11 @@ impl Links {
         let name = state.nodes.get(&node)?.clone();
         let session = state.sessions.get(&name);
         let met = || Some(session?.link().remote_address()?.to_string());
-        // The peer may have moved since it was dialled. Only a host name follows it.
+        // The peer may have moved since it was dialled. A host name follows it, and a configured address may lead through NAT.
         let dialled = state.targets.named.get(&name);
-        let host_name = dialled.filter(|it| it.parse::<SocketAddr>().is_err());
-        let endpoint = host_name.cloned().or_else(met).or_else(|| dialled.cloned());
+        let fixed =
+            dialled.filter(|it| it.parse::<SocketAddr>().is_err() || !state.targets.learned.contains(&name));
+        let endpoint = fixed.cloned().or_else(met).or_else(|| dialled.cloned());
         Some((name, endpoint, session.is_some_and(|session| session.carrier().is_some())))
     }
 

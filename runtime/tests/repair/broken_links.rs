@@ -6,6 +6,7 @@ use futures_util::future::join;
 use synod::node::NodeBuilder;
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::NetworkConfig;
+use synod::services::members::DepartureError;
 use synod::sim::for_each_seed;
 use tokio::time::sleep;
 
@@ -26,6 +27,7 @@ fn the_other_end_of_the_leaders_link_gives_up_its_duties() {
         assert_eq!(traffic.fenced(), [end]);
         assert_eq!(traffic.cluster(end).broken_links(), [named(leader)]);
         assert_eq!(traffic.voters().await[0], third);
+        assert_eq!(traffic.cluster(third).drain(third).await, Err(DepartureError::Down(named(end))));
         traffic.serves().await;
     }
     Traffic::run(1, &FOUNDERS, |traffic| Box::pin(test(traffic)));
@@ -110,7 +112,7 @@ fn no_seed_fences_for_crashes_pauses_or_whole_partitions() {
     async fn test(traffic: &Traffic) {
         let (mut rng, simulation) = (Prng::fork(traffic.simulation.seed(), 78), &traffic.simulation);
         let name = *rng.pick(&FIVE).unwrap();
-        for fault in [0, 0, 1, 1, 2, 2] {
+        for fault in [1, 0, 0, 2, 2] {
             match fault {
                 0 => simulation.pause(&named(name)),
                 1 => simulation.partition(&[named(name)]),

@@ -83,6 +83,7 @@ fn one_call_replaces_a_running_node_a_dead_one_and_a_disk() {
             assert!(member.node.replace_member("b", THIN).await.unwrap()[0].contains(obstacle));
             sleep(DELAY / 2).await;
         }
+        assert!(member.node.replace_member("b", "c").await.unwrap()[0].contains("votes already"));
         // Self-repair would choose e, which is in the zone of b.
         replace(site, "b", "d").await;
         assert_eq!(site.voters().await.unwrap(), [["a", "c", "d"]; 2]);

@@ -18,7 +18,7 @@ const START_DELAY: Duration = Duration::from_secs(2);
 const STEP: Duration = Duration::from_millis(100);
 const STEPS: u128 = 10;
 /// How long a fenced node leaves a free singleton to others. It may be the only candidate.
-const FENCED_DELAY: Duration = Duration::from_secs(15);
+const FENCED_DELAY: Duration = Duration::from_secs(5);
 
 /// The singletons of one node.
 pub(super) struct Share {

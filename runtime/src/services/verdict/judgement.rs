@@ -32,7 +32,7 @@ pub struct Verdict {
     #[serde(skip)]
     pub(super) contacts: VecMap<String, Contact>,
     #[serde(skip)]
-    unreplicated: VecMap<String, Vec<String>>,
+    pub(super) unreplicated: VecMap<String, Vec<String>>,
     #[serde(skip)]
     start_obstacles: VecMap<String, String>,
     #[serde(skip)]

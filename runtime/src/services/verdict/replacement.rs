@@ -1,13 +1,14 @@
 //! Replaces one member by another. The services move their copies, and the verdict shows what is left.
 
 use synod_macros::boxed;
-use synod_protocols::shard::{Placement, ShardHost};
+use synod_protocols::shard::{Placement, REPLICAS, ShardHost};
 use synod_transport::PeerName;
 
 use crate::address::node_id;
-use crate::node::Node;
+use crate::node::{KV, Node};
 use crate::services::entities::stored_placements;
 use crate::services::members::{DepartureError, MemberState};
+use crate::services::replicated::VOTER_MACHINES;
 use crate::services::verdict::copies::MergedSet;
 use crate::services::verdict::finding::listed;
 use crate::services::verdict::judgement::Verdict;
@@ -36,16 +37,20 @@ impl Node {
             return Ok(vec!["this node cannot read where the shards are".to_owned()]);
         };
         if let Some((pool, _)) = pools.iter().find(|(_, it)| is_host(it, &old) && !is_host(it, &new)) {
-            return Ok(vec![format!(
-                "{new} does not host the pool {pool}: start it with the program and roles of {old}"
-            )]);
+            return Ok(vec![format!("{new} does not host the pool {pool}: give it the roles of {old}")]);
         }
         let verdict = self.verdict().await;
         let is_on_old = |it: &MergedSet| it.copies.lookup(old.as_str()).is_some();
         if let Some(sets) = verdict.names(&|it| old != new && is_on_old(it) && it.lacks_quorum()) {
-            return Ok(vec![format!(
-                "{sets} cannot move without a quorum: keep the disk of {old}, and see `synod status`"
-            )]);
+            return Ok(vec![format!("{sets} cannot move without a quorum: keep the disk of {old}")]);
+        }
+        if old != new && matches!(state, MemberState::Joining | MemberState::Up) {
+            let hosts = |it: &Placement| it.hosts.values().filter(|host| host.is_wanted()).count();
+            let short = pools.iter().find(|(_, it)| is_host(it, &old) && hosts(it) == REPLICAS);
+            let short = short.map(|(pool, _)| format!("the pool {pool} would have only two hosts"));
+            if let Some(loss) = self.loss_by_drain(&verdict, &old, &new).await.or(short) {
+                return Ok(vec![format!("{loss}: to go on anyway, run `synod nodes drain {old}`")]);
+            }
         }
         let lacks_votes = cluster.name_successor(&view, &old, &new).await?;
         let is_behind = |it: &MergedSet| match it.copies.lookup(new.as_str()) {
@@ -73,6 +78,32 @@ impl Node {
             left.extend((moves > 0).then(|| format!("moves left in the pool {pool}: {moves}")));
         }
         Ok(left)
+    }
+
+    /// A copy on `old` that `new` would not get. A drain counts as deliberate, so no problem would show the loss.
+    async fn loss_by_drain(&self, verdict: &Verdict, old: &PeerName, new: &PeerName) -> Option<String> {
+        if let Some(data) = verdict.unreplicated.lookup(old.as_str()).filter(|it| !it.is_empty()) {
+            return Some(format!("{old} may hold the last copy of writes to {}", listed(data)));
+        }
+        let is_on = |it: &MergedSet, node: &PeerName| it.copies.lookup(node.as_str()).is_some();
+        let is_programs = |it: &MergedSet| {
+            it.set.service == "replicas"
+                && it.set.replace_command.is_none()
+                && !it.set.name.contains(VOTER_MACHINES)
+        };
+        if let Some(sets) = verdict.names(&|it| is_programs(it) && is_on(it, old)) {
+            return Some(format!("only the program can move {sets}"));
+        }
+        let map = verdict.sets.iter().find(|it| it.set.is_first_map() && is_on(it, old))?;
+        let is_lost = if is_on(map, new) {
+            map.set.quorums.iter().any(|(votes, _)| votes.contains(new.as_str()) && votes.len() % 2 == 1)
+        } else if new == self.name() {
+            self.drivers().is_none()
+        } else {
+            self.replicas().first_without_replica(KV, [node_id(new)].into()).await.is_some()
+        };
+        is_lost
+            .then(|| format!("{new} votes already or has no directory, so it cannot take the vote of {old}"))
     }
 }
 

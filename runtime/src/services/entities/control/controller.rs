@@ -29,6 +29,8 @@ const POLL_INTERVAL_PER_HOST: Duration = Duration::from_millis(5);
 const STABLE_PERIOD: Duration = Duration::from_secs(2);
 /// After this time, a move holds up only other moves to the same host.
 const SLOW_AFTER: Duration = Duration::from_secs(30);
+/// A host that has lost its shards so often because of its disk takes none until it restarts. They would fill it again.
+const EVICTIONS_MAX: usize = 2;
 
 struct Controller<'a> {
     replicas: &'a LocalReplicas,
@@ -37,6 +39,8 @@ struct Controller<'a> {
     up: (BTreeSet<NodeId>, Instant),
     /// The members that are fenced or cannot store.
     unfit: BTreeSet<NodeId>,
+    /// The views in which this host lost its shards because of its disk.
+    evictions: Vec<u64>,
     /// The moves that are under way, and when this node first saw each.
     moves: Vec<(Move, Instant)>,
     /// A placement in which no move could begin with these hosts and so many slow moves. Finding that out takes the whole ring.
@@ -62,6 +66,7 @@ pub(crate) async fn control(replicas: &LocalReplicas, cluster: &Cluster) {
         cluster,
         up: (BTreeSet::new(), busy),
         unfit: BTreeSet::new(),
+        evictions: Vec::new(),
         moves: Vec::new(),
         settled: None,
     };
@@ -132,8 +137,14 @@ impl Controller<'_> {
         if unfit != self.unfit {
             (self.unfit, self.settled) = (unfit, None);
         }
-        let (is_fit, may_return) =
-            (!self.unfit.contains(&node.id()), self.cluster.local.repair.may_host_again());
+        if self.cluster.local.fencing.row().bad_disks.contains(&node.id())
+            && let Some(left) = placement.hosts.get(&node.id()).and_then(|own| own.left)
+            && !self.evictions.contains(&left)
+        {
+            self.evictions.push(left);
+        }
+        let is_fit = !self.unfit.contains(&node.id()) && self.evictions.len() < EVICTIONS_MAX;
+        let may_return = self.cluster.local.repair.may_host_again();
         let may_enrol = match placement.hosts.get(&node.id()) {
             Some(own) => own.left.is_none() || is_fit && may_return == Some(true),
             // The placement forgets a replaced host once that has erased its replicas.
@@ -197,6 +208,11 @@ impl Controller<'_> {
                 format!("no spare host can take the shards of {nodes}: start or mend {nodes}, or add a host");
             shortages.push(pool.label(&text));
         }
+        if self.evictions.len() >= EVICTIONS_MAX {
+            shortages.push(pool.label(
+                "this node takes no shards, because its disk failed twice: enlarge it, and restart the node",
+            ));
+        }
         shortages.extend(missing_host(placement, view).map(|text| pool.label(&text)));
         let before = repair.report_pool(pool.placement_key(), RepairProgress { pending, shortages });
         if before != pending && self.first_host(placement) == Some(self.replicas.node.id()) {
@@ -213,12 +229,11 @@ fn missing_host(placement: &Placement, view: &View) -> Option<String> {
         let is_removed = match view.members.iter().find(|(name, _)| name.as_str() == host.name) {
             Some((_, member)) => member.state == MemberState::Removed,
             // The view forgets a removed member after a day, and all members at a recovery.
-            None => {
-                view.number > placement.view
-                    && !Restoration::parts(LogIndex(placement.view), LogIndex(view.number))
-            }
+            None => host.left.is_some_and(|left| {
+                view.number > left && !Restoration::parts(LogIndex(left), LogIndex(view.number))
+            }),
         };
-        is_removed && host.left == Some(placement.view) && !host.is_drained
+        is_removed && host.left.is_some() && !host.is_drained
     };
     let name = &placement.hosts.values().filter(|_| hosts < REPLICAS).find(is_missed)?.name;
     Some(format!(

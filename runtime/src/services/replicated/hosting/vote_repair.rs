@@ -104,7 +104,7 @@ impl Replicas {
             };
         };
         let left = plan.electors().len();
-        if plan.voters.is_empty() || left < votes && demand.awaits_spares && spares != demand.spares {
+        if plan.voters.is_empty() || left < votes && !demand.may_shrink(&voters, &plan, &spares) {
             return None;
         }
         let (mut replace, returned) = (plan.electors(), roster.with(RepairStanding::Returned));
@@ -184,6 +184,16 @@ impl VoteDemand {
         (plan.voters, plan.witnesses) = (&plan.voters - &self.leaving, &plan.witnesses - &self.leaving);
         plan.fill(&self.roster, wanted, spares);
         plan
+    }
+
+    /// Whether the group may go on with the fewer votes of `plan`. `spares` lacks those that do not run the group.
+    fn may_shrink(&self, voters: &BTreeSet<NodeId>, plan: &VotePlan, spares: &BTreeSet<NodeId>) -> bool {
+        let fit = &self.roster.with(RepairStanding::Up) | &self.roster.with(RepairStanding::Returned);
+        let electors = plan.electors();
+        // A running voter may be the only one that the others reach.
+        let keeps_quorum =
+            (voters - &electors).is_subset(&self.removed) || 2 * (&electors & &fit).len() > electors.len();
+        keeps_quorum && !(self.awaits_spares && *spares != self.spares)
     }
 
     /// A learner that leaves is replaced only by a named successor.
