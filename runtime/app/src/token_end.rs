@@ -11,7 +11,19 @@ pub struct TokenEnd(pub Shared<LocalBoxFuture<'static, ()>>);
 
 /// Keeps an answer that needed a token out of caches, unless its handler has decided otherwise.
 pub(crate) fn keep_private(answer: &mut ServiceResponse) {
-    if answer.request().extensions().contains::<TokenEnd>() && !answer.headers().contains_key(CACHE_CONTROL) {
-        answer.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("private, no-store"));
+    let needs_token = answer.request().extensions().contains::<TokenEnd>();
+    let headers = answer.headers_mut();
+    if needs_token
+        && let Some(private) = private_caching(headers.get(CACHE_CONTROL).and_then(|it| it.to_str().ok()))
+    {
+        headers.insert(CACHE_CONTROL, HeaderValue::from_str(&private).expect("it is visible ASCII"));
     }
+}
+
+/// The `Cache-Control` of such an answer. `None` if its own one says what shared caches may do.
+#[doc(hidden)]
+#[must_use]
+pub fn private_caching(own: Option<&str>) -> Option<String> {
+    let decides = |own: &str| ["private", "public", "no-store", "s-maxage"].iter().any(|it| own.contains(it));
+    (!own.is_some_and(decides)).then(|| format!("private, {}", own.unwrap_or("no-store")))
 }

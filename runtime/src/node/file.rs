@@ -376,10 +376,8 @@ fn check_peers(
     errors: &ValueErrors<'_>,
 ) -> Result<BTreeMap<PeerName, String>, ConfigError> {
     let peers = check_endpoints("peers", peers, errors)?;
-    if peers.contains_key(node) {
-        return Err(errors.about(&format!("peers.{node}"), "is this very node"));
-    }
-    Ok(peers)
+    let is_among = peers.contains_key(node);
+    if is_among { Err(errors.about(&format!("peers.{node}"), "is this very node")) } else { Ok(peers) }
 }
 
 fn check_endpoints(

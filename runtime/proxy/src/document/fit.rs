@@ -7,6 +7,7 @@ use crate::auth::identity::Authentication;
 use crate::document::error::{Checked, Mistake};
 use crate::document::route::{ProxyRoute, WeightedTarget};
 use crate::document::run_scope::RunScope;
+use crate::document::separators::{SeparatedValue, SeparatorFilter};
 use crate::document::signature::{CallSignature, EntityAction, REQUEST_TYPES, named};
 use crate::document::target::{EntityTarget, RouteTarget};
 use crate::document::template::{Template, Variable, Variables};
@@ -38,7 +39,11 @@ impl ProxyRoute {
 
     /// Refuses templates that give two users the same text.
     pub(super) fn check_users_differ(&self, to: &WeightedTarget, earlier: &[Self]) -> Checked<()> {
-        if self.guarded_templates(&to.target).any(|it| it.lacks_separator(&|it| self.access.verifies(it))) {
+        if self
+            .guarded_templates(&to.target)
+            .iter()
+            .any(|(it, _)| it.lacks_separator(&|it| self.access.verifies(it)))
+        {
             let reason = "to: a value of the token touches another variable, so two users can get the same text: put a colon between them";
             return Err(self.mistake(to, reason));
         }
@@ -57,13 +62,53 @@ impl ProxyRoute {
     /// Refuses a request that would get the same text as one of another user.
     pub(crate) fn check_separators(&self, variables: Variables<'_>) -> Result<(), ProxyError> {
         let mut templates = self.targets.iter().flat_map(|to| self.guarded_templates(&to.target));
-        templates.try_for_each(|it| it.check_separators(&|it| self.access.verifies(it), variables))
+        templates.try_for_each(|(it, filter)| {
+            it.check_separators(filter, &|it| self.access.verifies(it), variables)
+        })?;
+        self.separated.iter().try_for_each(|it| it.check(variables))
     }
 
-    /// The keys of a target, and the arguments of which a client chooses a part.
-    fn guarded_templates<'a>(&'a self, target: &'a RouteTarget) -> impl Iterator<Item = &'a Template> {
-        let is_chosen = |it: &&Template| it.variables().any(|it| !self.access.verifies(it));
-        target.keys().into_iter().chain(target.arguments().filter(is_chosen))
+    /// With `{claim.org}:{id}` in one route, `{claim.org}:settings` in another one is no longer the tenant's alone.
+    pub(super) fn share_separators(routes: &mut [Self]) {
+        let mut all: Vec<(String, SeparatedValue)> = Vec::new();
+        for entity in routes.iter().flat_map(Self::entities) {
+            for pair in entity.id.separated_values().into_iter().map(|it| (entity.kind.clone(), it)) {
+                if !all.contains(&pair) {
+                    all.push(pair);
+                }
+            }
+        }
+        for route in routes {
+            let used = all.iter().filter(|(kind, value)| {
+                route
+                    .entities()
+                    .any(|it| it.kind == *kind && it.id.variables().any(|it| *it == value.variable))
+            });
+            route.separated = used.map(|(_, value)| value.clone()).collect();
+        }
+    }
+
+    fn entities(&self) -> impl Iterator<Item = &EntityTarget> {
+        self.targets
+            .iter()
+            .filter_map(|to| if let RouteTarget::Entity(it) = &to.target { Some(it) } else { None })
+    }
+
+    /// The keys of a target, and the other texts of which a client chooses a part.
+    ///
+    /// A text with spaces is no key, and a rewritten path escapes the reserved characters of its values.
+    fn guarded_templates<'a>(&'a self, target: &'a RouteTarget) -> Vec<(&'a Template, SeparatorFilter)> {
+        let [of_key, of_text, of_path]: [SeparatorFilter; 3] = [
+            |_| true,
+            |it| !it.contains(' '),
+            |it| it.chars().all(|it| it.is_ascii_alphanumeric() || "-._~".contains(it)),
+        ];
+        let headers = self.request_headers.templates().filter(|_| matches!(target, RouteTarget::Http(_)));
+        let texts = target.arguments().chain(headers).map(|it| (it, of_text));
+        let mut all: Vec<_> = texts.chain(self.rewrite.iter().map(|it| (it, of_path))).collect();
+        all.retain(|(it, _)| it.variables().any(|it| *it != Variable::Address && !self.access.verifies(it)));
+        all.extend(target.keys().into_iter().map(|it| (it, of_key)));
+        all
     }
 
     fn check_entity(&self, target: &EntityTarget, kind: &Value) -> Result<(), String> {
@@ -80,7 +125,7 @@ impl ProxyRoute {
                 format!("auth: {id} takes its caller: set another auth than \"none\"")
             }
             (Some(RunScope::Unstated), _) if kind["is_for_gateway"] == true => {
-                "to.run: it is open whose runs the route reaches: set per_caller, or exact_run to keep existing ids".to_owned()
+                "to.run: the route does not say whose runs it reaches: set per_caller, or exact_run to keep existing ids".to_owned()
             }
             (Some(RunScope::Caller), _) if kind["is_for_gateway"] == false => {
                 format!("to.per_caller: clients reach all runs of {}: give the kind the option gateway", target.kind)
@@ -112,7 +157,7 @@ impl ProxyRoute {
         variables.any(|it| matches!(it, Variable::Client)).then_some((to.target.kind()?, issuer))
     }
 
-    fn mistake(&self, to: &WeightedTarget, reason: &str) -> Mistake {
+    pub(crate) fn mistake(&self, to: &WeightedTarget, reason: &str) -> Mistake {
         Mistake { offset: to.offset, reason: format!("the route {}, at {reason}", self.name) }
     }
 }

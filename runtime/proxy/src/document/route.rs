@@ -17,6 +17,7 @@ use crate::document::error::{Checked, Mistake, absent, read};
 use crate::document::header_edits::HeaderEdits;
 use crate::document::matcher::Matcher;
 use crate::document::mesh_names::MESH_TAG;
+use crate::document::separators::SeparatedValue;
 use crate::document::sticky::StickyCookie;
 use crate::document::strict;
 use crate::document::syntax::{
@@ -42,6 +43,8 @@ pub(crate) struct ProxyRoute {
     pub(crate) matcher: Matcher,
     pub(crate) authentication: Authentication,
     pub(crate) access: AccessRules,
+    /// The separators that any route to its kinds has beside a value that its own ids use.
+    pub(super) separated: Vec<SeparatedValue>,
     pub(crate) ends_with_token: bool,
     pub(crate) body_bytes_max: Option<u64>,
     pub(crate) sticky: Option<StickyCookie>,
@@ -133,6 +136,7 @@ impl ProxyRoute {
                     route.max_concurrent.as_ref().map_or(DEFAULT_MAX_CONCURRENT, |it| *it.get_ref()) as usize
                 }),
             cors,
+            separated: Vec::new(),
             rewrite: rewrite.transpose()?,
             request_headers: HeaderEdits::read(route.request_headers.as_ref(), scope)?,
             response_headers: HeaderEdits::read(route.response_headers.as_ref(), scope)?,

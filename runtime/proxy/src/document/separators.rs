@@ -12,14 +12,46 @@ const UUID: &[u8] = b"00000000-0000-0000-0000-000000000000";
 
 type IsVerified<'a> = &'a dyn Fn(&Variable) -> bool;
 
+/// Whether a separator has to be checked.
+pub(super) type SeparatorFilter = fn(&str) -> bool;
+
+/// A value of the token, with the separator that follows or precedes it in the ids of a kind.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct SeparatedValue {
+    name: String,
+    pub(super) variable: Variable,
+    separator: String,
+}
+
+impl SeparatedValue {
+    pub(super) fn check(&self, variables: Variables<'_>) -> Result<(), ProxyError> {
+        let Self { name, variable, separator } = self;
+        let value = variable.value(name, variables)?;
+        let is_plain = !value.contains(separator.as_str())
+            || (value.len() == UUID.len() && has_form(value.as_bytes(), UUID));
+        if is_plain { Ok(()) } else { Err(refusal(name, separator)) }
+    }
+}
+
 impl Template {
+    pub(super) fn separated_values(&self) -> Vec<SeparatedValue> {
+        let value = |(at, next): (usize, usize)| match (&self.0[at], &self.0[next]) {
+            (Piece::Variable(name, it), Piece::Text(text)) if it.is_of_token() => {
+                Some(SeparatedValue { name: name.clone(), variable: it.clone(), separator: text.clone() })
+            }
+            _ => None,
+        };
+        self.delimited(&Variable::is_of_token).into_iter().filter_map(value).collect()
+    }
+
     pub(super) fn lacks_separator(&self, is_verified: IsVerified<'_>) -> bool {
         self.delimited(is_verified).iter().any(|(_, next)| matches!(self.0[*next], Piece::Variable(..)))
     }
 
     /// Refuses a request whose text could also be that of another user.
-    pub(crate) fn check_separators(
+    pub(super) fn check_separators(
         &self,
+        is_checked: SeparatorFilter,
         is_verified: IsVerified<'_>,
         variables: Variables<'_>,
     ) -> Result<(), ProxyError> {
@@ -31,11 +63,10 @@ impl Template {
             let text = Piece::joined(if next > at { &self.0[at..] } else { &self.0[..=at] }, variables)?;
             let mut parts = [text.as_bytes(), separator.as_bytes(), UUID].map(<[u8]>::to_vec);
             parts.iter_mut().filter(|_| next < at).for_each(|it| it.reverse());
-            if first_value_length(&parts) != Some(variable.value(name, variables)?.len()) {
-                let message = format_args!(
-                    "{{{name}}} cannot contain {separator:?}, which separates it from the next value"
-                );
-                return Err(ProxyError::new(StatusCode::FORBIDDEN, "forbidden", message));
+            if is_checked(separator)
+                && first_value_length(&parts) != Some(variable.value(name, variables)?.len())
+            {
+                return Err(refusal(name, separator));
             }
         }
         Ok(())
@@ -55,7 +86,15 @@ impl Template {
 
 fn first_value_length([text, separator, uuid]: &[Vec<u8>; 3]) -> Option<usize> {
     let ends_at = |at: &usize| text.get(*at..).is_some_and(|rest| rest.starts_with(separator));
-    let is_uuid =
-        text.iter().zip(uuid).all(|(it, form)| it == form || (*form == b'0' && it.is_ascii_hexdigit()));
-    is_uuid.then_some(uuid.len()).into_iter().chain(0..text.len()).find(ends_at)
+    has_form(text, uuid).then_some(uuid.len()).into_iter().chain(0..text.len()).find(ends_at)
+}
+
+fn has_form(text: &[u8], uuid: &[u8]) -> bool {
+    text.iter().zip(uuid).all(|(it, form)| it == form || (*form == b'0' && it.is_ascii_hexdigit()))
+}
+
+fn refusal(name: &str, separator: &str) -> ProxyError {
+    let message =
+        format_args!("{{{name}}} cannot contain {separator:?}, which separates it from the next value");
+    ProxyError::new(StatusCode::FORBIDDEN, "forbidden", message)
 }

@@ -163,6 +163,13 @@ impl MessageRule {
         Ok(CallSignature { call, body, parameters })
     }
 
+    /// Whether a value of the token goes to a field that the schema does not name.
+    pub(crate) fn has_unchecked_identity(&self, request: &Value) -> bool {
+        self.arguments.iter().any(|(name, it)| {
+            it.source().0.is_some_and(Template::uses_identity) && parameter(request, name).is_none()
+        })
+    }
+
     /// Refuses an argument that the host would ignore.
     pub(crate) fn check_names(&self, request: &Value) -> Result<(), String> {
         let Some((name, _)) = self.arguments.iter().find(|(name, _)| !takes(request, name)) else {

@@ -143,7 +143,8 @@ impl RouteTable {
         })
     }
 
-    fn of(routes: Vec<ProxyRoute>) -> Self {
+    fn of(mut routes: Vec<ProxyRoute>) -> Self {
+        ProxyRoute::share_separators(&mut routes);
         let uses_login = routes.iter().any(|route| {
             matches!(route.authentication, Authentication::Login)
                 || route.targets.iter().any(|it| matches!(it.target, RouteTarget::SignIn))

@@ -41,7 +41,7 @@ pub(super) enum Piece {
     Variable(String, Variable),
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Variable {
     Path(PathPart),
     Query(String),
@@ -105,7 +105,7 @@ impl Template {
     }
 
     /// The text, if it has no variable.
-    pub(super) fn constant(&self) -> Option<String> {
+    pub(crate) fn constant(&self) -> Option<String> {
         self.0.iter().all(|piece| matches!(piece, Piece::Text(_))).then(|| self.sample())
     }
 

@@ -1,6 +1,7 @@
 //! The limits of one client on a route: the route's own `rate_limit`, and the defaults of a strict document.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
@@ -23,9 +24,9 @@ const BURST_SECONDS: u32 = 10;
 const CALLER_SHARES: usize = 64;
 const ADDRESS_SHARES: usize = 8;
 
-/// The requests of a strict route that wait for their answer on this node.
-#[derive(Default)]
-pub(super) struct OpenRequests(Mutex<RequestCounts>);
+/// The requests of a strict route that are in progress on this node.
+#[derive(Clone, Default)]
+pub(super) struct OpenRequests(Arc<Mutex<RequestCounts>>);
 
 #[derive(Default)]
 struct RequestCounts {
@@ -38,15 +39,15 @@ struct RequestCounts {
 type RequestSource = (IpAddr, Option<String>);
 
 /// Counts a request until it is dropped.
-pub(super) struct RequestPermit<'a>(&'a OpenRequests, Option<RequestSource>);
+pub(super) struct RequestPermit(OpenRequests, Option<RequestSource>);
 
 /// Counts a request towards its rates and shares.
-pub(super) async fn admit<'a>(
+pub(super) async fn admit(
     route: &ProxyRoute,
     limiter: &ClientLimiter,
-    open: &'a OpenRequests,
+    open: &OpenRequests,
     variables: Variables<'_>,
-) -> Result<Option<RequestPermit<'a>>, ProxyError> {
+) -> Result<Option<RequestPermit>, ProxyError> {
     let (address, caller) = (counted_address(variables.address), variables.identity.map(|it| &it.name));
     let refusal = |limit: &str, wait| {
         let message = format_args!("this client has reached {limit} of the route {}", route.name);
@@ -90,7 +91,7 @@ const fn default_rates(route: &ProxyRoute) -> [u32; 2] {
 
 impl OpenRequests {
     /// A caller's first request passes also from an address that is above its share.
-    fn enter(&self, budget: usize, address: IpAddr, caller: Option<&String>) -> Option<RequestPermit<'_>> {
+    fn enter(&self, budget: usize, address: IpAddr, caller: Option<&String>) -> Option<RequestPermit> {
         let RequestCounts { total, late } = &mut *self.0.lock();
         let source = (*total >= budget / 2).then(|| (address, caller.cloned()));
         if source.is_some() {
@@ -103,11 +104,11 @@ impl OpenRequests {
         }
         *total += 1;
         late.extend(source.clone());
-        Some(RequestPermit(self, source))
+        Some(RequestPermit(self.clone(), source))
     }
 }
 
-impl Drop for RequestPermit<'_> {
+impl Drop for RequestPermit {
     fn drop(&mut self) {
         let RequestCounts { total, late } = &mut *self.0.0.lock();
         *total -= 1;

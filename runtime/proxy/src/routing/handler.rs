@@ -115,7 +115,7 @@ impl RouteHandler {
         };
         let variables = Variables { head: &head, identity: identity.as_ref(), address };
         routed.response_values = Some(route.response_headers.values(variables)?);
-        let _permit = if route.is_limited() {
+        let permit = if route.is_limited() {
             Box::pin(client_limits::admit(route, &self.routing.limiter, &routed.live.open, variables)).await?
         } else {
             None
@@ -156,9 +156,9 @@ impl RouteHandler {
                     instance,
                     last_target
                 ));
-                let Some(cutoff) = cutoff else { return sent.await };
-                let mut response = Cutoff::around(Some(cutoff.clone()), sent).await?;
-                response.body_mut().end_at(cutoff);
+                let mut response = Cutoff::around(cutoff.clone(), sent).await?;
+                cutoff.into_iter().for_each(|cutoff| response.body_mut().end_at(cutoff));
+                permit.into_iter().for_each(|permit| response.body_mut().on_end(move |_| drop(permit)));
                 Ok(response)
             }
         }

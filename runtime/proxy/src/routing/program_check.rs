@@ -6,10 +6,12 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde_json::Value;
 use synod::Node;
+use synod_app::StaticFiles;
 
 use crate::document::error::Checked;
 use crate::document::route::{ProxyRoute, WeightedTarget};
 use crate::document::table::RouteTable;
+use crate::document::target::RouteTarget;
 use crate::routing::live_table::LiveTable;
 use crate::targets::schemas::fetch;
 
@@ -27,15 +29,13 @@ pub(super) fn at_start(node: &Node, table: &RouteTable) -> Checked<()> {
     })
 }
 
-/// Checks strict routes. A kind that no host has described is a mismatch.
+/// Checks strict routes.
 pub(super) async fn before_storing(node: &Node, table: &RouteTable) -> Checked<()> {
     if !table.routes.iter().any(|it| it.is_strict) {
         return Ok(());
     }
     let schemas = schemas(node, table).await;
-    targets(table)
-        .zip(schemas)
-        .try_for_each(|((route, to), it)| route.check_program(to, &it.unwrap_or_default()))
+    targets(table).zip(schemas).try_for_each(|((route, to), it)| check(node, route, to, it.as_deref()))
 }
 
 /// The mismatches of the routes in force. Requests get the schemas that it has fetched.
@@ -43,20 +43,39 @@ pub(super) async fn problems(node: &Node, live: &LiveTable) -> Vec<String> {
     let (schemas, mut found) = (schemas(node, &live.table).await, live.table.mismatches.clone());
     let clients = live.routes.iter().flat_map(|it| &it.clients);
     for (((route, to), schemas), clients) in targets(&live.table).zip(schemas).zip(clients) {
-        // Hosts that are down are a problem of their own.
-        let has_no_pool =
-            |kind| node.reach_pools().has_listing() && node.reach_pools().known_of_kind(kind).is_none();
-        if let Some(schemas) =
-            schemas.as_deref().or(to.target.kind().is_some_and(has_no_pool).then_some(&Value::Null))
-        {
-            found.extend(route.check_program(to, schemas).err().map(|it| it.in_text("").reason));
-        }
+        let mistake = check(node, route, to, schemas.as_deref()).err();
+        let mistake =
+            mistake.or_else(|| Some(route.mistake(to, &absence(node, &to.target, schemas.as_deref())?)));
+        found.extend(mistake.map(|it| it.in_text("").reason));
         if schemas.is_some() {
             *clients.schemas.lock() = schemas;
         }
     }
     found.truncate(PROBLEMS_MAX);
     found
+}
+
+/// Hosts that are down are a problem of their own, and must not block a change of the routes.
+fn check(node: &Node, route: &ProxyRoute, to: &WeightedTarget, schemas: Option<&Value>) -> Checked<()> {
+    let has_no_pool =
+        |kind| node.reach_pools().has_listing() && node.reach_pools().known_of_kind(kind).is_none();
+    let schemas = schemas.or(to.target.kind().is_some_and(has_no_pool).then_some(&Value::Null));
+    schemas.map_or(Ok(()), |it| route.check_program(to, it))
+}
+
+/// A missing actor or file refuses no document, because actors come and go, and each program has its own files.
+fn absence(node: &Node, target: &RouteTarget, schemas: Option<&Value>) -> Option<String> {
+    if let (RouteTarget::Actor(actor), Some(Value::Null)) = (target, schemas) {
+        let (name, interface) = (&actor.name, &actor.interface);
+        return Some(format!(
+            "to.actor: no actor {name} with the interface {interface} runs: correct it, or start it"
+        ));
+    }
+    let (RouteTarget::File(file), files) = (target, node.service::<StaticFiles>()) else { return None };
+    let mut names = file.name.constant().into_iter().chain(file.fallback.clone());
+    let name =
+        names.find(|name| files.as_ref().and_then(|it| it.response(name, ("/", None), None)).is_none())?;
+    Some(format!("to.file: the program has no file {name}: correct it, or add it to App::files"))
 }
 
 fn targets(table: &RouteTable) -> impl Iterator<Item = (&ProxyRoute, &WeightedTarget)> {

@@ -29,6 +29,8 @@ pub(crate) struct TargetClients {
     pub(super) access_asked: tokio::sync::Mutex<Option<Instant>>,
     /// The last schemas of its kind or actor.
     pub(crate) schemas: Mutex<Option<Arc<Value>>>,
+    /// When a request last fetched them. It is locked meanwhile.
+    pub(super) schemas_asked: tokio::sync::Mutex<Option<Instant>>,
     /// The last OpenAPI document, and when it was made.
     pub(crate) openapi: tokio::sync::Mutex<Option<(Instant, Bytes)>>,
 }

@@ -235,7 +235,7 @@ pub(super) async fn addressed<'a>(
         return Err(ProxyError::new(StatusCode::PAYLOAD_TOO_LARGE, "message_too_large", message));
     }
     let (mut value, mut message) = (json::message(&target.message, variables, body).await?, BytesMut::new());
-    if matches!(target.action(&variables.head.method), EntityAction::Ask | EntityAction::Start) {
+    if !matches!(target.action(&variables.head.method), EntityAction::ReadStatus | EntityAction::Cancel) {
         schemas::guard(call, &target.message, &mut value).await?;
     }
     encode(&value, Form::Named, &mut message).map_err(|error| {

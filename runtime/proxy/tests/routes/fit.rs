@@ -195,6 +195,13 @@ fn parameters_may_be_optional_but_not_misspelt_and_a_signal_cancels_nothing() {
         let routes = [
             route("show", "GET", "message = 'note.Show', arguments.lines = '{query.n?:integer}'"),
             route("write", "PUT", "message = 'note.Write', arguments.owner = '{client}'"),
+            route(
+                "mark",
+                "POST",
+                "workflow = 'note.Review', run = '1', per_caller = true, signal = 'seen', arguments.by = '{caller}'",
+            ),
+            route("nobody", "POST", "actor = 'clrek', message = 'clerk.Sign'"),
+            route("page", "GET", "file = 'none.html'"),
             route("list", "GET", "index = 'by_owner', prefix = ['{query.owner?}']"),
         ];
         gateway.apply(&format!("strict = true\n{}", routes.concat())).await;
@@ -207,6 +214,13 @@ fn parameters_may_be_optional_but_not_misspelt_and_a_signal_cancels_nothing() {
         assert_eq!(send("GET /list?owner=bob").await.json["entries"], json!([]));
         for line in ["GET /show?n=x", "GET /show?n=1&n=2", "GET /list?onwer=bob"] {
             assert_eq!(send(line).await.error(), "400 bad_value not_executed", "{line}");
+        }
+        assert_eq!(gateway.post("/mark", &[ANN], r#"{"user": "bob"}"#).await.json["cause"], "bad_json");
+        for words in ["no actor clrek", "no file none.html"] {
+            eventually(words, async || {
+                gateway.node.problems().await.iter().any(|it| it.text.contains(words))
+            })
+            .await;
         }
         let signal =
             route("a", "PUT", "workflow = 'note.Review', run = '1', per_caller = true, signal = 'seen'");

@@ -78,6 +78,10 @@ fn no_two_tenants_get_the_same_key() {
             ("dash", "to.file = '{claim.org}-{id}'"),
             ("last", "to.file = '{id}-{claim.org}'"),
             ("path", "to.file = '{id}:{query.n}'\nclaims.org = '{id}'"),
+            ("note", "to = { entity = 'a', id = '{claim.org}:{id}', message = 'a.B' }"),
+            ("settings", "to = { entity = 'a', id = '{claim.org}:settings', message = 'a.B' }"),
+            ("rewrite", "to.service = 'a'\nrewrite = '/{claim.org}-{id}'"),
+            ("header", "to.service = 'a'\nrequest_headers.set.a = '{claim.org}:{id}'"),
             ("alone", "to.file = '{claim.org}:{caller}'"),
         ];
         gateway.apply(&document("", &routes)).await;
@@ -90,6 +94,9 @@ fn no_two_tenants_get_the_same_key() {
             (UUID, "last/a-b", false),
             ("b-acme", "last/a", true),
             ("acme:labs", "path/acme:labs?n=1", true),
+            ("acme:labs", "settings/", true),
+            ("acme-labs", "rewrite/a", true),
+            ("acme:labs", "header/a", true),
             ("acme:labs", "alone/", false),
         ] {
             let answer = gateway.send(&format!("GET /{path}"), &[&token(&json!({ "org": org }))]).await;
@@ -131,6 +138,7 @@ fn caches_keep_no_private_answer_and_no_missing_file() {
         let _origin = gateway.origin("api", "one").await;
         gateway.node.add_service(Arc::new(StaticFiles::new(&[("a.mp4", b"1"), ("a+b/c", b"2")])));
         let routes = [
+            ("brief", "to.status = 200\nresponse_headers.set.cache-control = 'max-age=9'"),
             ("own", "to.status = 200"),
             ("api", "to.service = 'api'"),
             ("guarded", "to.file = 'a+b/{id}'"),
@@ -140,6 +148,7 @@ fn caches_keep_no_private_answer_and_no_missing_file() {
         gateway.apply(&document("", &routes).replace("/guarded", "/assets/a+b")).await;
         let token = &*token(&json!({}));
         for (path, header, status, caching) in [
+            ("brief/", token, 200, Some("private, max-age=9")),
             ("own/", token, 200, Some("private, no-store")),
             ("api/", token, 200, Some("private, no-store")),
             ("assets/a+b/c", token, 200, Some("private, no-cache")),
