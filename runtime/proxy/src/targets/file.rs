@@ -41,7 +41,7 @@ pub(crate) fn serve(
     response.map_err(|error| ProxyError::bad_request("bad_path", error))
 }
 
-/// A file is found by its decoded name, and a route by the path as it is written. So `a%2Bb` must not pass the route of `a+b`.
+/// A file is found by its decoded name. With `allow_encoded_slashes`, `a%2Fb` must not pass the route of `a/b`.
 fn check_spelling(table: &RouteTable, request: Candidate<'_>) -> Result<(), ProxyError> {
     if request.path.contains('%') {
         let decoded = percent_decode_str(request.path).decode_utf8_lossy().replace('%', "%25");

@@ -152,7 +152,7 @@ fn caches_keep_no_private_answer_and_no_missing_file() {
             ("own/", token, 200, Some("private, no-store")),
             ("api/", token, 200, Some("private, no-store")),
             ("assets/a+b/c", token, 200, Some("private, no-cache")),
-            ("assets/a%2Bb/c", "a: b", 400, Some("no-store")),
+            ("assets/a%2Bb/c", "a: b", 401, Some("private, no-store")),
             ("assets/a+b%2Fc", "a: b", 400, Some("no-store")),
             ("assets/a.mp4", "if-match: *", 200, Some("immutable")),
             ("assets/a.mp4", "if-match: \"1\"", 412, Some("no-store")),

@@ -186,7 +186,7 @@ fn operations_have_only_what_a_client_sets(document: &Value) {
         (&parameters[1]["schema"]["maximum"], &parameters[2]["schema"]),
         (&json!(255), &reference("Size"))
     );
-    assert_eq!(keys(&paths["/desks/{id}"]["get"]), "operationId parameters responses tags");
+    assert_eq!(keys(&paths["/desks/{id}"]["get"]), "operationId parameters responses security tags");
     assert_eq!(paths["/sizes/{size}"]["get"]["parameters"][0]["schema"], reference("Size"));
     assert_eq!(
         keys(&paths["/bill"]["get"]),
