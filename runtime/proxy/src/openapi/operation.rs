@@ -85,16 +85,16 @@ impl<'a> OperationWriter<'a> {
             self.events(mode);
         }
         if !matches!(action, EntityAction::ReadStatus | EntityAction::Cancel) {
-            self.body(&body, &target.message, method);
+            self.body(&body, method);
         }
         Some(())
     }
 
-    fn body(&mut self, request: &Value, rule: &MessageRule, method: &Method) {
+    fn body(&mut self, request: &Value, method: &Method) {
         let is_plain = request["allOf"].is_null() && request["additionalProperties"] != true;
         let fields = request["properties"].as_object().filter(|_| is_plain);
-        // With arguments, a missing body is an empty object.
-        let is_optional = fields.is_some() && request["required"][0].is_null() && !rule.arguments.is_empty();
+        // A missing body is an empty object.
+        let is_optional = fields.is_some() && request["required"][0].is_null();
         if request["type"] == "null" || fields.is_some_and(Map::is_empty) || (is_optional && method.is_safe())
         {
             return;

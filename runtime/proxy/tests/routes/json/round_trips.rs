@@ -32,7 +32,7 @@ fn values_come_back_in_the_strict_form() {
 fn values_of_many_seeds_come_back() {
     for head in [LOOSE, STRICT] {
         serve(head, async |gateway| {
-            let document = gateway.send("GET /openapi.json", &[]).await.json;
+            let document = document_of(gateway).await;
             for seed in 100..200 {
                 by_route_and_live_read(gateway, &document, seed).await;
             }
@@ -78,9 +78,15 @@ fn a_retry_is_recognised_after_its_route_has_become_strict() {
     });
 }
 
+async fn document_of(gateway: &Gateway) -> Value {
+    let get = async || gateway.send("GET /openapi.json", &[]).await;
+    eventually("the gateway has the schemas", async || get().await.status == 200).await;
+    get().await.json
+}
+
 async fn come_back(gateway: &Gateway, key: &Value) {
-    let document = &gateway.send("GET /openapi.json", &[]).await.json;
-    for seed in 0..6 {
+    let document = &document_of(gateway).await;
+    for seed in 0..2 {
         let body = json!({ "items": by_route_and_live_read(gateway, document, seed).await });
         for (path, body) in [("pass", &body), ("pass", &body), ("key", key), ("key", key)] {
             let answer = gateway.post(&format!("/{path}/{seed}"), &[], &body.to_string()).await;

@@ -173,11 +173,15 @@ impl Draws {
 
     fn leaves(&mut self) -> Leaves {
         let (blob, float) = (Blob { bytes: self.bytes() }, f32::from_bits(self.number() as u32 >> 2));
+        let wide = f64::from_bits(self.number() >> 2);
         Leaves {
             some_blob: self.pick([None, Some(blob)]),
             converted: self.bytes().into(),
             like_bytes: self.pick(["0x01ff", "NaN", "é"]).to_owned(),
-            floats: (self.pick([float, 0.1, f32::INFINITY]), self.pick([0.1, 3.0, f64::NEG_INFINITY])),
+            floats: (
+                self.pick([float, 0.1, f32::INFINITY]),
+                self.pick([wide, -wide, 3.0, f64::NEG_INFINITY]),
+            ),
             by_number: (0..self.number() % 3).map(|_| (self.number() as i16, true)).collect(),
             by_pair: (0..self.number() % 3).map(|at| ((at as u8, false), self.bytes())).collect(),
             by_bytes: [(self.bytes(), 'ü')].into(),
