@@ -23,7 +23,7 @@ pub(crate) struct JsonReading {
     pub(crate) changes: RefCell<Vec<(Range<usize>, StoredPart)>>,
     /// The addresses of the pairs that are entries of a map, the next one last.
     pairs: RefCell<Vec<usize>>,
-    /// Whether serde took the last token without a type. An error may then be about an earlier one.
+    /// Whether serde took the last token without a type, or as a tag. An error may then be about an earlier one.
     pub(crate) is_buffering: Cell<bool>,
     /// The address of the last value whose type has two forms.
     asked: Cell<usize>,
@@ -58,7 +58,7 @@ impl JsonReading {
 
     /// Like the methods below, it gives `None` and takes nothing if the next value is in its stored form.
     pub(super) fn begin(&self, hint: Hint, tokens: &mut Tokens<'_>) -> Result<Option<Token<'static>>, Error> {
-        self.is_buffering.set(hint == Hint::Any);
+        self.is_buffering.set(matches!(hint, Hint::Any | Hint::Name));
         let length = match (hint, Tokens::new(tokens.unread()).take()) {
             // A request without a body.
             (Hint::Struct | Hint::Map, Some(Token::Scalar(Scalar::Nil)))
@@ -94,7 +94,7 @@ impl JsonReading {
         self.is_buffering.set(false);
         let scalar = match (hint, Tokens::new(tokens.unread()).take()) {
             (Hint::F32, Some(Token::Scalar(Scalar::F64(it))))
-                if self.is_strict() && (it as f32).is_infinite() =>
+                if self.is_strict() && it.is_finite() && (it as f32).is_infinite() =>
             {
                 return Err(refuse(tokens));
             }

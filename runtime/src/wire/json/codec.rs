@@ -80,7 +80,9 @@ impl JsonCodec {
                 None => Err(String::new()),
                 Some(same) if same == json => self.convert(schema, json),
                 // The schema is wrong if a type derives `Wire`, but not its serde.
-                Some(edited) => self.convert(schema, &edited).or_else(|_| self.convert(schema, json)),
+                Some(edited) => {
+                    self.convert(schema, &edited).or_else(|path| self.convert(schema, json).or(Err(path)))
+                }
             };
             converted.or_else(|path| match self.decoded(json).is_some() {
                 true if form == JsonForm::Loose => Ok(json.clone()),
