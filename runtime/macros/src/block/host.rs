@@ -135,8 +135,10 @@ impl Host<'_> {
     }
 
     fn writing_messages(&self) -> TokenStream {
-        let (synod, messages) =
-            (root(), self.methods.iter().filter(|it| !it.is_reading).map(|it| self.message(it)));
+        let (synod, messages) = (
+            root(),
+            self.methods.iter().filter(|it| !it.is_reading && !it.is_workflow).map(|it| self.message(it)),
+        );
         quote!(const WRITING_MESSAGES: &'static [&'static str] = &[#(<#messages as #synod::wire::WireId>::ID),*];)
     }
 
