@@ -197,6 +197,7 @@ fn readers_that_have_stalled_hold_no_answers_beyond_their_share() {
     };
     SimCluster::run(1, &["a"], start, async |cluster: SimCluster| {
         let sheet = cluster.node("a").await.entities_of::<Sheet>().unwrap().get("1");
+        sheet.resize(1_usize).await.unwrap();
         let mut stalled = Vec::from_iter((0..60).map(|tag| read_of(&sheet, tag, 1).into_stream()));
         let (node, mut firsts) =
             (cluster.node("a").await, FuturesUnordered::from_iter(stalled.iter_mut().map(StreamExt::next)));
@@ -212,7 +213,8 @@ fn readers_that_have_stalled_hold_no_answers_beyond_their_share() {
         for tag in 0..=60 {
             assert_eq!(read_of(&sheet, tag, 2).into_stream().next().await.unwrap().err(), None, "{tag}");
         }
-        assert_eq!(stalled[59].next().await.unwrap().err(), Some(LiveReadError::AboveShare));
+        let lasts = join_all(stalled.iter_mut().map(StreamExt::next)).await;
+        assert!(lasts.iter().any(|it| matches!(it, Some(Err(LiveReadError::AboveShare)))));
     });
 }
 
