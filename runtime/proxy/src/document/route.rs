@@ -121,6 +121,7 @@ impl ProxyRoute {
         absent(ends.filter(|_| !scope.has_client), "end_with_token needs auth in each route that has it")?;
         let sticky = route.sticky.as_ref().and_then(|it| it.get_ref().0.as_ref()).filter(|_| has_http);
         let rewrite = route.rewrite.as_ref().map(|it| read(it, |it| Template::parse_path(it, scope)));
+        let max_concurrent = route.max_concurrent.as_ref().map_or(DEFAULT_MAX_CONCURRENT, |it| *it.get_ref());
         let checked = Self {
             is_strict: document.is_strict(),
             access: strict::access(document, route, scope)?,
@@ -132,9 +133,7 @@ impl ProxyRoute {
             sticky: sticky.map(|it| StickyCookie::read(it, &name, cors.as_ref())).transpose()?,
             rate_limit: limit.map(|limit| rate_limit(limit, scope)).transpose()?,
             shared_concurrency: strict::has_limits(document, route, targets.iter().map(|it| &it.target))
-                .then(|| {
-                    route.max_concurrent.as_ref().map_or(DEFAULT_MAX_CONCURRENT, |it| *it.get_ref()) as usize
-                }),
+                .then_some(max_concurrent as usize),
             cors,
             separated: Vec::new(),
             rewrite: rewrite.transpose()?,

@@ -1,4 +1,4 @@
-//! What a target does for each method, and what it takes and gives by the schemas of its hosts.
+//! Describes what a target does for each method, and what it takes and gives by the schemas of its hosts.
 //!
 //! Requests, the check of the routes and OpenAPI all follow it. An error begins with the key at fault.
 

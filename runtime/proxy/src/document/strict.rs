@@ -1,4 +1,4 @@
-//! What `strict = true` changes in the reading of a route. `fit` compares it with the program.
+//! The rules of `strict = true` for reading a route. `fit` compares it with the program.
 
 use crate::document::access::AccessRules;
 use crate::document::error::Checked;

@@ -1,4 +1,4 @@
-//! Which kinds of a host are strict, and which answers undo their turns.
+//! The strict kinds of a host, and the answers that undo their turns.
 
 use crate::services::entities::name::kind_of;
 use crate::services::entities::settings::EntitySettings;

@@ -1,4 +1,4 @@
-//! Whether the network puts this node at a disadvantage. Only then do callers fare better at another node.
+//! Decides whether the network puts this node at a disadvantage. Only then do callers fare better at another node.
 
 use crate::node::{Problem, ProblemKind};
 use crate::services::members::local_view::LocalView;

@@ -1,4 +1,4 @@
-//! Which running members lack links to each other, and the findings about that.
+//! The missing links between running members, and the findings about them.
 //!
 //! A link is *missing* if it is down at this moment, as after a start. It is *broken* if a member has confirmed that over time.
 

@@ -9,13 +9,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::{Bytes, BytesMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod_protocols::{LogIndex, LogTime};
+use synod_protocols::{LogIndex, LogTime, Timestamp};
 
 use crate::actor::{Accepts, ActorRef, Invocation, Limits, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
 use crate::services::entities::collections::collection::Collection;
 use crate::services::entities::entity::{Entity, EntityTurn, Receive};
 use crate::services::entities::hosting::resident_entities::Resident;
+use crate::services::entities::hosting::saving::Saving;
 use crate::services::entities::hosting::turn::run_turn;
 use crate::services::entities::keys::decoding::decode_key;
 use crate::services::entities::kinds::index_definition::EntityIndex;
@@ -29,7 +30,7 @@ use crate::services::entities::persistence::rows::layer::RowLayer;
 use crate::services::entities::shard_turn::UndoneTurn;
 use crate::services::entities::state_version::untagged;
 use crate::services::entities::testing::sent_message::SentMessage;
-use crate::services::entities::testing::stored_state::{StoredStateError, wake};
+use crate::services::entities::testing::stored_state::{StoredStateError, load};
 use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::turn_rows::TurnRows;
 use crate::services::entities::typed::{EntityKind, HostedEntity};
@@ -390,4 +391,10 @@ impl<E: Entity> TestEntity<E> {
     fn log_time(&self) -> LogTime {
         LogTime::default().after(self.elapsed)
     }
+}
+
+fn wake(kinds: &Kinds, journal: &Journal, name: &EntityName) -> Result<Resident, StoredStateError> {
+    let (entity, record, saved) = load(kinds, journal, name)?;
+    let saving = Saving::new(&*entity, record.as_ref(), saved);
+    Ok(Resident::new(name.clone(), entity, saving, Timestamp::ZERO))
 }
