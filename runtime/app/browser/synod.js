@@ -191,16 +191,16 @@ export class Client {
     try {
       const response = await this.#fetch(url, init, watchdog.signal);
       if (!response.ok) error = new CallError(response.status, await contentOf(response));
-      for await (const { event = "", id, data } of response.ok ? events(response, watchdog.feed) : []) {
+      for await (const { event = "", id, data, "": state } of response.ok ? events(response, watchdog.feed) : []) {
         if (signal.aborted) break;
-        const value = JSON.parse(data ?? "null");
-        const name = event === "end" || event === "read:state" ? (value.read ?? "") : event;
+        const value = JSON.parse(data ?? (state?.startsWith("{") ? state : "null"));
+        const name = event === "end" || !data ? (value?.read ?? "") : event;
         const read = open.get(name);
-        if (!data || !read || !this.#reads.has(read)) continue;
+        if (!(data || value) || !read || !this.#reads.has(read)) continue;
         if (event === "end") {
           open.delete(name);
           this.#fail(read, new CallError(value.status, value));
-        } else if (event === "read:state") {
+        } else if (!data) {
           read.isBehind = !value.live;
         } else {
           const cursor = (live ? new URLSearchParams(id).get(name) : id) ?? read.cursor;

@@ -83,8 +83,8 @@ test("reads share a connection, and resume after their last whole event", async 
   const first = await next();
   first.send("r0", "é\u2028: x", "r0=r01");
   first.send("r1", null, "r1=r02");
-  first.send("read:state", { read: "r1", live: false });
-  first.send("read:state", { read: "r1", live: true });
+  first.response.write(': {"read":"r1","live":false}\n\n');
+  first.response.write(': {"read":"r1","live":true}\n\n');
   first.response.end(":\n\nevent: r0\nid: r0=r09\ndata: 1");
   assert.deepEqual((await next()).query, { r0: "/a", r1: "/b", last_event_id: "own&r0=r01&r1=r02" });
   assert.deepEqual([seen, states, api.isLive], [["é\u2028: x", null], [true, false, true, false], false]);

@@ -162,9 +162,9 @@ impl EventStream {
         }
         let is_stale = matches!(update, LiveUpdate::Stale);
         if std::mem::replace(&mut read.is_stale, is_stale) != is_stale {
-            // No read can have a name with a colon.
+            // A comment, because simple clients take each line of data for an answer.
             let data = json!({ "read": read.name, "live": !is_stale });
-            self.chunks.push_back(format!("event: read:state\ndata: {data}\n\n").into());
+            self.chunks.push_back(format!(": {data}\n\n").into());
         }
         if let LiveUpdate::Answer(answer) = update { self.write_answer(position, &answer) } else { Ok(()) }
     }

@@ -185,10 +185,7 @@ async fn connect(gateway: SocketAddr, path: &str) -> io::Result<EventLines> {
 
 async fn next_value(lines: &mut EventLines) -> io::Result<usize> {
     while let Some(line) = lines.next_line().await? {
-        if line == "event: read:state" {
-            // Its data only says whether the read is stale.
-            lines.next_line().await?;
-        } else if let Some(data) = line.strip_prefix("data: ") {
+        if let Some(data) = line.strip_prefix("data: ") {
             return data.parse().map_err(|_| io::Error::other(format!("a live read has ended: {data}")));
         }
     }
