@@ -195,7 +195,8 @@ fn readers_that_have_stalled_hold_no_answers_beyond_their_share() {
         let app = App::new("sheets").entity::<Sheet>().kinds(|kinds| kinds.with_memory_budget(0));
         app.entity_options(EntityOptions { shards: 1, ..EntityOptions::default() }).start_simulated(boot, "")
     };
-    SimCluster::run(1, &["a"], start, async |cluster: SimCluster| {
+    // With a second replica, an ask takes simulated time.
+    SimCluster::run(1, &["a", "b"], start, async |cluster: SimCluster| {
         let sheet = cluster.node("a").await.entities_of::<Sheet>().unwrap().get("1");
         sheet.resize(1_usize).await.unwrap();
         let mut stalled = Vec::from_iter((0..60).map(|tag| read_of(&sheet, tag, 1).into_stream()));
@@ -208,7 +209,7 @@ fn readers_that_have_stalled_hold_no_answers_beyond_their_share() {
         );
         firsts.count().await;
         sheet.resize(30_000_usize).await.unwrap();
-        cluster.sleep(Duration::from_secs(1)).await;
+        cluster.sleep(Duration::from_secs(3)).await;
         // Another client shares each question for a moment.
         for tag in 0..=60 {
             assert_eq!(read_of(&sheet, tag, 2).into_stream().next().await.unwrap().err(), None, "{tag}");
