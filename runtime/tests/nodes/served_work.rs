@@ -146,6 +146,23 @@ fn a_node_whose_network_flaps_stays_closed_between_the_breaks() {
 }
 
 #[test]
+fn short_one_way_breaks_of_all_its_links_close_a_node() {
+    SimCluster::run(1, &VOTERS, member, async |cluster| {
+        sleep(5 * SECOND).await;
+        for _ in 0..4 {
+            cluster.simulation().cut_path(&named("a"), &named("b"));
+            cluster.simulation().cut_path(&named("b"), &named("c"));
+            sleep(4 * SECOND).await;
+            cluster.heal();
+            sleep(2 * SECOND).await;
+        }
+        for name in VOTERS {
+            assert_eq!(cluster.node(name).await.serving().await.is_ok(), name != "b", "{name}");
+        }
+    });
+}
+
+#[test]
 fn founders_without_links_get_advice_on_the_network_and_none_on_recovery() {
     SimCluster::run(1, &VOTERS, member, async |cluster| {
         cluster.partition(&["a"]);

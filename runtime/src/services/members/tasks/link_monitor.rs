@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use crate::address::node_id;
 use crate::node::Node;
 use crate::services::disk_monitor::DiskMonitor;
+use crate::services::members::fencing::link_history::LinkObservation;
 use crate::services::members::fencing::state::FitnessReport;
 use crate::services::members::local_view::LocalView;
 use crate::services::members::server::{RELAYED_TIMEOUT, find_steady, report_fitness};
@@ -28,7 +29,19 @@ async fn observe(local: &LocalView) {
         let view = local.view();
         let missing =
             view.present().map(|(name, _)| name).filter(|name| !local.is_linked(name)).cloned().collect();
-        local.fencing.links.lock().observe(local.system.core.now(), &view, missing);
+        let connections = local
+            .system
+            .core
+            .links
+            .members()
+            .iter()
+            .filter_map(|it| Some((it.node(), (it.peer().incarnation, it.carrier()?.0))))
+            .collect();
+        let has_unanswered_probes =
+            local.unreachable().remove(local.system.name()).is_some_and(|it| !it.is_empty());
+        let own_incarnation = local.system.incarnation();
+        let seen = LinkObservation { own_incarnation, missing, connections, has_unanswered_probes };
+        local.fencing.links.lock().observe(local.system.core.now(), &view, seen);
         sleep(POLL_INTERVAL).await;
     }
 }
