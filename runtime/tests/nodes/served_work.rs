@@ -15,6 +15,7 @@ use synod::sim::{Boot, SimCluster, simulate};
 use synod::telemetry::FailureShare;
 use tokio::time::sleep;
 
+use crate::counter::Counter;
 use crate::operator::program::{Ping, Pings, Purse, declare};
 use crate::sim_nodes::named;
 
@@ -175,6 +176,22 @@ fn founders_without_links_get_advice_on_the_network_and_none_on_recovery() {
                 "{status}"
             );
         }
+    });
+}
+
+#[test]
+fn a_dead_node_is_not_replaced_while_it_has_a_copy_that_only_the_program_moves() {
+    async fn with_service(boot: Boot) -> Result<Node, Box<dyn Error>> {
+        let node = member(boot).await?;
+        let _counter = node.replicated("counter", VOTERS, Counter::default()).await?;
+        Ok(node)
+    }
+    SimCluster::run(1, &VOTERS, with_service, async |cluster| {
+        sleep(5 * SECOND).await;
+        cluster.kill("c");
+        sleep(20 * SECOND).await;
+        let left = cluster.node("a").await.replace_member("c", "b").await.unwrap().concat();
+        assert!(left.contains("the service counter") && left.contains("`synod nodes remove c`"), "{left}");
     });
 }
 

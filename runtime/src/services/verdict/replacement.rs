@@ -44,6 +44,16 @@ impl Node {
         if let Some(sets) = verdict.names(&|it| old != new && is_on_old(it) && it.lacks_quorum()) {
             return Ok(vec![format!("{sets} cannot move without a quorum: keep the disk of {old}")]);
         }
+        if old != new
+            && !matches!(state, MemberState::Leaving | MemberState::Removed)
+            && let Some(sets) = verdict.names(&|it| is_moved_by_program(it) && is_on_old(it))
+        {
+            let verb = if state == MemberState::Down { "remove" } else { "drain" };
+            return Ok(vec![format!(
+                "only the program can move {sets}, with `change_members`: \
+                 to go on with one copy less, run `synod nodes {verb} {old}`"
+            )]);
+        }
         if old != new && matches!(state, MemberState::Joining | MemberState::Up) {
             let hosts = |it: &Placement| it.hosts.values().filter(|host| host.is_wanted()).count();
             let short = pools.iter().find(|(_, it)| is_host(it, &old) && hosts(it) == REPLICAS);
@@ -86,14 +96,6 @@ impl Node {
             return Some(format!("{old} may hold the last copy of writes to {}", listed(data)));
         }
         let is_on = |it: &MergedSet, node: &PeerName| it.copies.lookup(node.as_str()).is_some();
-        let is_programs = |it: &MergedSet| {
-            it.set.service == "replicas"
-                && it.set.replace_command.is_none()
-                && !it.set.name.contains(VOTER_MACHINES)
-        };
-        if let Some(sets) = verdict.names(&|it| is_programs(it) && is_on(it, old)) {
-            return Some(format!("only the program can move {sets}"));
-        }
         let map = verdict.sets.iter().find(|it| it.set.is_first_map() && is_on(it, old))?;
         let is_lost = if is_on(map, new) {
             map.set.quorums.iter().any(|(votes, _)| votes.contains(new.as_str()) && votes.len() % 2 == 1)
@@ -114,6 +116,12 @@ impl Verdict {
             self.sets.iter().filter(|it| pick(it)).map(|it| it.set.name.clone()).collect();
         (!names.is_empty()).then(|| listed(&names))
     }
+}
+
+/// Whether it is a service of `Node::replicated`. It gets no successor for a member that goes.
+fn is_moved_by_program(merged: &MergedSet) -> bool {
+    let set = &merged.set;
+    set.service == "replicas" && set.replace_command.is_none() && !set.name.contains(VOTER_MACHINES)
 }
 
 fn is_host(placement: &Placement, node: &PeerName) -> bool {
