@@ -230,7 +230,7 @@ fn a_lost_disk_is_named_with_the_command_for_each_group() {
         cluster.lose_disk("c");
         until_it_says(node, "The register store seats has no working copy on c").await;
         cluster.restart("c");
-        let expected = ["synod member replace c", "synod member --group orders replace c"];
+        let expected = ["synod nodes replace c c"; 2];
         let verdict = until(node, &|it| it.findings.iter().flat_map(|it| &it.command).eq(expected)).await;
         assert!(outline(&verdict).ends_with("/c/c"), "{}", text(&verdict));
     });

@@ -29,9 +29,11 @@ pub(super) fn of_copies(facts: &ClusterFacts, sets: &[MergedSet], links: &LinkGr
     }
     // A node without facts may have what no other node reports.
     let is_complete = !facts.members().any(|it| it.lacks_facts() || links.is_cut_off(&it.name));
+    // An earlier release reports no links, and ignores `nodes replace`.
+    let is_upgraded = facts.members().all(|it| it.facts.linked.is_some() || it.contact == Contact::Down);
     let mut alike = VecMap::<_, Vec<&MergedSet>>::new();
     for merged in sets.iter().filter(|it| is_complete || !it.set.quorums.is_empty()) {
-        for fault in faults(merged) {
+        for fault in faults(merged, is_upgraded) {
             alike.entry((fault, &merged.set.service, &merged.set.pool), Vec::new).push(merged);
         }
     }
@@ -65,7 +67,7 @@ fn unfounded(facts: &ClusterFacts) -> Finding {
     Finding::new(ProblemKind::NoQuorum, what, &advice, silent.collect())
 }
 
-fn faults(merged: &MergedSet) -> Vec<CopyFault> {
+fn faults(merged: &MergedSet, is_upgraded: bool) -> Vec<CopyFault> {
     let has = |pick: fn(CopyCondition) -> bool| merged.copies.values().any(|copy| pick(*copy));
     if merged.lacks_quorum() {
         return vec![CopyFault::NoQuorum(merged.set.recovery_advice.clone())];
@@ -74,15 +76,22 @@ fn faults(merged: &MergedSet) -> Vec<CopyFault> {
         return vec![CopyFault::NoLeader];
     }
     let lost = merged.members_with(|it| it == Reported(CopyState::Lost)).into_iter().map(|member| {
-        // The name of a group may contain the placeholder too.
-        let parts = merged.set.replace_command.as_ref().map(|command| (command, command.rsplit_once("NODE")));
-        let command = parts.map(|(all, parts)| parts.map_or(all.clone(), |(a, b)| format!("{a}{member}{b}")));
+        let command = merged.set.replace_command.as_deref().map(|it| command_for(it, &member, is_upgraded));
         CopyFault::Lost(member, command)
     });
     lost.chain(has(is_reverted).then_some(CopyFault::Reverted))
         .chain(has(is_missing).then_some(CopyFault::Missing))
         .chain(has(is_behind).then_some(CopyFault::Behind))
         .collect()
+}
+
+/// The command that makes a lost copy count again. One `nodes replace` covers all maps.
+fn command_for(template: &str, member: &str, is_upgraded: bool) -> String {
+    if is_upgraded && template.starts_with("synod member ") {
+        return format!("synod nodes replace {member} {member}");
+    }
+    // The name of a group may contain the placeholder too.
+    template.rsplit_once("NODE").map_or_else(|| template.to_owned(), |(a, b)| format!("{a}{member}{b}"))
 }
 
 fn describe(fault: CopyFault, sets: &[&MergedSet]) -> Finding {
