@@ -57,10 +57,10 @@ impl UntypedRef {
     /// # Errors
     /// [`AskError`] says whether the message may have taken effect.
     pub async fn ask(&self, message: &str, body: Value, limit: Duration) -> Result<Bytes, AskError> {
-        self.send(CallRules::default(), message, &body, limit).await
+        self.send(CallRules::default(), message, &encode_body(&body), limit).await
     }
 
-    /// The same under the rules of a request.
+    /// The same for an encoded message, under the rules of a request.
     ///
     /// # Errors
     /// As [`UntypedRef::ask`].
@@ -69,7 +69,7 @@ impl UntypedRef {
         &self,
         rules: CallRules,
         message: &str,
-        body: &Value,
+        body: &Bytes,
         limit: Duration,
     ) -> Result<Result<Bytes, CallRefusal>, AskError> {
         let began = Instant::now();
@@ -89,10 +89,10 @@ impl UntypedRef {
         &self,
         rules: CallRules,
         message: &str,
-        body: &Value,
+        body: &Bytes,
         limit: Duration,
     ) -> Result<Bytes, AskError> {
-        let call = RuledCall { rules, message: 0, body: encode_body(body) };
+        let call = RuledCall { rules, message: 0, body: body.clone() };
         if is_of_the_node(&self.interface) {
             return Err(AskError::not_executed(Cause::Denied));
         }

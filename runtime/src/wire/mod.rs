@@ -46,6 +46,8 @@ pub use form::Form;
 pub use form::JsonForm;
 pub(crate) use frame_row::{FrameRow, FrameRows, SharedSlice};
 pub(crate) use json::answer::{AnswerType, JsonAnswer, encode_answer};
+#[doc(hidden)]
+pub use json::codec::with_literal_text;
 pub(crate) use json::codec::{JsonCodec, JsonRefusal, decode_any_json, marked_as_json};
 pub(crate) use json::untyped::widened;
 pub(crate) use json_schema::builder::SchemaBuilder;

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::Response;
-use serde_json::Value;
 use synod::Node;
 use synod::actor::{CallRefusal, CallRules, LookupError, UntypedRef};
 use synod::error::{AskError, Cause};
@@ -28,7 +27,7 @@ pub(crate) async fn ask(
 ) -> Result<Response<Body>, ProxyError> {
     let mut message = json::message(&target.message, variables, body).await?;
     schemas::guard(call, &target.message, &mut message).await?;
-    let message = &message;
+    let message = &json::encoded(&message, &target.message, &call.route.access)?;
     let rules = CallRules::of_route(call.route.json_form(), call.route.effect(variables));
     let answer = if registered_actors(call.node, &target.name) {
         let attempt = |to: CallTarget| async move {
@@ -68,7 +67,7 @@ async fn ask_by_name(
     call: RouteCall<'_>,
     target: &ActorTarget,
     rules: CallRules,
-    message: &Value,
+    message: &Bytes,
     time: Duration,
 ) -> Result<Result<Bytes, CallRefusal>, AskError> {
     let (found, until) = (&call.clients[call.position].found, Instant::now() + time);

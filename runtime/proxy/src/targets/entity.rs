@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::ResponseError;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::TryFutureExt;
 use hyper::{Method, Response, StatusCode};
 use serde_json::json;
@@ -16,7 +16,6 @@ use synod::services::entities::{
     CallerShare, Entities, GatewayAccess, IdempotencyError, RawWorkflow, WorkflowError, WorkflowStatus,
     json_of,
 };
-use synod::wire::{Form, encode};
 use synod_discovery::calls::Failure;
 use synod_gateway::{HttpError, token_hash, workflow_status_json};
 use tokio::time::{Instant, timeout_at};
@@ -234,14 +233,11 @@ pub(super) async fn addressed<'a>(
         let message = format_args!("the id of the entity has more than {ID_BYTES_MAX} bytes");
         return Err(ProxyError::new(StatusCode::PAYLOAD_TOO_LARGE, "message_too_large", message));
     }
-    let (mut value, mut message) = (json::message(&target.message, variables, body).await?, BytesMut::new());
+    let mut value = json::message(&target.message, variables, body).await?;
     if !matches!(target.action(&variables.head.method), EntityAction::ReadStatus | EntityAction::Cancel) {
         schemas::guard(call, &target.message, &mut value).await?;
     }
-    encode(&value, Form::Named, &mut message).map_err(|error| {
-        ProxyError::bad_request("bad_json", format_args!("the body is no message: {error}"))
-    })?;
-    Ok((id, message.freeze()))
+    Ok((id, json::encoded(&value, &target.message, &call.route.access)?))
 }
 
 /// How an error counts for the route's breaker.

@@ -13,6 +13,7 @@ use crate::wire::encoding::tokens::{Hint, NIL, Scalar, Token, Tokens};
 use crate::wire::form::JsonForm;
 
 const PAIR: u8 = 0x92;
+pub(crate) const TEXT_32: u8 = 0xDB;
 
 /// One reading of one value.
 pub(crate) struct JsonReading {
@@ -123,7 +124,7 @@ impl JsonReading {
                 return Err(refuse(tokens));
             }
             (JsonForm::Loose, Some(Token::Text(text))) => {
-                let bytes = text.strip_prefix("0x").and_then(from_hex);
+                let bytes = self.hex_digits(text, tokens).and_then(from_hex);
                 self.has_misread.update(|it| it || (bytes.is_none() && self.asked.get() == tokens.address()));
                 (bytes, 1)
             }
@@ -135,7 +136,7 @@ impl JsonReading {
     /// The bits of an integer that has 128. `parse` reads decimal digits.
     pub(super) fn wide(&self, tokens: &mut Tokens<'_>, parse: fn(&str) -> Option<i128>) -> Option<i128> {
         let bits = match Tokens::new(tokens.unread()).take()? {
-            Token::Text(text) => match text.strip_prefix("0x").filter(|_| !self.is_strict()) {
+            Token::Text(text) => match self.hex_digits(text, tokens).filter(|_| !self.is_strict()) {
                 Some(digits) => i128::from_be_bytes(from_hex(digits)?.try_into().ok()?),
                 // Each number has one spelling, so two keys never become one.
                 None => parse(text)
@@ -146,6 +147,11 @@ impl JsonReading {
         };
         self.replace(tokens, 1, StoredPart::Bytes(bits.to_be_bytes().into()));
         Some(bits)
+    }
+
+    /// `text` is the next token. A long header of the whole value only marks a signal as JSON.
+    fn hex_digits<'a>(&self, text: &'a str, tokens: &Tokens<'_>) -> Option<&'a str> {
+        text.strip_prefix("0x").filter(|_| tokens.address() == self.start || !is_literal(tokens.unread()))
     }
 
     fn replace(&self, tokens: &mut Tokens<'_>, count: u32, part: StoredPart) {
@@ -183,6 +189,11 @@ pub(crate) fn whole_number(number: f64) -> Option<i64> {
 pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
     let digit = |byte: &u8| char::from(*byte).to_digit(16);
     text.as_bytes().chunks(2).map(|pair| Some((digit(&pair[0])? << 4 | digit(pair.get(1)?)?) as u8)).collect()
+}
+
+/// Whether a text has a longer header than it needs, so that it stands for its own letters.
+pub(crate) const fn is_literal(value: &[u8]) -> bool {
+    matches!(value, [TEXT_32, 0, 0, ..])
 }
 
 /// Whether an array stands for a map whose keys no object of JSON can have.

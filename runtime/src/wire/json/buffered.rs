@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use crate::wire::encoding::codec::encode_body;
-use crate::wire::encoding::json_reading::{from_hex, is_pairs, scalar_of};
+use crate::wire::encoding::json_reading::{from_hex, is_literal, is_pairs, scalar_of};
 use crate::wire::encoding::probe::{edited, entries, map_header, text};
 use crate::wire::encoding::scan::{DEPTH_LIMIT, parts};
 use crate::wire::encoding::tokens::{Hint, Token, Tokens};
@@ -52,7 +52,7 @@ impl RequestSchema {
     ) -> Option<Bytes> {
         let (schema, is_strict) = (walk.resolved(schema), self.form == JsonForm::Strict);
         let (token, same) = (Tokens::new(part).take()?, || Bytes::copy_from_slice(part));
-        if !schema.is_object() || depth > 4 * DEPTH_LIMIT {
+        if !schema.is_object() || depth > 4 * DEPTH_LIMIT || is_literal(part) {
             return Some(same());
         }
         if schema["anyOf"].is_array() {

@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 
 use crate::scope::DecodeRefusals;
 use crate::wire::encoding::codec::{Encodable, encode_body, encode_named};
-use crate::wire::encoding::json_reading::{JsonReading, StoredPart};
+use crate::wire::encoding::json_reading::{JsonReading, StoredPart, TEXT_32};
 use crate::wire::encoding::probe::{entries, is_map, map_header, text};
 use crate::wire::encoding::scan::{check_nesting, parts};
 use crate::wire::encoding::tokens::{Token, Tokens};
@@ -31,7 +31,6 @@ use crate::wire::json_schema::validation::{FieldError, REFUSED};
 const MEMORY_BYTES_MAX: usize = 512 << 20;
 const SIGNAL_BYTES_MAX: usize = 32 << 20;
 
-const TEXT_32: u8 = 0xDB;
 const ARRAY_32: u8 = 0xDD;
 const MAP_32: u8 = 0xDF;
 
@@ -119,15 +118,25 @@ impl JsonCodec {
 /// Gives JSON the longest header, which changes neither its value nor its fingerprint.
 ///
 /// Only with it does [`decode_any_json`] prefer the forms of JSON. So a signal that an earlier release has stored keeps its meaning.
-pub(crate) fn marked_as_json(json: &Bytes) -> Bytes {
+pub(crate) fn marked_as_json(json: &[u8]) -> Bytes {
     let mut tokens = Tokens::new(json);
     let (marker, length, content) = match tokens.take() {
         Some(Token::Text(text)) => (TEXT_32, text.len() as u32, text.as_bytes()),
         Some(Token::Array(length)) => (ARRAY_32, length, tokens.unread()),
         Some(Token::Map(length)) => (MAP_32, length, tokens.unread()),
-        _ => return json.clone(),
+        _ => return Bytes::copy_from_slice(json),
     };
     [&[marker][..], &length.to_be_bytes()[..], content].concat().into()
+}
+
+/// Keeps a host from reading this field of a message as hexadecimal. Only its header changes, so all releases read the same text.
+#[must_use]
+pub fn with_literal_text(message: &Bytes, name: &str) -> Bytes {
+    let Some((_, field)) = entries(message).find(|(key, _)| text(key) == Some(name)) else {
+        return message.clone();
+    };
+    let (before, rest) = message.split_at(field.as_ptr().addr() - message.as_ptr().addr());
+    [before, &marked_as_json(field)[..], &rest[field.len()..]].concat().into()
 }
 
 /// Reads a value that was stored before its type was known, as a signal is. It may be JSON of either form.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use synod::prelude::*;
 use synod_testkit::eventually;
 
@@ -54,6 +55,11 @@ impl Shelf {
 
     pub(crate) fn compare(shelf: &mut Live<Self>, seed: u64, items: Vec<Item>) -> Result<u32, String> {
         compared(seed, &items).map(|()| Self::bump(shelf))
+    }
+
+    /// The item makes the host convert by the schema too.
+    pub(crate) fn whose(&self, user: Bytes, fixed: Bytes, chosen: Bytes, _item: Option<Item>) -> Vec<Bytes> {
+        vec![user, fixed, chosen]
     }
 
     pub(crate) fn echo(&self, item: Item) -> Item {
@@ -109,6 +115,11 @@ impl Clerk {
 
     pub(crate) fn compare(&self, seed: u64, items: Vec<Item>) -> Result<(), String> {
         compared(seed, &items)
+    }
+
+    /// The item makes the host convert by the schema too.
+    pub(crate) fn whose(&self, user: Bytes, fixed: Bytes, chosen: Bytes, _item: Option<Item>) -> Vec<Bytes> {
+        vec![user, fixed, chosen]
     }
 
     pub(crate) fn echo(&self, item: Item) -> Item {

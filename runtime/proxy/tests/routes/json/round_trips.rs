@@ -11,6 +11,7 @@ use synod::services::entities::RawLiveRead;
 use synod_testkit::eventually;
 
 use super::super::gateway::{Gateway, run};
+use super::super::identity::{SECRET, issuer, with_secret};
 use super::super::live::Source;
 use super::super::openapi::document::assert_meets;
 use super::program::{LOOSE, STRICT, TARGETS, serve, target_of};
@@ -74,6 +75,21 @@ fn a_retry_is_recognised_after_its_route_has_become_strict() {
             let to = target_of("shelf", "Compare");
             let route = "name = 'a', path = '/shelf/Compare', methods = ['POST'], auth = 'none'";
             gateway.apply(&format!("{STRICT}\nroute = [{{ {route}, to = {{ {to} }} }}]")).await;
+        }
+    });
+}
+
+#[test]
+fn a_verified_or_constant_text_is_never_hexadecimal() {
+    serve(LOOSE, async |gateway| {
+        let token = with_secret(SECRET.as_bytes(), &json!({ "sub": "0x61" }));
+        let routes = issuer("a", &format!("secret = '{SECRET}'"));
+        let arguments = "arguments = { user = '{client}', fixed = '0x62', chosen = '{query.data}' }";
+        for target in TARGETS {
+            let to = format!("to = {{ {}, {arguments} }}", target_of(target, "Whose"));
+            gateway.apply(&routes.replace("to.service = 'api'", &to)).await;
+            let answer = gateway.send("GET /a?data=0x63", &[&format!("authorization: Bearer {token}")]).await;
+            assert_eq!(answer.json, json!(["0x30783631", "0x30783632", "0x63"]), "{target}");
         }
     });
 }
