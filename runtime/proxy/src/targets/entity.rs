@@ -13,8 +13,8 @@ use serde_json::json;
 use synod::actor::{CallEffect, CallRules};
 use synod::error::Outcome;
 use synod::services::entities::{
-    CallerShare, Entities, GatewayAccess, IdempotencyError, RawWorkflow, WorkflowError, WorkflowStatus,
-    json_of,
+    CallerShare, Entities, GatewayAccess, ID_BYTES_MAX, IdempotencyError, RawWorkflow, WorkflowError,
+    WorkflowStatus, json_of,
 };
 use synod_discovery::calls::Failure;
 use synod_gateway::{HttpError, token_hash, workflow_status_json};
@@ -32,8 +32,6 @@ use crate::targets::access::{KindCall, with_caller};
 use crate::targets::clients::RouteCall;
 use crate::targets::{errors, json, schemas};
 
-/// As hosts have it.
-const ID_BYTES_MAX: usize = 1024;
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// Begins the id of a run that belongs to one caller.
 const CALLER_MARK: &str = "caller:";
