@@ -94,9 +94,8 @@ pub(crate) async fn with_field(
     body: &[u8],
     until: Instant,
 ) -> ProxyError {
-    let (id, is_signal) =
-        (&target.message.id, target.workflow.as_ref().is_some_and(|it| it.signal.is_some()));
-    if !error.message.ends_with(UNEXPLAINED) || is_signal {
+    let id = &target.message.id;
+    if !error.message.ends_with(UNEXPLAINED) || target.signal().is_some() {
         return error;
     }
     let pools = node.reach_pools();

@@ -2,6 +2,7 @@
 
 use crate::services::entities::name::kind_of;
 use crate::services::entities::settings::EntitySettings;
+use crate::wire::json::answer::ERR;
 
 /// Among the settings of a pool.
 #[derive(Clone, Default)]
@@ -13,7 +14,7 @@ pub(crate) fn is_strict(settings: &EntitySettings, entity: &str) -> bool {
 
 /// Whether an encoded `Result` is an `Err`.
 pub(crate) fn is_error(result: &[u8]) -> bool {
-    result.starts_with(b"\x81\xa3Err")
+    result.starts_with(ERR)
 }
 
 /// Whether a type is a `Result`. The result of a step needs no `Wire`, so only its name says that.

@@ -8,8 +8,9 @@ use crate::wire::fingerprint::schema::Wire;
 use crate::wire::form::JsonForm;
 use crate::wire::json_schema::builder::is_enum;
 
-const OK: &[u8] = b"\x81\xa2Ok";
-const ERR: &[u8] = b"\x81\xa3Err";
+/// How the two variants of an encoded `Result` begin.
+pub(crate) const OK: &[u8] = b"\x81\xa2Ok";
+pub(crate) const ERR: &[u8] = b"\x81\xa3Err";
 
 /// The type that a method returns.
 #[derive(Clone, Copy)]

@@ -9,11 +9,8 @@ use crate::services::entities::live::error::LiveReadError;
 use crate::services::entities::memory_budget::MemoryBudget;
 use crate::services::entities::turn_rows::PagesRead;
 use crate::telemetry::Gauge;
+use crate::wire::json::answer::{ERR, OK};
 use crate::wire::json::untyped::json_of;
-
-/// How the two variants of an encoded `Result` begin.
-const OK: &[u8] = b"\x81\xa2Ok";
-const ERR: &[u8] = b"\x81\xa3Err";
 
 /// One answer of a live read, without its type.
 pub struct LiveAnswer {
