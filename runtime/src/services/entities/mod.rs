@@ -109,9 +109,9 @@ pub use live::answer::LiveAnswer;
 pub use live::error::LiveReadError;
 #[doc(hidden)]
 pub use live::raw_read::RawLiveRead;
+pub use live::typed_read::LiveRead;
 #[doc(hidden)]
 pub use live::update::LiveUpdate;
-pub use live::typed_read::LiveRead;
 pub use messages::admin::FailedSend;
 pub use messages::admin::KindSummary;
 pub use messages::erasure::Erasure;
