@@ -6,17 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::ResponseError;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::TryFutureExt;
 use hyper::{Method, Response, StatusCode};
 use serde_json::json;
 use synod::actor::{CallEffect, CallRules};
 use synod::error::Outcome;
 use synod::services::entities::{
-    CallerShare, Entities, GatewayAccess, IdempotencyError, RawWorkflow, WorkflowError, WorkflowStatus,
-    json_of,
+    CallerShare, Entities, GatewayAccess, ID_BYTES_MAX, IdempotencyError, RawWorkflow, WorkflowError,
+    WorkflowStatus, json_of,
 };
-use synod::wire::{Form, encode};
 use synod_discovery::calls::Failure;
 use synod_gateway::{HttpError, token_hash, workflow_status_json};
 use tokio::time::{Instant, timeout_at};
@@ -33,8 +32,6 @@ use crate::targets::access::{KindCall, with_caller};
 use crate::targets::clients::RouteCall;
 use crate::targets::{errors, json, schemas};
 
-/// As hosts have it.
-const ID_BYTES_MAX: usize = 1024;
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// Begins the id of a run that belongs to one caller.
 const CALLER_MARK: &str = "caller:";
@@ -234,14 +231,11 @@ pub(super) async fn addressed<'a>(
         let message = format_args!("the id of the entity has more than {ID_BYTES_MAX} bytes");
         return Err(ProxyError::new(StatusCode::PAYLOAD_TOO_LARGE, "message_too_large", message));
     }
-    let (mut value, mut message) = (json::message(&target.message, variables, body).await?, BytesMut::new());
+    let mut value = json::message(&target.message, variables, body).await?;
     if !matches!(target.action(&variables.head.method), EntityAction::ReadStatus | EntityAction::Cancel) {
         schemas::guard(call, &target.message, &mut value).await?;
     }
-    encode(&value, Form::Named, &mut message).map_err(|error| {
-        ProxyError::bad_request("bad_json", format_args!("the body is no message: {error}"))
-    })?;
-    Ok((id, message.freeze()))
+    Ok((id, json::encoded(&value, &target.message, &call.route.access)?))
 }
 
 /// How an error counts for the route's breaker.

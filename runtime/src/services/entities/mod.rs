@@ -109,9 +109,9 @@ pub use live::answer::LiveAnswer;
 pub use live::error::LiveReadError;
 #[doc(hidden)]
 pub use live::raw_read::RawLiveRead;
+pub use live::typed_read::LiveRead;
 #[doc(hidden)]
 pub use live::update::LiveUpdate;
-pub use live::typed_read::LiveRead;
 pub use messages::admin::FailedSend;
 pub use messages::admin::KindSummary;
 pub use messages::erasure::Erasure;
@@ -122,6 +122,8 @@ pub use messages::index_error::IndexError;
 pub use messages::placement::ShardStatus;
 pub use messages::transactions::OpenTransaction;
 pub use messages::workflow_inspection::{WorkflowState, WorkflowSummary};
+#[doc(hidden)]
+pub use name::ID_BYTES_MAX;
 pub(crate) use name::checked_name;
 pub use options::EntityOptions;
 pub(crate) use pool::{PLACEMENT_KEY, PoolName};
