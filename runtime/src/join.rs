@@ -1,8 +1,8 @@
-//! Awaits many futures at once, away from the path of messages.
+//! A `join_all` for futures that compiles to little code. It has nothing to do with joining a cluster.
 
 use futures_util::future::{self, BoxFuture};
 
-/// Like [`future::join_all`], for one allocation a future.
+/// Like [`future::join_all`], but it boxes each future.
 ///
 /// That function compiles about 20 KB of machine code for each type of future. Boxed futures share one copy.
 pub(crate) fn join_all<'a, T: Send + 'a>(
