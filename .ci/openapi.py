@@ -1,6 +1,7 @@
 """Checks the auction's OpenAPI document: its validity, real answers against it, and the page's types against it.
 
-Usage: openapi.py AUCTION NODE_BIN SEED. Run it with a Python that has schemathesis and openapi-spec-validator.
+Usage: openapi.py AUCTION NODE_BIN SEED ENUMS. Run it with a Python that has schemathesis, openapi-spec-validator and openapi-python-client.
+ENUMS is the document that the test `routes::openapi::enums` writes. The generated clients have to take each of its values.
 """
 
 import json
@@ -11,6 +12,8 @@ from pathlib import Path
 from sandbox import Sandbox, request, sandbox
 
 SAMPLE = Path(__file__).resolve().parent.parent / "samples/auction"
+TRIAL = "secret-of-this-check"
+SET_TRIAL = f"--set=login.trial_secret={TRIAL}"
 PYTHON_BIN = Path(sys.executable).parent
 # Not positive_data_acceptance: a method's own Err is a 400. Not negative_data_rejection: serde also reads a struct from an array.
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance,ignored_auth"
@@ -25,13 +28,34 @@ generation.exclude-header-characters = "{CONTROL_CHARACTERS}"
 include-operation-id = ["lot", "bids", "bid"]
 parameters."path.id" = "clock"
 """
+# The mock answers as the gateway did in the test.
+ECHO_CLIENT = """
+import json, sys, httpx
+from enums import Client
+from enums.api.mirror import echo
+from enums.models import EchoBody
+
+mock = httpx.MockTransport(lambda request: httpx.Response(200, json=json.loads(request.content)["figure"]))
+client = Client("http://127.0.0.1", httpx_args={"transport": mock})
+for value in json.loads(sys.argv[1]):
+    answer = echo.sync(client=client, body=EchoBody.from_dict({"figure": value}))
+    assert (answer.value if isinstance(value, str) else answer.to_dict()) == value, (value, answer)
+"""
+ECHO_TYPES = """
+import type { operations } from "./enums";
+type Sent = operations["echo"]["requestBody"]["content"]["application/json"]["figure"];
+type Live = operations["watch"]["responses"][200]["content"]["text/event-stream"];
+export const sent: Sent[] = VALUES, live: Live[] = VALUES;
+// @ts-expect-error
+export const wrong: Live = { Circle: { radius: "1" } };
+"""
 
 
 def main() -> None:
-    auction, node_bin, seed = sys.argv[1:]
+    auction, node_bin, seed, enums = sys.argv[1:]
     with sandbox() as box:
         # Below the ports that the kernel gives out.
-        box.start("auction", [auction, "--port", str(random.randrange(20_000, 30_000, 10)), "--json"])
+        box.start("auction", [auction, "--port", str(random.randrange(20_000, 30_000, 10)), "--json", SET_TRIAL])
         try:
             address = box.until("the auction", lambda: gateway_of(box))
             cookie = place_bid(address)
@@ -42,6 +66,8 @@ def main() -> None:
             box.processes["auction"].terminate()
             box.processes["auction"].wait(60)
         check_document(box, Path(node_bin))
+        generate_python(box, box.folder / "openapi.json", "auction")
+        check_enums(box, Path(node_bin), Path(enums).resolve())
 
 
 def gateway_of(box: Sandbox) -> str | None:
@@ -59,9 +85,9 @@ def place_bid(address: str) -> str:
     headers = {"Origin": f"http://{address}", "Content-Type": "application/json"}
     item = {"title": "A clock", "category": "Clocks", "euros": 1, "seconds": 3600}
     script: list[tuple[str, object]] = [
-        ("POST /sign-in", {"name": "seller"}),
+        (f"POST /sign-in?trial={TRIAL}", {"name": "seller"}),
         ("PUT /api/lots/clock", {"item": item}),
-        ("POST /sign-in", {"name": "bidder"}),
+        (f"POST /sign-in?trial={TRIAL}", {"name": "bidder"}),
         ("PUT /api/me/names/first", {"name": "Bidder"}),
         ("PUT /api/lots/clock/bids/first", {"euros": 2}),
     ]
@@ -82,6 +108,21 @@ def check_document(box: Sandbox, node_bin: Path) -> None:
     show(box, PYTHON_BIN / "openapi-spec-validator", "--schema", "3.1", "openapi.json")
     show(box, node_bin / "openapi-typescript", "openapi.json", "--output", SAMPLE / "api.d.ts")
     show(box, node_bin / "tsc", "--skipDefaultLibCheck", "--project", SAMPLE)
+
+
+def generate_python(box: Sandbox, document: Path, package: str) -> None:
+    (box.folder / "generator.yaml").write_text("post_hooks: []")
+    options = f"generate --meta none --fail-on-warning --config generator.yaml --output-path {package} --path"
+    show(box, PYTHON_BIN / "openapi-python-client", *options.split(), document)
+
+
+def check_enums(box: Sandbox, node_bin: Path, document: Path) -> None:
+    values = json.dumps(json.loads(document.read_text())["x-values"])
+    generate_python(box, document, "enums")
+    show(box, sys.executable, "-c", ECHO_CLIENT, values)
+    show(box, node_bin / "openapi-typescript", document, "--output", "enums.ts")
+    (box.folder / "values.ts").write_text(ECHO_TYPES.replace("VALUES", values))
+    show(box, node_bin / "tsc", "--strict", "--noEmit", "--lib", "es5", "--skipDefaultLibCheck", "values.ts")
 
 
 def check_answers(box: Sandbox, address: str, cookie: str, seed: str) -> None:

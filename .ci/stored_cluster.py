@@ -140,7 +140,7 @@ def read(what: str, ports: list[int], wanted: dict[str, Any], get: Callable[[int
         print(f"  {what}: {len(places)} answers", flush=True)
 
 
-def read_eventually(what: str, ports: list[int], wanted: dict[str, Any], get: Callable[[int, str], Any] = ask) -> None:
+def read_eventually(what: str, ports: list[int], wanted: dict[str, Any], get: Callable[[int, str], Any] = ask, threads: int = 8) -> None:
     """The same for answers that may lag."""
     end = time.monotonic() + TIMEOUT_SECONDS
 
@@ -149,4 +149,4 @@ def read_eventually(what: str, ports: list[int], wanted: dict[str, Any], get: Ca
             time.sleep(0.2)
         return found
 
-    read(what, ports, wanted, settled)
+    read(what, ports, wanted, settled, threads)

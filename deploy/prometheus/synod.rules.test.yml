@@ -244,7 +244,7 @@ tests:
           - exp_labels: { severity: warning, job: synod }
             exp_annotations:
               summary: "2 members of the cluster are down"
-              action: "synod nodes says which. Start them again, or strike them off with synod nodes remove."
+              action: "synod nodes says which. Start them again, or replace them with synod nodes replace."
       - { eval_time: 2m, alertname: SynodNodeDown, exp_alerts: [] }
       - eval_time: 4m
         alertname: SynodNodeDown
@@ -422,3 +422,17 @@ tests:
             exp_annotations:
               summary: "a found damaged data, or could not write"
               action: "The log of the node names the file. Check the disk, and run synod status."
+
+  - interval: 1m
+    input_series:
+      - { series: 'synod_repair_suspended{job="synod", instance="a"}', values: "1x300" }
+      - { series: 'synod_repair_suspended{job="synod", instance="b"}', values: "1x300" }
+    alert_rule_test:
+      - { eval_time: 3h, alertname: SynodRepairSuspended, exp_alerts: [] }
+      - eval_time: 5h
+        alertname: SynodRepairSuspended
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod }
+            exp_annotations:
+              summary: "Self-repair has been suspended for four hours"
+              action: "No dead node is replaced meanwhile. If the maintenance is over, run synod repair resume."

@@ -121,7 +121,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} members of the cluster are down"
-          action: "synod nodes says which. Start them again, or strike them off with synod nodes remove."
+          action: "synod nodes says which. Start them again, or replace them with synod nodes replace."
+
+      - alert: SynodRepairSuspended
+        expr: max by (job) (synod_repair_suspended) > 0
+        for: 4h
+        labels: { severity: warning }
+        annotations:
+          summary: "Self-repair has been suspended for four hours"
+          action: "No dead node is replaced meanwhile. If the maintenance is over, run synod repair resume."
 
       - alert: SynodShardsWithoutHost
         expr: synod_shards_without_host > 0

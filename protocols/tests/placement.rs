@@ -136,7 +136,8 @@ fn no_voter_is_erased_and_all_ends_where_the_ring_says() {
         (0..6).for_each(|node| join(&mut placement, &mut up, NodeId(node)));
         placement.hosts.values_mut().for_each(|host| host.is_drained = false);
         finish(&mut placement, &up);
-        let (ring, _) = founded(6, SHARDS);
+        let (mut ring, _) = founded(6, SHARDS);
+        ring.deal_leaders();
         assert!((0..SHARDS).all(|shard| placement.names(shard) == ring.names(shard)), "seed {seed}");
     }
     assert!(erased > 300, "only {erased} replicas were erased");

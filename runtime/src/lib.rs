@@ -14,7 +14,7 @@
 //!     total: u64,
 //! }
 //!
-//! #[entity("counter")]
+//! #[entity("counter", strict)]
 //! impl Counter {
 //!     fn apply(&mut self, added: u64) {
 //!         self.total = self.total.saturating_add(added);

@@ -1,5 +1,6 @@
 //! The context of a synchronous call: the node, the frame and the refusals during a decode, the large byte field that is being written,
-//! the new actor during a restart, the spare one during a poll, the sampled span that the thread is in, and its note for the watchdog.
+//! the new actor during a restart, the spare one during a poll, the sampled span that the thread is in, the rules of its request,
+//! and its note for the watchdog.
 //!
 //! The one thread-local of the workspace. It is set by a guard for the length of one call and restored when the guard goes,
 //! also on a panic.
@@ -14,7 +15,7 @@ use bytes::Bytes;
 
 thread_local! {
     static SCOPE: RefCell<CallScope> =
-        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, successor: None, spare: None, trace: None, work: None }) };
+        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, successor: None, spare: None, trace: None, work: None, rules: None }) };
 }
 
 struct CallScope {
@@ -25,11 +26,19 @@ struct CallScope {
     spare: Option<Box<dyn Any>>,
     trace: Option<TraceIds>,
     work: Option<Box<dyn Any>>,
+    rules: Option<Box<dyn Any + Send>>,
 }
 
 /// Calls `access` with the place where this thread notes its work for the watchdog. `access` must not use the scope.
 pub(crate) fn with_work_slot<T>(access: impl FnOnce(&mut Option<Box<dyn Any>>) -> T) -> T {
     SCOPE.with_borrow_mut(|scope| access(&mut scope.work))
+}
+
+/// Calls `access` with the rules of the request that this thread polls. `access` must not use the scope.
+pub(crate) fn with_rules_slot<T>(
+    access: impl FnOnce(&mut Option<Box<dyn Any + Send>>) -> Option<T>,
+) -> Option<T> {
+    SCOPE.try_with(|scope| access(&mut scope.try_borrow_mut().ok()?.rules)).ok()?
 }
 
 /// The ids of a trace and of a span in it.

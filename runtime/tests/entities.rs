@@ -3,6 +3,7 @@
 mod backup;
 mod backup_advice;
 mod beyond_memory;
+mod caller_shares;
 mod collections;
 mod damaged_snapshots;
 mod duplicates;
@@ -30,6 +31,7 @@ mod serializability;
 mod shared_requests;
 mod snapshot_disk;
 mod stored_types;
+mod strict;
 mod sweep;
 mod tape;
 mod transactions;

@@ -17,6 +17,7 @@ mod register_backups;
 mod registers;
 mod rows;
 mod scale;
+mod served_work;
 mod service;
 mod tell_delivery;
 mod topics;

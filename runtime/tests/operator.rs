@@ -1,13 +1,17 @@
 //! A cluster whose operator acts at random, while clients use its map, a group, a service, its registers and its entities at every node.
 //!
 //! No read may miss an acknowledged write unless a command said so. Replicas agree, a node that is ready answers, and `status` fails exactly
-//! while something is wrong.
+//! while something is wrong. `outcomes` has a second sweep, which judges the verdict and the probes by what users get.
 
 mod checks;
 mod clients;
 mod disasters;
 mod fleet;
+mod oracle;
+mod outcomes;
+pub(crate) mod program;
 mod steps;
+mod traffic;
 
 use std::time::Duration;
 
@@ -58,6 +62,7 @@ fn steps(fleet: &Fleet) -> Vec<Step> {
     let first = match fleet.layout {
         Layout::Split => vec![Step::Unmount(Kind::Group), Step::UnmountAlone, Step::SwapDisks],
         Layout::Grown => vec![Step::LoseLoneFounder],
+        Layout::Uniform => Vec::new(),
     };
     let mut rest = fleet.draw(STEPS.len() / 2, STEPS);
     // Only a new cluster brings back what a recovery leaves out.

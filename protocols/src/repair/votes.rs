@@ -115,6 +115,18 @@ impl VotePlan {
         plan
     }
 
+    /// Gives votes to `spares` until the group has `wanted` ones, each in the zone with the fewest.
+    pub fn fill(&mut self, roster: &RepairRoster, wanted: usize, spares: &BTreeSet<NodeId>) {
+        for _ in self.electors().len()..wanted {
+            let is_unlike = |node| self.voters.iter().all(|voter| roster.roles(*voter) != roster.roles(node));
+            let rank = |node: &NodeId| (self.votes_in_zone(roster, *node, *node), is_unlike(*node));
+            let new = spares.difference(&self.electors()).copied().min_by_key(rank);
+            let crowding = new.filter(|node| self.votes_in_zone(roster, *node, *node) > 0);
+            self.voters.extend(new);
+            self.stand_ins.extend(crowding);
+        }
+    }
+
     /// The best spare for the vote of `old`, and whether its zone has fewer or more of the other votes than the zone of `old`.
     fn successor(
         &self,

@@ -5,6 +5,7 @@ mod key_hash;
 mod owner;
 mod ownership_history;
 mod placement;
+mod ranking;
 mod rebalancing;
 #[doc(hidden)]
 pub mod transaction;

@@ -134,7 +134,7 @@ impl Placement {
             let replicas = nodes.into_iter().map(|node| ShardReplica { node, since: 0, leaves: false });
             ShardPlace { replicas: replicas.collect(), epoch: 0, has_moved: false, moving: None }
         };
-        placement.shards = placement.targets(shards as usize).into_iter().map(place).collect();
+        placement.shards = placement.ring_owners(shards as usize, REPLICAS).into_iter().map(place).collect();
         placement
     }
 
@@ -196,8 +196,8 @@ impl Placement {
         self.shards.iter().any(|place| place.moving.is_some())
     }
 
-    /// The nodes that the ring gives each shard. Empty if no host is wanted.
-    pub(super) fn targets(&self, shards: usize) -> Vec<Vec<NodeId>> {
+    /// The first `count` nodes that the ring gives each shard. Empty if no host is wanted.
+    pub(super) fn ring_owners(&self, shards: usize, count: usize) -> Vec<Vec<NodeId>> {
         let wanted = || self.hosts.iter().filter(|(_, host)| host.is_wanted());
         let nodes: BTreeMap<&str, NodeId> = wanted().map(|(node, host)| (&*host.name, *node)).collect();
         let ring = wanted().map(|(_, host)| RingNode {
@@ -209,7 +209,7 @@ impl Placement {
             return Vec::new();
         };
         let of = |shard| {
-            let owners = ring.owners(format!("shard {shard}").as_bytes(), REPLICAS);
+            let owners = ring.owners(format!("shard {shard}").as_bytes(), count);
             owners.into_iter().map(|owner| nodes[&*owner.name]).collect()
         };
         (0..shards).map(of).collect()

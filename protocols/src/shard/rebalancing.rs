@@ -26,21 +26,38 @@ pub struct Move {
 impl Placement {
     /// Begins moves until `most` are under way, and redirects those that cannot end. `up` are the nodes that can be reached.
     pub fn advance(&mut self, up: &BTreeSet<NodeId>, most: usize) {
+        self.advance_around(up, most, &BTreeSet::new(), &[]);
+    }
+
+    /// Like [`Placement::advance`]. The `unfit` hosts lead nothing and get no replica. The `slow` moves hold up only others to the same node.
+    #[doc(hidden)]
+    pub fn advance_around(
+        &mut self,
+        up: &BTreeSet<NodeId>,
+        most: usize,
+        unfit: &BTreeSet<NodeId>,
+        slow: &[Move],
+    ) {
         self.forget_hosts();
-        let targets = self.targets(self.shards.len());
-        (0..targets.len()).for_each(|shard| self.redirect(shard, up));
+        let targets = self.ranked_targets(unfit);
+        (0..targets.len()).for_each(|shard| self.redirect(shard, up, unfit));
         if self.awaited(up).next().is_none() {
+            let mut running = self.moves();
             // A shard without a majority cannot move, and must not hold up the others.
-            let running = self.shards.iter().filter(|place| place.moving.is_some() && can_decide(place, up));
-            let room = most.saturating_sub(running.count());
-            let mut moves = self.next_moves(&targets, up);
+            running.retain(|it| can_decide(&self.shards[it.shard as usize], up));
+            let mut moves = self.next_moves(&targets, up, unfit);
             moves.retain(|next| {
                 let is_erased = |node| !self.hosts[&node].leftovers.contains(&next.shard);
                 next.to.is_none_or(is_erased) && can_decide(&self.shards[next.shard as usize], up)
             });
-            moves.into_iter().take(room).for_each(|next| self.begin(next));
+            for next in moves {
+                if running.iter().filter(|it| it.to == next.to || !slow.contains(it)).count() < most {
+                    self.begin(next);
+                    running.push(next);
+                }
+            }
         }
-        self.rank(&targets);
+        self.order_replicas(&targets, unfit);
     }
 
     /// Dismisses hosts that are lost in this view, unless shards would be left with fewer replicas. Returns whether there are enough other hosts.
@@ -73,14 +90,21 @@ impl Placement {
     /// The moves that have not begun yet, and the placement after the last one.
     #[must_use]
     pub fn forecast(&self, up: &BTreeSet<NodeId>) -> (Vec<Move>, Self) {
-        let (mut all, mut future, targets) = (Vec::new(), self.clone(), self.targets(self.shards.len()));
+        self.forecast_around(up, &BTreeSet::new())
+    }
+
+    /// Like [`Placement::forecast`], for as long as these hosts are `unfit`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn forecast_around(&self, up: &BTreeSet<NodeId>, unfit: &BTreeSet<NodeId>) -> (Vec<Move>, Self) {
+        let (mut all, mut future, targets) = (Vec::new(), self.clone(), self.ranked_targets(unfit));
         loop {
             for Move { shard, .. } in future.moves() {
                 future.settle(shard, future.shards[shard as usize].epoch);
             }
-            let moves = future.next_moves(&targets, up);
+            let moves = future.next_moves(&targets, up, unfit);
             if moves.is_empty() {
-                future.rank(&targets);
+                future.order_replicas(&targets, unfit);
                 return (all, future);
             }
             moves.iter().for_each(|next| future.begin(*next));
@@ -103,10 +127,13 @@ impl Placement {
     }
 
     /// A move that needs a node which may never answer takes that node out instead.
-    fn redirect(&mut self, shard: usize, up: &BTreeSet<NodeId>) {
+    fn redirect(&mut self, shard: usize, up: &BTreeSet<NodeId>, unfit: &BTreeSet<NodeId>) {
         let place = &self.shards[shard];
-        let is_lost =
-            |it: &ShardReplica| !self.wants(it.node) && (!up.contains(&it.node) || it.since == place.epoch);
+        let is_lost = |it: &ShardReplica| {
+            let is_arriving = it.since == place.epoch;
+            !self.wants(it.node) && (!up.contains(&it.node) || is_arriving)
+                || is_arriving && unfit.contains(&it.node)
+        };
         let is_stuck = place.moving.is_some() && place.replicas.iter().any(|it| !it.leaves && is_lost(it));
         // Without most of its nodes the shard waits. One that returns must not have to erase its replica.
         if is_stuck && 2 * place.replicas.iter().filter(|it| is_lost(it)).count() <= place.replicas.len() {
@@ -118,14 +145,23 @@ impl Placement {
     }
 
     /// The next move of each shard that rests in the wrong place, the most urgent ones first.
-    fn next_moves(&self, targets: &[Vec<NodeId>], up: &BTreeSet<NodeId>) -> Vec<Move> {
+    fn next_moves(
+        &self,
+        targets: &[Vec<NodeId>],
+        up: &BTreeSet<NodeId>,
+        unfit: &BTreeSet<NodeId>,
+    ) -> Vec<Move> {
         let reason_to_leave = |node| match (self.wants(node), up.contains(&node)) {
             (true, _) => MoveReason::Balance,
             (false, true) => MoveReason::Drain,
             (false, false) => MoveReason::Repair,
         };
         let next = |(shard, (place, target)): (u32, (&ShardPlace, &Vec<NodeId>))| {
-            let to = target.iter().copied().find(|node| place.on(*node).is_none());
+            let missing = target.iter().copied().filter(|node| place.on(*node).is_none());
+            let to = missing.min_by_key(|node| unfit.contains(node));
+            if to.is_some_and(|node| unfit.contains(&node)) {
+                return None;
+            }
             if place.replicas.len() < target.len() {
                 return Some(Move { reason: MoveReason::Repair, shard, from: None, to });
             }
@@ -146,14 +182,6 @@ impl Placement {
         place.moving = Some(reason);
         place.replicas.iter_mut().for_each(|replica| replica.leaves = Some(replica.node) == from);
         place.replicas.extend(to.map(|node| ShardReplica { node, since: place.epoch, leaves: false }));
-    }
-
-    /// Puts the replicas of each shard into the order of the ring.
-    fn rank(&mut self, targets: &[Vec<NodeId>]) {
-        for (place, target) in self.shards.iter_mut().zip(targets) {
-            let rank = |node| target.iter().position(|it| *it == node).unwrap_or(target.len());
-            place.replicas.sort_by_key(|replica| (replica.leaves, rank(replica.node)));
-        }
     }
 
     fn wants(&self, node: NodeId) -> bool {

@@ -39,6 +39,7 @@ const OPERATOR_OFFSET: u16 = 80;
 const GATEWAY_OFFSET: u16 = 1000;
 /// Maximum number of voters in a cluster of services.
 const VOTERS: usize = 3;
+const TRIAL_SECRET: &str = "login.trial_secret";
 
 /// The options of a cluster for development.
 #[derive(Args, Debug)]
@@ -93,16 +94,21 @@ impl DevelopmentOptions {
         let root = Root::open(self.dir.as_deref(), app.name)?;
         self.check_directory(root.path(), &services)?;
         let text = format!("starting {} in {}", app.name, root.path().display());
+        let mut set = node.set.clone();
+        let has_trial = |app: &App| app.set_in_development.contains(&"login.trial=true");
+        let has_trial =
+            if self.split { services.iter().any(|it| has_trial(&it.app)) } else { has_trial(&app) };
+        let trial = if has_trial { trial_secret(&mut set)? } else { None };
         let plan = if self.split {
-            self.plan_services(app.name, services, root.path(), &node.set)?
+            self.plan_services(app.name, services, root.path(), &set)?
         } else {
-            self.plan_whole(app, root.path(), &node.set)?
+            self.plan_whole(app, root.path(), &set)?
         };
         let binary = std::env::current_exe()
             .map_err(|error| Failure::new(format!("cannot find the path of this program: {error}")))?;
         let children = Children::start(&plan.places, GRACE, |place| plan.command(&binary, place))?;
         let states = vec![State::Starting; plan.places.len()];
-        let mut supervisor = Supervisor { binary, form, plan, children, states, was_ready: false };
+        let mut supervisor = Supervisor { binary, form, plan, children, states, trial, was_ready: false };
         supervisor.report(&text, json!({ "event": "starting", "directory": root.path() }))?;
         (0..supervisor.plan.places.len()).try_for_each(|index| supervisor.report_start(index))?;
         loop {
@@ -242,6 +248,8 @@ struct Supervisor {
     plan: ProcessPlan,
     children: Children,
     states: Vec<State>,
+    /// The secret of the trial sign-in.
+    trial: Option<String>,
     /// Whether all nodes were ready once. Until then, a node that fails ends the cluster.
     was_ready: bool,
 }
@@ -280,11 +288,12 @@ impl Supervisor {
             self.was_ready = true;
             let dashboard = format!("http://{}/ui", self.plan.places[0].http);
             let text = "ready. A node that you kill starts again, and Ctrl-C stops all nodes.";
-            let gateway =
-                self.plan.gateways.values().next().map(|address| format!("\nopen: http://{address}/"));
-            let gateway = gateway.unwrap_or_default();
-            let text = format!("{text}{gateway}\ndashboard: {dashboard}");
-            self.report(&text, json!({ "event": "ready", "dashboard": dashboard }))?;
+            let query = self.trial.as_ref().map(|secret| format!("?trial={secret}")).unwrap_or_default();
+            let own = self.plan.places.iter().find_map(|it| it.app.as_ref()).filter(|_| self.trial.is_some());
+            let page = self.plan.gateways.values().next().or(own);
+            let page = page.map(|address| format!("\nopen: http://{address}/{query}")).unwrap_or_default();
+            let text = format!("{text}{page}\ndashboard: {dashboard}");
+            self.report(&text, json!({ "event": "ready", "dashboard": dashboard, "trial": self.trial }))?;
         }
         Ok(())
     }
@@ -332,6 +341,19 @@ fn check_name(name: &str, what: &str) -> Result<(), Failure> {
     let rule = "1 to 63 of a-z, 0-9 and inner hyphens";
     let refusal = || Failure::new(format!("App::new: {name:?} cannot name {what}: {rule}"));
     PeerName::new(name).map(drop).ok_or_else(refusal)
+}
+
+/// Gives all nodes one secret for the trial sign-in, unless `set` has a real login.
+fn trial_secret(set: &mut Vec<Override>) -> Result<Option<String>, Failure> {
+    let given = |key: &str| set.iter().rfind(|it| it.key == key).map(|it| it.value.clone());
+    if [TRIAL_SECRET, "login.issuer", "login.tokens"].iter().any(|key| given(key).is_some()) {
+        return Ok(given(TRIAL_SECRET));
+    }
+    let random = getrandom::u64().map_err(|error| Failure::new(format!("no randomness: {error}")))?;
+    // The letter keeps `--set` from reading a number.
+    let value = format!("t{random:016x}");
+    set.push(Override { origin: "--set".to_owned(), key: TRIAL_SECRET.to_owned(), value: value.clone() });
+    Ok(Some(value))
 }
 
 /// Reports a wrong setting once, before any process starts.

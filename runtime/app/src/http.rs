@@ -3,4 +3,4 @@
 pub use synod_gateway::{HttpError, HttpResult, Right, Route, RouteRequest};
 
 #[doc(hidden)]
-pub use crate::token_end::TokenEnd;
+pub use crate::token_end::{TokenEnd, private_caching};

@@ -12,7 +12,7 @@
 //!     total: u64,
 //! }
 //!
-//! #[entity("counter")]
+//! #[entity("counter", strict)]
 //! impl Counter {
 //!     fn apply(&mut self, added: u64) {
 //!         self.total = self.total.saturating_add(added);
@@ -84,7 +84,7 @@ pub use sim_client::{SimClient, SimResponse};
 pub use startup::is_starting;
 #[doc(hidden)]
 pub use static_files::FileResponse;
-pub use static_files::{StaticFiles, static_file};
+pub use static_files::{StaticFiles, single_page, static_file};
 pub use synod;
 pub use synod_dashboard as dashboard;
 pub use synod_discovery as discovery;

@@ -27,9 +27,7 @@ struct ProgramPort(Arc<FailingRoutes>);
 
 impl Service for ProgramPort {
     fn serving(&self) -> BoxFuture<'_, Result<Serving, Problem>> {
-        Box::pin(async {
-            Ok(if self.0.problems().await.is_empty() { Serving::Independent } else { Serving::Neutral })
-        })
+        Box::pin(async { Ok(if self.0.has_outage() { Serving::Neutral } else { Serving::Independent }) })
     }
 }
 

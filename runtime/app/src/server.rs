@@ -9,10 +9,13 @@ use std::sync::Arc;
 use actix_web::body::BoxBody;
 use actix_web::dev::{ServerHandle, Service, ServiceFactory, ServiceRequest, ServiceResponse};
 use actix_web::error::JsonPayloadError;
+use actix_web::http::StatusCode;
 use actix_web::middleware::{Next, from_fn};
 use actix_web::web::{Data, FormConfig, JsonConfig, PathConfig, QueryConfig, ServiceConfig};
 use actix_web::{Error, HttpServer, ResponseError};
 use socket2::{Domain, Socket, Type};
+use synod::actor::CallRules;
+use synod::error::Cause;
 use synod::node::Node;
 use synod::telemetry::TraceSpan;
 use synod_gateway::{LoadShedder, ReloadingTls, end_request_span, request_span};
@@ -24,6 +27,7 @@ use crate::methods;
 use crate::request_metrics::RequestMetrics;
 use crate::settings::Settings;
 use crate::startup::StepFuture;
+use crate::token_end::keep_private;
 
 /// Maximum time for open requests after a stop.
 const GRACE_SECONDS: u64 = 5;
@@ -170,7 +174,15 @@ async fn admit(
     let Some(_ticket) = shedder.admit(node, &|| request.match_pattern().unwrap_or_default()).await else {
         return Ok(request.into_response(HttpError::overload_response()));
     };
-    methods::dispatch(request, next).await
+    // The check of a token that may only read tightens these rules.
+    let (response, refusal) = CallRules::default().around(pin!(methods::dispatch(request, next))).await;
+    let mut response = response?;
+    keep_private(&mut response);
+    if refusal.is_some_and(|it| it.error().cause == Cause::Denied) && response.status().is_server_error() {
+        let message = "the route writes, and the token may only read";
+        return Ok(response.error_response(HttpError::new(StatusCode::FORBIDDEN, message)));
+    }
+    Ok(response)
 }
 
 fn json_refusal(error: &JsonPayloadError) -> Error {

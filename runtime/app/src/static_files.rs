@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use actix_web::http::StatusCode;
-use actix_web::http::header::IF_NONE_MATCH;
 use actix_web::web::{Data, Path};
 use actix_web::{HttpRequest, HttpResponse};
 use synod::address::stable_hash;
@@ -12,6 +11,9 @@ use synod::node::{Node, Service};
 use crate::app::App;
 use crate::http::{HttpError, HttpResult};
 use crate::startup::Step;
+
+/// The client for browsers, which `docs/guide/browser-client.md` describes.
+const CLIENT: (&str, &[u8]) = ("synod.js", include_bytes!("../browser/synod.js"));
 
 /// The files of [`App::files`]. [`embed_files!`](crate::embed_files) makes them from a folder.
 pub struct StaticFiles(Vec<StaticFile>);
@@ -24,7 +26,7 @@ struct StaticFile {
 
 /// The answer to a request for a file, for any server.
 pub struct FileResponse {
-    /// 200, 304 or 307.
+    /// 200, 304, 307 or 412.
     pub status: u16,
     /// Names are in lower case.
     pub headers: Vec<(&'static str, String)>,
@@ -51,15 +53,36 @@ impl App {
 /// A handler that serves [`App::files`]. The path's only parameter names the file: `.get("/{file:.*}", static_file)`.
 ///
 /// # Errors
-/// Status 404.
+/// Status 404, or 400 for a path with `%2F`.
 pub async fn static_file(
     node: Data<Node>,
     name: Path<String>,
     request: HttpRequest,
 ) -> HttpResult<HttpResponse> {
-    let (uri, known) = (request.uri(), request.headers().get(IF_NONE_MATCH).and_then(|it| it.to_str().ok()));
-    let found =
-        node.service::<StaticFiles>().and_then(|it| it.response(&name, (uri.path(), uri.query()), known));
+    serve(&node, &name, None, &request)
+}
+
+/// As [`static_file`], for a single-page application: `index.html` answers for each page that is no file.
+///
+/// # Errors
+/// As [`static_file`].
+pub async fn single_page(
+    node: Data<Node>,
+    name: Path<String>,
+    request: HttpRequest,
+) -> HttpResult<HttpResponse> {
+    serve(&node, &name, Some("index.html"), &request)
+}
+
+fn serve(node: &Node, name: &str, fallback: Option<&str>, request: &HttpRequest) -> HttpResult<HttpResponse> {
+    // Routes are matched with these two escapes in place, so they would pass the route that guards a folder.
+    let matched = request.match_info().as_str().to_ascii_uppercase();
+    if matched.contains("%2F") || matched.rsplit_once('/').is_some_and(|(folder, _)| folder.contains("%2B")) {
+        return Err(HttpError::bad_request("the path has %2F, or %2B in a folder: write / and +"));
+    }
+    let header = |name: &str| request.headers().get_all(name).filter_map(|it| it.to_str().ok()).collect();
+    let uri = (request.uri().path(), request.uri().query());
+    let found = node.service::<StaticFiles>().and_then(|it| it.answer(name, fallback, uri, &header));
     let FileResponse { status, headers, body } =
         found.ok_or_else(|| HttpError::new(StatusCode::NOT_FOUND, "there is no such file"))?;
     let mut response = HttpResponse::build(StatusCode::from_u16(status).unwrap_or_default());
@@ -70,11 +93,12 @@ pub async fn static_file(
 }
 
 impl StaticFiles {
-    /// The name of each file, such as `images/logo.svg`, and its content.
+    /// The name of each file, such as `images/logo.svg`, and its content. It adds `synod.js`, unless a file has that name.
     #[must_use]
     pub fn new(files: &[(&'static str, &'static [u8])]) -> Self {
         let mut files: Vec<_> = files
             .iter()
+            .chain(files.iter().all(|(name, _)| *name != CLIENT.0).then_some(&CLIENT))
             .map(|&(name, content)| StaticFile { name, content, hash: stable_hash(content) })
             .collect();
         files.sort_unstable_by_key(|file| file.name);
@@ -87,20 +111,43 @@ impl StaticFiles {
     pub fn response(
         &self,
         name: &str,
-        (path, query): (&str, Option<&str>),
+        uri: (&str, Option<&str>),
         known: Option<&str>,
     ) -> Option<FileResponse> {
+        self.answer(name, None, uri, &|header| Vec::from_iter(known.filter(|_| header == "if-none-match")))
+    }
+
+    /// The same with all lines of each header. `fallback` answers for a missing page, but not for a script or image.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn answer<'a>(
+        &self,
+        name: &str,
+        fallback: Option<&str>,
+        (path, query): (&str, Option<&str>),
+        header: &dyn Fn(&str) -> Vec<&'a str>,
+    ) -> Option<FileResponse> {
         let slash = if name.is_empty() || name.ends_with('/') { "" } else { "/" };
-        let file = self.find(name).or_else(|| self.find(&format!("{name}{slash}index.html")))?;
-        if file.name != name && !path.ends_with('/') {
+        let file = self.find(name).or_else(|| self.find(&format!("{name}{slash}index.html")));
+        if file.is_some_and(|it| it.name != name) && !path.ends_with('/') {
             // The relative links of a folder's page need the slash.
             let mut location = format!("./{}/", path.rsplit('/').next()?);
             location.extend(query.into_iter().flat_map(|query| ["?", query]));
             return Some(FileResponse { status: 307, headers: vec![("location", location)], body: &[] });
         }
+        let has_extension = name.rsplit('/').next()?.contains('.');
+        let is_page = || !has_extension || header("accept").iter().any(|it| it.contains("text/html"));
+        let file = file.or_else(|| self.find(fallback.filter(|_| is_page())?))?;
         let tag = format!("\"{:016x}\"", file.hash);
-        let is_known = known.is_some_and(|tags| tags == "*" || tags.contains(&tag));
-        let (status, body) = if is_known { (304, &[][..]) } else { (200, file.content) };
+        let required = header("if-match");
+        let is_met = |line: &&str| line.split(',').map(str::trim).any(|it| it == "*" || it == tag);
+        let (status, body) = if !required.is_empty() && !required.iter().any(is_met) {
+            (412, &[][..])
+        } else if header("if-none-match").iter().any(|tags| *tags == "*" || tags.contains(&tag)) {
+            (304, &[][..])
+        } else {
+            (200, file.content)
+        };
         let headers = [
             ("content-type", content_type(file.name)),
             ("x-content-type-options", "nosniff"),
@@ -138,6 +185,28 @@ fn content_type(name: &str) -> &'static str {
         "woff" => "font/woff",
         "woff2" => "font/woff2",
         "ttf" => "font/ttf",
+        "otf" => "font/otf",
+        "apng" => "image/apng",
+        "bmp" => "image/bmp",
+        "tif" | "tiff" => "image/tiff",
+        "mp4" | "m4v" => "video/mp4",
+        "webm" => "video/webm",
+        "ogv" => "video/ogg",
+        "mov" => "video/quicktime",
+        "mp3" => "audio/mpeg",
+        "m4a" => "audio/mp4",
+        "aac" => "audio/aac",
+        "ogg" | "oga" | "opus" => "audio/ogg",
+        "wav" => "audio/wav",
+        "flac" => "audio/flac",
+        "csv" => "text/csv; charset=utf-8",
+        "vtt" => "text/vtt; charset=utf-8",
+        "ics" => "text/calendar; charset=utf-8",
+        "yaml" | "yml" => "application/yaml",
+        "rss" => "application/rss+xml",
+        "atom" => "application/atom+xml",
+        "zip" => "application/zip",
+        "gz" => "application/gzip",
         _ => "application/octet-stream",
     }
 }

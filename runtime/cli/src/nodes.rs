@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use synod::node::ProblemKind;
 use synod::services::members::MemberState;
 use synod_gateway::{MemberNode, Nodes};
@@ -12,15 +13,17 @@ use ureq::http::Method;
 use crate::client::{Answer, Client, Connection, Path, Request, TimeLimit};
 use crate::failure::Failure;
 use crate::output::{Form, note, print, print_json};
-use crate::table::{Align, Table};
+use crate::table::{Align, Table, printable};
 use crate::verdict::{MayStopCommand, ask_findings, conclude};
 
 /// How long one question waits for a change.
 const LONG_POLL: Duration = Duration::from_secs(2);
 /// How long a node may take to leave unless it is said.
 const TIMEOUT: Duration = Duration::from_secs(120);
+/// The same for a replacement, which copies all data of a node.
+const REPLACE_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-/// Lists the nodes of the cluster, and removes nodes from it.
+/// Lists the nodes of the cluster, and replaces or removes them.
 ///
 /// The list shows the state and vote of each node, which nodes it cannot reach, and how many more voters may fail. With --json
 /// it includes nodes that were removed during the last day.
@@ -40,6 +43,17 @@ pub(crate) struct NodesCommand {
 #[derive(Subcommand, Debug)]
 enum NodesAction {
     MayStop(MayStopCommand),
+    /// Replaces a machine, running or dead. The new node takes over its votes and data, and the old one leaves for good.
+    ///
+    /// Start the new node first. The command shows what is left, for --timeout or an hour. You can run it again at any time.
+    Replace {
+        /// Name of the node that goes.
+        old: String,
+        /// Name of the node that takes over. Give the same name again for a node with a new disk.
+        new: String,
+        #[command(flatten)]
+        connection: Connection,
+    },
     /// Removes a running node for good. Other nodes take its votes, then its process ends.
     Drain {
         /// Name of the node.
@@ -61,6 +75,12 @@ enum NodesAction {
     },
 }
 
+#[derive(Serialize, Deserialize)]
+struct ReplacementProgress {
+    done: bool,
+    left: Vec<String>,
+}
+
 impl NodesCommand {
     /// Does it.
     ///
@@ -69,6 +89,7 @@ impl NodesCommand {
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
         match self.action {
             Some(NodesAction::MayStop(command)) => command.run(form),
+            Some(NodesAction::Replace { old, new, connection }) => replace(&connection, &old, &new, form),
             Some(NodesAction::Drain { node, cancel: false, connection }) => drain(&connection, &node, form),
             Some(NodesAction::Drain { node, cancel: true, connection }) => {
                 delete(&connection, Path::of_node(&node).below("drain"), form)
@@ -144,6 +165,29 @@ fn drain(connection: &Connection, node: &str, form: Form) -> Result<(), Failure>
         member = found.ok_or_else(|| Failure::new(format!("the cluster has no member {node}")))?;
     }
     told(&member, form)
+}
+
+fn replace(connection: &Connection, old: &str, new: &str, form: Form) -> Result<(), Failure> {
+    let (client, time_limit) = (Client::new(connection)?, connection.timeout.unwrap_or(REPLACE_TIMEOUT));
+    let request = change(Method::PUT, Path::of_node(old).below("successor").with("name", new));
+    let (begun, mut shown) = (std::time::Instant::now(), String::new());
+    loop {
+        let progress: ReplacementProgress = read(&client.call(&request, TimeLimit::of(connection))?)?;
+        let left = printable(&progress.left.join("; ")).to_string();
+        match form {
+            Form::People if progress.done => return print(format!("{new} has taken over\n")),
+            Form::Programs if progress.done => return print_json(&progress),
+            _ if begun.elapsed() > time_limit => {
+                return Err(Failure::new(format!(
+                    "{old} is not replaced after {time_limit:?}: {left}. Run the command again to go on"
+                )));
+            }
+            Form::People if left != shown => note(format_args!("waiting: {left}")),
+            Form::People | Form::Programs => {}
+        }
+        shown = left;
+        std::thread::sleep(Duration::from_secs(1));
+    }
 }
 
 /// Why a drain may take long.

@@ -9,6 +9,9 @@ use crate::failure::Failure;
 use crate::nodes::{change, read};
 use crate::output::{Form, print, print_json};
 
+const SUSPENSION: &str = "/admin/repair/suspension";
+const VACANCIES: &str = "/admin/repair/vacancies";
+
 /// Suspends and resumes self-repair, which replaces the votes and shards of nodes that stay down.
 #[derive(Args, Debug)]
 pub(crate) struct RepairCommand {
@@ -28,6 +31,11 @@ enum RepairAction {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Accepts the present numbers of voters. Otherwise new nodes get the votes of those that left without a successor.
+    Shrink {
+        #[command(flatten)]
+        connection: Connection,
+    },
 }
 
 impl RepairCommand {
@@ -36,13 +44,24 @@ impl RepairCommand {
     /// # Errors
     /// The node refuses, or the first map has no majority.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        let (connection, method, text) = match self.action {
-            RepairAction::Suspend { connection } => {
-                (connection, Method::PUT, "Self-repair is suspended until `synod repair resume`.\n")
+        let (connection, method, path, text) = match self.action {
+            RepairAction::Suspend { connection } => (
+                connection,
+                Method::PUT,
+                SUSPENSION,
+                "Self-repair is suspended until `synod repair resume`.\n",
+            ),
+            RepairAction::Resume { connection } => {
+                (connection, Method::DELETE, SUSPENSION, "Self-repair is on.\n")
             }
-            RepairAction::Resume { connection } => (connection, Method::DELETE, "Self-repair is on.\n"),
+            RepairAction::Shrink { connection } => (
+                connection,
+                Method::DELETE,
+                VACANCIES,
+                "The present numbers of voters are the wanted ones.\n",
+            ),
         };
-        let request = change(method, Path::new("/admin/repair/suspension"));
+        let request = change(method, Path::new(path));
         let answer: Value = read(&Client::new(&connection)?.call(&request, TimeLimit::of(&connection))?)?;
         match form {
             Form::People => print(text),

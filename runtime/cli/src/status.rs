@@ -209,7 +209,32 @@ fn text(answers: &[Answered]) -> String {
             format!("{}s", status.uptime_ms / 1000),
         ]);
     }
+    let unasked = without_address(answers);
+    for (peer, link) in &unasked {
+        let mut row = vec![(*peer).to_owned(), "-".to_owned(), "-".to_owned(), (*link).to_owned()];
+        row.resize(10, "-".to_owned());
+        table.row(row);
+    }
+    if !unasked.is_empty() {
+        silences.push_str(
+            "note: members without an address serve no HTTP to other machines. The problems cover them too\n",
+        );
+    }
     table.render() + &registry_line(answers).unwrap_or_default() + &silences + &troubles(answers)
+}
+
+/// The members that could not be asked, each with the state of the first node's link to it.
+fn without_address(answers: &[Answered]) -> Vec<(&str, &'static str)> {
+    // A silent address of an unknown node may be that of any member.
+    let has_row = |peer: &str| {
+        answers.iter().any(|answer| match answer.map() {
+            Some(status) => status.node == peer,
+            None => listener(&answer.address, answers).is_none_or(|node| node == peer),
+        })
+    };
+    let links = answers.iter().flat_map(Answered::map).take(1).flat_map(|status| &status.links);
+    let others = links.filter(|link| !has_row(&link.peer));
+    others.map(|link| (link.peer.as_str(), if link.connected { "linked" } else { "no link" })).collect()
 }
 
 /// The size of the registry at the most current node that has read it.
@@ -371,6 +396,16 @@ mod tests {
         assert_eq!(others, ["127.0.0.1:8081".parse().unwrap()]);
         let all = [answered("node-1", None, &links), answered("node-2", None, &[])];
         assert!(unasked(&all).is_empty());
+    }
+
+    #[test]
+    fn members_with_http_on_loopback_have_rows() {
+        let text = text(&[answered("node-1", None, &[("node-2", None), ("node-3", Some("127.0.0.1:8080"))])]);
+        assert_eq!(
+            text.lines().filter(|it| it.starts_with("node-") && it.contains("linked")).count(),
+            2,
+            "{text}"
+        );
     }
 
     #[test]

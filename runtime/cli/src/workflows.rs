@@ -67,6 +67,9 @@ struct ListArguments {
     /// Continue an earlier listing of one pool behind this cursor.
     #[arg(long, value_name = "CURSOR")]
     after: Option<String>,
+    /// For the pages of `resume --all --force`.
+    #[arg(skip)]
+    is_forced: bool,
 }
 
 #[derive(Args, Debug)]
@@ -98,6 +101,9 @@ struct ResumeArguments {
     /// With --all: only those of this kind of entities.
     #[arg(long, conflicts_with = "workflow")]
     kind: Option<String>,
+    /// Go on although the program still contradicts the history. That may skip a compensation.
+    #[arg(long)]
+    force: bool,
 }
 
 /// The answer to a change: the workflow's state and steps just before it.
@@ -123,13 +129,15 @@ impl WorkflowsCommand {
             WorkflowsAction::Export(workflow) => {
                 print_json(&by_kind.read::<Value>(workflow.path("history"))?)
             }
-            WorkflowsAction::Resume(ResumeArguments { workflow, kind, .. }) => {
+            WorkflowsAction::Resume(ResumeArguments { workflow, kind, force, .. }) => {
+                let all = ListArguments { kind, is_forced: force, ..ListArguments::default() };
+                let segment = if force { "force-resume" } else { "resume" };
                 match <[String; 3]>::try_from(workflow) {
                     Ok([kind, entity, id]) => {
-                        change(&by_kind, "resume", &WorkflowArguments { kind, entity, id }, resumed)
+                        change(&by_kind, segment, &WorkflowArguments { kind, entity, id }, resumed)
                     }
-                    Err(_) if kind.is_some() => resume_all(&by_kind, kind),
-                    Err(_) => target.for_each(form, |pool| resume_all(pool, None)),
+                    Err(_) if all.kind.is_some() => resume_all(&by_kind, &all),
+                    Err(_) => target.for_each(form, |pool| resume_all(pool, &all)),
                 }
             }
             WorkflowsAction::Cancel(workflow) => change(&by_kind, "cancel", &workflow, |name, _| {
@@ -169,9 +177,9 @@ fn list(pool: &PoolClient<'_>, wanted: &ListArguments) -> Result<(), Failure> {
     if is_empty && pool.form == Form::People { print("No workflow matches.\n") } else { Ok(()) }
 }
 
-fn resume_all(pool: &PoolClient<'_>, kind: Option<String>) -> Result<(), Failure> {
-    let (wanted, mut count) = (ListArguments { kind, ..ListArguments::default() }, 0);
-    let gaps = pages(pool, (Method::POST, "/admin/workflows/resume-all"), &wanted, &mut |workflows| {
+fn resume_all(pool: &PoolClient<'_>, wanted: &ListArguments) -> Result<(), Failure> {
+    let mut count = 0;
+    let gaps = pages(pool, (Method::POST, "/admin/workflows/resume-all"), wanted, &mut |workflows| {
         count += workflows.len();
         let line = |WorkflowSummary { kind, entity, id, .. }| {
             format!("Resumed {}.\n", WorkflowArguments { kind, entity, id }.name())
@@ -180,7 +188,7 @@ fn resume_all(pool: &PoolClient<'_>, kind: Option<String>) -> Result<(), Failure
     })?;
     if gaps > 0 {
         return Err(Failure::new(
-            "some workflows may still be paused, as listed above: run the command again",
+            "some workflows may still be paused: remove the causes above, and run the command again",
         ));
     }
     if count == 0 && pool.form == Form::People { print("No workflow is paused.\n") } else { Ok(()) }
@@ -195,9 +203,11 @@ fn pages(
 ) -> Result<usize, Failure> {
     let (mut left, mut gaps) = (wanted.limit.map_or(usize::MAX, NonZeroUsize::get), 0);
     let (state, mut after) = (wanted.state.map(|state| state.to_string()), wanted.after.clone());
+    let force = wanted.is_forced.then(|| "true".to_owned());
     loop {
         let mut path = Path::new(route).with("limit", left.min(PAGE_MAX));
-        for (name, value) in [("kind", &wanted.kind), ("state", &state), ("after", &after)] {
+        for (name, value) in [("kind", &wanted.kind), ("state", &state), ("after", &after), ("force", &force)]
+        {
             path = value.iter().fold(path, |path, value| path.with(name, value));
         }
         let page: WorkflowPage = pool.change(method.clone(), path)?;

@@ -8,11 +8,11 @@ use tokio::time::{Instant, sleep};
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Whether the cluster refuses earlier versions. `None` until this node knows the cluster.
+/// Whether the cluster refuses release 0.2.0 and earlier ones. `None` until this node knows the cluster.
 #[must_use]
 pub fn is_finished(cluster: &Cluster) -> Option<bool> {
     let is_known = cluster.identity().is_some();
-    let is_finished = cluster.node()?.fixes_awaiting_upgrade().is_empty();
+    let is_finished = cluster.node()?.format_level() >= 2;
     (is_finished || is_known).then_some(is_finished)
 }
 

@@ -64,6 +64,8 @@ pub use routes::map::leases::Granted;
 #[doc(hidden)]
 pub use routes::map::txn::{Condition, Found, Step, StepResult, Transacted, Transaction};
 #[doc(hidden)]
+pub use routes::map::watch::accepts_events;
+#[doc(hidden)]
 pub use routes::nodes::{MemberNode, Nodes};
 #[doc(hidden)]
 pub use routes::registers::RegisterStore;

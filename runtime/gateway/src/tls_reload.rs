@@ -156,6 +156,10 @@ fn texts_of(files: &Credential) -> [Option<String>; 2] {
 }
 
 impl Service for ReloadingTls {
+    fn start_obstacle(&self) -> Option<String> {
+        self.state.lock().failure.clone().map(|(text, _)| text)
+    }
+
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         let failure = self.state.lock().failure.clone().filter(|(_, has_lasted)| *has_lasted);
         let problem = |(text, _)| Problem::new(self.port(), text).of_kind(ProblemKind::Certificate);

@@ -37,6 +37,8 @@ pub fn derive_wire(input: TokenStream) -> TokenStream {
 /// `clients` without a list lets clients call all of its interfaces. The derive also implements actix's `Supervised`, by which a
 /// panicked actor is replaced by what its factory makes. With `supervised` you implement it, and your `restarting` repairs the same instance.
 ///
+/// `reads(Get, List)` names the messages that change nothing. The API gateway sends only those for a request that may only read.
+///
 /// With `futures = 64`, further messages wait in the mailbox while 64 futures of its handlers run.
 #[proc_macro_derive(Remote, attributes(remote))]
 pub fn derive_remote(input: TokenStream) -> TokenStream {
@@ -59,6 +61,7 @@ pub fn interface(input: TokenStream) -> TokenStream {
 ///
 /// | option | effect |
 /// |---|---|
+/// | `strict` | an `Err` changes nothing, a cancel fails all later steps, and keys that would sort wrongly are refused |
 /// | `clients` | opens the kind to clients and to HTTP |
 /// | `gateway` | opens only what the routes of the API gateway name |
 /// | `transact_last` | puts the kind last in transactions, where it holds no lock |
@@ -79,7 +82,7 @@ pub fn entity(options: TokenStream, item: TokenStream) -> TokenStream {
 /// An `async fn` takes no context, and the actor does nothing else until it returns. The factory of such an actor also makes a spare
 /// instance, which fills the context meanwhile.
 ///
-/// It writes the same items as [`macro@entity`], and takes its options. It also takes `mailbox`, `futures`, `supervised`, `restart` and `restarts` of [`Remote`].
+/// It writes the same items as [`macro@entity`], and takes its options. It also takes `mailbox`, `futures`, `supervised`, `reads`, `restart` and `restarts` of [`Remote`].
 #[proc_macro_attribute]
 pub fn actor(options: TokenStream, item: TokenStream) -> TokenStream {
     block::expand(block::Target::Actor, options.into(), item.into()).into()

@@ -19,6 +19,8 @@ struct RemoteOptions {
     restarts: Option<Expr>,
     /// Which interfaces clients may call.
     clients: Clients,
+    /// The messages that only read.
+    reads: Vec<Path>,
 }
 
 #[derive(Default)]
@@ -47,7 +49,7 @@ fn implement(input: &DeriveInput, constants: Option<TokenStream>) -> syn::Result
     }
     let served = options.served()?;
     let mailbox = options.mailbox.as_ref().map(|mailbox| quote!(const MAILBOX: usize = #mailbox;));
-    let restarts = options.restarts()?;
+    let (restarts, reads) = (options.restarts()?, &options.reads);
     let (synod, ident) = (root(), &input.ident);
     let (implementation, types, conditions) = input.generics.split_for_impl();
     let futures = options.futures.as_ref().map(|most| quote!(const OPEN_FUTURES_MAX: usize = #most;));
@@ -72,6 +74,7 @@ fn implement(input: &DeriveInput, constants: Option<TokenStream>) -> syn::Result
             #restarts
             #futures
             #constants
+            const READING_MESSAGE_IDS: &'static [&'static str] = &[#(<#reads as #synod::wire::WireId>::ID),*];
             const HAS_OWN_RESTARTS: bool = #has_own_restarts;
             const HAS_OWN_SUPERVISED: bool = #has_own_supervised;
             const HAS_DERIVED_SUPERVISED: bool = !<Self as #synod::actor::Remote>::HAS_OWN_SUPERVISED;
@@ -109,6 +112,10 @@ impl RemoteOptions {
             self.restart = Some((most, inside.parse()?));
         } else if meta.path.is_ident("restarts") {
             self.restarts = Some(meta.value()?.parse()?);
+        } else if meta.path.is_ident("reads") {
+            let inside;
+            parenthesized!(inside in meta.input);
+            self.reads.extend(Punctuated::<Path, Token![,]>::parse_terminated(&inside)?);
         } else if meta.path.is_ident("clients") {
             self.clients = if meta.input.peek(syn::token::Paren) {
                 let inside;

@@ -74,7 +74,7 @@ async fn start(node: Node, section: ProxySection) -> Result<(), Box<dyn Error>> 
     let ProxySection { settings, port } = section;
     check_writes(&node).await?;
     let Some(port) = port else { return Ok(()) };
-    let routing = Routing::start(&node, settings.tokens.clone()).await?;
+    let routing = Routing::start(&node, settings.tokens.clone(), settings.connections_max).await?;
     let (own, workers) = (node.clone(), AtomicU64::new(0));
     let handler = move |upstream| {
         RouteHandler::new(own.clone(), routing.clone(), upstream, workers.fetch_add(1, Ordering::Relaxed))

@@ -10,8 +10,12 @@
 //!
 //! /// In force until `synod proxy apply` stores other routes.
 //! const ROUTES: &str = r#"
+//!     strict = true
+//!
 //!     [[route]]
 //!     name = "stock"
+//!     methods = ["GET"]
+//!     auth = "none"
 //!     path = "/stock/{*rest}"
 //!     to = { service = "stock" }
 //! "#;

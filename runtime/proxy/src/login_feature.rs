@@ -13,6 +13,7 @@ use crate::auth::node_login::NodeLogin;
 use crate::document::issuer::issuer_of_section;
 use crate::login::jwt::JwtIssuer;
 use crate::login::key_sets::KeySets;
+use crate::login::trial::random_secret;
 use crate::routing::service::Routing;
 use crate::settings::SettingFault;
 
@@ -22,7 +23,7 @@ use crate::settings::SettingFault;
 #[non_exhaustive]
 pub struct Login;
 
-/// `tokens`, `trial`, and the keys of a table `[jwt.NAME]`, as which they are checked.
+/// `tokens`, `trial`, `trial_secret`, and the keys of a table `[jwt.NAME]`, as which they are checked.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct LoginSettings {
@@ -30,6 +31,8 @@ pub struct LoginSettings {
     tokens: Option<PathBuf>,
     #[serde(default, skip_serializing)]
     trial: bool,
+    #[serde(skip_serializing)]
+    trial_secret: Option<String>,
     issuer: Option<String>,
     audience: Option<toml::Value>,
     jwks: Option<String>,
@@ -55,6 +58,10 @@ impl Feature for Login {
         if let Some((tokens, folder)) = settings.tokens.as_mut().zip(folder) {
             *tokens = folder.join(&tokens);
         }
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+        if settings.trial_secret.as_ref().is_some_and(|it| it.len() < 16 || !it.bytes().all(is_plain)) {
+            return Err(("login.trial_secret", "needs at least 16 letters, digits, - and _".to_owned()));
+        }
         // A variable or `--set` gives digits as a number.
         if let Some(toml::Value::Integer(number)) = settings.audience {
             settings.audience = Some(number.to_string().into());
@@ -70,8 +77,15 @@ impl Feature for Login {
     async fn start(node: Node, settings: LoginSettings) -> Result<(), Box<dyn Error>> {
         let tokens = settings.tokens.map(|path| TokenFile::start(path, &node)).transpose()?;
         let key_sets = KeySets::new(node.cluster()?, node.env().clone());
-        let login = NodeLogin::new(settings.checked, tokens, key_sets);
-        node.add_service(Arc::new(if settings.trial { login.with_trial() } else { login }));
+        let mut login = NodeLogin::new(settings.checked, tokens, key_sets);
+        if settings.trial {
+            let secret = settings.trial_secret.map_or_else(random_secret, Ok)?;
+            if !login.is_configured() {
+                tracing::warn!("the trial sign-in is on: add ?trial={secret} to the address of your page");
+            }
+            login = login.with_trial(&secret);
+        }
+        node.add_service(Arc::new(login));
         Routing::find_login(&node);
         Ok(())
     }

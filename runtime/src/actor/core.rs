@@ -14,6 +14,7 @@ use synod_transport::{CloseReason, Lane, PeerName, Role};
 use tokio::sync::Notify;
 
 use super::bond_table::Bonds;
+use super::call_outcomes::CallOutcomes;
 use super::catalogue::Catalogue;
 use super::counters::ActorCounters;
 use super::dead_letter::DeadLetter;
@@ -58,6 +59,7 @@ pub(crate) struct Core {
     pub(crate) sooner: Arc<Notify>,
     pub(crate) counters: ActorCounters,
     pub(crate) failures: ActorFailures,
+    pub(crate) outcomes: CallOutcomes,
     pub(crate) shutdown: ShutdownState,
     /// Where the next actor without a name goes.
     pub(crate) turn: AtomicUsize,
@@ -94,6 +96,7 @@ impl Core {
             sooner: Arc::default(),
             counters,
             failures: ActorFailures::default(),
+            outcomes: CallOutcomes::default(),
             shutdown: ShutdownState::default(),
             turn: AtomicUsize::new(0),
             entity_router: EntityRouterSlot::new(),

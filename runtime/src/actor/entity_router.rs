@@ -4,9 +4,11 @@ use std::any::Any;
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use crate::actor::call_rules::CallRules;
 use crate::address::stable_hash;
 use crate::error::AskError;
 use crate::telemetry::TraceContext;
@@ -18,6 +20,15 @@ pub(crate) const TRANSIENT: char = '~';
 pub(crate) trait EntityRouter: Any + Send + Sync {
     /// Accepts an envelope, or gives it back because too many wait.
     fn accept(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope>;
+
+    /// Asks under the rules of a request. `None` if its entities take no rules.
+    fn ask_by(
+        self: Arc<Self>,
+        _: CallRules,
+        _: &EntityEnvelope,
+    ) -> Option<BoxFuture<'static, Result<Bytes, AskError>>> {
+        None
+    }
 }
 
 /// A message to an entity.
@@ -38,6 +49,19 @@ pub(crate) struct EntityEnvelope {
     pub(crate) answer: Option<EntityReplySender>,
     /// The sampled span from which it was sent.
     pub(crate) trace: Option<Box<TraceContext>>,
+}
+
+impl EntityEnvelope {
+    /// The same, but nobody waits for its answer.
+    pub(crate) fn copy(&self) -> Self {
+        Self {
+            entity: self.entity.clone(),
+            body: self.body.clone(),
+            answer: None,
+            trace: self.trace.clone(),
+            ..*self
+        }
+    }
 }
 
 /// The number by which a message to an entity travels.

@@ -65,6 +65,8 @@ pub trait Remote: Actor<Context = Context<Self>> + Supervised {
     const HAS_DERIVED_SUPERVISED: bool = false;
     #[doc(hidden)]
     const HAS_ASYNC_METHODS: bool = false;
+    #[doc(hidden)]
+    const READING_MESSAGE_IDS: &'static [&'static str] = &[];
 
     /// The interfaces it serves.
     fn serves() -> Vec<Served<Self>>;

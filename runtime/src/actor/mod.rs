@@ -8,6 +8,8 @@
 mod bond_messages;
 mod bond_table;
 mod bonds;
+mod call_outcomes;
+mod call_rules;
 mod catalogue;
 mod core;
 mod counters;
@@ -34,6 +36,7 @@ mod recipient;
 mod reference;
 mod registry;
 mod remote_message;
+pub(crate) mod request_schemas;
 mod restarts;
 mod sending;
 mod settings;
@@ -44,6 +47,7 @@ mod terminated;
 mod untyped;
 
 pub(crate) use self::core::Core;
+pub(crate) use call_rules::{RuledCall, RuledMessage};
 pub(crate) use entity_router::{EntityEnvelope, EntityRouter, TRANSIENT, number_of};
 pub(crate) use failures::DeclaredActor;
 pub(crate) use lifecycle::declared::declared;
@@ -60,6 +64,8 @@ pub(crate) use sending::entity_target::EntityTarget;
 pub use crate::inbound::SystemError;
 pub use crate::retry::Backoff;
 pub use bonds::bond::BondError;
+#[doc(hidden)]
+pub use call_rules::{CallEffect, CallRefusal, CallRules};
 pub use dead_letter::{DeadLetter, DeadLetterHook};
 #[doc(hidden)]
 pub use handling::async_method::AsyncMethod;

@@ -151,7 +151,13 @@ where
         let (until, named) = (Instant::now() + limit, &to);
         let retry = Retry::new(until, to.system.pauses(BACKOFF));
         let retry = if is_repeatable { retry.repeatable() } else { retry };
-        retry.run(named, move |actor| named.attempt(actor, message.clone(), until, is_repeatable)).await
+        let answer =
+            retry.run(named, move |actor| named.attempt(actor, message.clone(), until, is_repeatable)).await;
+        // The node's own services also ask members that are down.
+        if to.home.is_none() && !to.name.starts_with("synod/") {
+            to.system.core.outcomes.named.count_call(answer.as_ref().err().map(|error| error.cause));
+        }
+        answer
     }
 }
 

@@ -11,10 +11,11 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use synod_transport::{Peer, Role};
 
+use super::call_rules::RuledMessage;
 use super::policy::Callers;
 use crate::cluster::Quarantine;
 use crate::error::AskError;
-use crate::wire::{INITIAL_BYTES, Load};
+use crate::wire::{INITIAL_BYTES, JsonAnswer, Load};
 
 /// What every actor of one type offers.
 pub(crate) struct Offer {
@@ -41,7 +42,15 @@ pub(crate) struct Offered {
     /// Who may, if not everybody.
     pub(crate) callers: Option<Callers>,
     /// The id of each message, and how a caller on this node asks without its type.
-    pub(crate) named_asks: Vec<(&'static str, EncodedAsk)>,
+    pub(crate) named_asks: Vec<UntypedEntry>,
+}
+
+#[derive(Clone)]
+pub(crate) struct UntypedEntry {
+    pub(crate) id: &'static str,
+    pub(crate) ask: EncodedAsk,
+    /// `None` for the node's own messages, which no route reaches.
+    pub(crate) ruled: Option<RuledMessage>,
 }
 
 /// Decodes one type of message, asks an actor of this node, and encodes the answer.
@@ -57,6 +66,7 @@ pub(crate) struct EncodedCall {
     pub(crate) message: u16,
     pub(crate) body: Bytes,
     pub(crate) limit: Duration,
+    pub(crate) json_answer: Option<JsonAnswer>,
 }
 
 impl Offer {
@@ -91,6 +101,14 @@ impl Offer {
     }
 }
 
+impl UntypedEntry {
+    /// For an actor whose messages with these ids only read.
+    pub(crate) fn with_reads(&self, reads: &[&str]) -> Self {
+        let ruled = self.ruled.clone().map(|it| RuledMessage { is_reading: reads.contains(&self.id), ..it });
+        Self { ruled, ..*self }
+    }
+}
+
 impl Offered {
     /// Whether a peer may call it.
     pub(crate) fn is_for(&self, peer: &Peer) -> bool {
@@ -119,6 +137,6 @@ impl MailboxLimits {
 }
 
 /// Whether an interface is one by which nodes serve each other.
-pub(crate) fn is_of_the_node(interface: &str) -> bool {
-    interface.starts_with("synod.")
+pub(crate) const fn is_of_the_node(interface: &str) -> bool {
+    matches!(interface.as_bytes().first_chunk::<6>(), Some(b"synod."))
 }

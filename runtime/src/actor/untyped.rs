@@ -5,21 +5,25 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use synod_macros::boxed;
 use synod_transport::PeerName;
+use tokio::time::Instant;
 
+use super::call_rules::{CallRefusal, CallRules, RuledCall};
 use super::core::Core;
-use super::offer::{EncodedCall, is_of_the_node};
+use super::offer::is_of_the_node;
+use super::remote_message::ErasedMessage;
+use super::sending::local_ask::ask_ruled;
 use super::sending::remote_send::RemoteSend;
 use super::sending::route::{Destination, Local, learn_manifest, linked};
 use super::system::ActorSystem;
 use super::target::Target;
 use crate::cluster::{Quarantine, ReplyBody};
 use crate::error::{AskError, Cause};
-use crate::wire::{Form, Schema, Wire, WireId, encode};
+use crate::wire::{Verbatim, encode_body};
 
 const UNSUPPORTED: AskError = AskError::not_executed(Cause::Unsupported);
 
@@ -27,13 +31,9 @@ const UNSUPPORTED: AskError = AskError::not_executed(Cause::Unsupported);
 #[derive(Clone)]
 pub struct UntypedRef {
     core: Arc<Core>,
-    target: Target,
-    interface: Arc<str>,
+    pub(super) target: Target,
+    pub(super) interface: Arc<str>,
 }
-
-#[derive(Serialize, Deserialize)]
-#[serde(transparent)]
-struct UntypedMessage(Value);
 
 impl ActorSystem {
     /// The actor with this number in this process of a node.
@@ -57,11 +57,47 @@ impl UntypedRef {
     /// # Errors
     /// [`AskError`] says whether the message may have taken effect.
     pub async fn ask(&self, message: &str, body: Value, limit: Duration) -> Result<Bytes, AskError> {
+        self.send(CallRules::default(), message, &encode_body(&body), limit).await
+    }
+
+    /// The same for an encoded message, under the rules of a request.
+    ///
+    /// # Errors
+    /// As [`UntypedRef::ask`].
+    #[boxed]
+    pub async fn ask_by(
+        &self,
+        rules: CallRules,
+        message: &str,
+        body: &Bytes,
+        limit: Duration,
+    ) -> Result<Result<Bytes, CallRefusal>, AskError> {
+        let began = Instant::now();
+        match self.send(rules, message, body, limit).await {
+            Err(error) if error == AskError::not_executed(Cause::Decode) => {}
+            answer => return answer.map(CallRefusal::in_answer),
+        }
+        // Release 20efa77 cannot decode the rules.
+        if rules.is_read_only() {
+            let reason = "the actor's node cannot tell whether the method only reads: upgrade it";
+            return Ok(Err(CallRefusal::new(Cause::Unreachable, reason)));
+        }
+        self.send(CallRules::default(), message, body, limit.saturating_sub(began.elapsed())).await.map(Ok)
+    }
+
+    async fn send(
+        &self,
+        rules: CallRules,
+        message: &str,
+        body: &Bytes,
+        limit: Duration,
+    ) -> Result<Bytes, AskError> {
+        let call = RuledCall { rules, message: 0, body: body.clone() };
         if is_of_the_node(&self.interface) {
             return Err(AskError::not_executed(Cause::Denied));
         }
         if self.target.node == *self.core.name() {
-            return self.ask_here(message, &body, limit)?.await;
+            return self.ask_here(message, call, limit)?.await;
         }
         let (core, interface) = (&self.core, &*self.interface);
         let (deadline, wait_max) = (core.deadline(limit), limit.min(core.settings.limits.connect_timeout));
@@ -71,8 +107,8 @@ impl UntypedRef {
         }
         let (agreed, window) = session.manifests.by_name(interface, message).ok_or(UNSUPPORTED)?;
         let flow = session.flows.open(self.target.actor, window, Quarantine::Holds);
-        let (to, mut message) =
-            (Destination::new(self.target.clone(), Some(core.clone())), UntypedMessage(body));
+        let body = if rules == CallRules::default() { call.body } else { call.to_body() };
+        let (to, mut message) = (Destination::new(self.target.clone(), Some(core.clone())), Verbatim(body));
         let mut send =
             RemoteSend { core, to: &to, session: &session, flow: &flow, agreed, message: &mut message };
         let request = send.ask(deadline).await?;
@@ -82,7 +118,7 @@ impl UntypedRef {
     fn ask_here(
         &self,
         message: &str,
-        body: &Value,
+        call: RuledCall,
         limit: Duration,
     ) -> Result<BoxFuture<'static, Result<Bytes, AskError>>, AskError> {
         if self.target.incarnation != self.core.incarnation() {
@@ -92,25 +128,14 @@ impl UntypedRef {
         let interfaces = &mailbox.offer.interfaces;
         let interface = interfaces.iter().position(|it| it.name == &*self.interface).ok_or(UNSUPPORTED)?;
         let asks = &interfaces[interface].named_asks;
-        let position = asks.iter().position(|(id, _)| *id == message).ok_or(UNSUPPORTED)?;
-        let (ask, mut encoded) = (asks[position].1, BytesMut::new());
-        encode(body, Form::Named, &mut encoded).map_err(|_| AskError::not_executed(Cause::Encode))?;
-        let interface = interface as u16;
-        let to = Arc::new(Destination::Born(self.core.clone(), Local { mailbox, interface }));
-        Ok(ask(EncodedCall { to, interface, message: position as u16, body: encoded.freeze(), limit }))
+        let message = asks.iter().position(|it| it.id == message).ok_or(UNSUPPORTED)? as u32;
+        let to = Local { mailbox, interface: interface as u16 };
+        Ok(ask_ruled(&self.core, to, RuledCall { message, ..call }, limit))
     }
 }
 
-impl actix::Message for UntypedMessage {
-    type Result = ();
-}
-
-impl Wire for UntypedMessage {
-    fn describe(schema: &mut Schema) {
-        schema.word("untyped");
+impl ErasedMessage for Verbatim {
+    fn message_id(&self) -> &'static str {
+        "synod.Untyped"
     }
-}
-
-impl WireId for UntypedMessage {
-    const ID: &'static str = "synod.Untyped";
 }

@@ -3,6 +3,7 @@
 //! A table, told by the demultiplexer what comes and goes; it reads no frames.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -161,7 +162,11 @@ impl Links {
         let name = state.nodes.get(&node)?.clone();
         let session = state.sessions.get(&name);
         let met = || Some(session?.link().remote_address()?.to_string());
-        let endpoint = state.targets.named.get(&name).cloned().or_else(met);
+        // The peer may have moved since it was dialled. A host name follows it, and a configured address may lead through NAT.
+        let dialled = state.targets.named.get(&name);
+        let fixed =
+            dialled.filter(|it| it.parse::<SocketAddr>().is_err() || !state.targets.learned.contains(&name));
+        let endpoint = fixed.cloned().or_else(met).or_else(|| dialled.cloned());
         Some((name, endpoint, session.is_some_and(|session| session.carrier().is_some())))
     }
 

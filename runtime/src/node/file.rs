@@ -227,6 +227,8 @@ struct Listen {
 #[serde(deny_unknown_fields, default)]
 struct Http {
     allow_clear_text: bool,
+    #[serde(rename = "allow_everybody")]
+    _allow_everybody: bool,
     certificate: Option<PathBuf>,
     key: Option<PathBuf>,
     max_body_bytes: usize,
@@ -242,6 +244,7 @@ impl Default for Http {
     fn default() -> Self {
         Self {
             allow_clear_text: false,
+            _allow_everybody: false,
             certificate: None,
             key: None,
             max_body_bytes: 1 << 20,
@@ -373,10 +376,8 @@ fn check_peers(
     errors: &ValueErrors<'_>,
 ) -> Result<BTreeMap<PeerName, String>, ConfigError> {
     let peers = check_endpoints("peers", peers, errors)?;
-    if peers.contains_key(node) {
-        return Err(errors.about(&format!("peers.{node}"), "is this very node"));
-    }
-    Ok(peers)
+    let is_among = peers.contains_key(node);
+    if is_among { Err(errors.about(&format!("peers.{node}"), "is this very node")) } else { Ok(peers) }
 }
 
 fn check_endpoints(

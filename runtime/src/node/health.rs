@@ -40,7 +40,7 @@ pub enum ProblemKind {
     CopyBehind,
     /// No member can take over the copies of a member that is down.
     NoSpareHost,
-    /// Two running members have no link.
+    /// Two running members have no link, or a member is fenced.
     Network,
     /// The clock of a member differs from the others.
     ClockOffset,
@@ -48,7 +48,7 @@ pub enum ProblemKind {
     Certificate,
     /// A scheduled backup failed, or the last one is too old.
     Backup,
-    /// Many requests to a port fail.
+    /// A large share of the requests to a route, or of a node's calls, keeps failing.
     FailingRequests,
     /// Steps of workflows keep failing, or workflows are paused.
     FailingSteps,

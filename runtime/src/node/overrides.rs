@@ -10,7 +10,7 @@ use crate::node::key_type::KeyType;
 use crate::node::value_errors::ValueErrors;
 
 /// Every key there is, but for those that name peers.
-pub(super) const KEYS: [&str; 62] = [
+pub(super) const KEYS: [&str; 63] = [
     "cluster",
     "node",
     "directory",
@@ -23,6 +23,7 @@ pub(super) const KEYS: [&str; 62] = [
     "listen.app_key",
     "listen.advertise",
     "http.allow_clear_text",
+    "http.allow_everybody",
     "http.certificate",
     "http.key",
     "http.max_body_bytes",

@@ -75,6 +75,12 @@ pub trait Service: Any + Send + Sync {
         Vec::new()
     }
 
+    /// Why the node would not start again, such as a file that the running service has refused.
+    #[doc(hidden)]
+    fn start_obstacle(&self) -> Option<String> {
+        None
+    }
+
     /// The service's name and state, which `GET /status` and `synod status --json` show under `services`. Answer within two seconds.
     ///
     /// Every client with a token can read it.

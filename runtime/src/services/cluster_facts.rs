@@ -16,6 +16,10 @@ pub struct ClusterFacts {
     /// What the view and the placements list, so that data is missed when all its nodes are silent.
     pub(crate) listed: Vec<CopySet>,
     pub(crate) lacks_placements: bool,
+    /// The fenced members, as the asking node knows them.
+    pub(crate) fenced: BTreeSet<String>,
+    /// Whether the asking node is an empty founder that has never met a cluster.
+    pub(crate) is_unfounded: bool,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -24,6 +28,8 @@ pub(crate) struct SurveyedNode {
     pub(crate) name: String,
     /// It has a link, and the view does not list it.
     pub(crate) is_outsider: bool,
+    /// The view lists it as down. It may answer nevertheless.
+    pub(crate) is_listed_down: bool,
     pub(crate) version: String,
     pub(crate) contact: Contact,
     pub(crate) facts: NodeFacts,
@@ -52,7 +58,16 @@ pub(crate) struct NodeFacts {
     /// The names of data that is not replicated, and that only this node's disk has.
     pub(crate) unreplicated: Vec<String>,
     pub(crate) problems: Vec<Problem>,
+    /// The members that its failure detector suspects, and to which it has no link.
     pub(crate) unreachable: BTreeSet<String>,
+    /// The members to which it has a link now. `None` from an earlier release.
+    pub(crate) linked: Option<BTreeSet<String>>,
+    /// The members to which its link is broken or flaps, while others reach them.
+    pub(crate) broken_links: BTreeSet<String>,
+    /// Whether it takes no callers, because of its links.
+    pub(crate) is_fenced: bool,
+    /// Why it would not start again.
+    pub(crate) start_obstacle: Option<String>,
     /// Its clock when it received the question, and when it answered.
     pub(crate) wall_ms: (i64, i64),
 }

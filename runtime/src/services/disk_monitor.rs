@@ -30,9 +30,7 @@ pub(crate) struct DiskMonitor {
 
 impl Service for DiskMonitor {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
-        let problem =
-            self.problem.lock().clone().or_else(|| self.is_log_full.load(Ordering::Relaxed).then(full));
-        Box::pin(ready(problem.map_or(Ok(()), Err)))
+        Box::pin(ready(self.problem().map_or(Ok(()), Err)))
     }
 }
 
@@ -51,6 +49,11 @@ impl DiskMonitor {
                 sleep(if is_well { PROBE_INTERVAL } else { TICK }).await;
             }
         });
+    }
+
+    /// Why the node cannot store.
+    pub(crate) fn problem(&self) -> Option<Problem> {
+        self.problem.lock().clone().or_else(|| self.is_log_full.load(Ordering::Relaxed).then(full))
     }
 
     /// `None` once the node or its log has ended.

@@ -116,6 +116,14 @@ impl Certificates {
         self.held().iter().filter(|it| now >= it.overdue).filter_map(|it| it.warning(now)).collect()
     }
 
+    /// The warning about the node's own certificate, once peers refuse it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn expired_identity(&self) -> Option<String> {
+        let now = self.now();
+        self.held().iter().find(|it| it.usage == Usage::Purpose(Purpose::Node) && it.end < now)?.warning(now)
+    }
+
     /// Warns of every certificate that ends soon or has ended.
     pub(crate) fn warn(&self) {
         self.warn_of(&self.held());

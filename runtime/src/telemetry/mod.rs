@@ -4,6 +4,7 @@
 
 mod batched_histogram;
 mod certificates;
+mod failure_share;
 mod metrics;
 mod trace_context;
 mod trace_sampler;
@@ -13,6 +14,8 @@ mod transport;
 pub(crate) use batched_histogram::{BatchedHistogram, BatchedHistograms, DurationCounts};
 pub(crate) use certificates::PERIOD as CERTIFICATES_PERIOD;
 pub use certificates::{Certificates, Purpose};
+#[doc(hidden)]
+pub use failure_share::FailureShare;
 pub(crate) use metrics::FloatGaugeFamily;
 #[doc(hidden)]
 pub use metrics::HistogramFamily;

@@ -9,19 +9,21 @@ mod fields;
 mod fingerprint;
 mod form;
 mod frame_row;
+pub(crate) mod json;
 mod json_schema;
 mod load;
 mod manifest;
 pub mod slice;
 
 pub(crate) use encoding::codec::{
-    Encodable, encode_body, encode_erased, encode_framed, encode_within, gather,
+    Encodable, Verbatim, encode_body, encode_erased, encode_framed, encode_named, encode_within, gather,
 };
 pub use encoding::codec::{decode, encode};
 pub(crate) use encoding::codec_error::Unwritten;
 pub use encoding::codec_error::{DecodeError, EncodeError};
 pub(crate) use encoding::decoder::Decoder;
 pub(crate) use encoding::gather::{FIELD_BYTES_MIN, Gathered};
+pub(crate) use encoding::json_reading::{from_hex, whole_number};
 pub(crate) use encoding::probe::{Edit, Rewriter, Rewritten, edited, entries, is_map, rename, text};
 pub(crate) use encoding::renamed_fields::{check_names, check_names_within};
 pub use encoding::scan::DEPTH_LIMIT;
@@ -40,7 +42,14 @@ pub use fingerprint::schema::{WireProbe, WithoutWire, is_first};
 #[doc(hidden)]
 pub use fingerprint::trace::traced;
 pub use form::Form;
+#[doc(hidden)]
+pub use form::JsonForm;
 pub(crate) use frame_row::{FrameRow, FrameRows, SharedSlice};
+pub(crate) use json::answer::{AnswerType, JsonAnswer, encode_answer};
+#[doc(hidden)]
+pub use json::codec::with_literal_text;
+pub(crate) use json::codec::{JsonCodec, JsonRefusal, decode_any_json, marked_as_json};
+pub(crate) use json::untyped::widened;
 pub(crate) use json_schema::builder::SchemaBuilder;
 pub(crate) use json_schema::declared::JsonDirection;
 #[doc(hidden)]

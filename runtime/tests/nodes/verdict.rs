@@ -66,7 +66,12 @@ fn table_of_the_facts_of_a_node() {
         (problem("disk_full"), "DiskFull! CopyMissing!/c/c"),
         (problem("certificate"), "Certificate!/abc/abc"),
         (problem("of a later version"), "Service!/abc/abc"),
-        (json!({ "unreachable": ["a"] }), "Network!/abc/abc"),
+        (json!({ "unreachable": ["a"] }), "Network!/ac/ac"),
+        (json!({ "linked": ["a", "b"] }), "/abc/abc"),
+        (json!({ "linked": ["b"] }), "Network/ac/ac"),
+        (json!({ "linked": ["a", "b"], "broken_links": ["a"] }), "Network!/ac/ac"),
+        (json!({ "broken_links": ["a", "b"], "is_fenced": true }), "Network! Network/c/c"),
+        (json!({ "start_obstacle": "a bad file" }), "/ab/abc"),
         (json!({ "version": "2" }), "MixedVersions/abc/abc"),
         (json!({ "clock_ms": [-1_300, -1_200] }), "ClockOffset!/abc/abc"),
         (json!({ "clock_ms": [0, 2_700] }), "/abc/abc"),
@@ -96,6 +101,33 @@ fn table_of_the_facts_of_a_copy() {
         (json!({ "quorums": [[["b", "c", "gone"], 2]] }), "CopyMissing!/a/a"),
     ] {
         assert_eq!(outline(&judged(&Value::Null, &set)), expected, "{set}");
+    }
+}
+
+#[test]
+fn table_of_silent_members_that_others_reach() {
+    let set = json!({ "name": "the store", "quorums": [[VOTERS, 2]], "own": "current", "recovery_advice": "Recover." });
+    for (linked, broken, is_down, expected, is_lossy) in [
+        (&["a"][..], &[][..], false, "NoQuorum! NodeDown! NodeDown!//", true),
+        (&["a", "b"], &[], false, "NoQuorum! NodeDown! NodeDown!//", false),
+        (&["a", "b"], &["b"], false, "Network! NoQuorum! NodeDown!//", false),
+        (&["a", "b", "c"], &["b"], false, "Network! NoQuorum! NodeDown!//", false),
+        (&["a", "b", "c"], &["b", "c"], false, "Network!//", false),
+        (&["a", "b", "c"], &[], true, "Network!//", false),
+    ] {
+        let contact = if is_down { "down" } else { "no_answer" };
+        let nodes = json!([
+            { "name": "a", "facts": { "sets": [set], "linked": ["x"], "broken_links": broken } },
+            { "name": "b", "contact": contact, "is_listed_down": is_down },
+            { "name": "c", "contact": contact, "is_listed_down": is_down },
+            { "name": "x", "facts": { "linked": linked } },
+        ]);
+        let verdict = serde_json::from_value::<ClusterFacts>(json!({ "nodes": nodes })).unwrap().judge();
+        assert_eq!(
+            (&*outline(&verdict), text(&verdict).contains("Recover.")),
+            (expected, is_lossy),
+            "{nodes}"
+        );
     }
 }
 
@@ -160,7 +192,7 @@ fn a_pool_is_judged_by_its_placement_until_all_its_hosts_are_dead() {
     run(&[VOTERS, HOSTS].concat(), async |cluster, node| {
         assert_eq!(node.verdict().await.may_stop(&["a", "x"], Permanent), Ok(()));
         cluster.kill("x");
-        let verdict = until_it_says(node, "`synod nodes remove x`").await;
+        let verdict = until_it_says(node, "`synod nodes replace x NEW`").await;
         assert!(text(&verdict).contains("2 shards of the pool stock have no working copy on x"));
         assert_eq!((verdict.spare_voters, verdict.spare_shards), (Some(1), Some(0)));
         assert!(verdict.may_stop(&["y"], Temporary).is_err());
@@ -172,7 +204,10 @@ fn a_pool_is_judged_by_its_placement_until_all_its_hosts_are_dead() {
         cluster.kill("z");
         let verdict = until_it_says(node, "z is down").await;
         let text = text(&verdict);
-        assert!(text.contains("`synod recover --shards --lost x,y,z`") && !text.contains("remove"), "{text}");
+        assert!(
+            text.contains("`synod recover --shards --lost x,y,z`") && !text.contains("replace"),
+            "{text}"
+        );
         assert!(verdict.may_stop(&["a"], Temporary).is_ok() && verdict.may_stop(&["a"], Permanent).is_err());
         HOSTS.into_iter().for_each(|name| cluster.restart(name));
         until_well(node).await;
@@ -195,7 +230,7 @@ fn a_lost_disk_is_named_with_the_command_for_each_group() {
         cluster.lose_disk("c");
         until_it_says(node, "The register store seats has no working copy on c").await;
         cluster.restart("c");
-        let expected = ["synod member replace c", "synod member --group orders replace c"];
+        let expected = ["synod nodes replace c c"; 2];
         let verdict = until(node, &|it| it.findings.iter().flat_map(|it| &it.command).eq(expected)).await;
         assert!(outline(&verdict).ends_with("/c/c"), "{}", text(&verdict));
     });

@@ -119,7 +119,7 @@ impl Member {
         match kind {
             Kind::Map => Some(self.cluster.map().clone()),
             Kind::Group => self.groups.find(GROUP, REQUEST_TIMEOUT).await.ok()?,
-            Kind::Service => Some(self.service.clone()),
+            Kind::Service => self.service.clone(),
             Kind::Registers | Kind::Entities => None,
         }
     }

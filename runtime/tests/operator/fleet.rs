@@ -1,4 +1,4 @@
-//! Up to five nodes as an operator starts and kills them. Each runs what `synod-app` runs, and one replicated service of its own.
+//! Nodes as an operator starts and kills them. Each runs what `synod-app` runs, and one replicated service of its own.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod::Node;
-use synod::node::{Group, Groups, NodeBuilder};
+use synod::node::{Group, Groups, NodeBuilder, RaftConfig};
 use synod::protocols::prng::Prng;
 use synod::services::entities::{EntityOptions, Kinds};
 use synod::services::kv::{Kv, KvLimits};
@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::entities::ledger::{Ledger, Ledgers};
 use crate::operator::clients::History;
+use crate::operator::program::declare;
 use crate::sim_nodes::{PORT, named};
 
 pub(super) type Name = &'static str;
@@ -38,6 +39,8 @@ pub(super) enum Layout {
     Split,
     /// a founds everything alone. All nodes host entities.
     Grown,
+    /// All nodes run the same `program`, and have only what the cluster repairs by itself. The test writes their files.
+    Uniform,
 }
 
 /// What a node starts on.
@@ -65,13 +68,18 @@ pub(super) struct Member {
     pub(super) cluster: Cluster,
     pub(super) registers: Registers,
     pub(super) groups: Groups,
-    pub(super) service: Kv,
+    pub(super) service: Option<Kv>,
 }
 
 pub(super) struct Fleet {
     pub(super) simulation: Simulation,
     pub(super) layout: Layout,
     pub(super) port: Cell<u16>,
+    /// The nodes that listen on the next port.
+    pub(super) moved: RefCell<Vec<Name>>,
+    pub(super) repair_delay: Cell<Duration>,
+    /// The disks of a uniform cluster, which can fill.
+    pub(super) volumes: RefCell<BTreeMap<Name, SimDisk>>,
     /// The nodes that are meant to be in the cluster.
     pub(super) files: RefCell<BTreeMap<Name, File>>,
     pub(super) history: RefCell<History>,
@@ -88,11 +96,12 @@ impl Layout {
         match self {
             Self::Split => &["c", "d", "e"],
             Self::Grown => &["a"],
+            Self::Uniform => &[],
         }
     }
 
     pub(super) fn hosts(self, name: Name) -> bool {
-        self == Self::Grown || self.founders().contains(&name)
+        self != Self::Split || self.founders().contains(&name)
     }
 }
 
@@ -114,12 +123,16 @@ impl Fleet {
         let files = match layout {
             Layout::Split => File::of_all(),
             Layout::Grown => [("a", File::founding(&["a"]))].into(),
+            Layout::Uniform => BTreeMap::new(),
         };
         Self {
             rng: RefCell::new(Prng::fork(simulation.seed(), 8)),
             simulation,
             layout,
             port: Cell::new(PORT),
+            moved: RefCell::default(),
+            repair_delay: Cell::new(Duration::from_secs(600)),
+            volumes: RefCell::default(),
             files: RefCell::new(files),
             history: RefCell::default(),
             stray: Cell::new(None),
@@ -168,20 +181,39 @@ impl Fleet {
             self.simulation.replace_disk(&named(name));
         }
         let other_disk = match disk {
+            Disk::Own if self.layout == Layout::Uniform => {
+                let mut volumes = self.volumes.borrow_mut();
+                let volume = volumes.entry(name).or_default();
+                *volume = volume.crash(self.simulation.seed());
+                Some(Arc::new(volume.clone()) as _)
+            }
             Disk::Own | Disk::Lost => None,
             Disk::Unmounted => Some(Arc::new(SimDisk::default()) as _),
             Disk::Of(other) => self.simulation.boot(&named(other)).disk,
         };
-        let (file, port) = (self.files.borrow()[name].clone(), self.port.get());
+        let (file, repair_delay) = (self.files.borrow()[name].clone(), self.repair_delay.get());
+        let port = |name: Name| self.port.get() + u16::from(self.moved.borrow().contains(&name));
         let join = join.iter().filter(|other| **other != name);
-        let builder = Node::builder("test", name).log(LogOptions::sim()).bind(([0, 0, 0, 0], port).into());
-        let builder = builder.join(join.map(|other| self.simulation.endpoint(&named(other), port)));
+        let builder =
+            Node::builder("test", name).log(LogOptions::sim()).bind(([0, 0, 0, 0], port(name)).into());
+        let builder = builder.join(join.map(|other| self.simulation.endpoint(&named(other), port(other))));
+        let builder = builder.raft(self.timing());
         let (layout, started) = (self.layout, self.started.clone());
         self.simulation.start(&named(name), |mut env| async move {
             env.disk = other_disk.or(env.disk);
             let member = run(builder.env(env), name, file, layout).await;
+            member.iter().for_each(|it| it.cluster.set_repair_delay(repair_delay));
             started.borrow_mut().insert(name, member.map_err(|error| error.to_string()));
         });
+    }
+
+    /// Heartbeats take most of a simulation's time, so few seeds of uniform clusters have the default rate.
+    fn timing(&self) -> RaftConfig {
+        if self.layout != Layout::Uniform || self.simulation.seed() % 41 == 40 {
+            return RaftConfig::default();
+        }
+        let heartbeat = Duration::from_millis(300);
+        RaftConfig { heartbeat, election_timeout: 3 * heartbeat, ..RaftConfig::default() }
     }
 
     /// Waits for the end of a node's start.
@@ -226,14 +258,19 @@ async fn run(builder: NodeBuilder, name: Name, file: File, layout: Layout) -> Re
     let registers = node.registers(STORE, &founders).await?;
     cluster.entrust(&registers);
     let groups = Groups::start(&node, cluster.map().clone(), [], KvLimits::default());
-    let options = EntityOptions { shards: 2, ..EntityOptions::default() };
+    let (shards, kinds) =
+        if layout == Layout::Uniform { (3, declare(&node)?) } else { (2, Kinds::default()) };
+    let options = EntityOptions { shards, ..EntityOptions::default() };
     let hosts = if layout == Layout::Split { layout.founders().iter().copied().collect() } else { founders };
     if layout.hosts(name) {
-        node.host_entities(hosts, Kinds::default().with::<Ledger, Ledgers>("ledger"), options).await?;
+        node.host_entities(hosts, kinds.with::<Ledger, Ledgers>("ledger"), options).await?;
     } else {
         node.reach_entities(hosts, &options)?;
     }
     let others = NAMES.into_iter().filter(|other| !layout.founders().contains(other));
-    let service = node.kv_by("stock", &Group::of(layout.founders()).others(others)).await?;
+    let service = match layout.founders() {
+        [] => None,
+        founders => Some(node.kv_by("stock", &Group::of(founders).others(others)).await?),
+    };
     Ok(Member { node, cluster, registers, groups, service })
 }

@@ -8,7 +8,7 @@ use synod::protocols::repair::{Downtime, RepairMember, RepairRoster, RepairStand
 use synod::protocols::shard::{Placement, ShardHost};
 
 /// Each digit is a node.
-fn nodes(digits: &str) -> BTreeSet<NodeId> {
+pub(super) fn nodes(digits: &str) -> BTreeSet<NodeId> {
     digits.bytes().map(|digit| NodeId((digit - b'0').into())).collect()
 }
 
@@ -85,4 +85,59 @@ fn a_moving_shard_that_loses_most_of_its_hosts_keeps_their_places() {
     assert!(placement.is_moving() && placement.replace_hosts(2, &nodes("013"), &nodes("245")));
     placement.advance(&nodes("245"), 4);
     assert!(placement.shards.iter().all(|place| place.voters().count() == 3));
+}
+
+/// How many shards each host leads.
+fn leaders(placement: &Placement) -> Vec<usize> {
+    let count = |node: &NodeId| placement.shards.iter().filter(|it| it.replicas[0].node == *node).count();
+    placement.hosts.keys().map(count).collect()
+}
+
+fn grown(spares: &str) -> Placement {
+    let mut placement = founded("012");
+    nodes(spares)
+        .into_iter()
+        .for_each(|node| placement.enrol(1, node, ShardHost::new(format!("n{}", node.0))));
+    placement
+}
+
+#[test]
+fn leaders_are_dealt_evenly_by_weight_and_not_to_a_fenced_host() {
+    let shop =
+        |hosts, shards| Placement::founding((1..=hosts).map(|it| (NodeId(it), format!("node-{it}"))), shards);
+    for (hosts, shards) in (1..8).flat_map(|hosts| [(hosts, 12), (hosts, 256)]) {
+        let mut placement = shop(hosts, shards);
+        placement.deal_leaders();
+        let led = leaders(&placement);
+        assert!(led.iter().all(|one| led.iter().all(|other| *one <= other + 1)), "{led:?}");
+    }
+    let mut placement = shop(3, 12);
+    for (weight, fenced, expected) in [(100, "", [4, 4, 4]), (100, "2", [6, 0, 6]), (200, "", [6, 3, 3])] {
+        placement.enrol(1, NodeId(1), ShardHost { weight, ..ShardHost::new("node-1") });
+        placement.advance_around(&nodes("123"), 4, &nodes(fenced), &[]);
+        assert_eq!((leaders(&placement), placement.moves()), (expected.into(), vec![]));
+    }
+}
+
+#[test]
+fn no_replica_goes_to_an_unfit_host_and_none_is_given_up_for_it() {
+    for (spares, expected) in [("34", "124"), ("3", "012")] {
+        let (mut placement, up) = (grown(spares), nodes("01234"));
+        placement.dismiss(2, NodeId(0));
+        placement.advance(&up, 16);
+        placement.advance_around(&up, 16, &nodes("3"), &[]);
+        for place in placement.forecast_around(&up, &nodes("3")).1.shards {
+            assert_eq!(BTreeSet::from_iter(place.voters()), nodes(expected));
+        }
+    }
+}
+
+#[test]
+fn slow_moves_hold_up_only_those_to_the_same_host() {
+    let (mut placement, up) = (grown("34"), nodes("01234"));
+    for _ in 0..5 {
+        placement.advance_around(&up, 2, &nodes(""), &placement.moves());
+    }
+    let arriving = |node| placement.moves().iter().filter(|it| it.to == Some(NodeId(node))).count();
+    assert_eq!([3, 4].map(arriving), [2, 2]);
 }

@@ -7,10 +7,8 @@ use synod::protocols::sim::NetworkConfig;
 use synod::sim::for_each_seed;
 use tokio::time::sleep;
 
-use crate::repair::site::{DELAY, FOUNDERS, Name, Site, THIN};
+use crate::repair::site::{DELAY, FIVE, FOUNDERS, Name, Site, THIN};
 use crate::sim_nodes::{PORT, named};
-
-const FIVE: [Name; 5] = ["a", "b", "c", "d", "e"];
 
 #[test]
 #[ignore = "slow"]

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
@@ -15,7 +16,7 @@ use synod::services::kv::{Call, Consistency, Kv, KvLimits, Put};
 use synod::services::members::{Cluster, Entry, MemberState};
 use synod::services::registers::Registers;
 use synod::sim::{Simulation, simulate};
-use synod::storage::LogOptions;
+use synod::storage::{LogOptions, SimDisk};
 use tokio::time::{Instant, sleep};
 
 use crate::entities::ledger::{Add, Ledger, Ledgers, List, Note};
@@ -25,6 +26,7 @@ pub(super) type Name = &'static str;
 
 pub(super) const DELAY: Duration = Duration::from_secs(10);
 pub(super) const FOUNDERS: [Name; 3] = ["a", "b", "c"];
+pub(super) const FIVE: [Name; 5] = ["a", "b", "c", "d", "e"];
 /// The member without a directory.
 pub(super) const THIN: Name = "thin";
 const ZONES: [(Name, &str); 6] = [("a", "x"), ("b", "y"), ("c", "z"), ("d", "x"), ("e", "y"), (THIN, "z")];
@@ -73,12 +75,26 @@ impl Site {
     }
 
     pub(super) fn start_at(&self, name: Name, port: u16) {
+        self.boot(name, port, None);
+    }
+
+    /// Starts a node on a new disk, which the test can fill.
+    pub(super) fn start_on_own_disk(&self, name: Name) -> SimDisk {
+        let disk = SimDisk::default();
+        self.boot(name, PORT, Some(disk.clone()));
+        disk
+    }
+
+    fn boot(&self, name: Name, port: u16, disk: Option<SimDisk>) {
         self.kill(name);
         let builder = Node::builder("test", name).log(LogOptions::sim()).bind(([0, 0, 0, 0], port).into());
         let others = FOUNDERS.into_iter().filter(|other| *other != name);
         let builder = builder.join(others.map(|other| self.simulation.endpoint(&named(other), PORT)));
         let running = self.running.clone();
         self.simulation.start(&named(name), |mut env| async move {
+            if let Some(disk) = disk {
+                env.disk = Some(Arc::new(disk));
+            }
             if name == THIN {
                 env.disk = None;
                 Cluster::enter(&builder.env(env).start().await.unwrap(), entry(name)).await.unwrap();

@@ -1,11 +1,14 @@
 // Sign-in, the user's name and the user's money.
 
+import { api, expectDone } from "./client.js";
 import { euros, find, onSubmit } from "./dom.js";
-import { watch } from "./live.js";
-import { expectDone, put, send } from "./requests.js";
+import { Client, newKey } from "./synod.js";
+
+/** Without types, because /openapi.json leaves the trial sign-in out. */
+const trial = new Client();
 
 export async function startAccount() {
-  watch(
+  api.watch(
     "/api/me",
     {},
     (user) => {
@@ -13,14 +16,17 @@ export async function startAccount() {
       find("#money").textContent = euros(user.euros);
       showStage(user.name ? "joined" : "signed in");
     },
-    (status) => status === 401 && showStage("guest"),
+    ({ status }) => status === 401 && showStage("guest"),
   );
-  onSubmit("#join", async (field) => expectDone(await put("/api/me/names/{key}", {}, { name: field("nickname") })));
-  onSubmit("#sign-in", (field) => changeUser("POST", JSON.stringify({ name: field("account") })));
-  find("#sign-out").onclick = () => changeUser("DELETE", null);
+  onSubmit("#join", async (field) => {
+    const [path, body] = [{ key: newKey() }, { name: field("nickname") }];
+    expectDone(await api.call("put", "/api/me/names/{key}", { path, body, wait: true }));
+  });
+  onSubmit("#sign-in", (field) => changeUser("post", { name: field("account") }));
+  find("#sign-out").onclick = () => changeUser("delete");
 
   // With a real issuer, the sign-in for trying does not exist.
-  const hasIssuer = (await send("/sign-in", {}).catch((error) => error.cause)) === 404;
+  const hasIssuer = (await trial.call("get", "/sign-in", {}).catch((error) => error.status)) === 404;
   find("#issuer").hidden = !hasIssuer;
   find("#sign-in").hidden = hasIssuer;
   find("#sign-out").hidden = hasIssuer;
@@ -33,8 +39,8 @@ function showStage(stage) {
   find("#join").hidden = stage !== "signed in";
 }
 
-/** The reload ends all reads and retries of the user before. @param {string} method @param {string | null} body */
+/** The reload ends all reads and retries of the user before. @param {"post" | "delete"} method @param {object} [body] */
 async function changeUser(method, body) {
-  await send("/sign-in", { method, headers: { "Content-Type": "application/json" }, body });
+  await trial.call(method, "/sign-in", { body, repeat: true });
   location.reload();
 }

@@ -1,9 +1,9 @@
 // The open lots of a category with their live prices, and the form that adds one.
 
+import { api } from "./client.js";
 import { element, find, onSubmit, showListing } from "./dom.js";
-import { watch } from "./live.js";
 import { chosenLot, linkTo, openLot } from "./lot.js";
-import { findLots, put } from "./requests.js";
+import { newKey } from "./synod.js";
 
 /** @import { components } from "../api" */
 
@@ -38,10 +38,10 @@ function startOffers() {
   find("#sell").onclick = () => dialog.showModal();
   find("#cancel").onclick = () => dialog.close();
   onSubmit("#offer", async (field) => {
-    const id = crypto.randomUUID();
+    const id = newKey();
     const category = CATEGORIES.find((name) => name === field("category")) ?? "Art";
     const item = { title: field("item"), category, euros: Number(field("euros")), seconds: Number(field("seconds")) };
-    await put("/api/lots/{id}", { id }, { item });
+    await api.call("put", "/api/lots/{id}", { path: { id }, body: { item }, repeat: true });
     dialog.close();
     location.hash = linkTo(id);
     load(query);
@@ -53,7 +53,8 @@ async function load(wanted) {
   query = wanted;
   clearTimeout(timer);
   const request = ++requests;
-  const page = await findLots({ ...query, limit: 12 }).catch(() => undefined);
+  const given = { prefix: query.prefix || undefined, after: query.after || undefined, limit: 12 };
+  const page = await api.call("get", "/api/lots", { query: given }).catch(() => undefined);
   if (request !== requests) return;
   timer = setTimeout(() => load(query), REFRESH_MS);
   if (!page) return;
@@ -92,7 +93,7 @@ function newCard(id) {
     if (id === chosenLot()) find("#lot").focus();
   };
   card.style.setProperty("--hue", String([...id].reduce((hue, letter) => (hue * 31 + letter.charCodeAt(0)) % 360, 0)));
-  const stop = watch("/api/lots/{id}", { id }, (listing) => {
+  const stop = api.watch("/api/lots/{id}", { path: { id } }, (listing) => {
     find("use", card).setAttribute("href", `#${listing.item.category}`);
     showListing(card, listing);
   });

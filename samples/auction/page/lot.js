@@ -1,8 +1,8 @@
 // The chosen lot: its price, its history, and the form for a bid.
 
+import { api, expectDone } from "./client.js";
 import { element, euros, find, onSubmit, showListing } from "./dom.js";
-import { watch } from "./live.js";
-import { expectDone, put } from "./requests.js";
+import { newKey } from "./synod.js";
 
 /** @import { components } from "../api" */
 
@@ -16,7 +16,8 @@ export const chosenLot = () => new URLSearchParams(location.hash.slice(1)).get("
 export function startLot() {
   onSubmit("#bid", async (field) => {
     if (find("#account").hidden) throw new Error("Sign in first.");
-    expectDone(await put("/api/lots/{id}/bids/{key}", { id: chosenLot() }, { euros: Number(field("euros")) }));
+    const [path, body] = [{ id: chosenLot(), key: newKey() }, { euros: Number(field("euros")) }];
+    expectDone(await api.call("put", "/api/lots/{id}/bids/{key}", { path, body, wait: true }));
   });
   addEventListener("hashchange", () => openLot(() => find("#lot").focus()));
   openLot();
@@ -31,18 +32,21 @@ export function openLot(onFirstAnswer) {
   find("#bid output").replaceChildren();
   if (!id) return;
   stops = [
-    watch("/api/lots/{id}", { id }, (listing) => {
+    api.watch("/api/lots/{id}", { path: { id } }, (listing) => {
       const isFirst = find("#lot").hidden;
       show(listing);
       if (isFirst) onFirstAnswer?.();
     }),
-    // Each answer has only the bids that this page lacks.
-    watch("/api/lots/{id}/bids", { id }, ({ rows }) => {
-      for (const [amount, name] of rows) {
-        find("#bids").prepend(element("li", element("bdi", name), element("span", euros(amount))));
-      }
-    }),
+    // After 410, the cluster was restored from a backup, so some bids on the page may be gone.
+    api.watch("/api/lots/{id}/bids", { path: { id } }, addBids, ({ status }) => status === 410 && openLot()),
   ];
+}
+
+/** Each answer has only the bids that this page lacks. @param {{ rows: [number, string][] }} page */
+function addBids({ rows }) {
+  for (const [amount, name] of rows) {
+    find("#bids").prepend(element("li", element("bdi", name), element("span", euros(amount))));
+  }
 }
 
 /** @param {components["schemas"]["Listing"]} listing */

@@ -63,7 +63,7 @@ pub enum Event {
     Paid,
 }
 
-#[entity("lot", gateway)]
+#[entity("lot", strict, gateway)]
 impl Lot {
     fn apply(&mut self, event: Event) {
         match event {
@@ -110,7 +110,7 @@ impl Lot {
 
     /// Pays your bid and refunds the one before it, in one transaction.
     pub async fn bid(flow: Workflow<Self>, #[caller] bidder: Principal, euros: u32) -> Result<(), StepError> {
-        let (flow, user) = (flow.strict(), User::at(bidder.id()));
+        let user = User::at(bidder.id());
         let name = flow.ask("name", user.profile()).await?.name;
         let name = name.ok_or_else(|| StepError::new("Choose a name first."))?;
         let (buyer, price) = flow.change("read", |lot| (lot.buyer.clone(), lot.listing.price)).await?;

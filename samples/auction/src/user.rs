@@ -14,7 +14,7 @@ pub struct User {
     pub euros: u64,
 }
 
-#[entity("user", gateway)]
+#[entity("user", strict, gateway)]
 impl User {
     fn apply(&mut self, next: User) {
         *self = next;
@@ -27,7 +27,7 @@ impl User {
 
     /// Takes a name that no other user has, and gives you play money.
     pub async fn join(flow: Workflow<Self>, name: String) -> Result<(), StepError> {
-        let name = name.split_whitespace().collect::<Vec<_>>().join(" ");
+        let name = name.replace(is_invisible, "").split_whitespace().collect::<Vec<_>>().join(" ");
         let claim = NAMES.change(flow.entity_id(), Some(&name.to_lowercase()));
         match flow.transact("join", (Self::at(flow.entity_id()).welcome(name), claim)).await? {
             Err(error) if error.position() == Some(1) => Err(StepError::new("That name is taken.")),
@@ -55,4 +55,14 @@ impl User {
 
 pub fn require(condition: bool, refusal: &str) -> Result<(), String> {
     condition.then_some(()).ok_or_else(|| refusal.to_owned())
+}
+
+/// Such a character would make a taken name free: controls, blanks, and Unicode's default ignorable code points.
+fn is_invisible(letter: char) -> bool {
+    let code = u32::from(letter);
+    (letter.is_control() && !letter.is_whitespace())
+        || matches!(code, 0xAD | 0x34F | 0x61C | 0x115F | 0x1160 | 0x17B4 | 0x17B5 | 0x180B..=0x180F)
+        || matches!(code, 0x200B..=0x200F | 0x202A..=0x202E | 0x2060..=0x206F | 0x2800 | 0x3164)
+        || matches!(code, 0xFE00..=0xFE0F | 0xFEFF | 0xFFA0 | 0xFFF0..=0xFFFC)
+        || matches!(code, 0x1BCA0..=0x1BCA3 | 0x1D173..=0x1D17A | 0xE0000..=0xE0FFF)
 }

@@ -23,7 +23,7 @@ async function submit({ page }, form, fields) {
 
 async function signIn(node, account, name) {
   const user = { name, origin: cluster.gateway(node), ...(await openTab(browser, cluster.gateway(node))) };
-  await user.page.goto(`${user.origin}/#lot=${LOT}`);
+  await user.page.goto(`${user.origin}/?trial=${cluster.trial}#lot=${LOT}`);
   await submit(user, "#sign-in", { account });
   return user;
 }
@@ -82,7 +82,7 @@ test("a name has one owner", async () => {
   [ann, bob] = await Promise.all([signIn("node-1", "ann", "Ann"), signIn("node-2", "bob", MARKUP)]);
   await submit(ann, "#join", { nickname: ann.name });
   await ann.sees("#name", ann.name);
-  await submit(bob, "#join", { nickname: " ANN " });
+  await submit(bob, "#join", { nickname: " A\u200bNN \u2060" });
   await bob.sees("#join output", "That name is taken.");
   await submit(bob, "#join", { nickname: bob.name });
   await balancesAre(5000, 5000);
@@ -154,11 +154,35 @@ test("a workflow closes a lot and pays its seller", async () => {
   assert.equal(await bid(bob, 25), "");
 
   // An operator ends the wait. The simulated test lets the time run out.
-  const lot = ann.page.url().split("=")[1];
+  const lot = ann.page.url().split("lot=")[1];
   await operate("POST", `/admin/workflows/cancel?kind=lot&entity=${lot}&id=payout`);
   await ann.sees("#leader", `Sold to ${MARKUP}. The seller has been paid.`);
   await balancesAre(4865, 4975);
   for (const user of [ann, bob]) assert.equal(await user.isInjected(), false);
+});
+
+test("a visitor needs the secret to sign in, and a late cookie signs the open page in", async () => {
+  const visitor = await openTab(browser, ann.origin);
+  await visitor.page.goto(`${ann.origin}/#lot=${LOT}`);
+  await submit(visitor, "#sign-in", { account: "ann" });
+  await visitor.sees("#sign-in output", "needs its secret");
+  await visitor.sees("#bids li", "€160");
+  await visitor.page.context().addCookies(await ann.page.context().cookies());
+  await visitor.sees("#name", ann.name);
+  assert.deepEqual(await visitor.page.locator("#bids li").allTextContents(), history);
+  await visitor.page.close();
+});
+
+test("a page says that its node is cut off, and is live again afterwards", async () => {
+  for (const user of [ann, bob]) await user.page.goto(`${user.origin}/#lot=${LOT}`);
+  await bothSee(160);
+  await ann.sees("#connection", "Live");
+  const signalOthers = (name) => ["node-2", "node-3"].map((node) => cluster.signal(node, name));
+  signalOthers("SIGSTOP");
+  await ann.sees("#connection", "Connecting").finally(() => signalOthers("SIGCONT"));
+  await ann.sees("#connection", "Live");
+  await outbid(bob, 170);
+  await bothSee(170);
 });
 
 test("two windows bid against each other while the lot's host is killed", async () => {
@@ -169,8 +193,8 @@ test("two windows bid against each other while the lot's host is killed", async 
   // A visitor's connection ends with the host, so that page has to catch up by its cursor.
   const visitor = await openTab(browser, cluster.gateway(host));
   await visitor.page.goto(`${cluster.gateway(host)}/#lot=${LOT}`);
-  await visitor.sees("#bids li", "€160");
-  await bothSee(160);
+  await visitor.sees("#bids li", "€170");
+  await bothSee(170);
 
   bob.page.on("request", (sent) => sent.postData() === '{"euros":200}' && cluster.kill(host));
   for (let euros = 200; euros < 260; euros += 20) {

@@ -11,7 +11,7 @@ use uuid::Uuid;
 #[derive(Default, Serialize, Deserialize)]
 struct Post(BTreeSet<Uuid>);
 
-#[entity("post")]
+#[entity("post", strict)]
 impl Post {
     fn apply(&mut self, user: Uuid) {
         self.0.insert(user);

@@ -15,7 +15,7 @@ impl Greeter {
 #[derive(Default, Serialize, Deserialize)]
 struct Guest(u64); // an entity: the cluster has one for each name, on three disks
 
-#[entity("guest")]
+#[entity("guest", strict)]
 impl Guest {
     fn apply(&mut self, visits: u64) {
         self.0 += visits;

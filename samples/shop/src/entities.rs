@@ -34,7 +34,7 @@ pub enum StockEvent {
     Subtracted(u64),
 }
 
-#[entity("stock", transact_last)]
+#[entity("stock", strict, transact_last)]
 impl Stock {
     fn apply(&mut self, event: StockEvent) {
         match event {
@@ -85,7 +85,7 @@ pub enum UserEvent {
     Debited(u64),
 }
 
-#[entity("user")]
+#[entity("user", strict)]
 impl User {
     fn apply(&mut self, event: UserEvent) {
         match event {
@@ -150,7 +150,7 @@ pub enum OrderEvent {
     Refused(Refusal),
 }
 
-#[entity("order")]
+#[entity("order", strict)]
 impl Order {
     const REMOVED: &'static [&'static str] = &["failures", "refusal"];
 
@@ -216,7 +216,7 @@ impl Order {
 
     /// Takes the credit, the payment and the stock. After a refusal, a failure or a cancel, it gives back what it took.
     pub async fn checkout(flow: Workflow<Self>, order: Order, has_provider: bool) -> Result<(), StepError> {
-        let (flow, user, cost) = (flow.strict(), User::at(&order.user), order.total_cost);
+        let (user, cost) = (User::at(&order.user), order.total_cost);
         let payment = Payment::new(&flow, &order.user, cost, has_provider);
         let enter = |phase| move |order: &mut Live<Self>| order.persist(OrderEvent::Entered(phase));
         let refused = |refusal: Refusal| StepError::new(refusal.0);

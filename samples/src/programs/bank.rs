@@ -32,7 +32,7 @@ pub(crate) enum Booked {
     Sent(u64),
 }
 
-#[entity("account")]
+#[entity("account", strict)]
 impl Account {
     fn apply(&mut self, event: Booked) {
         match event {

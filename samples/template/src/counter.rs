@@ -12,7 +12,7 @@ pub enum Event {
     Added(u64),
 }
 
-#[entity("counter")]
+#[entity("counter", strict)]
 impl Counter {
     /// Only events change the state. They are applied again after a restart.
     fn apply(&mut self, event: Event) {

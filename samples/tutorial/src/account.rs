@@ -13,7 +13,7 @@ pub enum Event {
     Withdrawn(u32),
 }
 
-#[entity("account", clients)]
+#[entity("account", strict, clients)]
 impl Account {
     fn apply(&mut self, event: Event) {
         match event {
@@ -46,7 +46,6 @@ impl Account {
     }
 
     pub async fn payout(flow: Workflow<Self>, amount: u32) -> Result<String, StepError> {
-        let flow = flow.strict(); // after a cancel, all its steps fail
         let withdrawn = flow.change("withdraw", move |it| Self::withdraw(it, amount));
         if let Err(reason) = withdrawn.await? {
             return Ok(format!("refused: {reason}"));

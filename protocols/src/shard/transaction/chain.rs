@@ -26,7 +26,7 @@ pub enum OutboxTraffic {
 /// Where a link stands in its chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkPlace {
-    /// A later link keeps the idempotency key.
+    /// A later link may keep the idempotency key.
     BeforeKey,
     /// Further links follow.
     Inner,
@@ -50,7 +50,7 @@ pub enum LinkVote {
 pub enum LinkStep {
     /// Stores its changes as an intent, and passes the transaction on. Only a decision ends the intent.
     Prepare,
-    /// The same without changes, straight to the link with the key. The refusal may be an effect of an earlier run with that key.
+    /// The same without changes, to the links that may have the key. The refusal may be an effect of an earlier run with that key.
     PassRefusal,
     /// Applies its changes, and sends each earlier link the decision.
     Commit,

@@ -4,16 +4,18 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use actix_web::web::{Bytes, Query};
+use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, LocalBoxStream, SelectAll, Stream, StreamExt};
-use synod::services::entities::{LiveAnswer, LiveReadError, RawLiveRead, RowCursor};
+use serde_json::json;
+use synod::services::entities::{LiveAnswer, LiveReadError, LiveUpdate, RawLiveRead, RowCursor};
 use tokio::time::{Sleep, sleep};
 
+use crate::live::event_id::{cursor_in, id_of};
 use crate::live::read_failure::ReadFailure;
 
 /// The headers of the response. The last one keeps nginx from buffering it.
@@ -25,6 +27,8 @@ pub const EVENT_HEADERS: [(&str, &str); 3] = [
 /// The parameter of a query that stands for `Last-Event-ID`, which a page cannot set.
 pub const LAST_EVENT_ID: &str = "last_event_id";
 
+/// Begins the last id of a client that keeps all cursors itself. Each id then has only the cursor of its event's read.
+const OWN_CURSORS: &str = "own&";
 const READS_MAX: usize = 100;
 const NAME_BYTES_MAX: usize = 64;
 const RESERVED_NAMES: [&str; 4] = ["end", "error", "open", LAST_EVENT_ID];
@@ -51,20 +55,25 @@ pub struct EventStream {
     /// Each with the position of its read.
     answers: SelectAll<LocalBoxStream<'static, (usize, ReadResult)>>,
     /// The first of them that completes closes the connection.
-    ends: FuturesUnordered<LocalBoxFuture<'static, ()>>,
+    ends: FuturesUnordered<LocalBoxFuture<'static, Option<FailedReads>>>,
     keep_alive: Pin<Box<Sleep>>,
     chunks: VecDeque<Bytes>,
     has_passing_failure: bool,
+    has_own_cursors: bool,
     is_closed: bool,
 }
 
-type ReadResult = Result<Arc<LiveAnswer>, LiveReadError>;
+type ReadResult = Result<LiveUpdate, LiveReadError>;
+/// The position of a read, or `None` for all of them.
+type FailedReads = (Option<usize>, ReadFailure);
 
 struct ReadProgress {
     name: Option<String>,
     /// It outlasts a failure of its read, for the next connection.
-    cursor: Option<RowCursor>,
+    cursor: Option<String>,
     error_status: u16,
+    is_stale: bool,
+    has_ended: bool,
 }
 
 /// The decoded parameters of a query.
@@ -110,35 +119,57 @@ impl EventStream {
             keep_alive: Box::pin(sleep(KEEP_ALIVE_INTERVAL)),
             chunks: VecDeque::new(),
             has_passing_failure: false,
+            has_own_cursors: id.starts_with(OWN_CURSORS),
             is_closed: false,
         };
         reads.into_iter().for_each(|read| stream.add(read, &id));
-        stream.chunks.push_front(format!("retry: 1000\n{}\n", stream.id_line()).into());
+        let first_id = if stream.has_own_cursors { String::new() } else { id_line(&stream.reads) };
+        stream.chunks.push_front(format!("retry: 1000\n{first_id}\n").into());
         stream
     }
 
     /// Closes the connection when `end` completes. A browser then connects again, with its present cookie.
     pub fn close_at(&mut self, end: LocalBoxFuture<'static, ()>) {
-        self.ends.push(end);
+        self.ends.push(Box::pin(end.map(|()| None)));
+    }
+
+    /// The same, after the event `end` for the read at this position, or for all reads.
+    pub fn fail_at(&mut self, position: Option<usize>, end: LocalBoxFuture<'static, ReadFailure>) {
+        self.ends.push(Box::pin(end.map(move |failure| Some((position, failure)))));
     }
 
     fn add(&mut self, EventRead { name, read, error_status }: EventRead, id: &str) {
         let text = match &name {
-            Some(name) => id.split('&').find_map(|pair| pair.strip_prefix(name.as_str())?.strip_prefix('=')),
-            None => Some(id).filter(|id| !id.is_empty()),
+            Some(name) => cursor_in(id, name),
+            None => (!id.is_empty()).then(|| id.to_owned()),
         };
-        let (position, cursor) = (self.reads.len(), text.map(str::parse::<RowCursor>).transpose());
-        self.reads.push(ReadProgress { name, cursor: cursor.clone().unwrap_or_default(), error_status });
+        let (position, cursor) = (self.reads.len(), text.as_deref().map(str::parse::<RowCursor>).transpose());
+        let text = cursor.iter().flatten().next().map(RowCursor::to_string);
+        self.reads.push(ReadProgress { name, cursor: text, error_status, is_stale: false, has_ended: false });
         let error = "Last-Event-ID is no id of an event of this read";
         let cursor = cursor.map_err(|_| ReadFailure { status: 400, cause: "bad_value", error: error.into() });
         match read.and_then(|read| Ok(cursor?.into_iter().fold(read, RawLiveRead::after))) {
-            Ok(read) => self.answers.push(read.into_stream().map(move |it| (position, it)).boxed_local()),
+            Ok(read) => self.answers.push(read.into_updates().map(move |it| (position, it)).boxed_local()),
             Err(failure) => self.fail(position, &failure),
         }
     }
 
     fn write(&mut self, position: usize, result: ReadResult) -> Result<(), ReadFailure> {
-        let answer = result?;
+        let (update, read) = (result?, &mut self.reads[position]);
+        if matches!(update, LiveUpdate::Unreachable) {
+            let error = "this node cannot reach the entity: connect again".into();
+            return Err(ReadFailure { status: 503, cause: "unavailable", error });
+        }
+        let is_stale = matches!(update, LiveUpdate::Stale);
+        if std::mem::replace(&mut read.is_stale, is_stale) != is_stale {
+            // A comment, because simple clients take each line of data for an answer.
+            let data = json!({ "read": read.name, "live": !is_stale });
+            self.chunks.push_back(format!(": {data}\n\n").into());
+        }
+        if let LiveUpdate::Answer(answer) = update { self.write_answer(position, &answer) } else { Ok(()) }
+    }
+
+    fn write_answer(&mut self, position: usize, answer: &LiveAnswer) -> Result<(), ReadFailure> {
         let no_json = || ReadFailure {
             status: 502,
             cause: "bad_response",
@@ -151,8 +182,9 @@ impl EventStream {
         }
         let mut head = read.name.as_ref().map(|name| format!("event: {name}\n")).unwrap_or_default();
         if let Some(cursor) = answer.cursor() {
-            read.cursor = Some(cursor);
-            head += &self.id_line();
+            read.cursor = Some(cursor.to_string());
+            head +=
+                &id_line(if self.has_own_cursors { &self.reads[position..=position] } else { &self.reads });
         }
         if json.len() <= COPIED_BYTES_MAX {
             self.chunks.push_back([head.as_bytes(), b"data: ", json, b"\n\n"].concat().into());
@@ -163,6 +195,7 @@ impl EventStream {
     }
 
     fn fail(&mut self, position: usize, failure: &ReadFailure) {
+        self.reads[position].has_ended = true;
         self.chunks.push_back(failure.event(self.reads[position].name.as_deref()).into());
         if failure.is_passing() {
             self.has_passing_failure = true;
@@ -172,14 +205,14 @@ impl EventStream {
         }
     }
 
-    /// A browser sends only the last id again, so each has the cursors of all reads.
-    fn id_line(&self) -> String {
-        let part = |read: &ReadProgress| {
-            let cursor = read.cursor.as_ref()?;
-            Some(read.name.as_ref().map_or_else(|| cursor.to_string(), |name| format!("{name}={cursor}")))
-        };
-        let parts: Vec<String> = self.reads.iter().filter_map(part).collect();
-        if parts.is_empty() { String::new() } else { format!("id: {}\n", parts.join("&")) }
+    fn close(&mut self, failed: Option<FailedReads>) {
+        self.is_closed = true;
+        let Some((only, failure)) = failed else { return };
+        for position in only.map_or(0..self.reads.len(), |it| it..it + 1) {
+            if self.reads.get(position).is_some_and(|it| !it.has_ended) {
+                self.fail(position, &failure);
+            }
+        }
     }
 }
 
@@ -190,11 +223,14 @@ impl Stream for EventStream {
         let this = self.get_mut();
         while this.chunks.is_empty() && !this.is_closed {
             // First, so that no answer follows the end of a token.
-            if this.ends.poll_next_unpin(context) == Poll::Ready(Some(())) {
-                this.is_closed = true;
+            while let Poll::Ready(Some(failed)) = this.ends.poll_next_unpin(context) {
+                this.close(failed);
+            }
+            if this.is_closed {
                 break;
             }
             match this.answers.poll_next_unpin(context) {
+                Poll::Ready(Some((position, _))) if this.reads[position].has_ended => {}
                 Poll::Ready(Some((position, result))) => {
                     this.write(position, result).unwrap_or_else(|failure| this.fail(position, &failure));
                 }
@@ -211,4 +247,14 @@ impl Stream for EventStream {
         }
         Poll::Ready(this.chunks.pop_front())
     }
+}
+
+fn id_line(reads: &[ReadProgress]) -> String {
+    let id = match reads {
+        [ReadProgress { name: None, cursor, .. }] => cursor.clone().unwrap_or_default(),
+        _ => {
+            id_of(&Vec::from_iter(reads.iter().filter_map(|it| it.name.as_deref().zip(it.cursor.as_deref()))))
+        }
+    };
+    if id.is_empty() { id } else { format!("id: {id}\n") }
 }

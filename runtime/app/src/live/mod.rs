@@ -1,5 +1,6 @@
 //! Live reads as server-sent events. The program's port and the API gateway share the stream.
 
+mod event_id;
 mod event_stream;
 mod read_failure;
 pub(crate) mod responder;

@@ -20,9 +20,9 @@ impl ReadFailure {
         matches!(self.status, 503 | 504)
     }
 
-    /// Whether it may pass with a deploy, or with a burst of requests.
+    /// Whether it may pass with a deploy, with a burst of requests, or with another cookie.
     pub(super) fn may_pass_later(&self) -> bool {
-        matches!(self.status, 429 | 502) || self.cause == "bad_message"
+        matches!(self.status, 401 | 403 | 429 | 502) || self.cause == "bad_message"
     }
 
     pub(super) fn event(&self, read: Option<&str>) -> String {
@@ -36,7 +36,10 @@ impl From<LiveReadError> for ReadFailure {
         let (status, cause) = match error {
             LiveReadError::Ask(failed) => match failed.cause {
                 Cause::Decode | Cause::Encode => (400, "bad_message"),
-                Cause::TooLarge => (413, "message_too_large"),
+                Cause::TooLarge => {
+                    let error = "a live read has a message of at most 16 KiB, and reads at most 16 MiB of rows in 1,000 scans";
+                    return Self { status: 413, cause: "message_too_large", error: error.into() };
+                }
                 Cause::Denied => (502, "denied"),
                 Cause::Panicked => (502, "panicked"),
                 _ => (503, "unavailable"),
@@ -45,6 +48,7 @@ impl From<LiveReadError> for ReadFailure {
             LiveReadError::NotReadOnly => (502, "not_read_only"),
             LiveReadError::NotFollowable => (502, "not_followable"),
             LiveReadError::Restored => (410, "restored"),
+            LiveReadError::AboveShare => (429, "overloaded"),
             _ => (503, "overloaded"),
         };
         Self { status, cause, error: error.to_string().into() }

@@ -7,12 +7,13 @@ use actix_web::http::Method;
 use actix_web::http::header::{ContentEncoding, HeaderValue};
 use actix_web::web::Data;
 use actix_web::{HttpMessage, HttpRequest, HttpResponse, Responder};
-use futures_util::StreamExt;
+use futures_util::{FutureExt, StreamExt};
 use synod::Node;
-use synod::services::entities::LiveRead;
+use synod::services::entities::{LiveRead, Principal};
 
 use crate::http::HttpError;
 use crate::live::event_stream::{EVENT_HEADERS, EventRead, EventStream, check_names};
+use crate::live::read_failure::ReadFailure;
 use crate::methods::HeadAsGet;
 use crate::token_end::TokenEnd;
 
@@ -67,9 +68,20 @@ impl Responder for LiveEvents {
             return response.finish();
         }
         let id = request.headers().get("last-event-id").map(HeaderValue::as_bytes);
-        let mut events = EventStream::new(self.reads, id, request.query_string());
-        if let Some(TokenEnd(end)) = request.extensions().get() {
-            events.close_at(Box::pin(end.clone()));
+        let extensions = request.extensions();
+        let counted = |it: EventRead| match request.peer_addr() {
+            Some(peer) => EventRead {
+                read: it.read.map(|read| read.for_client(peer.ip(), extensions.get::<Principal>())),
+                ..it
+            },
+            None => it,
+        };
+        let reads = self.reads.into_iter().map(counted).collect();
+        let mut events = EventStream::new(reads, id, request.query_string());
+        if let Some(TokenEnd(end)) = extensions.get() {
+            let error = "the token has expired or was withdrawn".into();
+            let failure = ReadFailure { status: 401, cause: "invalid_token", error };
+            events.fail_at(None, Box::pin(end.clone().map(|()| failure)));
         }
         if let Some(node) = request.app_data::<Data<Node>>() {
             events.close_at(Box::pin(node.stopping()));

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, ready};
 use synod::node::{Node, Problem, ProblemKind, Service, TlsConfig};
+use synod::telemetry::Certificates;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
@@ -24,8 +25,8 @@ pub(super) struct IdentityFiles {
     applied: u64,
 }
 
-/// Why the present files are not in use.
-struct RefusedIdentity(watch::Receiver<Option<String>>);
+/// Why the present files are not in use, and the certificates that are.
+struct RefusedIdentity(watch::Receiver<Option<String>>, Option<Certificates>);
 
 impl IdentityFiles {
     /// Call it before the node reads the files, so that no change is missed.
@@ -35,7 +36,7 @@ impl IdentityFiles {
 
     pub(super) async fn follow(mut self, node: Node, mut signals: ReloadSignals) {
         let (refusal, reported) = watch::channel(None);
-        node.add_service(Arc::new(RefusedIdentity(reported)));
+        node.add_service(Arc::new(RefusedIdentity(reported, node.metrics().certificates().cloned())));
         let (mut seen, mut due) = (self.applied, Instant::now());
         loop {
             let is_asked = timeout(POLL_INTERVAL, signals.next()).await.is_ok();
@@ -73,6 +74,12 @@ impl IdentityFiles {
 }
 
 impl Service for RefusedIdentity {
+    fn start_obstacle(&self) -> Option<String> {
+        let refusal =
+            self.0.borrow().as_ref().map(|reason| format!("it has refused the files of [tls] ({reason})"));
+        refusal.or_else(|| self.1.as_ref()?.expired_identity())
+    }
+
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         let problem = |reason: &String| {
             let text =

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use crate::cli::failure::Failure;
 use crate::process::file_limit;
+use crate::process::open_port::{HttpAdmission, OpenPort};
 use crate::process::options::NodeFile;
 use crate::self_registration::{ProgramName, SelfRegistration};
 use crate::server::{Server, Serving};
@@ -26,6 +27,7 @@ const CONNECTIONS_MAX: usize = 10_000;
 #[derive(Default)]
 pub(crate) struct Listeners {
     http: Option<Config>,
+    open_port: Option<OpenPort>,
     /// The routes of features, for the gateway.
     routes: Vec<Route>,
     /// Bound before the node starts. Connections wait there until the program is ready.
@@ -84,8 +86,10 @@ impl Listeners {
         };
         let (connections_max, redis_connections_max) = (CONNECTIONS_MAX.min(files / 4), files / 4);
         let redis_options = file.section("redis")?;
+        let admission: HttpAdmission = file.section("http")?;
         Ok(Self {
             http,
+            open_port: config.http.as_ref().and_then(|it| admission.open_port(it)),
             routes,
             bound,
             tls,
@@ -117,6 +121,9 @@ impl Listeners {
             let (map, groups) = (services.cluster.map().clone(), services.groups.clone());
             let started = RedisListener::start_with(redis, &self.redis_options, node, map, groups).await;
             self.redis = Some(started.map_err(Failure::of)?);
+        }
+        if let Some(port) = self.open_port.take() {
+            node.add_service(Arc::new(port));
         }
         if let (Some(http), Some(given)) = (self.http.take(), &config.http) {
             let member = Arc::new(member(node, config, given, services));

@@ -7,6 +7,7 @@ mod listeners;
 mod log_queue;
 mod logging;
 mod node_plan;
+mod open_port;
 mod options;
 mod restart;
 mod run;

@@ -89,7 +89,8 @@ fn a_route_sends_answers_until_its_token_ends_or_its_node_stops() {
         };
         let ((long, short), ()) = join(join(client.get("/price"), client.get("/short")), bids).await;
         assert_eq!(long.unwrap().text(), "retry: 1000\n\ndata: 0\n\ndata: 1\n\n");
-        assert_eq!(values(&short.unwrap().text(), "data"), ["0"]);
+        let short = short.unwrap();
+        assert!(matches!(values(&short.text(), "data")[..], ["0", end] if end.contains("invalid_token")));
     });
 }
 

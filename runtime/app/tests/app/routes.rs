@@ -211,8 +211,9 @@ fn a_route_that_keeps_failing_is_a_problem_with_its_cause() {
     run(async |cluster| {
         let node = cluster.node("n1").await;
         let failing = "most requests to the route GET /divide/{n} of the program fail: the last had status 503, no quotient";
+        let partly = failing.replace("most", "over 5 % of the");
         for (paths, expected) in [
-            (["/divide/0", "/divide/1", "/items/x"], None),
+            (["/divide/0", "/divide/1", "/items/x"], Some(&*partly)),
             (["/divide/0", "/items/1", "/items/2"], Some(failing)),
             (["/divide/1"; 3], None),
         ] {

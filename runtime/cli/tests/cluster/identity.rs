@@ -113,6 +113,7 @@ fn a_removed_voter_returns_as_a_node_without_a_vote_and_drains_itself() {
     cluster.kill(2);
     until("it is removed", || cluster.run(&format!("nodes remove node-3 --addr {first}")).0.then_some(()));
     until("it has no vote", || (cluster.status(0)?["members"].as_array()?.len() == 2).then_some(()));
+    synod(&["repair", "shrink", "--addr", &first]);
     cluster.put(&[0], "later");
     cluster.begin(2);
     until("it is ready", || cluster.request(2, "GET", "/readyz", "").filter(|(status, _)| *status == 200));

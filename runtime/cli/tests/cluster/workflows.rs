@@ -119,10 +119,11 @@ fn an_operator_lists_shows_resumes_cancels_and_kills_workflows() {
     let script = [
         ("resume order -5 a", true, "Resumed workflow a of order/-5."),
         ("resume order -5 a", true, "goes on with the current program"),
+        ("resume --force order -5 a", true, "goes on with the current program"),
         ("export order -5 a", true, r#""history":"#),
         ("resume --all --kind draft", true, "No workflow is paused."),
         ("resume --all", true, "Resumed workflow b of order/x/y."),
-        ("resume --all --kind order", true, "No workflow is paused."),
+        ("resume --all --force --kind order", true, "No workflow is paused."),
         ("cancel order -5 a", true, "Cancelled workflow a of order/-5."),
     ];
     check(&cluster, &script);

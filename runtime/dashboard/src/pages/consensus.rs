@@ -2,12 +2,14 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures_util::future::join3;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use synod::node::KV;
 use synod::protocols::vec_map::VecMap;
+use synod::services::entities::Entities;
 use synod_gateway::HttpResult;
 
 use super::request::{NodeStatuses, PageRequest};
@@ -69,8 +71,17 @@ pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
         groups.iter().for_each(|group| replicas.entry(&group.name).or_default().push((node, group)));
     }
     let answers = |node: &str| reports.lookup(node).is_some();
-    let mut groups: Vec<_> =
-        replicas.values().filter_map(|replicas| group(replicas, &intended, &answers)).collect();
+    let mut groups: Vec<_> = replicas
+        .values()
+        .filter_map(|replicas| {
+            let (_, best) = *replicas.iter().max_by_key(|(_, report)| report.rank())?;
+            Some(group(best, replicas, &intended, &answers))
+        })
+        .collect();
+    let unreported = unreported_shards(&pools, &|name| replicas.contains_key(name));
+    for report in &unreported {
+        groups.push(group(report, &[], &intended, &answers));
+    }
     let mut leaders = BTreeMap::<&str, usize>::new();
     groups.iter().filter_map(|group| group.leader).for_each(|node| *leaders.entry(node).or_default() += 1);
     let (total, leaderless) = (groups.len(), groups.iter().filter(|group| group.leader.is_none()).count());
@@ -89,13 +100,35 @@ pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
     }))
 }
 
+/// An empty report for each shard whose hosts are all silent.
+fn unreported_shards(pools: &[Arc<Entities>], is_reported: &dyn Fn(&str) -> bool) -> Vec<GroupReport> {
+    let mut reports = Vec::new();
+    for pool in pools {
+        for number in 0..pool.known_placement().shards.len() as u32 {
+            let (name, shard) = (pool.group_name(number), Some((pool.name().to_owned(), number)));
+            if !is_reported(&name) {
+                reports.push(GroupReport {
+                    name,
+                    shard,
+                    term: 0,
+                    leader: None,
+                    has_stopped: false,
+                    progress: None,
+                    load: None,
+                });
+            }
+        }
+    }
+    reports
+}
+
 /// Without a report of the leader, the members are the intended ones, those that reported a replica, and the leader that they name.
 fn group<'a>(
+    best: &'a GroupReport,
     replicas: &[(&'a str, &'a GroupReport)],
     intended: &dyn Fn(&GroupReport) -> Vec<&'a str>,
     answers: &dyn Fn(&str) -> bool,
-) -> Option<GroupRow<'a>> {
-    let (_, best) = *replicas.iter().max_by_key(|(_, report)| report.rank())?;
+) -> GroupRow<'a> {
     let leader = best.leader.as_deref();
     let lags: BTreeMap<&str, Option<u64>> = match &best.progress {
         Some((commit, lags)) => {
@@ -108,7 +141,7 @@ fn group<'a>(
             nodes.map(|node| (node, None)).collect()
         }
     };
-    Some(GroupRow {
+    GroupRow {
         name: &best.name,
         pool: best.shard.as_ref().map(|(pool, _)| pool.as_str()),
         shard: best.shard.as_ref().map(|(_, number)| *number),
@@ -121,7 +154,7 @@ fn group<'a>(
             .map(|(node, lag)| MemberRow { node, lag, answers: answers(node) })
             .collect(),
         stopped: replicas.iter().filter(|(_, report)| report.has_stopped).map(|(node, _)| *node).collect(),
-    })
+    }
 }
 
 /// The figures are each member's own claim. A member that lies can show any.

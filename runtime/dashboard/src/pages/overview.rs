@@ -48,8 +48,9 @@ pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
     let spare =
         verdict.spare.map(|spare| if articulation_points(request.node).is_empty() { spare } else { 0 });
     let names: BTreeSet<&String> = health.reports.keys().chain(health.silent.keys()).collect();
+    let worst = findings.iter().find(|it| level(it) == Severity::Critical).or(findings.first());
     Ok(json!({
-        "verdict": findings.first().map_or(json!("ok"), |worst| json!(level(worst))),
+        "verdict": worst.map_or(json!("ok"), |worst| json!(level(worst))),
         "summary": summary(names.len(), &findings, spare),
         "spare": spare,
         "spare_voters": verdict.spare_voters,

@@ -33,18 +33,21 @@ async function start(binary, port, options) {
     complaint += `it was not ready within ${START_TIMEOUT_MS} ms`;
     child.kill("SIGTERM");
   }, START_TIMEOUT_MS).unref();
-  await new Promise((resolve, reject) => {
+  const { trial } = await new Promise((resolve, reject) => {
     closed.then(() => reject(new Error(`${binary} ended: ${complaint}`)), reject);
     createInterface(child.stdout).on("line", (line) => {
       const event = JSON.parse(line);
       if (event.event === "started") nodes.set(event.node, event);
-      if (event.event === "ready") resolve();
+      if (event.event === "ready") resolve(event);
     });
   });
   clearTimeout(timer);
   // A stopped parent would not notice that its input closes.
   process.on("exit", () => child.kill("SIGCONT"));
   return {
+    /** The secret of the trial sign-in. */
+    trial,
+    signal: (node, name) => process.kill(nodes.get(node).pid, name),
     operator: (node) => `http://${nodes.get(node).http}`,
     app: (node) => `http://${nodes.get(node).app}`,
     gateway: (node) => `http://${nodes.get(node).gateway}`,

@@ -115,23 +115,26 @@ function finding({ level, what, advice, since_ms, service, nodes }, nowMs) {
   const since = since_ms !== null && `Since ${clock(since_ms)} (${duration(nowMs - since_ms)})`;
   const concerned =
     nodes.some((name) => !what.includes(name)) && (advice === null ? `${service} at ${list(nodes)}` : list(nodes));
+  const links = service === "network" && h("p", {}, h("a", { href: addressOf("network") }, "Show all links"));
   return h(
     "li",
     {},
     icon(level),
-    h("div", {}, h("p.what", {}, withCode(title)), detail && h("p", {}, withCode(detail))),
+    h("div", {}, h("p.what", {}, withCode(title)), detail && h("p", {}, withCode(detail)), links),
     h("p.note", {}, [since, concerned].filter(Boolean).join(" · ")),
   );
 }
 
 /** @param {Overview} cluster */
-function figures({ nodes, spare, leader }) {
+function figures({ nodes, spare, leader, findings }) {
+  const lacksLinks = findings.some(({ service }) => service === "network");
+  const answers = lacksLinks ? "Not all of them reach each other" : "Every member answers";
   const failed = nodes.filter(hasFailed).map(({ name }) => name);
   return tiles([
     [
       "Nodes running",
       `${count(nodes.length - failed.length)} of ${count(nodes.length)}`,
-      failed.length > 0 ? `Missing: ${list(failed, 3)}` : "Every member answers",
+      failed.length > 0 ? `Missing: ${list(failed, 3)}` : answers,
     ],
     [
       "May still fail",

@@ -32,7 +32,7 @@ use crate::config::store::DocumentStore;
 /// How long a call waits until this node has read the documents.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(super) type WriteCheck = Arc<dyn Fn(&Document) -> Result<(), String> + Send + Sync>;
+pub(super) type WriteCheck = Arc<dyn Fn(&Document) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
 /// The configuration centre as one node sees it. Clones are the same.
 ///
@@ -124,7 +124,13 @@ impl ConfigCentre {
         name: &str,
         check: impl Fn(&Document) -> Result<(), String> + Send + Sync + 'static,
     ) {
-        self.checks.lock().insert(name.to_owned(), Arc::new(check));
+        self.await_check_of_writes(name, Arc::new(move |document| Box::pin(ready(check(document)))));
+    }
+
+    /// The same for a check that asks other nodes.
+    #[doc(hidden)]
+    pub fn await_check_of_writes(&self, name: &str, check: WriteCheck) {
+        self.checks.lock().insert(name.to_owned(), check);
     }
 
     /// All documents by name, from this node's memory. It needs no majority, and may lack the latest writes through other nodes.

@@ -94,7 +94,7 @@ impl ConfigCentre {
             // The check of such a document may ask for it.
             upgrade::learn(&self.cluster).await;
         }
-        self.check(name, &document, &comment)?;
+        self.check(name, &document, &comment).await?;
         let rule = match rule {
             Some(rule) => Some(self.resolve(name, rule).await?),
             None => None,
@@ -231,7 +231,7 @@ impl ConfigCentre {
         Ok(())
     }
 
-    fn check(&self, name: &str, document: &Document, comment: &str) -> Result<(), DocumentError> {
+    async fn check(&self, name: &str, document: &Document, comment: &str) -> Result<(), DocumentError> {
         check_name(name)?;
         document.check()?;
         if comment.len() > COMMENT_BYTES_MAX || comment.contains(char::is_control) {
@@ -242,7 +242,7 @@ impl ConfigCentre {
         }
         let check = self.checks.lock().get(name).cloned();
         match check {
-            Some(check) => check(document).map_err(|reason| DocumentError::Invalid(one_line(&reason))),
+            Some(check) => check(document).await.map_err(|reason| DocumentError::Invalid(one_line(&reason))),
             None if name.starts_with(RESERVED_PREFIX) => Err(DocumentError::Invalid(format!(
                 "names that begin with {RESERVED_PREFIX} belong to features, and this node runs none that reads {name}"
             ))),

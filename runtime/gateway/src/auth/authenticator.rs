@@ -1,6 +1,7 @@
 //! Finds the client of each request in the file of `http.tokens`, and reloads that file when it changes.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -29,7 +30,10 @@ pub(crate) struct Authenticator {
 
 /// What is wrong with the file, as a problem of the node.
 #[derive(Debug, Default)]
-struct FileHealth(Mutex<Option<Problem>>);
+struct FileHealth {
+    problem: Mutex<Option<Problem>>,
+    is_unusable: AtomicBool,
+}
 
 /// The file at the start cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -153,17 +157,23 @@ impl FileHealth {
                 Some(text)
             }
         };
+        self.is_unusable.store(content.is_err(), Ordering::Relaxed);
         self.set(problem.map(|text| Problem::new("tokens", text)));
     }
 
     fn set(&self, problem: Option<Problem>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = problem;
+        *self.problem.lock().unwrap_or_else(PoisonError::into_inner) = problem;
     }
 }
 
 impl Service for FileHealth {
+    fn start_obstacle(&self) -> Option<String> {
+        let problem = self.problem.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        self.is_unusable.load(Ordering::Relaxed).then_some(problem.text)
+    }
+
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
-        let problem = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let problem = self.problem.lock().unwrap_or_else(PoisonError::into_inner).clone();
         Box::pin(std::future::ready(problem.into_iter().collect()))
     }
 }

@@ -2,11 +2,14 @@
 //!
 //! JSON becomes a named map of MessagePack and back, so the gateway need not know the messages.
 
+use std::pin::pin;
+
 use actix_web::http::StatusCode;
 use actix_web::web::{Data, Payload};
 use actix_web::{HttpRequest, HttpResponse, Result};
 use bytes::{Bytes, BytesMut};
 use serde_json::Value;
+use synod::actor::{CallRefusal, CallRules};
 use synod::error::{AskError, Cause, Outcome};
 use synod::services::entities::{IdempotencyError, json_of};
 use synod::wire::{Form, decode, encode};
@@ -34,14 +37,18 @@ pub(crate) async fn post(
     let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
     let body = message_of(&request, payload, &state, deadline).await?;
     let _ticket = state.admit("message", deadline).await?;
-    let answer = match key {
-        Some(key) => entities.call_once((&kind, &id), &key, &message, body.clone(), deadline.left()).await,
-        None => entities
-            .call(&kind, &id, &message, body.clone(), deadline.left())
-            .await
-            .map_err(IdempotencyError::Ask),
+    let call = async {
+        match key {
+            Some(key) => {
+                entities.call_once((&kind, &id), &key, &message, body.clone(), deadline.left()).await
+            }
+            None => entities
+                .call(&kind, &id, &message, body.clone(), deadline.left())
+                .await
+                .map_err(IdempotencyError::Ask),
+        }
     };
-    let answer = match answer {
+    let answer = match converted(&message, pin!(call)).await? {
         Err(IdempotencyError::Ask(error)) => {
             return Err(explained(error, &state, (&kind, &message), &body, deadline).await.into());
         }
@@ -49,6 +56,21 @@ pub(crate) async fn post(
     };
     let answer = answer_json(&answer).ok_or(Fault::Entity(AskError::unknown(Cause::Encode)))?;
     Ok(HttpResponse::Ok().json(answer))
+}
+
+/// Lets the host convert the JSON of a call. Fails if the host names a field or a limit.
+pub(crate) async fn converted<F: Future + Unpin>(message: &str, call: F) -> Result<F::Output, HttpError> {
+    let (result, refusal) = CallRules::OF_HTTP_API.around(call).await;
+    refusal.and_then(|it| refused(message, &it)).map_or(Ok(result), Err)
+}
+
+fn refused(message: &str, refusal: &CallRefusal) -> Option<HttpError> {
+    let (status, verdict) = match refusal.error().cause {
+        Cause::Decode => (StatusCode::BAD_REQUEST, "cannot be decoded"),
+        Cause::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "meets a limit"),
+        _ => return None,
+    };
+    Some(HttpError::new(status, format_args!("the message {message} {verdict}: {}", refusal.reason)))
 }
 
 /// The error of a message. It names the field if the host could not read `body`.
@@ -70,8 +92,21 @@ pub(crate) async fn explained(
 
 /// An encoded answer as JSON. Bytes, and keys that are no text, get the forms of [`json_of`].
 pub(crate) fn answer_json(encoded: &[u8]) -> Option<Value> {
-    // Clients get null for a number that is not finite, where `json_of` gives text.
-    decode(encoded, usize::MAX).or_else(|_| json_of(encoded)).ok()
+    let mut answer = json_of(encoded).ok()?;
+    if let Ok(plain) = decode(encoded, usize::MAX) {
+        copy_nulls(&plain, &mut answer);
+    }
+    Some(answer)
+}
+
+/// Released clients of this port get null for a number that is not finite, where [`json_of`] gives text.
+fn copy_nulls(plain: &Value, answer: &mut Value) {
+    match answer {
+        Value::Array(items) => items.iter_mut().enumerate().for_each(|(at, it)| copy_nulls(&plain[at], it)),
+        Value::Object(fields) => fields.iter_mut().for_each(|(name, it)| copy_nulls(&plain[name], it)),
+        _ if plain.is_null() => *answer = Value::Null,
+        _ => {}
+    }
 }
 
 /// The key of the first map whose rights cover an entity.
@@ -127,6 +162,7 @@ impl From<IdempotencyError> for HttpError {
             IdempotencyError::Ask(error) => Fault::Entity(error).into(),
             IdempotencyError::Key => Self::bad_request(error),
             IdempotencyError::Conflict => Self::new(StatusCode::UNPROCESSABLE_ENTITY, error),
+            IdempotencyError::OverShare => Self::new(StatusCode::TOO_MANY_REQUESTS, error),
             // The message had its effect, and a retry cannot do better.
             _ => Self::new(StatusCode::UNPROCESSABLE_ENTITY, error).with_outcome(Outcome::Unknown),
         }

@@ -3,6 +3,7 @@
 //! Probes and scrapers may write into the query what they like.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use actix_web::http::header::{ACCEPT, CONTENT_TYPE};
@@ -33,6 +34,12 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// `GET /readyz`: all services are ready. The node knows a leader and has applied what was committed when it first asked that one. What the node itself knows to
 /// be committed says little: one that was away for long has no more than it had, and a snapshot before it.
 pub(crate) async fn readyz(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
+    check_ready(&request, &state).await?;
+    state.caught_up.was_ready.store(true, Ordering::Relaxed);
+    Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })))
+}
+
+async fn check_ready(request: &HttpRequest, state: &GatewayState) -> Result<(), Fault> {
     let deadline = Deadline::new(state.config.timeout);
     let status = deadline.wait(state.first.status()).await?.map_err(Fault::NotReady)?;
     if state.stopping.has_begun() {
@@ -42,19 +49,19 @@ pub(crate) async fn readyz(request: HttpRequest, state: Data<GatewayState>) -> R
     let unjoined = state.first.node().filter(|node| !has_joined(node));
     if let Some(node) = unjoined
         && node.is_only_gateway().await
-        && !is_voter(&state, &status).await
+        && !is_voter(state, &status).await
     {
-        return Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })));
+        return Ok(());
     }
-    check_services(&request, &state).await?;
+    check_services(request, state).await?;
     // A voter that was removed while it was down never learns that from a leader.
-    if (status.role == Role::Outsider || status.leader.is_none()) && !is_voter(&state, &status).await {
-        if !is_ready_without_first_map(&state).await {
-            reach_leader(&state, deadline).await?;
+    if (status.role == Role::Outsider || status.leader.is_none()) && !is_voter(state, &status).await {
+        if !is_ready_without_first_map(state).await {
+            reach_leader(state, deadline).await?;
         }
         // A node with a new disk learns only from the leader what it has to hold.
-        check_services(&request, &state).await?;
-        return Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })));
+        check_services(request, state).await?;
+        return Ok(());
     }
     if let Some(reason) = state.caught_up.missing(&status) {
         return Err(Fault::NotReady(reason));
@@ -68,21 +75,30 @@ pub(crate) async fn readyz(request: HttpRequest, state: Data<GatewayState>) -> R
         let reason = |error| format!("it has not caught up with the leader: {error}");
         deadline.wait(read).await?.map_err(|error| Fault::NotReady(reason(error)))?;
         state.caught_up.know();
-        check_services(&request, &state).await?;
+        check_services(request, state).await?;
     }
-    Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })))
+    Ok(())
 }
 
 /// `GET /servingz`: callers may come. Replicas need not have caught up, and some services need no first map.
+///
+/// With `after_ready`, the node must also have been ready once. That suits a probe that decides both rollouts and endpoints.
 pub(crate) async fn servingz(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
     if state.stopping.has_begun() {
         return Err(Fault::NotReady("the node shuts down".to_owned()));
+    }
+    if Query::only(&request, "after_ready").has("after_ready")
+        && !state.caught_up.was_ready.load(Ordering::Relaxed)
+    {
+        readyz(request.clone(), state.clone()).await?;
     }
     let serving = match state.first.node() {
         Some(node) => node.serving().await.map_err(|problem| not_ready(&request, problem))?,
         None => Serving::Neutral,
     };
-    if serving == Serving::Neutral {
+    // With all links up, a missing or overloaded leader is a cause that all nodes share.
+    let cluster = state.first.node().and_then(|node| node.cluster().ok());
+    if serving == Serving::Neutral && !cluster.is_some_and(|it| it.reaches_all_members()) {
         reach_leader(&state, Deadline::new(state.config.timeout)).await?;
     }
     Ok(HttpResponse::Ok().json(serde_json::json!({ "serving": true })))

@@ -13,7 +13,7 @@ use synod::transport::PeerName;
 
 use crate::fault::Fault;
 use crate::request::deadline::Deadline;
-use crate::request::query::Query;
+use crate::request::query::{Query, malformed};
 use crate::state::gateway_state::GatewayState;
 
 /// The cluster as one node knows it.
@@ -100,6 +100,25 @@ pub(crate) async fn remove(request: HttpRequest, state: Data<GatewayState>) -> R
     let name = named(&request);
     let member = deadline.finish(state.first.remove_node(name.clone())).await??;
     Ok(HttpResponse::Ok().json(MemberNode::of(&name, &member)))
+}
+
+/// `PUT /nodes/{node}/successor?name=`
+pub(crate) async fn replace(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
+    let query = Query::of(&request, &["name", "timeout_ms"])?;
+    let (deadline, old) = (query.deadline(&request, &state.config)?, named(&request));
+    let new = query.text("name")?.ok_or_else(|| malformed("name", "give the name of the new node"))?;
+    let node = state.first.node().ok_or_else(|| Fault::NoRoute(request.path().to_owned()))?;
+    let left = deadline.finish(node.replace_member(&old, &new)).await??;
+    Ok(HttpResponse::Ok().json(serde_json::json!({ "done": left.is_empty(), "left": left })))
+}
+
+/// `DELETE /admin/repair/vacancies`
+pub(crate) async fn shrink(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
+    let deadline = deadline_of(&request, &state)?;
+    let cluster = state.first.node().and_then(|node| node.cluster().ok());
+    let cluster = cluster.ok_or_else(|| Fault::NoRoute(request.path().to_owned()))?;
+    deadline.finish(cluster.accept_fewer_voters()).await??;
+    Ok(HttpResponse::Ok().json(serde_json::json!({ "vacancies": 0 })))
 }
 
 /// `POST /admin/upgrade/finish`

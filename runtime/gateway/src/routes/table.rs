@@ -119,7 +119,7 @@ fn of_groups() -> [Route; 4] {
     ]
 }
 
-fn of_the_cluster() -> [Route; 21] {
+fn of_the_cluster() -> [Route; 23] {
     let (drain, remove) = (Right::admin("lets nodes be drained"), Right::admin("lets nodes be removed"));
     let drop_send = Right::admin("lets sends be dropped");
     [
@@ -138,6 +138,8 @@ fn of_the_cluster() -> [Route; 21] {
         Route::new(DELETE, "/nodes/{node}", remove, nodes::remove),
         Route::new(PUT, "/nodes/{node}/drain", remove, nodes::drain),
         Route::new(DELETE, "/nodes/{node}/drain", remove, nodes::cancel_drain),
+        Route::new(PUT, "/nodes/{node}/successor", remove, nodes::replace),
+        Route::new(DELETE, "/admin/repair/vacancies", Right::admin("accepts fewer voters"), nodes::shrink),
         Route::new(PUT, "/admin/repair/suspension", Right::admin("suspends repair"), nodes::suspend_repair),
         Route::new(DELETE, "/admin/repair/suspension", Right::admin("resumes repair"), nodes::suspend_repair),
         Route::new(POST, "/admin/upgrade/finish", Right::admin("finishes upgrades"), nodes::finish_upgrade),

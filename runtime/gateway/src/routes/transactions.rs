@@ -46,7 +46,7 @@ fn pools(state: &GatewayState) -> Result<Arc<Pools>, HttpError> {
 fn refusal(error: ResolveError) -> HttpError {
     match error {
         ResolveError::Inspect(error) => error.into(),
-        ResolveError::UnderWay => HttpError::new(StatusCode::CONFLICT, error),
+        ResolveError::UnderWay | ResolveError::Refused => HttpError::new(StatusCode::CONFLICT, error),
         _ => HttpError::new(StatusCode::SERVICE_UNAVAILABLE, error).with_outcome(Outcome::Unknown),
     }
 }

@@ -26,7 +26,7 @@ pub(crate) async fn list(request: HttpRequest, state: Data<GatewayState>) -> Res
 
 /// `POST /admin/workflows/resume-all`
 pub(crate) async fn resume_all(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
-    let query = Query::of(&request, &["kind", "after", "limit", "pool", "timeout_ms"])?;
+    let query = Query::of(&request, &["kind", "force", "after", "limit", "pool", "timeout_ms"])?;
     let deadline = query.deadline(&request, &state.config)?;
     let (pool, wanted) = deadline.wait(page_of(&query, &state)).await??;
     Ok(answer(pool.resume_workflows(&wanted, deadline.left()).await)?)
@@ -60,6 +60,7 @@ pub(crate) async fn change(request: HttpRequest, state: Data<GatewayState>) -> R
     let workflow = pool.workflow(&kind, &entity, &id).deadline(deadline.left());
     let changed = match request.match_info().query("change") {
         "resume" => workflow.resume().await,
+        "force-resume" => workflow.force_resume().await,
         "cancel" => workflow.cancel().await,
         "kill" => workflow.kill().await,
         _ => return Err(Fault::NoRoute(request.path().to_owned()).into()),
@@ -82,6 +83,8 @@ async fn page_of(query: &Query<'_>, state: &GatewayState) -> Result<(Arc<Entitie
     (wanted.kind, wanted.after) = (query.text("kind")?, query.text("after")?);
     let named = query.text("state")?.map(|text| text.parse()).transpose();
     wanted.state = named.map_err(|rule| malformed("state", rule))?;
+    let is_forced = query.text("force")?.map_or(Ok(false), |text| text.parse());
+    wanted.is_forced = is_forced.map_err(|_| malformed("force", "write true or false"))?;
     if let Some(limit) = query.number("limit")? {
         wanted.count = usize::try_from(limit).unwrap_or(usize::MAX);
     }

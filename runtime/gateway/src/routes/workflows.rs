@@ -16,7 +16,7 @@ use tokio::sync::SemaphorePermit;
 use crate::fault::Fault;
 use crate::request::deadline::Deadline;
 use crate::request::query::Query;
-use crate::routes::entities::{answer_json, explained, message_of, parts_below};
+use crate::routes::entities::{answer_json, converted, explained, message_of, parts_below};
 use crate::routes::entity_admin::required;
 use crate::routes::pools::for_call;
 use crate::routing::HttpError;
@@ -34,7 +34,9 @@ pub(crate) async fn start(
     let (wait, _place) = admit_wait(&query, &state)?;
     let input = message_of(&request, payload, &state, deadline).await?;
     let _ticket = state.admit("start", deadline).await?;
-    match workflow.clone().deadline(deadline.left()).start(&name, input.clone()).await {
+    match converted(&name, Box::pin(workflow.clone().deadline(deadline.left()).start(&name, input.clone())))
+        .await?
+    {
         Err(WorkflowError::Ask(error)) if error.cause == Cause::Decode => {
             return Err(explained(error, &state, (&parts(&request)?.0, &name), &input, deadline)
                 .await
@@ -76,7 +78,9 @@ pub(crate) async fn signal(
     let (workflow, name) = (named(&request, &state, deadline).await?, required(&query, "signal")?);
     let value = message_of(&request, payload, &state, deadline).await?;
     let _ticket = state.admit("signal", deadline).await?;
-    workflow.deadline(deadline.left()).signal(&name, value).await.map_err(HttpError::from)?;
+    converted(&name, Box::pin(workflow.deadline(deadline.left()).signal(&name, value)))
+        .await?
+        .map_err(HttpError::from)?;
     Ok(accepted())
 }
 
@@ -107,9 +111,9 @@ impl From<WorkflowError> for HttpError {
             WorkflowError::Ask(error) => return Fault::Entity(error).into(),
             WorkflowError::Name => StatusCode::BAD_REQUEST,
             WorkflowError::NotFound => StatusCode::NOT_FOUND,
-            WorkflowError::TooLate => StatusCode::CONFLICT,
+            WorkflowError::TooLate | WorkflowError::NeedsForce => StatusCode::CONFLICT,
             WorkflowError::Conflict | WorkflowError::SignalPending => StatusCode::UNPROCESSABLE_ENTITY,
-            WorkflowError::TooManySignals => StatusCode::TOO_MANY_REQUESTS,
+            WorkflowError::TooManySignals | WorkflowError::OverShare => StatusCode::TOO_MANY_REQUESTS,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
         Self::new(status, error)

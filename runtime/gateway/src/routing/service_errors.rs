@@ -24,7 +24,7 @@ use synod::services::topics::{PublishError, SubscribeError, TopicError};
 use crate::fault::Fault;
 use crate::routing::http_error::HttpError;
 
-/// Status 500 for a method that cannot be watched.
+/// Status 500 for a method that cannot be watched, and 410 for a cursor from before a restore.
 impl From<LiveReadError> for HttpError {
     fn from(error: LiveReadError) -> Self {
         match error {
@@ -32,6 +32,7 @@ impl From<LiveReadError> for HttpError {
             LiveReadError::NotReadOnly | LiveReadError::NotFollowable => {
                 Self::new(StatusCode::INTERNAL_SERVER_ERROR, error)
             }
+            LiveReadError::Restored => Self::new(StatusCode::GONE, error),
             _ => Self::new(StatusCode::SERVICE_UNAVAILABLE, error),
         }
     }

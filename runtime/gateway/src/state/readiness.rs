@@ -9,6 +9,8 @@ use crate::backend::status::{Role, Status};
 #[derive(Default)]
 pub(crate) struct CaughtUp {
     once: AtomicBool,
+    /// Whether `/readyz` has ever passed.
+    pub(crate) was_ready: AtomicBool,
 }
 
 impl CaughtUp {

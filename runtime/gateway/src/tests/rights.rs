@@ -101,6 +101,8 @@ async fn each_request_needs_its_rights() {
         ("PUT /nodes/n/drain", "", [403, 403, 403, 403, 404, 403]),
         ("PUT /admin/repair/suspension", "", [403, 403, 403, 403, 404, 403]),
         ("DELETE /admin/repair/suspension", "", [403, 403, 403, 403, 404, 403]),
+        ("PUT /nodes/n/successor?name=m", "", [403, 403, 403, 403, 404, 403]),
+        ("DELETE /admin/repair/vacancies", "", [403, 403, 403, 403, 404, 403]),
         ("DELETE /nodes/n/drain", "", [403, 403, 403, 403, 404, 403]),
         // This node is in no cluster.
         ("GET /shards/lost", "", [409, 409, 409, 409, 409, 409]),

@@ -71,12 +71,16 @@ impl Host<'_> {
             let (message, call) = (self.message(method), self.call(method, &quote!(workflow)));
             let call =
                 if method.has_own_error { quote!(workflow.clone().with_own_error(#call)) } else { call };
-            quote!(#entities::WorkflowDefinition::of::<Self, #message, _>(|workflow, message| #call))
+            let signals = method.signals.as_ref().map(|names| quote!(.with_signals(&[#(#names),*])));
+            quote!(#entities::WorkflowDefinition::of::<Self, #message, _>(|workflow, message| #call) #signals)
         });
         let receivers = self.methods.iter().filter(|method| !method.is_workflow).map(|method| {
             let (message, call) = (self.message(method), self.call(method, &quote!(entity)));
+            let is_reading = method.is_reading;
             quote! {
                 impl #entities::Receive<#message> for #ty {
+                    const IS_READING_METHOD: bool = #is_reading;
+
                     #[allow(unused_variables)]
                     fn receive(
                         entity: &mut #entities::Live<'_, Self>,
@@ -87,7 +91,8 @@ impl Host<'_> {
                 }
             }
         });
-        let indexes = self.declared_indexes();
+        let (indexes, writing) = (self.declared_indexes(), self.writing_messages());
+        let is_strict = self.options.hosting.iter().any(|it| it.path().is_ident("strict"));
         Ok(quote! {
             #state
             #(#receivers)*
@@ -101,7 +106,9 @@ impl Host<'_> {
             impl #entities::HostedEntity for #ty {
                 const IS_OPEN: bool = #is_open;
                 const IS_OPEN_TO_GATEWAY: bool = #is_for_gateway;
+                const IS_STRICT_KIND: bool = #is_strict;
                 #indexes
+                #writing
 
                 #[allow(unused_variables)]
                 fn workflows() -> ::std::vec::Vec<#entities::WorkflowDefinition> {
@@ -127,6 +134,14 @@ impl Host<'_> {
         }
     }
 
+    fn writing_messages(&self) -> TokenStream {
+        let (synod, messages) = (
+            root(),
+            self.methods.iter().filter(|it| !it.is_reading && !it.is_workflow).map(|it| self.message(it)),
+        );
+        quote!(const WRITING_MESSAGES: &'static [&'static str] = &[#(<#messages as #synod::wire::WireId>::ID),*];)
+    }
+
     fn declared_indexes(&self) -> Option<TokenStream> {
         let synod = root();
         let definitions = self.indexes.iter().map(|index| {
@@ -146,8 +161,11 @@ impl Host<'_> {
         let (synod, api, hosting) = (root(), self.api(), &options.hosting);
         let has_async = self.methods.iter().any(|method| method.is_async);
         let constants = quote!(const HAS_ASYNC_METHODS: bool = #has_async;);
-        let remote =
-            remote::derive(&parse_quote!(#[remote(#api, #(#hosting),*)] struct #ty;), Some(constants));
+        let reads = self.methods.iter().filter(|it| it.is_reading).map(|it| self.message(it));
+        let remote = remote::derive(
+            &parse_quote!(#[remote(#api, reads(#(#reads),*), #(#hosting),*)] struct #ty;),
+            Some(constants),
+        );
         let handlers = self.methods.iter().map(|method| {
             let (message, call) = (self.message(method), self.call(method, &quote!(self)));
             let (result, body) = match &method.deferred {

@@ -10,6 +10,7 @@ mod index;
 mod method;
 mod options;
 mod rejected;
+mod signals;
 #[cfg(test)]
 mod tests;
 

@@ -20,7 +20,7 @@ pub(super) struct BlockOptions {
     pub(super) messages: Vec<Path>,
     pub(super) derives: Vec<Path>,
     pub(super) transact_last: Option<Path>,
-    /// Options of the implementation: `clients`, `gateway`, and those of `#[remote(…)]`.
+    /// Options of the implementation: `clients`, `gateway`, `strict`, and those of `#[remote(…)]`.
     pub(super) hosting: Vec<Meta>,
 }
 
@@ -80,21 +80,23 @@ impl BlockOptions {
             ("messages", _) => self.messages.extend(paths(&option)?),
             ("derive", _) => self.derives.extend(paths(&option)?),
             ("clients", _) if matches!(option, Meta::Path(_)) => self.hosting.push(option),
-            ("gateway", Target::Entity) if matches!(option, Meta::Path(_)) => self.hosting.push(option),
+            ("gateway" | "strict", Target::Entity) if matches!(option, Meta::Path(_)) => {
+                self.hosting.push(option)
+            }
             ("transact_last", Target::Entity) => {
                 self.transact_last = Some(option.require_path_only()?.clone())
             }
-            ("mailbox" | "futures" | "supervised" | "restart" | "restarts", Target::Actor) => {
+            ("mailbox" | "futures" | "supervised" | "restart" | "restarts" | "reads", Target::Actor) => {
                 self.hosting.push(option)
             }
             (_, Target::Entity) => {
-                let cure = "write the kind in quotes, then `clients`, `gateway`, `transact_last`, \
+                let cure = "write the kind in quotes, then `clients`, `gateway`, `strict`, `transact_last`, \
                             `messages(…)` or `derive(…)`";
                 return Err(Error::new_spanned(option, cure));
             }
             (_, Target::Actor) => {
                 let cure = "write the name in quotes, then `clients`, `messages(…)`, `derive(…)`, `mailbox = …`, \
-                            `futures = …`, `supervised`, `restart(…)` or `restarts = …`";
+                            `futures = …`, `supervised`, `reads(…)`, `restart(…)` or `restarts = …`";
                 return Err(Error::new_spanned(option, cure));
             }
         }

@@ -10,12 +10,13 @@ use synod::Node;
 use synod::error::Outcome;
 use synod::services::entities::Principal;
 use synod_gateway::{TOKEN_PREFIX, TokenFile};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::auth::node_login::NodeLogin;
 use crate::login::claims::Claims;
 use crate::login::cookie::{BrowserRequest, TokenCookie, cookie_values};
 use crate::login::jwt::{JwtIssuer, JwtRefusal};
+use crate::login::jwt_keys::KeyHash;
 use crate::message::cutoff::Cutoff;
 use crate::message::error::ProxyError;
 use crate::message::scheme::Scheme;
@@ -45,7 +46,7 @@ pub(crate) struct ClientIdentity {
 
 enum TokenSource {
     File { token: String, tokens: TokenFile },
-    Issuer(Arc<JwtIssuer>),
+    Issuer(Arc<JwtIssuer>, KeyHash),
 }
 
 impl Authentication {
@@ -85,26 +86,37 @@ impl Authentication {
 }
 
 impl ClientIdentity {
-    /// The moment at which a JWT expires, or a token of the file loses its right to this request.
+    /// Only a token of the file can lack this right.
+    pub(crate) fn may_write(&self, route: &str) -> bool {
+        let TokenSource::File { token, tokens } = &self.source else { return true };
+        client_of_token(token, &Method::POST, route, tokens).is_ok()
+    }
+
+    /// The moment at which a JWT expires or its key is withdrawn, or a token of the file loses its right to this request.
     pub(crate) fn end(&self, method: &Method, route: &str) -> Cutoff {
         match &self.source {
             TokenSource::File { token, tokens } => {
                 let (token, tokens) = (token.clone(), tokens.clone());
                 let (method, route) = (method.clone(), route.to_owned());
+                let principal = self.principal.clone();
                 Cutoff::new(async move {
                     loop {
                         sleep(POLL_INTERVAL).await;
-                        if let Err(error) = client_of_token(&token, &method, &route, &tokens) {
-                            return error.with_outcome(Outcome::Unknown);
-                        }
+                        let error = match client_of_token(&token, &method, &route, &tokens) {
+                            Ok(name) if name == principal.subject() => continue,
+                            Ok(_) => invalid_token("it now belongs to another client"),
+                            Err(error) => error,
+                        };
+                        return error.with_outcome(Outcome::Unknown);
                     }
                 })
             }
-            TokenSource::Issuer(issuer) => {
-                let expiry = sleep(issuer.time_left(&self.claims));
+            TokenSource::Issuer(issuer, key) => {
+                let (left, issuer, key) = (issuer.time_left(&self.claims), issuer.clone(), *key);
+                let end = timeout(left, async move { issuer.withdrawn(key).await });
                 Cutoff::new(async {
-                    expiry.await;
-                    invalid_token("it has expired").with_outcome(Outcome::Unknown)
+                    let reason = end.await.map_or("it has expired", |()| "its issuer has withdrawn its key");
+                    invalid_token(reason).with_outcome(Outcome::Unknown)
                 })
             }
         }
@@ -118,7 +130,7 @@ impl ClientIdentity {
         }
         let issuer = match &source {
             TokenSource::File { .. } => FILE_ISSUER,
-            TokenSource::Issuer(verifier) => &verifier.issuer,
+            TokenSource::Issuer(verifier, _) => &verifier.issuer,
         };
         Ok(Self { principal: Principal::new(issuer, &name), name, claims, source })
     }
@@ -176,14 +188,14 @@ async fn check_jwt(issuer: &Arc<JwtIssuer>, head: &mut Parts) -> Result<ClientId
         Some(cookie) => cookie_token(head, cookie)?,
         None => bearer_token(head)?,
     };
-    let claims = issuer.verify(token).await.map_err(refused_jwt)?;
+    let (claims, key) = issuer.verify(token).await.map_err(refused_jwt)?;
     if let Some(cookie) = issuer.cookie.as_ref().filter(|_| head.headers.contains_key(AUTHORIZATION)) {
         let token = token.to_owned();
         remove_unchecked(head, &cookie.name, &token);
     }
     let name =
         claims.subject().ok_or_else(|| invalid_token("it lacks a sub that is a text or a whole number"))?;
-    ClientIdentity::new(name.into_owned(), claims, TokenSource::Issuer(issuer.clone()))
+    ClientIdentity::new(name.into_owned(), claims, TokenSource::Issuer(issuer.clone(), key))
 }
 
 fn client_of_token(

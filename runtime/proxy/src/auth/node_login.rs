@@ -4,11 +4,12 @@ use std::sync::{Arc, OnceLock};
 
 use futures_util::future::{BoxFuture, ready};
 use hyper::StatusCode;
+use hyper::header::REFERER;
 use hyper::http::request::Parts;
 use serde_json::{Value, json};
 use synod::Node;
 use synod::node::{Problem, Service};
-use synod_gateway::TokenFile;
+use synod_gateway::{TokenFile, token_hash};
 
 use crate::login::jwt::JwtIssuer;
 use crate::login::key_sets::KeySets;
@@ -19,7 +20,8 @@ use crate::message::loopback::is_local;
 pub(crate) struct NodeLogin {
     pub(super) issuer: Option<Arc<JwtIssuer>>,
     pub(super) tokens: Option<TokenFile>,
-    allows_trial: bool,
+    /// The hash of the secret, if the trial is allowed.
+    trial_secret: Option<String>,
     trial: OnceLock<TrialIssuer>,
     /// Dropping it ends the fetches.
     _key_sets: KeySets,
@@ -32,7 +34,7 @@ impl NodeLogin {
         mut key_sets: KeySets,
     ) -> Self {
         key_sets.follow_only(issuer.as_slice());
-        Self { issuer, tokens, allows_trial: false, trial: OnceLock::new(), _key_sets: key_sets }
+        Self { issuer, tokens, trial_secret: None, trial: OnceLock::new(), _key_sets: key_sets }
     }
 
     /// The cookie that may carry a token at this node.
@@ -44,13 +46,29 @@ impl NodeLogin {
         }
     }
 
-    /// It needs a setting, because a proxy on the same machine can make any request look local.
-    pub(crate) fn with_trial(self) -> Self {
-        Self { allows_trial: true, ..self }
+    /// It needs a secret, because a proxy on the same machine can make any request look local.
+    pub(crate) fn with_trial(self, secret: &str) -> Self {
+        Self { trial_secret: Some(token_hash(secret)), ..self }
+    }
+
+    /// Looks for `trial=SECRET` in the request's query, and in that of the page that sends it. So a page needs no code for it.
+    pub(super) fn check_trial_secret(&self, head: &Parts) -> Result<(), ProxyError> {
+        let of_page = head.headers.get(REFERER).and_then(|it| Some(it.to_str().ok()?.split_once('?')?.1));
+        let has_secret = |query: &str| {
+            query
+                .split('&')
+                .find_map(|it| it.strip_prefix("trial="))
+                .is_some_and(|it| Some(token_hash(it)) == self.trial_secret)
+        };
+        if head.uri.query().is_some_and(has_secret) || of_page.is_some_and(has_secret) {
+            return Ok(());
+        }
+        let message = "the trial sign-in needs its secret: add ?trial=SECRET to the address, as the program printed at its start";
+        Err(ProxyError::new(StatusCode::FORBIDDEN, "no_trial_secret", message))
     }
 
     pub(crate) const fn is_configured(&self) -> bool {
-        self.issuer.is_some() || self.tokens.is_some() || self.allows_trial
+        self.issuer.is_some() || self.tokens.is_some() || self.trial_secret.is_some()
     }
 
     pub(super) fn of(node: &Node) -> Result<Arc<Self>, ProxyError> {
@@ -64,7 +82,7 @@ impl NodeLogin {
             let message = "the trial sign-in is off, because this node has a real login";
             return Err(ProxyError::new(StatusCode::NOT_FOUND, "no_trial", message));
         }
-        if !self.allows_trial {
+        if self.trial_secret.is_none() {
             let message = "this node has no login: set login.issuer";
             return Err(ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "no_login", message));
         }

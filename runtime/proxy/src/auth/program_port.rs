@@ -12,6 +12,7 @@ use hyper::header::{HOST, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Request, Response, Version};
 use synod::Node;
+use synod::actor::CallRules;
 use synod::services::entities::Principal;
 use synod_app::http::TokenEnd;
 use synod_macros::boxed;
@@ -36,7 +37,11 @@ pub struct SignedIn {
 /// A handler for the trial sign-in: `.post("/sign-in", trial_sign_in)`. It also answers `GET` and `DELETE`.
 #[boxed(local)]
 pub async fn trial_sign_in(node: Data<Node>, request: HttpRequest, body: Bytes) -> HttpResponse {
-    let answer = async { sign_in::answer(&node, head_of(&request)?, &body).await };
+    let answer = async {
+        let mut head = head_of(&request)?;
+        head.uri = request.uri().to_string().parse().unwrap_or_default();
+        sign_in::answer(&node, head, &body).await
+    };
     converted(answer.await.unwrap_or_else(error_response))
 }
 
@@ -53,13 +58,19 @@ impl SignedIn {
         self.identity.claims.text(name)
     }
 
+    /// `false` for a token of the file that may only read. Stored entities then refuse the handler's writes. Check it before other effects.
+    #[must_use]
+    pub fn may_write(&self) -> bool {
+        self.identity.may_write(ROUTE)
+    }
+
     /// Whether the JWT lists this word in `scope` or `scp`.
     #[must_use]
     pub fn has_scope(&self, scope: &str) -> bool {
         self.identity.claims.has_scope(scope)
     }
 
-    /// Completes when the JWT expires, or a token of the file loses its right. End a stream of your own with it.
+    /// Completes when the JWT expires or its key is withdrawn, or a token of the file loses its right. End a stream of your own with it.
     pub fn ended(&self) -> impl Future<Output = ()> + use<> {
         self.end.0.clone()
     }
@@ -67,11 +78,16 @@ impl SignedIn {
     async fn check(node: &Node, request: &HttpRequest) -> Result<Self, ProxyError> {
         let mut head = head_of(request)?;
         let identity = check_login(node, &mut head, ROUTE).await?;
+        if !identity.may_write(ROUTE) {
+            CallRules::forbid_writes();
+        }
         let mut cutoff = identity.end(&head.method, ROUTE);
         let end = TokenEnd(
             std::future::poll_fn(move |task| cutoff.poll_reached(task).map(drop)).boxed_local().shared(),
         );
         request.extensions_mut().insert(end.clone());
+        // Its live reads count towards this caller's share.
+        request.extensions_mut().insert(identity.principal.clone());
         Ok(Self { identity, end })
     }
 }

@@ -1,4 +1,4 @@
-//! The requests of the trial sign-in, at both ports. It asks for no password.
+//! The requests of the trial sign-in, at both ports. It asks for the secret that the start prints, and for no password.
 
 use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, ORIGIN, SET_COOKIE};
 use hyper::http::request::Parts;
@@ -34,6 +34,7 @@ pub(crate) async fn answer(
     let response = match head.method {
         Method::GET | Method::HEAD => response.body(shown(check_login(node, &mut head, "").await?.principal)),
         Method::POST => {
+            login.check_trial_secret(&head)?;
             let user = Principal::new(TRIAL_ISSUER, name_in(body)?);
             response.header(SET_COOKIE, cookie(&trial.token_for(user.subject()))).body(shown(user))
         }

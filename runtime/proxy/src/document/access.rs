@@ -5,7 +5,7 @@ use toml::{Spanned, Value};
 
 use crate::document::error::{Checked, absent, read};
 use crate::document::syntax::RouteSyntax;
-use crate::document::template::{Template, TemplateScope, Variables};
+use crate::document::template::{Template, TemplateScope, Variable, Variables};
 use crate::login::claims::Claims;
 use crate::message::error::ProxyError;
 
@@ -44,6 +44,28 @@ impl AccessRules {
             read(value, |value| rules.add_claim(name, value, scope))?;
         }
         Ok(rules)
+    }
+
+    /// Adds the defaults that a route has not replaced by name. An empty list or table drops them.
+    pub(super) fn inherit(&mut self, defaults: &RouteSyntax, scope: TemplateScope<'_>) -> Checked<()> {
+        let mut defaults = defaults.clone();
+        defaults.scopes.take_if(|_| self.scopes.is_empty());
+        defaults.claims.take_if(|_| self.claims.is_empty());
+        let Self { mut scopes, mut claims } = Self::read(&defaults, scope)?;
+        scopes.retain(|it| !self.scopes.contains(it));
+        claims.retain(|it| self.claims.iter().all(|own| own.name != it.name));
+        self.scopes.append(&mut scopes);
+        self.claims.append(&mut claims);
+        Ok(())
+    }
+
+    /// Whether a variable comes from the token, or is compared with a claim.
+    pub(crate) fn verifies(&self, variable: &Variable) -> bool {
+        let mut values = self.claims.iter().flat_map(|it| &it.values);
+        variable.is_of_token()
+            || values.any(
+                |(it, _)| matches!(it, ClaimValue::Text(text) if text.variables().any(|it| it == variable)),
+            )
     }
 
     /// The error names the claim, but not the values that would pass.

@@ -30,6 +30,10 @@ impl HeaderEdits {
         Ok(Self { set: set.collect::<Checked<_>>()?, remove: remove.collect::<Checked<_>>()? })
     }
 
+    pub(crate) fn templates(&self) -> impl Iterator<Item = &Template> {
+        self.set.iter().map(|(_, template)| template)
+    }
+
     /// The values for [`HeaderEdits::apply`].
     pub(crate) fn values(&self, variables: Variables<'_>) -> Result<Vec<HeaderValue>, ProxyError> {
         self.set.iter().map(|(_, template)| template.header(variables)).collect()

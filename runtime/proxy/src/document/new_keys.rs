@@ -1,9 +1,24 @@
-//! Finds the keys that version 0.2.0 cannot read. Its gateway would keep its earlier routes, and admit clients that the new ones refuse.
+//! Finds the keys that earlier versions cannot read. Their gateway would keep its earlier routes, and admit clients that the new ones refuse.
 
 use crate::document::syntax::{DocumentSyntax, JwtSyntax, RouteSyntax, TargetSyntax};
 use crate::document::values::OneOrMany;
 use crate::login::jwt_keys::JwtKey;
 
+/// For version 0.2.1.
+pub(super) fn first_newest_key(document: &DocumentSyntax) -> Option<&'static str> {
+    let text = format!("{:?}{:?}", document.route, document.defaults);
+    let mut parameters = text.split("{query.").skip(1).filter_map(|it| it.split(['}', ':']).next());
+    let mut sets = document.jwt.values().filter_map(|it| it.get_ref().jwks.as_ref());
+    let has_null = sets.any(|it| it.get_ref().replace(char::is_whitespace, "").contains(r#""d":null"#));
+    first_set(&[
+        (r#""d": null in jwks"#, has_null),
+        ("strict", document.strict.is_some()),
+        ("fallback", text.contains("fallback: Some(")),
+        ("{query.NAME?}", parameters.any(|it| it.ends_with('?'))),
+    ])
+}
+
+/// For version 0.2.0.
 pub(super) fn first_new_key(document: &DocumentSyntax) -> Option<&'static str> {
     let mut routes = document.route.iter().map(|it| it.get_ref()).chain([&document.defaults]);
     routes.find_map(of_route).or_else(|| document.jwt.values().find_map(|it| of_issuer(it.get_ref())))

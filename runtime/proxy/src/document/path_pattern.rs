@@ -20,7 +20,7 @@ enum PathSegment {
 }
 
 /// Where a parameter stands in each path that matches.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PathPart {
     Segment(usize),
     From(usize),

@@ -17,8 +17,12 @@ use crate::document::error::{Checked, Mistake, absent, read};
 use crate::document::header_edits::HeaderEdits;
 use crate::document::matcher::Matcher;
 use crate::document::mesh_names::MESH_TAG;
+use crate::document::separators::SeparatedValue;
 use crate::document::sticky::StickyCookie;
-use crate::document::syntax::{BreakerSyntax, Key, RateLimitSyntax, RouteSyntax, TargetSyntax};
+use crate::document::strict;
+use crate::document::syntax::{
+    BreakerSyntax, DocumentSyntax, Key, RateLimitSyntax, RouteSyntax, TargetSyntax,
+};
 use crate::document::target::RouteTarget;
 use crate::document::template::{Template, TemplateScope};
 use crate::document::values::{OneOrMany, Period};
@@ -34,13 +38,19 @@ const DEFAULT_MAX_CONCURRENT: u32 = 10_000;
 #[derive(Debug)]
 pub(crate) struct ProxyRoute {
     pub(crate) name: String,
+    /// Its document has `strict = true`.
+    pub(crate) is_strict: bool,
     pub(crate) matcher: Matcher,
     pub(crate) authentication: Authentication,
     pub(crate) access: AccessRules,
+    /// The separators that any route to its kinds has beside a value that its own ids use.
+    pub(super) separated: Vec<SeparatedValue>,
     pub(crate) ends_with_token: bool,
     pub(crate) body_bytes_max: Option<u64>,
     pub(crate) sticky: Option<StickyCookie>,
     pub(crate) rate_limit: Option<RateLimit>,
+    /// The `max_concurrent` of which each client has a share. With it, a route without `rate_limit` has the default one.
+    pub(crate) shared_concurrency: Option<usize>,
     pub(crate) cors: Option<Cors>,
     pub(crate) rewrite: Option<Template>,
     pub(crate) request_headers: HeaderEdits,
@@ -60,6 +70,8 @@ pub(crate) struct ProxyRoute {
 pub(crate) struct WeightedTarget {
     pub(crate) target: RouteTarget,
     pub(crate) weight: u64,
+    /// Its place in the document.
+    pub(super) offset: usize,
     /// The name in the metrics of calls.
     pub(crate) callee: String,
     pub(crate) policy: Policy,
@@ -79,12 +91,13 @@ pub(super) type Issuers = BTreeMap<String, Arc<JwtIssuer>>;
 impl ProxyRoute {
     pub(super) fn read(
         written: &Spanned<RouteSyntax>,
-        defaults: &RouteSyntax,
+        document: &DocumentSyntax,
         issuers: &Issuers,
     ) -> Checked<Self> {
-        let route = &written.get_ref().clone().or(defaults.clone());
+        let route = &written.get_ref().clone().or(document.defaults.clone());
         let missing = |key| Mistake::at(written, format_args!("this route lacks the key `{key}`"));
         let name = read(route.name.as_ref().ok_or_else(|| missing("name"))?, |name| route_name(name))?;
+        strict::check_keys(document, route, &name).map_err(|reason| Mistake::at(written, reason))?;
         let matcher = Matcher::read(route, route.path.as_ref().ok_or_else(|| missing("path"))?)?;
         let authentication = match &route.auth {
             Some(auth) => read(auth, |auth| authentication(auth, issuers))?,
@@ -108,8 +121,10 @@ impl ProxyRoute {
         absent(ends.filter(|_| !scope.has_client), "end_with_token needs auth in each route that has it")?;
         let sticky = route.sticky.as_ref().and_then(|it| it.get_ref().0.as_ref()).filter(|_| has_http);
         let rewrite = route.rewrite.as_ref().map(|it| read(it, |it| Template::parse_path(it, scope)));
+        let max_concurrent = route.max_concurrent.as_ref().map_or(DEFAULT_MAX_CONCURRENT, |it| *it.get_ref());
         let checked = Self {
-            access: AccessRules::read(route, scope)?,
+            is_strict: document.is_strict(),
+            access: strict::access(document, route, scope)?,
             ends_with_token: ends.is_some()
                 || targets
                     .iter()
@@ -117,7 +132,10 @@ impl ProxyRoute {
             body_bytes_max: route.max_body_bytes.filter(|bytes| *bytes > 0),
             sticky: sticky.map(|it| StickyCookie::read(it, &name, cors.as_ref())).transpose()?,
             rate_limit: limit.map(|limit| rate_limit(limit, scope)).transpose()?,
+            shared_concurrency: strict::has_limits(document, route, targets.iter().map(|it| &it.target))
+                .then_some(max_concurrent as usize),
             cors,
+            separated: Vec::new(),
             rewrite: rewrite.transpose()?,
             request_headers: HeaderEdits::read(route.request_headers.as_ref(), scope)?,
             response_headers: HeaderEdits::read(route.response_headers.as_ref(), scope)?,
@@ -136,12 +154,8 @@ impl ProxyRoute {
             timeout,
             targets,
         };
-        absent(
-            route.sticky.as_ref().filter(|_| {
-                sticky.is_some() && route.balancer.is_some_and(|it| it != Strategy::ConsistentHash)
-            }),
-            "sticky needs the balancer consistent_hash",
-        )?;
+        let is_unhashed = sticky.is_some() && route.balancer.is_some_and(|it| it != Strategy::ConsistentHash);
+        absent(route.sticky.as_ref().filter(|_| is_unhashed), "sticky needs the balancer consistent_hash")?;
         checked.check_cookies(written.get_ref()).map_err(|reason| Mistake::at(written, reason))?;
         Ok(checked)
     }
@@ -165,6 +179,10 @@ impl ProxyRoute {
             ),
             _ => Ok(()),
         }
+    }
+
+    pub(crate) const fn is_limited(&self) -> bool {
+        self.rate_limit.is_some() || self.shared_concurrency.is_some()
     }
 
     pub(crate) fn carries_reads(&self) -> bool {
@@ -272,7 +290,14 @@ fn targets(
                 (format!("entities/{}", entity.kind), entity_policy(policy, route, entity.wait()))
             }
         };
-        Ok(WeightedTarget { target, weight: weight(written), callee, policy, scope: name.to_owned() })
+        Ok(WeightedTarget {
+            target,
+            weight: weight(written),
+            offset: written.span().start,
+            callee,
+            policy,
+            scope: name.to_owned(),
+        })
     };
     written.iter().map(weighted).collect()
 }

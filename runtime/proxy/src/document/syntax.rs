@@ -15,6 +15,7 @@ pub(super) type Key<T> = Option<Spanned<T>>;
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct DocumentSyntax {
+    pub(super) strict: Option<bool>,
     pub(super) defaults: RouteSyntax,
     pub(super) route: Vec<Spanned<RouteSyntax>>,
     pub(super) jwt: BTreeMap<String, Spanned<JwtSyntax>>,
@@ -82,6 +83,7 @@ pub(super) struct TargetSyntax {
     pub(super) per_caller: Key<bool>,
     pub(super) exact_run: Key<bool>,
     pub(super) file: Key<String>,
+    pub(super) fallback: Key<String>,
     pub(super) sign_in: Key<bool>,
     pub(super) redirect: Key<String>,
     pub(super) status: Key<u16>,

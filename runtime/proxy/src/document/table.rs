@@ -12,7 +12,7 @@ use crate::document::error::{Checked, Mistake, RoutesError, absent};
 use crate::document::header_edits::IdentityHeaders;
 use crate::document::issuer::issuer;
 use crate::document::matcher::{Candidate, Mismatch};
-use crate::document::new_keys::{first_new_key, uses_caller};
+use crate::document::new_keys::{first_new_key, first_newest_key, uses_caller};
 use crate::document::route::{Issuers, ProxyRoute};
 use crate::document::syntax::{DocumentSyntax, RouteSyntax};
 use crate::document::target::RouteTarget;
@@ -36,6 +36,10 @@ pub struct RouteTable {
     pub(crate) issuers: Vec<Arc<JwtIssuer>>,
     /// A key of the document that version 0.2.0 cannot read.
     pub(crate) new_key: Option<&'static str>,
+    /// One that version 0.2.1 cannot read.
+    pub(crate) newest_key: Option<&'static str>,
+    /// The reasons for which a strict document would be refused, and that need no program.
+    pub(crate) mismatches: Vec<String>,
 }
 
 impl RouteTable {
@@ -92,11 +96,11 @@ impl RouteTable {
         }
         let issuers = syntax.jwt.iter().map(|(name, jwt)| Ok((name.clone(), Arc::new(issuer(name, jwt)?))));
         let issuers: Issuers = issuers.collect::<Checked<_>>()?;
-        let (mut routes, mut callees) = (Vec::<ProxyRoute>::new(), Vec::new());
+        let (mut routes, mut callees, mut mismatches) = (Vec::<ProxyRoute>::new(), Vec::new(), Vec::new());
         let has_caller =
             syntax.route.iter().any(|it| uses_caller(&it.get_ref().clone().or(syntax.defaults.clone())));
         for written in &syntax.route {
-            let route = ProxyRoute::read(written, &syntax.defaults, &issuers)?;
+            let route = ProxyRoute::read(written, syntax, &issuers)?;
             let is_verified = has_caller || matches!(route.authentication, Authentication::Login);
             let hides_caller = is_verified && route.matcher.path.part("caller").is_some();
             absent(
@@ -104,6 +108,10 @@ impl RouteTable {
                 "the path's {caller} would hide the verified caller: rename it",
             )?;
             check_place(&route, &routes).map_err(|reason| Mistake::at(written, reason))?;
+            match route.targets.iter().try_for_each(|to| route.check_users_differ(to, &routes)) {
+                Err(mistake) if route.is_strict => return Err(mistake),
+                checked => mismatches.extend(checked.err().map(|it| it.reason)),
+            }
             let called = route.targets.iter().filter(|it| {
                 !matches!(
                     it.target,
@@ -129,11 +137,14 @@ impl RouteTable {
             logs_unrouted: syntax.defaults.access_log == Some(true),
             issuers: issuers.into_values().collect(),
             new_key: first_new_key(syntax),
+            newest_key: first_newest_key(syntax),
+            mismatches,
             ..Self::of(routes)
         })
     }
 
-    fn of(routes: Vec<ProxyRoute>) -> Self {
+    fn of(mut routes: Vec<ProxyRoute>) -> Self {
+        ProxyRoute::share_separators(&mut routes);
         let uses_login = routes.iter().any(|route| {
             matches!(route.authentication, Authentication::Login)
                 || route.targets.iter().any(|it| matches!(it.target, RouteTarget::SignIn))
@@ -145,6 +156,8 @@ impl RouteTable {
             logs_unrouted: false,
             issuers: Vec::new(),
             new_key: None,
+            newest_key: None,
+            mismatches: Vec::new(),
         }
     }
 }

@@ -11,6 +11,7 @@ use toml::Spanned;
 use crate::document::addresses::{addresses, is_plain};
 use crate::document::answer::FixedAnswer;
 use crate::document::error::{Checked, Mistake, absent, read};
+use crate::document::file_target::FileTarget;
 use crate::document::live_keys::{LiveMode, carries_reads};
 use crate::document::mesh_names::check_service_name;
 use crate::document::run_scope::RunScope;
@@ -32,8 +33,7 @@ pub(crate) enum RouteTarget {
     LiveReads,
     Index(IndexTarget),
     Answer(FixedAnswer),
-    /// The name of one of the program's static files.
-    File(Template),
+    File(FileTarget),
     SignIn,
 }
 
@@ -125,6 +125,7 @@ impl RouteTarget {
             absent(syntax.wait.as_ref(), "wait needs a workflow")?;
             absent(syntax.per_caller.as_ref().or(syntax.exact_run.as_ref()), "this key needs a workflow")?;
         }
+        absent(syntax.fallback.as_ref().filter(|_| syntax.file.is_none()), "fallback needs file")?;
         if carries_reads(syntax)? {
             return refuse_call_keys(syntax, "this key does not apply to live_reads")
                 .map(|()| Self::LiveReads);
@@ -147,9 +148,7 @@ impl RouteTarget {
                 &syntax.openapi,
                 is_call || is_answer,
             ) {
-                (Some(name), None, None, false) => {
-                    read(name, |it| Template::parse(it, scope)).map(Self::File)
-                }
+                (Some(name), None, None, false) => FileTarget::read(name, syntax, scope).map(Self::File),
                 (None, Some(true), None, false) => Ok(Self::SignIn),
                 (None, None, Some(title), false) => label(title).map(Self::OpenApi),
                 _ => Err(Mistake::at(target, rule)),
@@ -222,7 +221,10 @@ fn index(syntax: &TargetSyntax, kind: &Text, name: &Text, scope: TemplateScope<'
     refuse_call_keys(syntax, reason)?;
     absent(syntax.id.as_ref().or(syntax.workflow.as_ref()), reason)?;
     let parts = syntax.prefix.iter().flat_map(Spanned::get_ref);
-    let prefix = parts.map(|part| read(part, |text| Template::parse(text, scope))).collect::<Checked<_>>()?;
+    let prefix: Vec<_> =
+        parts.map(|part| read(part, |text| Template::parse(text, scope))).collect::<Checked<_>>()?;
+    let has_gap = prefix.iter().rev().skip(1).any(|it| it.optional_parameter().is_some());
+    absent(syntax.prefix.as_ref().filter(|_| has_gap), "only the last part of a prefix can be optional")?;
     Ok(IndexTarget { kind: label(kind)?, name: label(name)?, prefix })
 }
 

@@ -16,7 +16,7 @@ use crate::message::path::normalise_path;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 #[derive(Debug)]
-pub(crate) struct Template(Vec<Piece>);
+pub(crate) struct Template(pub(super) Vec<Piece>);
 
 /// The variables that the templates of one route may use.
 #[derive(Clone, Copy)]
@@ -35,16 +35,18 @@ pub(crate) struct Variables<'a> {
 }
 
 #[derive(Debug)]
-enum Piece {
+pub(super) enum Piece {
     Text(String),
     /// With its name as written.
     Variable(String, Variable),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Variable {
     Path(PathPart),
     Query(String),
+    /// Empty if the request lacks it.
+    OptionalQuery(String),
     Header(HeaderName),
     Claim(String),
     /// Empty if the token lacks it.
@@ -103,32 +105,33 @@ impl Template {
     }
 
     /// The text, if it has no variable.
-    pub(super) fn constant(&self) -> Option<String> {
+    pub(crate) fn constant(&self) -> Option<String> {
         self.0.iter().all(|piece| matches!(piece, Piece::Text(_))).then(|| self.sample())
     }
 
     /// Whether a value comes from the client's token.
     pub(crate) fn uses_identity(&self) -> bool {
-        self.0.iter().any(|piece| {
-            matches!(
-                piece,
-                Piece::Variable(
-                    _,
-                    Variable::Client | Variable::Caller | Variable::Claim(_) | Variable::OptionalClaim(_)
-                )
-            )
-        })
+        self.variables().any(Variable::is_of_token)
     }
 
-    /// Whether it is nothing but an optional claim.
+    /// Whether it is nothing but an optional claim or parameter.
     pub(super) fn is_optional(&self) -> bool {
-        matches!(self.0[..], [Piece::Variable(_, Variable::OptionalClaim(_))])
+        matches!(self.0[..], [Piece::Variable(_, Variable::OptionalClaim(_) | Variable::OptionalQuery(_))])
+    }
+
+    /// The name in a template that is nothing but `{query.NAME?}`.
+    pub(super) fn optional_parameter(&self) -> Option<&str> {
+        if let [Piece::Variable(_, Variable::OptionalQuery(name))] = &self.0[..] { Some(name) } else { None }
+    }
+
+    /// Whether it is such a template, and the request lacks the parameter.
+    pub(crate) fn is_left_out(&self, variables: Variables<'_>) -> bool {
+        self.optional_parameter().is_some_and(|name| matches!(variables.parameter(name), Ok(None)))
     }
 
     pub(super) fn uses_query_or_header(&self) -> bool {
-        self.0
-            .iter()
-            .any(|piece| matches!(piece, Piece::Variable(_, Variable::Query(_) | Variable::Header(_))))
+        self.variables()
+            .any(|it| matches!(it, Variable::Query(_) | Variable::OptionalQuery(_) | Variable::Header(_)))
     }
 
     pub(crate) fn uses_address(&self) -> bool {
@@ -145,14 +148,7 @@ impl Template {
 
     /// The text with decoded values.
     pub(crate) fn text<'a>(&'a self, variables: Variables<'a>) -> Result<Cow<'a, str>, ProxyError> {
-        let mut text = Cow::Borrowed("");
-        for piece in &self.0 {
-            text += match piece {
-                Piece::Text(text) => Cow::Borrowed(text.as_str()),
-                Piece::Variable(name, variable) => variable.value(name, variables)?,
-            };
-        }
-        Ok(text)
+        Piece::joined(&self.0, variables)
     }
 
     /// The path with encoded values. Only `{*rest}` can add segments, and no value can remove one.
@@ -202,6 +198,22 @@ impl Template {
     }
 }
 
+impl Piece {
+    pub(super) fn joined<'a>(
+        pieces: &'a [Self],
+        variables: Variables<'a>,
+    ) -> Result<Cow<'a, str>, ProxyError> {
+        let mut text = Cow::Borrowed("");
+        for piece in pieces {
+            text += match piece {
+                Self::Text(text) => Cow::Borrowed(text.as_str()),
+                Self::Variable(name, variable) => variable.value(name, variables)?,
+            };
+        }
+        Ok(text)
+    }
+}
+
 impl<'a> Variables<'a> {
     /// A parameter that the request's query may have.
     pub(crate) fn parameter(self, name: &str) -> Result<Option<Cow<'a, str>>, ProxyError> {
@@ -214,6 +226,10 @@ impl<'a> Variables<'a> {
 }
 
 impl Variable {
+    pub(super) const fn is_of_token(&self) -> bool {
+        matches!(self, Self::Client | Self::Caller | Self::Claim(_) | Self::OptionalClaim(_))
+    }
+
     fn parse(name: &str, scope: TemplateScope<'_>) -> Result<Self, String> {
         if name.contains(':') && !name.starts_with("claim.") {
             return Err(format!(
@@ -221,7 +237,10 @@ impl Variable {
             ));
         }
         match name.split_once('.').filter(|(_, key)| !key.is_empty()) {
-            Some(("query", key)) => Ok(Self::Query(key.to_owned())),
+            Some(("query", key)) => Ok(match key.strip_suffix('?') {
+                Some(key) => Self::OptionalQuery(key.to_owned()),
+                None => Self::Query(key.to_owned()),
+            }),
             Some(("header", key)) => {
                 key.parse().map(Self::Header).map_err(|_| format!("{key:?} is no header"))
             }
@@ -247,13 +266,14 @@ impl Variable {
         }
     }
 
-    fn value<'a>(&self, name: &str, variables: Variables<'a>) -> Result<Cow<'a, str>, ProxyError> {
+    pub(super) fn value<'a>(&self, name: &str, variables: Variables<'a>) -> Result<Cow<'a, str>, ProxyError> {
         let Variables { head, identity, address } = variables;
         let value = match self {
             Self::Path(part) => {
                 percent_decode_str(part.of(head.uri.path())).decode_utf8().map_err(|_| NO_TEXT)
             }
             Self::Query(key) => query_value(head.uri.query().unwrap_or_default(), key),
+            Self::OptionalQuery(key) => Ok(variables.parameter(key)?.unwrap_or_default()),
             Self::Header(header) => only(head.headers.get_all(header).iter())
                 .and_then(|value| str::from_utf8(value.as_bytes()).map(Cow::Borrowed).map_err(|_| NO_TEXT)),
             Self::Claim(claim) => identity.and_then(|identity| identity.claims.text(claim)).ok_or(MISSING),

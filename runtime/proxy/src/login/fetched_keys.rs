@@ -14,13 +14,16 @@ use synod_gateway::token_hash;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::login::jwt_keys::JwtKey;
+use crate::login::jwt_keys::{JwtKey, KeyHash};
 
 const SET_BYTES_MAX: usize = 256 << 10;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Minimum time between two fetches, so that made-up tokens cannot flood the issuer. A failed fetch is repeated after it.
+/// Minimum time between two fetches, so that made-up tokens cannot flood the issuer.
 const PAUSE: Duration = Duration::from_secs(2);
+/// The time between failed fetches doubles up to so many pauses. After a 429 it is that long at once.
+const PAUSES_MAX: u32 = 15;
+const THROTTLED: &str = "the answer is HTTP 429 Too Many Requests";
 /// Failed fetches in a row that are a problem although the node has keys.
 const FAILURES_REPORTED: u32 = 3;
 
@@ -64,6 +67,13 @@ impl FetchedKeys {
         self.once(|state| state.failure.is_some() || state.fetched >= Some(now)).await
     }
 
+    /// Completes when the issuer's set lacks this key.
+    pub(super) async fn withdrawn(&self, hash: KeyHash) {
+        let has_key =
+            |state: &State| state.keys.as_deref().unwrap_or_default().iter().any(|it| it.hash == hash);
+        drop(self.state.subscribe().wait_for(|state| !has_key(state)).await);
+    }
+
     async fn once(&self, is_ready: impl Fn(&State) -> bool) -> Option<Arc<[JwtKey]>> {
         if !is_ready(&self.state.borrow()) {
             drop(timeout(FETCH_TIMEOUT + PAUSE, self.state.subscribe().wait_for(is_ready)).await);
@@ -74,6 +84,9 @@ impl FetchedKeys {
     /// The rest of a sentence for the operator.
     pub(super) fn problem(&self) -> Option<String> {
         let State { keys, failure, .. } = &*self.state.borrow();
+        if failure.is_none() && keys.as_ref()?.is_empty() {
+            return Some("so this node refuses its tokens: the set has no supported public key".to_owned());
+        }
         let (reason, _) =
             failure.as_ref().filter(|(_, count)| keys.is_none() || *count >= FAILURES_REPORTED)?;
         let effect = if keys.is_some() { "uses the last good keys" } else { "answers its tokens with 503" };
@@ -87,7 +100,13 @@ impl FetchedKeys {
             let (started, period) = (Instant::now(), *interval.borrow_and_update());
             let text = self.update(&env, started).await;
             let pause = period.min(PAUSE);
-            let rest = if text.is_some() { period - pause } else { Duration::ZERO };
+            let (has_failed, delay) = match &self.state.borrow().failure {
+                None => (false, period),
+                Some((reason, _)) if reason == THROTTLED => (true, pause * PAUSES_MAX),
+                Some((_, count)) => {
+                    (true, period.min(pause * 2_u32.saturating_pow(count - 1).min(PAUSES_MAX)))
+                }
+            };
             if let Some(text) = text.filter(|text| *text != saved)
                 && self.save(&env, text.clone()).await
             {
@@ -97,15 +116,15 @@ impl FetchedKeys {
             tokio::select! {
                 biased;
                 changed = interval.changed() => if changed.is_err() { return },
-                _ = wanted.wait_for(|wanted| *wanted > started) => {}
-                () = sleep(rest) => {}
+                _ = wanted.wait_for(|wanted| *wanted > started), if !has_failed => {}
+                () = sleep(delay - pause) => {}
             }
         }
     }
 
     /// Returns the text of a good set. Saved keys count only after a failure, because the issuer may have withdrawn them.
     async fn update(&self, env: &Env, started: Instant) -> Option<String> {
-        let reason = match self.download().await.and_then(|text| Ok((JwtKey::of_set(&text)?, text))) {
+        let reason = match self.download().await.and_then(|text| Ok((JwtKey::of_fetched_set(&text)?, text))) {
             Ok((keys, text)) => {
                 self.state.send_replace(State {
                     keys: Some(keys.into()),
@@ -139,6 +158,7 @@ impl FetchedKeys {
                 .to_string()
                 .replace("tls.authority", "jwks_authority")
                 .replace("tls.name", "jwks_url")),
+            Ok((status, _)) if status == 429 => Err(THROTTLED.to_owned()),
             Ok((status, _)) if status != 200 => Err(format!("the answer is HTTP {status}")),
             Ok((_, body)) if body.len() > SET_BYTES_MAX => {
                 Err(format!("the answer has more than {SET_BYTES_MAX} bytes"))
@@ -165,7 +185,7 @@ impl FetchedKeys {
     async fn load(&self, env: &Env) -> Option<Arc<[JwtKey]>> {
         let path = self.path();
         let page = env.on_disk("jwks", move |disk| read_page(disk, &path, SET_BYTES_MAX)).await.ok()???;
-        JwtKey::of_set(str::from_utf8(&page).ok()?).ok().map(Arc::from)
+        JwtKey::of_fetched_set(str::from_utf8(&page).ok()?).ok().map(Arc::from)
     }
 
     fn path(&self) -> PathBuf {

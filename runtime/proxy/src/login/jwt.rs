@@ -1,6 +1,7 @@
 //! Verifies JSON Web Tokens (RFC 7519). The key decides which algorithms are valid, never the token (RFC 8725 §3.1).
 
 use std::fmt;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -11,10 +12,13 @@ use parking_lot::Mutex;
 use crate::login::claims::Claims;
 use crate::login::cookie::TokenCookie;
 use crate::login::fetched_keys::{FetchedKeys, KeySource};
-use crate::login::jwt_keys::JwtKey;
+use crate::login::jwt_keys::{JwtKey, KEYS_MAX, KeyHash};
 use crate::login::ring_provider;
 
 const DEFAULT_LEEWAY: Duration = Duration::from_secs(30);
+/// Words in the `typ` of a JWT that is no login.
+const OTHER_PURPOSES: &str =
+    "logout secevent dpop refresh rt reset introspection req statement statuslist kb sd vc vp";
 const BAD_SIGNATURE: &str = "no key of the issuer has signed it";
 
 /// One table `[jwt.NAME]`.
@@ -67,12 +71,15 @@ impl JwtIssuer {
         Self { label: format!("jwt.{name}"), issuer: issuer.to_owned(), cookie, keys, validation }
     }
 
-    /// The claims of a valid token. It waits only if the token's key has to be fetched.
-    pub(crate) async fn verify(&self, token: &str) -> Result<Claims, JwtRefusal> {
+    /// The claims of a valid token, and the key that has signed it. It waits only if the token's key has to be fetched.
+    pub(crate) async fn verify(&self, token: &str) -> Result<(Claims, KeyHash), JwtRefusal> {
         let header = decode_header(token).map_err(|_| JwtRefusal::Invalid("it is no signed JWT"))?;
         // RFC 7515 §4.1.11.
         if header.crit.is_some() {
             return Err(JwtRefusal::Invalid("it has critical extensions"));
+        }
+        if header.typ.as_deref().is_some_and(has_other_purpose) {
+            return Err(JwtRefusal::Invalid("its typ is not that of an access or ID token"));
         }
         let verified = match &self.keys {
             IssuerKeys::Written(keys) => self.verify_with(keys, &header, token),
@@ -99,19 +106,40 @@ impl JwtIssuer {
         end.saturating_sub(UNIX_EPOCH.elapsed().unwrap_or_default())
     }
 
-    /// Why its keys may be outdated.
-    pub(crate) fn problem(&self) -> Option<String> {
-        let IssuerKeys::Fetched { keys, .. } = &self.keys else { return None };
-        Some(format!("cannot fetch the jwks_url of [{}], {}", self.label, keys.lock().as_ref()?.problem()?))
+    /// Completes when a fetch shows that the issuer has withdrawn this key.
+    pub(crate) async fn withdrawn(&self, key: KeyHash) {
+        match self.fetched() {
+            Some(keys) => keys.withdrawn(key).await,
+            None => pending().await,
+        }
     }
 
-    fn verify_with(&self, keys: &[JwtKey], header: &Header, token: &str) -> Result<Claims, &'static str> {
+    /// Why its keys may be outdated.
+    pub(crate) fn problem(&self) -> Option<String> {
+        Some(format!(
+            "cannot fetch keys from the jwks_url of [{}], {}",
+            self.label,
+            self.fetched()?.problem()?
+        ))
+    }
+
+    fn fetched(&self) -> Option<Arc<FetchedKeys>> {
+        let IssuerKeys::Fetched { keys, .. } = &self.keys else { return None };
+        keys.lock().clone()
+    }
+
+    fn verify_with(
+        &self,
+        keys: &[JwtKey],
+        header: &Header,
+        token: &str,
+    ) -> Result<(Claims, KeyHash), &'static str> {
         ring_provider::install();
         let mut validation = self.validation.clone();
-        for key in keys.iter().filter(|key| is_named(key, header)) {
+        for key in keys.iter().filter(|key| is_named(key, header)).take(KEYS_MAX) {
             validation.algorithms.clone_from(&key.algorithms);
             let error = match decode(token, &key.key, &validation) {
-                Ok(data) => return Ok(data.claims),
+                Ok(data) => return Ok((data.claims, key.hash)),
                 Err(error) => error,
             };
             return Err(match error.kind() {
@@ -126,6 +154,12 @@ impl JwtIssuer {
         }
         Err(BAD_SIGNATURE)
     }
+}
+
+/// An issuer signs other tokens with the same keys, such as `logout+jwt` (RFC 8725 §3.11). Its logins may have any `typ` of its own.
+fn has_other_purpose(typ: &str) -> bool {
+    let typ = typ.to_ascii_lowercase();
+    typ.split(['/', '+', '-', '_', '.']).any(|word| OTHER_PURPOSES.split(' ').any(|it| it == word))
 }
 
 fn is_named(key: &JwtKey, header: &Header) -> bool {

@@ -4,8 +4,10 @@ use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind};
 use serde::Deserialize;
 use serde_json::Value;
+use synod::address::stable_hash;
 
-const KEYS_MAX: usize = 64;
+/// Maximum number of keys in a written set, and of those that are tried for one token.
+pub(super) const KEYS_MAX: usize = 64;
 /// RFC 7518 §3.2.
 const SECRET_BYTES_MIN: usize = 32;
 const RSA_BYTES_MIN: usize = 256;
@@ -23,7 +25,12 @@ pub(crate) struct JwtKey {
     pub(super) id: Option<String>,
     pub(super) key: DecodingKey,
     pub(super) algorithms: Vec<Algorithm>,
+    pub(super) hash: KeyHash,
 }
+
+/// A hash of a public key. Unlike its id, it differs from that of its successor.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct KeyHash(u64);
 
 #[derive(Deserialize)]
 struct KeySet {
@@ -33,14 +40,13 @@ struct KeySet {
 impl JwtKey {
     /// The keys of a JSON Web Key Set that can verify a token. Others are skipped (RFC 7517 §5), unless they are private.
     pub(crate) fn of_set(text: &str) -> Result<Vec<Self>, String> {
-        let set: KeySet =
-            serde_json::from_str(text).map_err(|error| format!("jwks is no key set: {error}"))?;
-        let signing = set.keys.iter().zip(1..).filter(|(key, _)| key["use"] != "enc");
+        let set = keys_in(text)?;
+        let signing = set.iter().zip(1..).filter(|(key, _)| is_for_signatures(key));
         let (mut keys, mut first_fault) = (Vec::new(), None);
         for (written, number) in signing {
             match Self::of_jwk(written).map_err(|fault| format!("key {number} of jwks {fault}")) {
                 Ok(key) => keys.push(key),
-                Err(fault) if written.get("d").is_some() => return Err(fault),
+                Err(fault) if !written["d"].is_null() => return Err(fault),
                 Err(fault) => first_fault = first_fault.or(Some(fault)),
             }
         }
@@ -51,6 +57,12 @@ impl JwtKey {
             return Err(format!("jwks needs 1 to {KEYS_MAX} keys for signatures"));
         }
         Ok(keys)
+    }
+
+    /// The same for a fetched set, which may have none. Refusing it for one bad key would keep withdrawn keys in force.
+    pub(super) fn of_fetched_set(text: &str) -> Result<Vec<Self>, String> {
+        let set = keys_in(text)?;
+        Ok(set.iter().filter(|key| is_for_signatures(key)).filter_map(|key| Self::of_jwk(key).ok()).collect())
     }
 
     pub(crate) fn of_pem(text: &str) -> Result<Self, String> {
@@ -70,11 +82,11 @@ impl JwtKey {
         let key =
             DecodingKey::from_secret(secret.as_bytes()).ok().filter(|_| secret.len() >= SECRET_BYTES_MIN);
         let key = key.ok_or_else(|| format!("a secret has at least {SECRET_BYTES_MIN} bytes"))?;
-        Ok(Self { id: None, key, algorithms: vec![Algorithm::HS256] })
+        Ok(Self { id: None, key, algorithms: vec![Algorithm::HS256], hash: KeyHash(0) })
     }
 
     fn of_jwk(written: &Value) -> Result<Self, String> {
-        if written.get("d").is_some() {
+        if !written["d"].is_null() {
             return Err("is private: give only its public part".to_owned());
         }
         let jwk = Jwk::deserialize(written).ok();
@@ -91,18 +103,27 @@ impl JwtKey {
     }
 
     fn of_public(key: DecodingKey) -> Option<Self> {
-        let bytes = match key.kind() {
-            DecodingKeyKind::SecretOrDer(bytes) | DecodingKeyKind::RsaModulusExponent { n: bytes, .. } => {
-                bytes.len()
-            }
-        };
-        let algorithms = match (key.family(), bytes) {
+        let (DecodingKeyKind::SecretOrDer(bytes) | DecodingKeyKind::RsaModulusExponent { n: bytes, .. }) =
+            key.kind();
+        let algorithms = match (key.family(), bytes.len()) {
             (AlgorithmFamily::Rsa, RSA_BYTES_MIN..) => RSA_ALGORITHMS.to_vec(),
             (AlgorithmFamily::Ec, 65) => vec![Algorithm::ES256],
             (AlgorithmFamily::Ec, 97) => vec![Algorithm::ES384],
             (AlgorithmFamily::Ed, 32) => vec![Algorithm::EdDSA],
             _ => return None,
         };
-        Some(Self { id: None, key, algorithms })
+        Some(Self { id: None, hash: KeyHash(stable_hash(bytes)), key, algorithms })
     }
+}
+
+fn keys_in(text: &str) -> Result<Vec<Value>, String> {
+    serde_json::from_str(text)
+        .map(|set: KeySet| set.keys)
+        .map_err(|error| format!("jwks is no key set: {error}"))
+}
+
+/// RFC 7517 §4.2 and §4.3. A public key may have the `key_ops` of its private one.
+fn is_for_signatures(key: &Value) -> bool {
+    let operations = key["key_ops"].as_array().filter(|all| !all.is_empty());
+    key["use"] != "enc" && operations.is_none_or(|all| all.iter().any(|it| it == "verify" || it == "sign"))
 }

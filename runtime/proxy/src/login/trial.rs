@@ -26,9 +26,7 @@ pub(crate) struct TrialIssuer {
 impl TrialIssuer {
     /// Reads the cluster's key, or makes it. That needs a majority.
     pub(crate) async fn open(node: &Node) -> Result<Self, Box<dyn std::error::Error>> {
-        let random =
-            generate::<[u8; 32]>(&SystemRandom::new()).map_err(|_| "the system has no random numbers")?;
-        let (new, rows) = (URL_SAFE_NO_PAD.encode(random.expose()), node.rows::<String>("synod-login")?);
+        let (new, rows) = (random_secret()?, node.rows::<String>("synod-login")?);
         let secret = rows.update("trial-key", |old| old.or_else(|| Some(new.clone()))).await?.unwrap_or(new);
         let keys = IssuerKeys::Written(vec![JwtKey::of_secret(&secret)?]);
         let cookie = TokenCookie { name: TRIAL_COOKIE.to_owned(), origins: Vec::new() };
@@ -43,4 +41,10 @@ impl TrialIssuer {
             [json!({ "alg": "HS256" }), claims].map(|it| URL_SAFE_NO_PAD.encode(it.to_string())).join(".");
         format!("{signed}.{}", URL_SAFE_NO_PAD.encode(hmac::sign(&self.key, signed.as_bytes())))
     }
+}
+
+pub(crate) fn random_secret() -> Result<String, &'static str> {
+    let random =
+        generate::<[u8; 32]>(&SystemRandom::new()).map_err(|_| "the system has no random numbers")?;
+    Ok(URL_SAFE_NO_PAD.encode(random.expose()))
 }

@@ -82,6 +82,10 @@ impl ProxyError {
         let mut response = Response::new(B::from(self.json()));
         *response.status_mut() = self.status;
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        if matches!(self.status.as_u16(), 401 | 403 | 429) {
+            // A call of gRPC needs the reason in a header.
+            response.extensions_mut().insert(self.clone());
+        }
         if let Some(wait) = self.retry_after {
             let seconds = wait.as_secs().saturating_add(u64::from(wait.subsec_nanos() > 0));
             response.headers_mut().insert(RETRY_AFTER, seconds.max(1).into());

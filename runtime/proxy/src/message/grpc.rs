@@ -1,12 +1,14 @@
 //! The content type and the status of gRPC over HTTP/2. The gateway reads no message.
 
-use hyper::HeaderMap;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
+use hyper::{HeaderMap, Response, StatusCode};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 use crate::message::error::ProxyError;
 
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
+const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 
 /// The causes of a response that its instance has reset, with CANCEL or with another code.
 pub(crate) const CANCELLED: &str = "stream_cancelled";
@@ -39,4 +41,14 @@ pub(crate) fn trailers(failure: &ProxyError) -> HeaderMap {
         _ => (14, "the connection to the instance was lost"),
     };
     HeaderMap::from_iter([(STATUS, status.into()), (MESSAGE, HeaderValue::from_static(message))])
+}
+
+/// Turns the gateway's own 401, 403 or 429 into the status that a client would derive from it, with its reason.
+pub(crate) fn explain_refusal<B: Default>(response: &mut Response<B>) {
+    let Some(refusal) = response.extensions_mut().remove::<ProxyError>() else { return };
+    (*response.status_mut(), *response.body_mut()) = (StatusCode::OK, B::default());
+    let (headers, reason) = (response.headers_mut(), utf8_percent_encode(&refusal.message, ESCAPED));
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    headers.extend(trailers(&refusal));
+    headers.insert(MESSAGE, reason.to_string().parse().expect("it is printable ASCII"));
 }

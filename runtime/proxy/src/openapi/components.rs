@@ -3,9 +3,10 @@
 use serde_json::{Map, Value};
 use synod::address::stable_hash;
 
-/// The two tables of types in the schemas of a kind.
-pub(super) const REQUEST_TYPES: &str = "request_types";
-pub(super) const ANSWER_TYPES: &str = "answer_types";
+use crate::document::signature::ANSWER_TYPES;
+
+/// Begins each reference.
+pub(super) const COMPONENTS: &str = "#/components/schemas/";
 
 pub(super) struct ComponentSchemas {
     pub(super) schemas: Map<String, Value>,
@@ -48,12 +49,12 @@ impl ComponentSchemas {
                 self.names.insert(own.clone(), name.as_str().into());
                 pending.push((name, key.clone()));
             }
-            *key = format!("#/components/schemas/{}", self.names[&own].as_str().unwrap_or_default());
+            *key = format!("{COMPONENTS}{}", self.names[&own].as_str().unwrap_or_default());
         });
         schema
     }
 
-    fn reserve(&mut self, wanted: &str) -> String {
+    pub(super) fn reserve(&mut self, wanted: &str) -> String {
         let (mut name, mut number) = (wanted.to_owned(), 1);
         while self.schemas.contains_key(&name) {
             number += 1;

@@ -7,17 +7,18 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Response, StatusCode};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use synod::address::stable_hash;
 use tokio::time::Instant;
 
 use crate::auth::node_login::NodeLogin;
 use crate::document::route::ProxyRoute;
-use crate::document::target::{EntityTarget, IndexTarget, RouteTarget};
+use crate::document::target::RouteTarget;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
 use crate::openapi::components::ComponentSchemas;
 use crate::openapi::operation::OperationWriter;
+use crate::openapi::shapes::simplify;
 use crate::targets::clients::RouteCall;
 
 /// The parts that the gateway itself adds to requests and answers.
@@ -53,12 +54,8 @@ pub(crate) async fn serve(
 
 /// A document without the routes of a kind that is down would look complete, so there is none then.
 async fn schemas_of(call: RouteCall<'_>, route: &ProxyRoute) -> Result<Arc<Value>, ProxyError> {
-    let (RouteTarget::Entity(EntityTarget { kind, .. }) | RouteTarget::Index(IndexTarget { kind, .. })) =
-        main_target(route)
-    else {
-        return Ok(Arc::default());
-    };
-    call.node.reach_pools().json_schemas(kind).await.ok_or_else(|| {
+    let Some(kind) = main_target(route).kind() else { return Ok(Arc::default()) };
+    call.node.reach_pools().json_schemas_in(kind, route.json_form()).await.ok_or_else(|| {
         let message = format_args!(
             "no host has described the kind {kind}: they are down, or of version 0.2.0 or earlier"
         );
@@ -100,10 +97,12 @@ fn document(title: &str, routes: &[&ProxyRoute], kinds: &[Arc<Value>], login_coo
     }
     left_out.dedup();
     if !left_out.is_empty() {
-        let reason = "These routes are left out, because the hosts describe no such target, or an earlier route has their path and method";
+        let reason = "These routes are left out, because they do not fit the program, or an earlier route has their path and method";
         document["info"]["description"] = format!("{reason}: {}.", left_out.join(", ")).into();
     }
-    document["components"]["schemas"] = components.schemas.into();
+    document["components"]["schemas"] = components.into_shaped().into();
+    simplify(&mut document);
+    document["servers"] = json!([{ "url": "/" }]);
     document["components"]["securitySchemes"] = schemes.into();
     document["info"]["version"] = format!("{:016x}", stable_hash(document.to_string().as_bytes())).into();
     document["info"]["title"] = title.into();
@@ -118,25 +117,9 @@ fn main_target(route: &ProxyRoute) -> &RouteTarget {
 
 /// None for a target without types. A route that takes all methods shows the usual ones.
 fn methods_of(route: &ProxyRoute) -> Vec<Method> {
-    let usual = match main_target(route) {
-        RouteTarget::Entity(EntityTarget { workflow: Some(rule), .. }) if rule.signal.is_none() => {
-            vec![Method::GET, Method::PUT, Method::DELETE]
-        }
-        RouteTarget::Index(_)
-        | RouteTarget::LiveReads
-        | RouteTarget::Entity(EntityTarget { live: Some(_), .. }) => vec![Method::GET],
-        RouteTarget::Entity(_) => vec![Method::POST],
-        RouteTarget::Http(_)
-        | RouteTarget::Actor(_)
-        | RouteTarget::Answer(_)
-        | RouteTarget::File(_)
-        | RouteTarget::SignIn
-        | RouteTarget::OpenApi(_) => {
-            return Vec::new();
-        }
-    };
-    let listed = &route.matcher.methods;
-    if listed.is_empty() { usual } else { METHODS.into_iter().filter(|it| listed.contains(it)).collect() }
+    let (usual, listed) = (main_target(route).usual_methods(), &route.matcher.methods);
+    let shown = if listed.is_empty() || usual.is_empty() { usual } else { listed };
+    METHODS.into_iter().filter(|it| shown.contains(it)).collect()
 }
 
 /// Whether no request with this method gets past an earlier route.

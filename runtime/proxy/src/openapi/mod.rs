@@ -4,3 +4,4 @@ mod components;
 pub(crate) mod document;
 mod operation;
 mod parameters;
+mod shapes;

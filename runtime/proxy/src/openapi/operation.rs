@@ -1,4 +1,4 @@
-//! One operation: the body, answers and security of a route for one method. It mirrors what `targets` does.
+//! One operation: the body, answers and security of a route for one method. It follows the target's signature.
 
 use hyper::Method;
 use serde_json::{Map, Value, json};
@@ -6,13 +6,14 @@ use serde_json::{Map, Value, json};
 use crate::auth::identity::Authentication;
 use crate::document::live_keys::LiveMode;
 use crate::document::route::ProxyRoute;
-use crate::document::target::{Argument, EntityTarget, IndexTarget, MessageRule, RouteTarget, WorkflowRule};
-use crate::openapi::components::{ANSWER_TYPES, ComponentSchemas, REQUEST_TYPES};
+use crate::document::signature::{
+    ANSWER_TYPES, CallSignature, EntityAction, REQUEST_TYPES, alternatives, resolved,
+};
+use crate::document::target::{EntityTarget, IndexTarget, MessageRule, RouteTarget, WorkflowRule};
+use crate::openapi::components::ComponentSchemas;
 use crate::openapi::parameters::ParameterList;
 
 const JSON: &str = "application/json";
-/// Maximum number of alternatives in which a `Result` is looked for.
-const ALTERNATIVES_MAX: usize = 1_000;
 
 pub(super) struct OperationWriter<'a> {
     route: &'a ProxyRoute,
@@ -42,11 +43,11 @@ impl<'a> OperationWriter<'a> {
         }
     }
 
-    /// `None` if the kind lacks the target.
+    /// `None` if the target does not fit its kind.
     pub(super) fn write(mut self, target: &RouteTarget, method: &Method) -> Option<Value> {
         self.error("400", "The request is malformed, and had no effect.");
         self.error("default", "The request failed. Its outcome says whether it may have had an effect.");
-        if self.route.rate_limit.is_some() {
+        if self.route.is_limited() {
             self.error("429", "The client has reached its rate limit. Retry-After says how long to wait.");
         }
         if let RouteTarget::Entity(entity) = target {
@@ -63,60 +64,37 @@ impl<'a> OperationWriter<'a> {
     }
 
     fn entity(&mut self, target: &EntityTarget, method: &Method) -> Option<()> {
-        let call = self.kind["calls"].get(&target.message.id)?;
-        let is_signal = target.workflow.as_ref().is_some_and(|it| it.signal.is_some());
-        // Only the running workflow knows the type of a signal.
-        let mut request = call["request"].as_object().filter(|_| !is_signal).cloned().unwrap_or_default();
-        if let Some(Value::String(doc)) = request.remove("description") {
+        let CallSignature { call, mut body, parameters } = target.signature(self.kind).ok()?;
+        if let Some(Value::String(doc)) = body.as_object_mut()?.remove("description") {
             self.operation["summary"] =
                 doc.split("\n\n").next().unwrap_or_default().replace('\n', " ").into();
             self.operation["description"] = doc.into();
         }
         self.operation["tags"] = json!([target.kind]);
         self.parameters.add_template(&target.id, &Value::Null);
-        let request = self.without_arguments(request.into(), &target.message);
+        for (template, schema) in parameters {
+            self.parameters
+                .add_template(template, &self.components.import(&schema, self.kind, REQUEST_TYPES));
+        }
+        let action = target.action(method);
         match &target.workflow {
-            Some(rule) => self.workflow(rule, &call["answer"], method),
+            Some(rule) => self.workflow(rule, &call["answer"], action),
             None => self.message(&target.message, &call["answer"], method),
         }
         if let Some(mode) = target.live.filter(|_| method == Method::GET) {
             self.events(mode);
         }
-        if target.workflow.is_none() || !(method.is_safe() || method == Method::DELETE) {
-            self.body(&request, &target.message, method);
+        if !matches!(action, EntityAction::ReadStatus | EntityAction::Cancel) {
+            self.body(&body, method);
         }
         Some(())
     }
 
-    /// Moves the fields that the route sets from the body to the parameters from which they come, if any.
-    fn without_arguments(&mut self, mut request: Value, rule: &MessageRule) -> Value {
-        for (name, argument) in &rule.arguments {
-            let field = remove_field(&mut request, name).unwrap_or_default();
-            let (template, written_as) = match argument {
-                Argument::Constant(_) => continue,
-                Argument::Text(template) => (template, "string"),
-                Argument::Integer(template) => (template, "integer"),
-                Argument::Number(template) => (template, "number"),
-                Argument::Boolean(template) => (template, "boolean"),
-            };
-            let types = &self.kind[REQUEST_TYPES];
-            let schema = match alternatives(&field, types)
-                .into_iter()
-                .find(|it| resolved(it, types)["type"] == written_as)
-            {
-                Some(schema) => self.components.import(schema, self.kind, REQUEST_TYPES),
-                None => json!({ "type": written_as }),
-            };
-            self.parameters.add_template(template, &schema);
-        }
-        request
-    }
-
-    fn body(&mut self, request: &Value, rule: &MessageRule, method: &Method) {
+    fn body(&mut self, request: &Value, method: &Method) {
         let is_plain = request["allOf"].is_null() && request["additionalProperties"] != true;
         let fields = request["properties"].as_object().filter(|_| is_plain);
-        // With arguments, a missing body is an empty object.
-        let is_optional = fields.is_some() && request["required"][0].is_null() && !rule.arguments.is_empty();
+        // A missing body is an empty object.
+        let is_optional = fields.is_some() && request["required"][0].is_null();
         if request["type"] == "null" || fields.is_some_and(Map::is_empty) || (is_optional && method.is_safe())
         {
             return;
@@ -133,7 +111,8 @@ impl<'a> OperationWriter<'a> {
         }
         let (types, mut values, mut errors) = (&self.kind[ANSWER_TYPES], Vec::new(), Vec::new());
         let mut is_result = false;
-        for alternative in alternatives(answer, types) {
+        let is_data = self.kind["calls"][&rule.id]["is_result"] == false;
+        for alternative in alternatives(answer, types).into_iter().filter(|_| !is_data) {
             let fields = resolved(alternative, types)["properties"].as_object().filter(|it| it.len() == 1);
             let (value, error) = (fields.and_then(|it| it.get("Ok")), fields.and_then(|it| it.get("Err")));
             is_result |= value.or(error).is_some();
@@ -163,40 +142,43 @@ impl<'a> OperationWriter<'a> {
             self.parameters.add(self.envelopes["last_event_id"].clone());
         }
         let response = &mut self.operation["responses"]["200"];
-        response["description"] = "The answer. With Accept: text/event-stream, also each later one.".into();
-        response["content"]["text/event-stream"] = self.envelopes["events"].clone();
+        response["description"] =
+            "The answer. With Accept: text/event-stream, it and each later one are the data of an event."
+                .into();
+        let of_value = response["content"].get(JSON).cloned();
+        response["content"]["text/event-stream"] = of_value.unwrap_or_else(|| json!({ "schema": {} }));
     }
 
-    fn workflow(&mut self, rule: &WorkflowRule, result: &Value, method: &Method) {
+    fn workflow(&mut self, rule: &WorkflowRule, result: &Value, action: EntityAction<'_>) {
         self.parameters.add_template(&rule.run, &Value::Null);
-        let sends = !method.is_safe() && method != Method::DELETE;
-        let starts = sends && rule.signal.is_none();
-        if method.is_safe() || (starts && !rule.wait.is_zero()) {
+        if action == EntityAction::ReadStatus || (action == EntityAction::Start && !rule.wait.is_zero()) {
             let mut status = self.envelopes["status"].clone();
             status["anyOf"][0]["properties"]["result"] = self.answer_schema(result);
             self.response("200", "The status of the workflow.", status);
         }
-        if !method.is_safe() {
+        if action != EntityAction::ReadStatus {
             self.response("202", "The request is stored.", self.envelopes["accepted"].clone());
         }
-        if sends {
-            self.error("422", "This run has other arguments, or another value for the signal.");
-        }
-        if !starts {
-            self.error("404", "The workflow never started, or its result has expired.");
-            self.operation["summary"] = match &rule.signal {
-                Some(signal) if sends => format!("Sends the signal {signal}.").into(),
-                _ if method.is_safe() => "Reads the status of the workflow.".into(),
-                _ => "Cancels the workflow.".into(),
-            };
-        }
-        if !starts && !method.is_safe() {
-            self.error("409", "The workflow has ended, or no longer waits for the signal.");
-        }
+        self.operation["summary"] = match action {
+            EntityAction::Ask | EntityAction::Start => {
+                return self.error("422", "This run has other arguments.");
+            }
+            EntityAction::ReadStatus => "Reads the status of the workflow.".into(),
+            EntityAction::Cancel => {
+                self.error("409", "The workflow has ended.");
+                "Cancels the workflow.".into()
+            }
+            EntityAction::Signal(signal) => {
+                self.error("409", "The workflow has ended, or no longer waits for the signal.");
+                self.error("422", "This run has another value for the signal.");
+                format!("Sends the signal {signal}.").into()
+            }
+        };
+        self.error("404", "The workflow never started, or its result has expired.");
     }
 
     fn index(&mut self, target: &IndexTarget) -> Option<()> {
-        let key = self.answer_schema(self.kind["indexes"].get(&target.name)?);
+        let key = self.answer_schema(target.signature(self.kind).ok()?);
         let parts = key["prefixItems"].as_array().map_or(std::slice::from_ref(&key), Vec::as_slice);
         for (position, template) in target.prefix.iter().enumerate() {
             let part = parts.get(position).filter(|it| it.get("type").or(it.get("$ref")).is_some());
@@ -217,6 +199,7 @@ impl<'a> OperationWriter<'a> {
     pub(super) fn security(&mut self, login_cookie: Option<&str>, schemes: &mut Map<String, Value>) {
         let authentication = &self.route.authentication;
         if matches!(authentication, Authentication::None) {
+            self.operation["security"] = json!([]);
             return;
         }
         let name =
@@ -249,41 +232,6 @@ impl<'a> OperationWriter<'a> {
         response["description"] = description.into();
         response["content"][JSON]["schema"] = schema;
     }
-}
-
-/// Also from the variants of a flattened enum.
-fn remove_field(schema: &mut Value, name: &str) -> Option<Value> {
-    let mut found = None;
-    for (keyword, part) in schema.as_object_mut()? {
-        match (keyword.as_str(), part) {
-            ("properties", Value::Object(fields)) => found = fields.remove(name).or(found),
-            ("required", Value::Array(names)) => names.retain(|it| it != name),
-            ("allOf" | "anyOf", Value::Array(parts)) => {
-                parts.iter_mut().for_each(|it| drop(remove_field(it, name)))
-            }
-            _ => {}
-        }
-    }
-    found
-}
-
-/// The forms that a value can have, through all nested options and enums.
-fn alternatives<'a>(schema: &'a Value, types: &'a Value) -> Vec<&'a Value> {
-    let (mut found, mut pending, mut count) = (Vec::new(), vec![schema], 0);
-    while let Some(next) = pending.pop() {
-        match resolved(next, types)["anyOf"].as_array().filter(|_| count < ALTERNATIVES_MAX) {
-            Some(parts) => {
-                count += parts.len();
-                pending.extend(parts.iter().rev());
-            }
-            None => found.push(next),
-        }
-    }
-    found
-}
-
-fn resolved<'a>(schema: &'a Value, types: &'a Value) -> &'a Value {
-    schema["$ref"].as_str().map_or(schema, |key| &types[key])
 }
 
 fn any_of(mut schemas: Vec<Value>) -> Option<Value> {

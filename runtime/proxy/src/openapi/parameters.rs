@@ -40,6 +40,8 @@ impl<'a> ParameterList<'a> {
                 )
             } else if let Variable::Query(name) = variable {
                 self.require("query", name)
+            } else if let Variable::OptionalQuery(name) = variable {
+                self.add(json!({ "name": name, "in": "query", "schema": { "type": "string" } }))
             } else if let Variable::Header(name) = variable {
                 self.require("header", name.as_str())
             } else {
@@ -62,7 +64,9 @@ impl<'a> ParameterList<'a> {
     }
 
     fn require(&mut self, place: &str, name: &str) -> &mut Value {
-        self.add(json!({ "name": name, "in": place, "required": true, "schema": { "type": "string" } }))
+        let parameter = self.add(json!({ "name": name, "in": place, "schema": { "type": "string" } }));
+        parameter["required"] = true.into();
+        parameter
     }
 }
 

@@ -20,7 +20,7 @@ use synod_discovery::registry::{Instance, Registry};
 use synod_macros::boxed;
 use tokio::time::sleep;
 
-use crate::rate_limit::buckets::{ClientKey, DueTimes, Quota};
+use crate::rate_limit::buckets::{ClientKey, DueTimes, Quota, Share};
 use crate::rate_limit::peers::{CountRequest, LimiterApi, LimiterServer, LimiterState, ReportReach};
 use crate::rate_limit::shares::Shares;
 
@@ -105,6 +105,12 @@ impl ClientLimiter {
                 state.count(now, key, quota)
             }
         }
+    }
+
+    /// The same for a limit that each node has alone, which costs no round trip.
+    pub(crate) fn acquire_here(&self, route: &str, client: &str, quota: Quota) -> Result<(), Duration> {
+        let (LimiterServer { state, clock }, key) = (&self.server, key_of(route, client, quota));
+        state.lock().counts.take(clock.now(), key, quota, Share { held: 1, total: 1 })
     }
 
     /// The nodes that share the limits, those in reach, and the clients that this one counts.

@@ -17,6 +17,7 @@ use crate::document::target::RouteTarget;
 use crate::document::template::{Template, Variables};
 use crate::message::path::normalise_path;
 use crate::message::scheme::{Scheme, X_FORWARDED_PROTO};
+use crate::routing::client_limits;
 use crate::routing::reports::{RouteExplanation, RouteList, RouteSummary, TargetSummary, WithRules};
 use crate::routing::service::in_force;
 use crate::targets::actor::registered_actors;
@@ -136,7 +137,7 @@ fn summary(route: &ProxyRoute) -> RouteSummary {
         path: route.matcher.path.text.clone(),
         headers: route.matcher.headers.iter().map(condition).collect(),
         auth: route.authentication.label().to_owned(),
-        rate_limit: route.rate_limit.as_ref().map(|limit| limit.description.clone()),
+        rate_limit: client_limits::describe(route),
         timeout_ms: route.timeout.as_millis() as u64,
         targets: route.targets.iter().map(target).collect(),
     }

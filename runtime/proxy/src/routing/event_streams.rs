@@ -3,13 +3,14 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 
-use futures_util::StreamExt;
 use futures_util::future::join_all;
+use futures_util::{FutureExt, StreamExt};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use hyper::header::{ACCEPT, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
+use synod::services::entities::LiveReadError;
 use synod_app::live::{EVENT_HEADERS, EventRead, EventStream, LAST_EVENT_ID, check_names, query_pairs};
 
 use crate::auth::identity::Authentication;
@@ -39,21 +40,30 @@ impl RouteHandler {
     }
 
     /// The stream also closes when the routes change, so that no reader keeps a right that they have withdrawn.
+    ///
+    /// `cutoffs` has that of each read, and then that of a shared connection.
     fn event_response(
         &self,
         routed: &RoutedRequest<'_>,
         head: &Parts,
-        reads: Vec<EventRead>,
+        mut reads: Vec<EventRead>,
         cutoffs: Vec<Option<Cutoff>>,
     ) -> Response<Body> {
         let id = head.headers.get("last-event-id").map(HeaderValue::as_bytes);
+        let permit = self.routing.streams.admit_share(routed.facts.client, self.routing.connections_max);
+        if permit.is_none() && routed.route.is_strict {
+            reads.iter_mut().for_each(|it| it.read = Err(LiveReadError::AboveShare.into()));
+        }
+        let count = reads.len();
         let mut events = EventStream::new(reads, id, head.uri.query().unwrap_or_default());
-        for mut cutoff in cutoffs.into_iter().flatten() {
-            events.close_at(Box::pin(poll_fn(move |context| cutoff.poll_reached(context).map(drop))));
+        for (position, cutoff) in cutoffs.into_iter().enumerate() {
+            let Some(mut cutoff) = cutoff else { continue };
+            let end = poll_fn(move |context| cutoff.poll_reached(context).map(Into::into));
+            events.fail_at((position < count).then_some(position), Box::pin(end));
         }
         let (mut tables, own) = (self.routing.tables.subscribe(), routed.table.clone());
         events.close_at(Box::pin(async move { drop(tables.wait_for(|it| !Arc::ptr_eq(it, &own)).await) }));
-        events.close_at(Box::pin(self.node.stopping()));
+        events.close_at(Box::pin(self.node.stopping().map(move |()| drop(permit))));
         let mut response =
             Response::new(Body::of_stream(StreamBody::new(events.map(|it| Ok(Frame::data(it))))));
         for (name, value) in EVENT_HEADERS {

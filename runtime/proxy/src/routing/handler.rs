@@ -23,7 +23,7 @@ use crate::auth::sign_in::{self, SIGN_IN_BYTES_MAX};
 use crate::document::cors::preflight_method;
 use crate::document::header_edits::CLIENT_HEADER;
 use crate::document::matcher::Candidate;
-use crate::document::route::{ProxyRoute, RateLimit};
+use crate::document::route::ProxyRoute;
 use crate::document::sticky::StickySession;
 use crate::document::table::RouteTable;
 use crate::document::target::RouteTarget;
@@ -32,12 +32,11 @@ use crate::message::body::Body;
 use crate::message::cutoff::Cutoff;
 use crate::message::error::ProxyError;
 use crate::message::scheme::Scheme;
-use crate::network::counted_address;
 use crate::openapi;
 use crate::routing::access_log::{RequestRecord, log_unrouted};
 use crate::routing::live_table::{LiveRoute, LiveTable};
 use crate::routing::service::Routing;
-use crate::routing::trace_headers;
+use crate::routing::{caching, client_limits, trace_headers};
 use crate::server::handler::{Handler, RequestFacts};
 use crate::targets::clients::RouteCall;
 use crate::targets::{actor, entity, file, http, index, live};
@@ -116,9 +115,11 @@ impl RouteHandler {
         };
         let variables = Variables { head: &head, identity: identity.as_ref(), address };
         routed.response_values = Some(route.response_headers.values(variables)?);
-        if let Some(limit) = &route.rate_limit {
-            Box::pin(self.count(route, limit, variables)).await?;
-        }
+        let permit = if route.is_limited() {
+            Box::pin(client_limits::admit(route, &self.routing.limiter, &routed.live.open, variables)).await?
+        } else {
+            None
+        };
         route.body_bytes_max.map_or(Ok(()), |bytes| body.limit(bytes))?;
         cutoff.iter().for_each(|cutoff| body.end_at(cutoff.clone()));
         let (first, options) = self.choose(routed, variables);
@@ -128,7 +129,7 @@ impl RouteHandler {
         let last_target = routed.target.insert(first);
         match &route.targets[first].target {
             RouteTarget::Answer(answer) => answer.response(variables),
-            RouteTarget::File(name) => file::serve(&self.node, name, variables),
+            RouteTarget::File(target) => file::serve(&self.node, &routed.table.table, target, variables),
             RouteTarget::SignIn => Box::pin(self.sign_in(head, body)).await,
             RouteTarget::Actor(target) => Box::pin(actor::ask(call, target, variables, body)).await,
             RouteTarget::Entity(target) if target.live.is_some() && live::wants_events(&head) => {
@@ -155,9 +156,9 @@ impl RouteHandler {
                     instance,
                     last_target
                 ));
-                let Some(cutoff) = cutoff else { return sent.await };
-                let mut response = Cutoff::around(Some(cutoff.clone()), sent).await?;
-                response.body_mut().end_at(cutoff);
+                let mut response = Cutoff::around(cutoff.clone(), sent).await?;
+                cutoff.into_iter().for_each(|cutoff| response.body_mut().end_at(cutoff));
+                permit.into_iter().for_each(|permit| response.body_mut().on_end(move |_| drop(permit)));
                 Ok(response)
             }
         }
@@ -178,7 +179,9 @@ impl RouteHandler {
         if let Some(line) = &mut routed.record.line {
             line.client = Some(identity.name.clone());
         }
-        access.check(&identity.claims, Variables { head, identity: Some(&identity), address })?;
+        let variables = Variables { head, identity: Some(&identity), address };
+        access.check(&identity.claims, variables)?;
+        routed.route.check_separators(variables)?;
         let cutoff = ends_with_token.then(|| identity.end(&head.method, name));
         Ok((Some(identity), cutoff))
     }
@@ -200,21 +203,6 @@ impl RouteHandler {
             Some(key) => (route.target_of_key(&key), CallOptions::new().key(&*key)),
             None => (route.target_at(self.rng.borrow_mut().next_u64()), CallOptions::new()),
         }
-    }
-
-    async fn count(
-        &self,
-        route: &ProxyRoute,
-        limit: &RateLimit,
-        variables: Variables<'_>,
-    ) -> Result<(), ProxyError> {
-        let address = counted_address(variables.address);
-        let client = limit.by.text(Variables { address, ..variables })?;
-        self.routing.limiter.acquire(&route.name, &client, limit.quota).await.map_err(|wait| {
-            let message = format_args!("this client has reached the rate limit of the route {}", route.name);
-            ProxyError::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", message)
-                .with_retry_after(Some(wait))
-        })
     }
 }
 
@@ -252,7 +240,7 @@ impl Handler for RouteHandler {
         };
         let cause = result.as_ref().err().map(|error| error.cause);
         let mut response = result.unwrap_or_else(error_response);
-        route.response_headers.apply(routed.response_values.take(), response.headers_mut());
+        caching::set_headers(route, routed.target, routed.response_values.take(), &mut response);
         routed.renew_cookie(&mut response, cause);
         if let Some(cors) = &route.cors {
             cors.add_to(origin, response.headers_mut());

@@ -2,10 +2,13 @@
 
 mod access_log;
 pub(crate) mod admin;
+mod caching;
+mod client_limits;
 mod event_streams;
 pub(crate) mod handler;
 mod live_table;
 mod metrics;
+mod program_check;
 pub(crate) mod reports;
 pub(crate) mod service;
 pub(crate) mod trace_headers;

@@ -14,12 +14,13 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use synod::Node;
 use synod::node::{Problem, Service, Serving};
-use synod_discovery::config::{ConfigCentre, DocumentError, LiveConfig};
+use synod::services::members::Cluster;
+use synod_discovery::config::{ConfigCentre, Document, DocumentError, LiveConfig};
 use synod_discovery::registry::Registry;
 use synod_discovery::upgrade;
 use synod_gateway::{HttpError, HttpResult, TokenFile};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::auth::identity::Authentication;
 use crate::auth::node_login::NodeLogin;
@@ -29,6 +30,8 @@ use crate::login::key_sets::KeySets;
 use crate::rate_limit::limiter::ClientLimiter;
 use crate::routing::live_table::{LiveTable, RouteSource};
 use crate::routing::metrics::RouteFamilies;
+use crate::routing::program_check::{self, CHECK_INTERVAL};
+use crate::server::address_limit::AddressLimit;
 
 /// How often a node without a version looks whether a document exists.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -38,9 +41,14 @@ pub(crate) struct Routing {
     pub(super) tables: watch::Sender<Arc<LiveTable>>,
     pub(super) limiter: ClientLimiter,
     pub(super) tokens: Option<TokenFile>,
+    /// The open streams of live reads. Each may hold one of `connections_max` for ever.
+    pub(super) streams: AddressLimit,
+    pub(super) connections_max: usize,
     inputs: Mutex<TableInputs>,
     registry: Registry,
     has_login: AtomicBool,
+    /// Where the routes in force do not fit the program.
+    mismatches: Mutex<Vec<String>>,
 }
 
 /// The lock around it also orders changes of the table.
@@ -60,12 +68,13 @@ struct StoredRoutes(Option<Arc<RouteTable>>);
 
 /// Gives the gateway routes that hold while the cluster has no document of routes. Call it in `App::on_start`.
 ///
-/// A node without `proxy.listen` only checks the text.
+/// A node without `proxy.listen` only checks them. Strict routes have to fit the kinds that the node hosts.
 ///
 /// # Errors
 /// [`RoutesError`]. The routes stay as they were.
 pub fn set_default_routes(node: &Node, toml: &str) -> Result<(), RoutesError> {
     let table = Arc::new(RouteTable::parse_text(toml)?);
+    program_check::at_start(node, &table).map_err(|mistake| mistake.in_text(toml))?;
     if let Some(routing) = node.service::<Routing>() {
         routing.change(|inputs| inputs.defaults = table);
     }
@@ -75,17 +84,31 @@ pub fn set_default_routes(node: &Node, toml: &str) -> Result<(), RoutesError> {
 /// Lets the routes be written through this node, and refuses a version with a mistake.
 pub(crate) async fn check_writes(node: &Node) -> Result<(), Box<dyn Error>> {
     let cluster = node.cluster()?;
-    ConfigCentre::start(node).await?.check_writes(ROUTES_DOCUMENT, move |document| {
-        let table = RouteTable::parse(document).map_err(|error| error.to_string())?;
-        match (table.new_key, upgrade::is_finished(&cluster)) {
-            (None, _) | (_, Some(true)) => Ok(()),
-            (Some(key), Some(false)) => Err(format!(
-                "a gateway of version 0.2.0 cannot read {key}, and would keep its old rules: run `synod upgrade finish` first"
-            )),
-            (Some(key), None) => Err(format!("this node does not know yet whether all gateways read {key}: try again")),
-        }
-    });
+    let check = move |document: &Document| check_version(cluster.clone(), document.clone()).boxed();
+    ConfigCentre::start(node).await?.await_check_of_writes(ROUTES_DOCUMENT, Arc::new(check));
     Ok(())
+}
+
+async fn check_version(cluster: Cluster, document: Document) -> Result<(), String> {
+    let table = RouteTable::parse(&document).map_err(|error| error.to_string())?;
+    let node = cluster.node().ok_or("the node has ended")?;
+    let is_finished = upgrade::is_finished(&cluster);
+    check_readable(table.new_key, "0.2.0", is_finished)?;
+    check_readable(table.newest_key, "0.2.1", is_finished.map(|_| node.fixes_awaiting_upgrade().is_empty()))?;
+    program_check::before_storing(&node, &table).await.map_err(|it| it.in_text(document.text()).to_string())
+}
+
+/// `is_past` says whether the cluster has finished its upgrade from `version`.
+fn check_readable(key: Option<&str>, version: &str, is_past: Option<bool>) -> Result<(), String> {
+    match (key, is_past) {
+        (None, _) | (_, Some(true)) => Ok(()),
+        (Some(key), Some(false)) => Err(format!(
+            "a gateway of version {version} cannot read {key}, and would keep its old rules: run `synod upgrade finish` first"
+        )),
+        (Some(key), None) => {
+            Err(format!("this node does not know yet whether all gateways read {key}: try again"))
+        }
+    }
 }
 
 /// The version in force and its routes. A node that does not serve the gateway reads the released one.
@@ -106,7 +129,11 @@ pub(super) async fn in_force(node: &Node) -> HttpResult<(Option<u64>, Arc<RouteT
 }
 
 impl Routing {
-    pub(crate) async fn start(node: &Node, tokens: Option<PathBuf>) -> Result<Arc<Self>, Box<dyn Error>> {
+    pub(crate) async fn start(
+        node: &Node,
+        tokens: Option<PathBuf>,
+        connections_max: usize,
+    ) -> Result<Arc<Self>, Box<dyn Error>> {
         let tokens = tokens.map(|path| TokenFile::start(path, node)).transpose()?;
         let limiter = ClientLimiter::start(node).await?;
         let registry = Registry::start(node).await?;
@@ -122,9 +149,12 @@ impl Routing {
             tables,
             limiter,
             tokens,
+            streams: AddressLimit::default(),
+            connections_max,
             registry,
             inputs: Mutex::new(inputs),
             has_login: false.into(),
+            mismatches: Mutex::default(),
         });
         routing.follow(&centre, &stored).now_or_never();
         let follower = routing.clone();
@@ -139,6 +169,7 @@ impl Routing {
                 }
             }
         });
+        node.cluster()?.spawn_task(routing.clone().check_program(node.cluster()?));
         node.add_service(routing.clone());
         Self::find_login(node);
         Ok(routing)
@@ -171,6 +202,20 @@ impl Routing {
         };
         if self.inputs.lock().source != source {
             self.change(|inputs| inputs.source = source);
+        }
+    }
+
+    async fn check_program(self: Arc<Self>, cluster: Cluster) {
+        let mut tables = self.tables.subscribe();
+        loop {
+            let (live, mut pause) = (tables.borrow_and_update().clone(), POLL_INTERVAL);
+            if let Some(node) = cluster.node().filter(|node| !synod_app::is_starting(node)) {
+                let found = program_check::problems(&node, &live).await;
+                let mut known = self.mismatches.lock();
+                found.iter().filter(|it| !known.contains(it)).for_each(|it| tracing::warn!("{it}"));
+                (*known, pause) = (found, CHECK_INTERVAL);
+            }
+            let _due = timeout(pause, tables.changed()).await;
         }
     }
 
@@ -208,7 +253,8 @@ impl Service for Routing {
         let of_login =
             (needs_login && !self.has_login.load(Ordering::Relaxed)).then(|| Problem::new("proxy", text));
         let of_keys = table.issuers.iter().filter_map(|it| Some(Problem::new("proxy", it.problem()?)));
-        Box::pin(ready(problem.into_iter().chain(of_login).chain(of_keys).collect()))
+        let of_routes = self.mismatches.lock().clone().into_iter().map(|it| Problem::new("proxy", it));
+        Box::pin(ready(problem.into_iter().chain(of_login).chain(of_keys).chain(of_routes).collect()))
     }
 
     fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {

@@ -188,7 +188,11 @@ impl<H: Handler> Service<Request<Incoming>> for Exchanges<H> {
         let request = request.map(|body| Body::of_request(body, settings.body_bytes_max(), pause_max));
         let facts = RequestFacts { direct, ..connection.facts(client, id.clone()) };
         Box::pin(async move {
+            let is_grpc = open.is_http2() && grpc::is_grpc(request.headers());
             let mut response = connection.worker.handler.handle(request, facts).await;
+            if is_grpc {
+                grpc::explain_refusal(&mut response);
+            }
             if is_http2_head {
                 remove_body(&mut response);
             }

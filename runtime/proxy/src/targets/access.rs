@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::StatusCode;
+use synod::actor::CallEffect;
 use synod::services::entities::{Entities, GatewayAccess};
+use synod::wire::JsonForm;
 use tokio::time::Instant;
 
+use crate::document::route::ProxyRoute;
 use crate::document::template::Variables;
 use crate::message::error::ProxyError;
 use crate::targets::clients::RouteCall;
@@ -72,6 +75,26 @@ impl KindCall<'_> {
             let message = format_args!("no host of the kind {} answers", self.kind);
             ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message)
         })
+    }
+}
+
+impl ProxyRoute {
+    pub(crate) const fn json_form(&self) -> JsonForm {
+        if self.is_strict { JsonForm::Strict } else { JsonForm::Loose }
+    }
+
+    /// What a request may do at its host.
+    pub(super) fn effect(&self, variables: Variables<'_>) -> CallEffect {
+        match variables.head.method.is_safe() {
+            false => CallEffect::Write,
+            true if self.is_strict || self.is_reader(variables) => CallEffect::ReadOnly,
+            true => CallEffect::Read,
+        }
+    }
+
+    /// Whether the request's token may only read.
+    pub(super) fn is_reader(&self, variables: Variables<'_>) -> bool {
+        variables.identity.is_some_and(|it| !it.may_write(&self.name))
     }
 }
 

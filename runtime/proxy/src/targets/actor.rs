@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::Response;
-use serde_json::Value;
 use synod::Node;
-use synod::actor::{LookupError, UntypedRef};
+use synod::actor::{CallRefusal, CallRules, LookupError, UntypedRef};
 use synod::error::{AskError, Cause};
 use synod::retry::AttemptError;
 use synod_discovery::calls::{CallTarget, Failure};
@@ -18,7 +17,7 @@ use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
 use crate::targets::clients::RouteCall;
-use crate::targets::{errors, json};
+use crate::targets::{errors, json, schemas};
 
 pub(crate) async fn ask(
     call: RouteCall<'_>,
@@ -26,13 +25,16 @@ pub(crate) async fn ask(
     variables: Variables<'_>,
     body: Body,
 ) -> Result<Response<Body>, ProxyError> {
-    let message = &json::message(&target.message, variables, body).await?;
+    let mut message = json::message(&target.message, variables, body).await?;
+    schemas::guard(call, &target.message, &mut message).await?;
+    let message = &json::encoded(&message, &target.message, &call.route.access)?;
+    let rules = CallRules::of_route(call.route.json_form(), call.route.effect(variables));
     let answer = if registered_actors(call.node, &target.name) {
         let attempt = |to: CallTarget| async move {
             let actor = to.instance().untyped_actor().ok_or(AskError::not_executed(Cause::NoSuchActor));
             actor
                 .map_err(judge)?
-                .ask(&target.message.id, message.clone(), to.time_left())
+                .ask_by(rules, &target.message.id, message, to.time_left())
                 .await
                 .map_err(judge)
         };
@@ -41,16 +43,18 @@ pub(crate) async fn ask(
             .await
             .map(|(answer, slot)| (answer, Some(slot)))
     } else {
-        let attempt = |time| async move { ask_by_name(call, target, message, time).await.map_err(judge) };
+        let attempt =
+            |time| async move { ask_by_name(call, target, rules, message, time).await.map_err(judge) };
         call.single()?.call_with(call.options, attempt).await.map(|answer| (answer, None))
     };
     let of_attempt = |error| errors::of_ask(error, &target.message.id);
     let (answer, slot) = answer.map_err(|failed| errors::of_call(failed, of_attempt))?;
-    let response = json::answer(&target.message, &answer)?;
-    if let Some(slot) = slot.filter(|_| !response.status().is_success()) {
+    let refused = |refusal| errors::of_refusal(refusal, &target.message.id, call.route, variables);
+    let response = answer.map_err(refused).and_then(|answer| json::answer(&target.message, &answer));
+    if let Some(slot) = slot.filter(|_| !response.as_ref().is_ok_and(|it| it.status().is_success())) {
         slot.report_useless();
     }
-    Ok(response)
+    response
 }
 
 /// Whether the name is that of a group, or of an actor that has registered it.
@@ -62,9 +66,10 @@ pub(crate) fn registered_actors(node: &Node, name: &str) -> bool {
 async fn ask_by_name(
     call: RouteCall<'_>,
     target: &ActorTarget,
-    message: &Value,
+    rules: CallRules,
+    message: &Bytes,
     time: Duration,
-) -> Result<Bytes, AskError> {
+) -> Result<Result<Bytes, CallRefusal>, AskError> {
     let (found, until) = (&call.clients[call.position].found, Instant::now() + time);
     let known = found.lock().clone();
     let actor = match known {
@@ -73,7 +78,7 @@ async fn ask_by_name(
     };
     // Before the caller's timer, so that the error says whether the message has left.
     let left = until.duration_since(Instant::now()).saturating_sub(Duration::from_millis(2));
-    let answer = actor.ask(&target.message.id, message.clone(), left).await;
+    let answer = actor.ask_by(rules, &target.message.id, message, left).await;
     // After a failure or a timeout, another actor may have the name.
     *found.lock() = (!answer.as_ref().is_err_and(|error| error.is_passing())).then_some(actor);
     answer

@@ -1,10 +1,11 @@
 //! The clients of `calls` for one target. Their breakers and balancers belong to the node, so they outlast a change of the routes.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use hyper::StatusCode;
 use parking_lot::Mutex;
+use serde_json::Value;
 use synod::Node;
 use synod::actor::UntypedRef;
 use synod::services::entities::GatewayAccess;
@@ -26,6 +27,10 @@ pub(crate) struct TargetClients {
     pub(super) access: Mutex<Option<(Instant, GatewayAccess)>>,
     /// When the last question to them ended. It is locked during one.
     pub(super) access_asked: tokio::sync::Mutex<Option<Instant>>,
+    /// The last schemas of its kind or actor.
+    pub(crate) schemas: Mutex<Option<Arc<Value>>>,
+    /// When a request last fetched them. It is locked meanwhile.
+    pub(super) schemas_asked: tokio::sync::Mutex<Option<Instant>>,
     /// The last OpenAPI document, and when it was made.
     pub(crate) openapi: tokio::sync::Mutex<Option<(Instant, Bytes)>>,
 }

@@ -1,32 +1,36 @@
 //! Sends a message to an entity, or starts, reads, signals or cancels one of its workflows.
 
 use std::borrow::Cow;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::ResponseError;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::TryFutureExt;
 use hyper::{Method, Response, StatusCode};
 use serde_json::json;
+use synod::actor::{CallEffect, CallRules};
 use synod::error::Outcome;
 use synod::services::entities::{
-    Entities, GatewayAccess, IdempotencyError, RawWorkflow, WorkflowError, WorkflowStatus,
+    CallerShare, Entities, GatewayAccess, ID_BYTES_MAX, IdempotencyError, RawWorkflow, WorkflowError,
+    WorkflowStatus, json_of,
 };
-use synod::wire::{Form, encode};
 use synod_discovery::calls::Failure;
 use synod_gateway::{HttpError, token_hash, workflow_status_json};
 use tokio::time::{Instant, timeout_at};
 
 use crate::document::route::ProxyRoute;
 use crate::document::run_scope::RunScope;
+use crate::document::signature::EntityAction;
 use crate::document::target::{EntityTarget, WorkflowRule};
 use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
+use crate::network::counted_address;
 use crate::targets::access::{KindCall, with_caller};
 use crate::targets::clients::RouteCall;
-use crate::targets::{errors, json};
+use crate::targets::{errors, json, schemas};
 
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// Begins the id of a run that belongs to one caller.
@@ -39,6 +43,7 @@ struct EntityRequest<'a> {
     variables: Variables<'a>,
     id: &'a str,
     message: Bytes,
+    effect: CallEffect,
     until: Instant,
 }
 
@@ -48,9 +53,16 @@ pub(crate) async fn ask(
     variables: Variables<'_>,
     body: Body,
 ) -> Result<Response<Body>, ProxyError> {
-    let (id, message) = addressed(target, variables, body).await?;
+    if target.signal().is_some()
+        && call.route.matcher.methods.is_empty()
+        && variables.head.method == Method::DELETE
+    {
+        return Ok(ProxyError::wrong_method("GET, HEAD, POST, PUT"));
+    }
+    let (id, message) = addressed(call, target, variables, body).await?;
     let until = Instant::now() + call.route.timeout;
-    let request = &EntityRequest { call, target, variables, id: &id, message, until };
+    let effect = call.route.effect(variables);
+    let request = &EntityRequest { call, effect, target, variables, id: &id, message, until };
     // In a box, because each layer of the policy holds a copy of the future.
     let attempt = |_| Box::pin(request.send()).map_err(failure_of);
     let error = match call.single()?.call(attempt).await {
@@ -65,8 +77,23 @@ impl EntityRequest<'_> {
         let (call, EntityTarget { kind, message, .. }) = (self.call, self.target);
         let pool = &*pool_of(call, kind, self.until).await?;
         KindCall { call, pool, kind, message: Some(&message.id) }
-            .run(async |access| self.send_with(pool, access).await)
+            .run(async |access| self.send_by_rules(pool, access).await)
             .await
+    }
+
+    async fn send_by_rules(
+        &self,
+        pool: &Entities,
+        access: GatewayAccess,
+    ) -> Result<Response<Body>, ProxyError> {
+        let route = self.call.route;
+        let rules = CallRules::of_route(route.json_form(), self.effect);
+        match rules.around(pin!(self.send_with(pool, access))).await {
+            (Err(_), Some(refusal)) => {
+                Err(errors::of_refusal(refusal, &self.target.message.id, route, self.variables))
+            }
+            (result, _) => result,
+        }
     }
 
     async fn send_with(&self, pool: &Entities, access: GatewayAccess) -> Result<Response<Body>, ProxyError> {
@@ -77,18 +104,21 @@ impl EntityRequest<'_> {
             return Box::pin(self.run(handle.deadline(self.left()), workflow, access)).await;
         }
         let body = with_caller(access, &self.message, self.variables)?;
-        let answer = match idempotency_key(self.call.route, self.variables)? {
+        let key = idempotency_key(self.call.route, self.variables)?;
+        let answer = match key.filter(|_| self.effect != CallEffect::ReadOnly) {
             None => pool
                 .call_with(access, entity, &rule.id, body, self.left())
                 .await
                 .map_err(IdempotencyError::Ask),
             Some(key) => {
-                Box::pin(pool.call_once_with(access, entity, &key, &rule.id, body, self.left())).await
+                let key = (key.as_str(), Some(share_of(self.call.route, self.variables)));
+                Box::pin(pool.call_once_in_share(access, entity, key, &rule.id, body, self.left())).await
             }
         };
         match answer {
             Ok(answer) => json::answer(rule, &answer),
             Err(IdempotencyError::Ask(error)) => Err(errors::of_ask(error, &rule.id)),
+            Err(error @ IdempotencyError::OverShare) => Err(over_share(&error.into())),
             Err(error) => Err(converted(&error.into(), "idempotency_key")),
         }
     }
@@ -124,35 +154,61 @@ impl EntityRequest<'_> {
         rule: &WorkflowRule,
         access: GatewayAccess,
     ) -> Result<Response<Body>, ProxyError> {
-        let (start, method) = (&self.target.message.id, &self.variables.head.method);
+        let (start, action) = (&self.target.message.id, self.target.action(&self.variables.head.method));
         let failed = |error| match error {
             WorkflowError::Ask(error) => errors::of_ask(error, start),
+            WorkflowError::OverShare => over_share(&error.into()),
             error => converted(&error.into(), "workflow"),
         };
         let accepted = || json::response(StatusCode::ACCEPTED, &json!({ "state": "accepted" }));
-        if method.is_safe() {
-            return status_response(StatusCode::OK, workflow.status(rule.wait).await.map_err(failed)?);
+        if action == EntityAction::ReadStatus {
+            return self
+                .status_response(StatusCode::OK, workflow.status(rule.wait).await.map_err(failed)?)
+                .await;
         }
-        if method == Method::DELETE {
+        if action == EntityAction::Cancel {
             return workflow.cancel().await.map(|()| accepted()).map_err(failed);
         }
-        if let Some(signal) = &rule.signal {
+        if let EntityAction::Signal(signal) = action {
             return workflow.signal(signal, self.message.clone()).await.map(|()| accepted()).map_err(failed);
         }
+        let workflow = workflow.in_share(share_of(self.call.route, self.variables));
         workflow.start(start, with_caller(access, &self.message, self.variables)?).await.map_err(failed)?;
         if rule.wait.is_zero() {
             return Ok(accepted());
         }
         match workflow.deadline(self.left()).status(rule.wait).await {
             Ok(status @ (WorkflowStatus::Running | WorkflowStatus::Paused)) => {
-                status_response(StatusCode::ACCEPTED, status)
+                self.status_response(StatusCode::ACCEPTED, status).await
             }
-            Ok(status) => {
-                status_response(StatusCode::OK, status).map_err(|it| it.with_outcome(Outcome::Unknown))
-            }
+            Ok(status) => self
+                .status_response(StatusCode::OK, status)
+                .await
+                .map_err(|it| it.with_outcome(Outcome::Unknown)),
             // The start is committed, and an error would deny that.
             Err(_) => Ok(accepted()),
         }
+    }
+
+    async fn status_response(
+        &self,
+        code: StatusCode,
+        status: WorkflowStatus<Bytes>,
+    ) -> Result<Response<Body>, ProxyError> {
+        let mut value =
+            workflow_status_json(status.clone()).map_err(|error| converted(&error, "bad_response"))?;
+        if let WorkflowStatus::Done(stored) = status {
+            let (EntityTarget { kind, message, .. }, form) = (self.target, self.call.route.json_form());
+            let result = pool_of(self.call, kind, self.until)
+                .await?
+                .json_result(kind, self.id, &message.id, form, stored)
+                .await;
+            value["result"] = result.and_then(|it| json_of(&it).ok()).ok_or_else(|| {
+                let message = "the workflow is done, but no host gives the JSON of its result";
+                ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message)
+            })?;
+        }
+        Ok(json::response(code, &value))
     }
 
     fn left(&self) -> Duration {
@@ -162,6 +218,7 @@ impl EntityRequest<'_> {
 
 /// The entity's id and the encoded message.
 pub(super) async fn addressed<'a>(
+    call: RouteCall<'_>,
     target: &'a EntityTarget,
     variables: Variables<'a>,
     body: Body,
@@ -170,11 +227,15 @@ pub(super) async fn addressed<'a>(
     if id.is_empty() {
         return Err(ProxyError::bad_request("bad_value", "the id of the entity is empty"));
     }
-    let (value, mut message) = (json::message(&target.message, variables, body).await?, BytesMut::new());
-    encode(&value, Form::Named, &mut message).map_err(|error| {
-        ProxyError::bad_request("bad_json", format_args!("the body is no message: {error}"))
-    })?;
-    Ok((id, message.freeze()))
+    if id.len() > ID_BYTES_MAX {
+        let message = format_args!("the id of the entity has more than {ID_BYTES_MAX} bytes");
+        return Err(ProxyError::new(StatusCode::PAYLOAD_TOO_LARGE, "message_too_large", message));
+    }
+    let mut value = json::message(&target.message, variables, body).await?;
+    if !matches!(target.action(&variables.head.method), EntityAction::ReadStatus | EntityAction::Cancel) {
+        schemas::guard(call, &target.message, &mut value).await?;
+    }
+    Ok((id, json::encoded(&value, &target.message, &call.route.access)?))
 }
 
 /// How an error counts for the route's breaker.
@@ -212,9 +273,14 @@ fn idempotency_key(route: &ProxyRoute, variables: Variables<'_>) -> Result<Optio
     Ok(Some(token_hash(&format!("{key}\n{client}\n{}", route.authentication.label()))))
 }
 
-fn status_response(code: StatusCode, status: WorkflowStatus<Bytes>) -> Result<Response<Body>, ProxyError> {
-    let value = workflow_status_json(status).map_err(|error| converted(&error, "bad_response"))?;
-    Ok(json::response(code, &value))
+fn share_of(route: &ProxyRoute, variables: Variables<'_>) -> CallerShare {
+    let address = || counted_address(variables.address).to_string();
+    let share = CallerShare::of(&variables.identity.map_or_else(address, |identity| identity.principal.id()));
+    if route.is_strict { share.of_strict_route() } else { share }
+}
+
+fn over_share(error: &HttpError) -> ProxyError {
+    converted(error, "over_share").with_retry_after(Some(Duration::from_secs(1)))
 }
 
 /// With the status that the operator's port gives.

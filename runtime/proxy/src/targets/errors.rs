@@ -2,12 +2,17 @@
 
 use hyper::StatusCode;
 use synod::Node;
+use synod::actor::CallRefusal;
 use synod::error::{AskError, Cause, Outcome};
 use synod_discovery::calls::{CallCause, FailedCall};
 use tokio::time::{Instant, timeout_at};
 
+use crate::document::route::ProxyRoute;
 use crate::document::target::EntityTarget;
+use crate::document::template::Variables;
 use crate::message::error::ProxyError;
+
+const UNEXPLAINED: &str = "a field is missing or has another type";
 
 /// The error after all attempts. `of_attempt` gives that of the last one.
 pub(super) fn of_call<E>(mut failed: FailedCall<E>, of_attempt: impl FnOnce(E) -> ProxyError) -> ProxyError {
@@ -34,12 +39,19 @@ pub(super) fn of_cause<E>(failed: &FailedCall<E>) -> ProxyError {
 pub(super) fn of_ask(error: AskError, message: &str) -> ProxyError {
     let cause = error.cause.to_string();
     let (status, word, reason) = match (error.cause, error.outcome) {
+        (Cause::Encode, Outcome::NotExecuted) => (
+            StatusCode::BAD_REQUEST,
+            "bad_message",
+            "a value is nested too deeply to be stored, or does not read back",
+        ),
         _ if is_bad_message(error) && error.cause != Cause::TooLarge => {
-            (StatusCode::BAD_REQUEST, "bad_message", "a field is missing or has another type")
+            (StatusCode::BAD_REQUEST, "bad_message", UNEXPLAINED)
         }
-        (Cause::TooLarge, Outcome::NotExecuted) => {
-            (StatusCode::PAYLOAD_TOO_LARGE, "message_too_large", "it or its id is too large")
-        }
+        (Cause::TooLarge, Outcome::NotExecuted) => (
+            StatusCode::PAYLOAD_TOO_LARGE,
+            "message_too_large",
+            "it exceeds the maximum size of a message, or a limit of its host",
+        ),
         (Cause::Unsupported, _) => {
             (StatusCode::BAD_GATEWAY, "unknown_message", "the target does not have it")
         }
@@ -54,7 +66,27 @@ pub(super) fn of_ask(error: AskError, message: &str) -> ProxyError {
         .with_outcome(error.outcome)
 }
 
-/// Names the field in the error of a message that its host could not read. Other errors stay as they are.
+/// A refusal that the host has explained. A strict route whose safe method writes is no fault of the client.
+pub(super) fn of_refusal(
+    refusal: CallRefusal,
+    message: &str,
+    route: &ProxyRoute,
+    variables: Variables<'_>,
+) -> ProxyError {
+    let ProxyError { status, cause, .. } = of_ask(refusal.error(), message);
+    let (status, cause) = match refusal.error().cause {
+        Cause::Denied if route.is_reader(variables) => (StatusCode::FORBIDDEN, "forbidden"),
+        Cause::Denied if route.is_strict => (StatusCode::BAD_GATEWAY, "not_read_only"),
+        // It lacks a body.
+        Cause::Denied => (StatusCode::BAD_REQUEST, "bad_message"),
+        _ => (status, cause),
+    };
+    let error =
+        ProxyError::new(status, cause, format_args!("the message {message} failed: {}", refusal.reason));
+    ProxyError { field: refusal.field.map(Into::into), ..error }
+}
+
+/// Names the field in the error of a message that a host of release 20efa77 could not read. Other errors stay as they are.
 pub(crate) async fn with_field(
     error: ProxyError,
     node: &Node,
@@ -62,9 +94,8 @@ pub(crate) async fn with_field(
     body: &[u8],
     until: Instant,
 ) -> ProxyError {
-    let (id, is_signal) =
-        (&target.message.id, target.workflow.as_ref().is_some_and(|it| it.signal.is_some()));
-    if error.cause != "bad_message" || is_signal {
+    let id = &target.message.id;
+    if !error.message.ends_with(UNEXPLAINED) || target.signal().is_some() {
         return error;
     }
     let pools = node.reach_pools();

@@ -1,26 +1,35 @@
 //! Answers with one of the program's static files.
 
 use bytes::Bytes;
-use hyper::header::IF_NONE_MATCH;
 use hyper::{Method, Response, StatusCode};
+use percent_encoding::percent_decode_str;
 use synod::Node;
 use synod_app::StaticFiles;
 
-use crate::document::template::{Template, Variables};
+use crate::document::file_target::FileTarget;
+use crate::document::matcher::Candidate;
+use crate::document::table::RouteTable;
+use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
+use crate::message::path::normalise_path;
 
 pub(crate) fn serve(
     node: &Node,
-    name: &Template,
+    table: &RouteTable,
+    target: &FileTarget,
     variables: Variables<'_>,
 ) -> Result<Response<Body>, ProxyError> {
-    let files = node.service::<StaticFiles>().ok_or_else(|| {
+    let only_client =
+        || variables.head.uri.path().ends_with("/synod.js").then(|| StaticFiles::new(&[]).into());
+    let files = node.service::<StaticFiles>().or_else(only_client).ok_or_else(|| {
         ProxyError::new(StatusCode::BAD_GATEWAY, "no_files", "this program has no files: call App::files")
     })?;
     let head = variables.head;
-    let known = head.headers.get(IF_NONE_MATCH).and_then(|it| it.to_str().ok());
-    let found = files.response(&name.text(variables)?, (head.uri.path(), head.uri.query()), known);
+    check_spelling(table, Candidate::of(head))?;
+    let header = |name: &str| head.headers.get_all(name).iter().filter_map(|it| it.to_str().ok()).collect();
+    let (name, uri) = (target.name.text(variables)?, (head.uri.path(), head.uri.query()));
+    let found = files.answer(&name, target.fallback.as_deref(), uri, &header);
     let found =
         found.ok_or_else(|| ProxyError::new(StatusCode::NOT_FOUND, "no_file", "there is no such file"))?;
     if !matches!(head.method, Method::GET | Method::HEAD) {
@@ -30,4 +39,19 @@ pub(crate) fn serve(
         found.headers.into_iter().fold(Response::builder(), |it, (name, value)| it.header(name, value));
     let response = response.status(found.status).body(Body::full(Bytes::from_static(found.body)));
     response.map_err(|error| ProxyError::bad_request("bad_path", error))
+}
+
+/// A file is found by its decoded name. With `allow_encoded_slashes`, `a%2Fb` must not pass the route of `a/b`.
+fn check_spelling(table: &RouteTable, request: Candidate<'_>) -> Result<(), ProxyError> {
+    if request.path.contains('%') {
+        let decoded = percent_decode_str(request.path).decode_utf8_lossy().replace('%', "%25");
+        let plain = table.find(&Candidate { path: &normalise_path(&decoded)?, ..request }).ok();
+        if plain.is_some() && plain < table.find(&request).ok() {
+            return Err(ProxyError::bad_request(
+                "bad_path",
+                "without its escapes, the path has another route",
+            ));
+        }
+    }
+    Ok(())
 }

@@ -4,10 +4,12 @@ use futures_util::TryFutureExt;
 use hyper::{Response, StatusCode};
 use serde_json::json;
 use synod::services::entities::{GatewayAccess, IndexError, RawIndexQuery};
+use synod_app::live::query_pairs;
 use tokio::time::Instant;
 
+use crate::document::route::ProxyRoute;
 use crate::document::target::IndexTarget;
-use crate::document::template::Variables;
+use crate::document::template::{Template, Variable, Variables};
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
 use crate::targets::access::KindCall;
@@ -20,9 +22,36 @@ pub(crate) async fn query(
     target: &IndexTarget,
     variables: Variables<'_>,
 ) -> Result<Response<Body>, ProxyError> {
+    if call.route.is_strict {
+        check_parameters(call.route, target, variables)?;
+    }
     let attempt = |_| Box::pin(page(call, target, variables)).map_err(failure_of);
     let result = call.single()?.call(attempt).await;
     result.map_err(|mut failed| failed.error.take().unwrap_or_else(|| errors::of_cause(&failed)))
+}
+
+/// A misspelt parameter would list more than the client wants.
+fn check_parameters(
+    route: &ProxyRoute,
+    target: &IndexTarget,
+    variables: Variables<'_>,
+) -> Result<(), ProxyError> {
+    let mut known = RawIndexQuery::PARAMETERS.to_vec();
+    let of_rules =
+        route.rate_limit.iter().map(|it| &it.by).chain(&route.key).chain(route.response_headers.templates());
+    for variable in target.prefix.iter().chain(of_rules).flat_map(Template::variables) {
+        if let Variable::Query(name) | Variable::OptionalQuery(name) = variable {
+            known.push(name);
+        }
+    }
+    let given = query_pairs(variables.head.uri.query().unwrap_or_default());
+    let Some((name, _)) = given.iter().find(|(name, _)| !known.contains(&name.as_str())) else {
+        return Ok(());
+    };
+    Err(ProxyError::bad_request(
+        "bad_value",
+        format_args!("the parameter {name:?} is none of {}", known.join(", ")),
+    ))
 }
 
 async fn page(
@@ -35,7 +64,11 @@ async fn page(
     let read = async |access: GatewayAccess| {
         let query = narrowed(pool.raw_index(&target.kind, &target.name), target, variables)?;
         let query = if access.is_outsider() { query.for_outsider() } else { query };
-        query.deadline(until.duration_since(Instant::now())).json_page().await.map_err(refusal)
+        query
+            .deadline(until.duration_since(Instant::now()))
+            .json_page_in(call.route.json_form())
+            .await
+            .map_err(refusal)
     };
     let page = KindCall { call, pool, kind: &target.kind, message: None }.run(read).await?;
     Ok(json::response(StatusCode::OK, &json!(page)))
@@ -46,7 +79,7 @@ fn narrowed(
     target: &IndexTarget,
     variables: Variables<'_>,
 ) -> Result<RawIndexQuery, ProxyError> {
-    for part in &target.prefix {
+    for part in target.prefix.iter().filter(|it| !it.is_left_out(variables)) {
         query = query.part(&part.text(variables)?);
     }
     for name in RawIndexQuery::PARAMETERS {

@@ -1,11 +1,14 @@
 //! Turns a request into a message, and an answer into a response. The gateway has neither type.
 
+use bytes::{Bytes, BytesMut};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
 use serde_json::{Map, Number, Value, json};
 use synod::error::Outcome;
 use synod::services::entities::json_of;
+use synod::wire::{Form, encode, with_literal_text};
 
+use crate::document::access::AccessRules;
 use crate::document::target::{Argument, MessageRule};
 use crate::document::template::Variables;
 use crate::message::body::Body;
@@ -31,12 +34,32 @@ pub(super) async fn message(
         _ => return Err(bad_json("has to be a JSON object")),
     };
     for (name, argument) in &rule.arguments {
+        if argument.optional().is_some_and(|it| it.is_left_out(variables)) {
+            fields.remove(name);
+            continue;
+        }
         fields.insert(name.clone(), value(name, argument, variables)?);
     }
     Ok(Value::Object(fields))
 }
 
-/// An answer that is a `Result` gives its value, or its error with the route's status.
+/// A verified or constant text keeps its letters. As hexadecimal bytes, the user `0x61` would be the user `a`.
+pub(super) fn encoded(value: &Value, rule: &MessageRule, access: &AccessRules) -> Result<Bytes, ProxyError> {
+    let mut out = BytesMut::new();
+    encode(value, Form::Named, &mut out).map_err(|error| bad_json(&format!("is no message: {error}")))?;
+    let mut message = out.freeze();
+    for (name, argument) in &rule.arguments {
+        if let Argument::Text(template) = argument
+            && value[name].as_str().is_some_and(|text| text.starts_with("0x"))
+            && (template.constant().is_some() || template.variables().any(|it| access.verifies(it)))
+        {
+            message = with_literal_text(&message, name);
+        }
+    }
+    Ok(message)
+}
+
+/// An answer that is a `Result` gives its value, or its error with the route's status. The host puts an `Ok` around data that looks like one.
 pub(super) fn answer(rule: &MessageRule, encoded: &[u8]) -> Result<Response<Body>, ProxyError> {
     let answer = json_of(encoded).map_err(|_| {
         let error = ProxyError::new(StatusCode::BAD_GATEWAY, "bad_response", "the answer has no JSON form");

@@ -5,6 +5,7 @@ use hyper::header::ACCEPT;
 use hyper::http::request::Parts;
 use synod::services::entities::RawLiveRead;
 use synod_app::live::{EventRead, ReadFailure};
+use synod_gateway::accepts_events;
 use tokio::time::Instant;
 
 use crate::document::live_keys::LiveMode;
@@ -21,12 +22,14 @@ pub(crate) const EVENT_STREAM: &str = "text/event-stream";
 /// Whether the request is like that of a browser's `EventSource`.
 pub(crate) fn wants_events(head: &Parts) -> bool {
     let mut accepted = head.headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
-    head.method == Method::GET && accepted.any(|value| value.to_ascii_lowercase().contains(EVENT_STREAM))
+    head.method == Method::GET && accepted.any(accepts_events)
 }
 
 /// A failure becomes an event, because a page cannot see the status or body of an `EventSource`.
 pub(crate) async fn open(call: RouteCall<'_>, target: &EntityTarget, variables: Variables<'_>) -> EventRead {
     let read = raw_read(call, target, variables).await.map_err(ReadFailure::from);
+    let read =
+        read.map(|read| read.for_client(variables.address, variables.identity.map(|it| &it.principal)));
     EventRead { name: None, read, error_status: target.message.error_status.as_u16() }
 }
 
@@ -35,11 +38,12 @@ async fn raw_read(
     target: &EntityTarget,
     variables: Variables<'_>,
 ) -> Result<RawLiveRead, ProxyError> {
-    let (id, body) = addressed(target, variables, Body::default()).await?;
+    let (id, body) = addressed(call, target, variables, Body::default()).await?;
     let (kind, message) = (target.kind.as_str(), target.message.id.as_str());
     let pool = &*pool_of(call, kind, Instant::now() + call.route.timeout).await?;
     let access = KindCall { call, pool, kind, message: Some(message) }.access().await?;
     let read = pool.live(kind, &id, message, with_caller(access, &body, variables)?);
+    let read = read.with_json(call.route.json_form());
     let read = if access.is_outsider() { read.for_outsider() } else { read };
     Ok(if target.live == Some(LiveMode::Follow) { read.following() } else { read })
 }

@@ -10,3 +10,4 @@ pub(crate) mod http;
 pub(crate) mod index;
 mod json;
 pub(crate) mod live;
+pub(crate) mod schemas;

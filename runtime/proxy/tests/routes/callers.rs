@@ -170,7 +170,7 @@ fn no_request_chooses_its_caller() {
     with_lots(async |gateway, _| {
         assert_eq!(gateway.send("GET /who", &[ANN]).await.json, "synod:token ann 0");
         let (text, hex) = ("11:synod:tokenbob", json_of(&of_bob()).unwrap()["@caller"].clone());
-        assert_eq!(gateway.send(&format!("GET /set?as={text}"), &[ANN]).await.json, "synod:token ann 0");
+        assert_eq!(gateway.send(&format!("GET /set?as={text}"), &[ANN]).await.json["cause"], "bad_route");
         for bob in
             [json!(text), json!(text.as_bytes()), hex, json!({ "issuer": "synod:token", "subject": "bob" })]
         {

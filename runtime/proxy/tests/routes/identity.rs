@@ -83,6 +83,7 @@ fn a_jwt_needs_its_claims_and_a_time_in_which_it_is_valid() {
 
 #[test]
 fn a_jwt_needs_the_signature_of_a_key_with_that_key_s_algorithm() {
+    const OTHER_TYPE: &str = "its typ is not that of an access or ID token";
     const UNSIGNED: &str = "no key of the issuer has signed it";
     run(async |gateway| {
         let (_origin, random) = (gateway.origin("api", "one").await, SystemRandom::new());
@@ -121,6 +122,9 @@ fn a_jwt_needs_the_signature_of_a_key_with_that_key_s_algorithm() {
             ("set", of_rsa("RS256"), "ann"),
             ("set", with_ec.clone(), "ann"),
             ("set", with_ed(&ed, json!({ "alg": "EdDSA", "kid": "ed" })), "ann"),
+            ("set", with_ed(&ed, json!({ "alg": "EdDSA", "typ": "JWT" })), "ann"),
+            ("set", with_ed(&ed, json!({ "alg": "EdDSA", "typ": "application/at+JWT" })), "ann"),
+            ("set", with_ed(&ed, json!({ "alg": "EdDSA", "typ": "logout+jwt" })), OTHER_TYPE),
             ("set", of_rsa("PS256"), UNSIGNED),
             ("set", altered, UNSIGNED),
             ("pem", with_ec, UNSIGNED),

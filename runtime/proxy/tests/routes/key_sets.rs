@@ -11,7 +11,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::gateway::{Gateway, run};
-use super::identity::{encoded, issuer, jwt};
+use super::identity::{SECRET, encoded, issuer, jwt};
+use super::live::{Source, routes, with_chats};
 use super::tls::acceptor;
 
 /// A server of HTTPS.
@@ -67,10 +68,14 @@ fn set_with(number: u8) -> String {
     format!("200 OK\r\n\r\n{}", json!({ "keys": [{ "kty": "new" }, key] }))
 }
 
-async fn status(gateway: &Gateway, number: u8) -> u16 {
+fn bearer(number: u8) -> String {
     let header = json!({ "alg": "EdDSA", "kid": if number < 9 { "reused" } else { "unknown" } });
     let token = jwt(&header, &json!({}), |text| key(number).sign(text).as_ref().to_vec());
-    gateway.send("GET /a", &[&format!("authorization: Bearer {token}")]).await.status
+    format!("authorization: Bearer {token}")
+}
+
+async fn status(gateway: &Gateway, number: u8) -> u16 {
+    gateway.send("GET /a", &[&bearer(number)]).await.status
 }
 
 async fn reports(gateway: &Gateway, words: &str) {
@@ -101,7 +106,7 @@ fn the_last_good_keys_hold_until_the_issuer_gives_others() {
             set_with(2).replace("200 OK", "500 No"),
             set_with(2) + &" ".repeat(300_000),
             "200 OK\r\n\r\n<html>".to_owned(),
-            "200 OK\r\n\r\n{\"keys\": []}".to_owned(),
+            "200 OK\r\n\r\n{}".to_owned(),
             String::new(),
         ] {
             server.answer(answer).await;
@@ -118,5 +123,61 @@ fn the_last_good_keys_hold_until_the_issuer_gives_others() {
 
         server.answer(set_with(2)).await;
         assert_eq!(statuses().await, (401, 200));
+    });
+}
+
+#[test]
+fn a_valid_set_without_a_usable_key_withdraws_it_also_on_the_disk() {
+    run(async |gateway| {
+        let (_origin, server) = (gateway.origin("api", "one").await, KeyServer::start(set_with(1)).await);
+        gateway.apply(&server.routes("100ms")).await;
+        let with = |field: &str| set_with(1).replace(r#""kid""#, &format!(r#"{field},"kid""#));
+        for (answer, expected) in [
+            (with(r#""d":null,"key_ops":[]"#), 200),
+            (with(r#""d":"YWJj""#), 401),
+            (with(r#""key_ops":["encrypt"]"#), 401),
+            (with(r#""key_ops":["verify"]"#), 200),
+            ("200 OK\r\n\r\n{\"keys\": []}".to_owned(), 401),
+        ] {
+            server.answer(answer.clone()).await;
+            assert_eq!(status(gateway, 1).await, expected, "{answer}");
+        }
+        reports(gateway, "no supported public key").await;
+        server.answer(String::new()).await;
+        gateway.apply(&issuer("a", &server.url)).await;
+        gateway.apply(&server.routes("100ms")).await;
+        assert_eq!(status(gateway, 1).await, 401);
+    });
+}
+
+#[test]
+fn a_live_read_outlasts_a_failing_issuer_and_ends_with_its_key() {
+    with_chats(async |gateway| {
+        let server = KeyServer::start(set_with(1)).await;
+        let keys = format!("{}\n{}\njwks_refresh = '100ms'", server.url, server.authority);
+        gateway.apply(&routes().replace(&format!("secret = '{SECRET}'"), &keys)).await;
+        let mut source = Source::open(gateway, "/live?a=/jwt", &bearer(1)).await;
+        assert_eq!(source.take(1).await, json!({ "a": 0 }));
+        server.answer(String::new()).await;
+        gateway.post("/shout", &[], "{}").await;
+        assert_eq!(source.take(1).await, json!({ "a": 1 }));
+        server.answer(set_with(2)).await;
+        gateway.post("/shout", &[], "{}").await;
+        assert_eq!(source.take(1).await, json!({ "a": [401, "invalid_token"] }));
+        assert_eq!(source.wire.rest().await, "");
+    });
+}
+
+#[test]
+fn an_issuer_that_answers_429_is_asked_less_often_whatever_tokens_come() {
+    run(async |gateway| {
+        let (busy, other) =
+            (KeyServer::start("429 No\r\n\r\n".to_owned()).await, KeyServer::start(set_with(1)).await);
+        let keys = format!("{}\n{}\njwks_refresh = '100ms'", other.url, other.authority);
+        gateway.apply(&(busy.routes("100ms") + &issuer("b", &keys))).await;
+        eventually("the other issuer is asked far more often", async || {
+            status(gateway, 1).await == 503 && other.state.lock().1 > 4 * busy.state.lock().1
+        })
+        .await;
     });
 }

@@ -2,9 +2,13 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use futures_util::{FutureExt, StreamExt};
 use serde_json::{Value, json};
 use synod::prelude::*;
 use synod::services::entities::{Collection, Principal};
+use synod::sim::SimCluster;
+use synod_app::App;
+use synod_app::live::{EventRead, EventStream, ReadFailure};
 use synod_testkit::eventually;
 
 use super::gateway::{Gateway, run_with};
@@ -75,13 +79,13 @@ leeway = "0s"
 "#;
 
 /// A client like a browser's `EventSource`. With HTTP/1.0 the body has no chunks.
-struct Source {
-    wire: Wire,
+pub(super) struct Source {
+    pub(super) wire: Wire,
     last_id: String,
 }
 
 impl Source {
-    async fn open(gateway: &Gateway, path: &str, header: &str) -> Self {
+    pub(super) async fn open(gateway: &Gateway, path: &str, header: &str) -> Self {
         let head = format!("GET {path} HTTP/1.0\r\naccept: text/event-stream\r\n{header}");
         let mut wire = Wire::connect(gateway.address, &format!("{}\r\n\r\n", head.trim_end())).await;
         assert_has(&wire.head().await, &["200 OK", "content-type: text/event-stream", "no-store"]);
@@ -89,7 +93,7 @@ impl Source {
     }
 
     /// The name and data of the next event.
-    async fn next(&mut self) -> (String, Value) {
+    pub(super) async fn next(&mut self) -> (String, Value) {
         for _ in 0..3 {
             let block = self.wire.until("\n\n").await;
             let field = |name: &str| block.lines().find_map(|line| line.strip_prefix(name));
@@ -102,7 +106,7 @@ impl Source {
     }
 
     /// The next events by read. An end is shown as its status and cause.
-    async fn take(&mut self, count: usize) -> Value {
+    pub(super) async fn take(&mut self, count: usize) -> Value {
         let mut events = json!({});
         for _ in 0..count {
             match self.next().await {
@@ -116,11 +120,11 @@ impl Source {
     }
 }
 
-fn routes() -> String {
+pub(super) fn routes() -> String {
     format!("{ROUTES}secret = '{SECRET}'")
 }
 
-fn with_chats(test: impl AsyncFnOnce(&Gateway)) {
+pub(super) fn with_chats(test: impl AsyncFnOnce(&Gateway)) {
     run_with("workers = 2\nshutdown_timeout_ms = 600000", &["a"], async |gateway| {
         let kinds = Kinds::default().entity::<Chat>().entity::<Mirror>().with::<Chat, ChatApi>("closed");
         gateway
@@ -151,7 +155,9 @@ fn a_live_route_sends_each_answer_until_an_err_and_holds_no_permit() {
         assert_eq!(source.take(1).await, json!({ "message": 0 }));
         say(gateway, "1", "a").await;
         assert_eq!(source.next().await.1, 1);
-        assert_eq!(gateway.send("GET /count/1", &[]).await.json, 1);
+        for accept in ["accept: */*", "accept: application/json, Text/Event-Stream; Q=0.0"] {
+            assert_eq!(gateway.send("GET /count/1", &[accept]).await.json, 1);
+        }
         say(gateway, "1", "b").await;
         assert_eq!(
             source.next().await.1,
@@ -259,7 +265,8 @@ fn a_stream_ends_with_its_token_its_routes_and_its_node() {
             sources.push(source);
         }
         let mut open = sources.pop().unwrap();
-        for mut source in sources {
+        for (mut source, read) in sources.into_iter().zip(["end", "a"]) {
+            assert_eq!(source.take(1).await, json!({ read: [401, "invalid_token"] }));
             assert_eq!(source.wire.rest().await, "");
         }
         say(gateway, "ann", "hello").await;
@@ -271,4 +278,100 @@ fn a_stream_ends_with_its_token_its_routes_and_its_node() {
         gateway.node.shutdown(Duration::from_secs(5)).await;
         assert_eq!(open.wire.rest().await, "");
     });
+}
+
+#[test]
+fn a_read_ends_when_its_token_leaves_the_file_or_gets_another_name() {
+    with_chats(async |gateway| {
+        let mut sources = Vec::new();
+        for user in ["ann", "bob"] {
+            let mut source =
+                Source::open(gateway, "/members?a=/count/1", &format!("authorization: Bearer {user}")).await;
+            source.next().await;
+            sources.push(source);
+        }
+        let file = gateway.directory.path().join("tokens.toml");
+        let [old, new] = ["bob", "new"].map(synod_gateway::token_hash);
+        let text = std::fs::read_to_string(&file).unwrap().replace(&old, &new).replace("'ann'", "'eve'");
+        std::fs::write(file, text).unwrap();
+        for mut source in sources {
+            assert_eq!(source.take(1).await, json!({ "a": [401, "invalid_token"] }));
+        }
+    });
+}
+
+#[test]
+fn the_id_of_a_hundred_followers_fits_into_a_header_of_nginx() {
+    with_chats(async |gateway| {
+        let name = |number| format!("lines-of-the-chat-with-the-number-{number}");
+        // Keys as long as a UUID's text, behind all rows.
+        let cursor = |number| format!("{}=rff{}.0", name(number), format!("{number:02x}").repeat(37));
+        let reads = Vec::from_iter((0..100).map(|it| format!("{}=/lines/1", name(it)))).join("&");
+        let cursors = Vec::from_iter((1..100).map(cursor)).join("&");
+        say(gateway, "1", "one").await;
+        let mut source =
+            Source::open(gateway, &format!("/live?{reads}"), &format!("last-event-id: {cursors}")).await;
+        assert_eq!(source.take(100).await[name(0)], json!(["one"]));
+        assert!(source.last_id.len() < 7_000 && cursors.len() > 11_000, "{}", source.last_id);
+
+        say(gateway, "1", "two").await;
+        let path = format!("/live?{}=/lines/1&{}=/lines/1", name(57), name(0));
+        let mut source = Source::open(gateway, &path, &format!("last-event-id: {}", source.last_id)).await;
+        assert_eq!(source.take(2).await, json!({ name(0): ["two"], name(57): [] }));
+        let (other, own) = source.last_id.split_once('&').unwrap();
+        assert_eq!(other, cursor(57));
+        let mut keeping = Source::open(gateway, &path, &format!("last-event-id: own&{other}")).await;
+        keeping.take(2).await;
+        assert_eq!(keeping.last_id, own);
+        let mut damaged = Source::open(gateway, "/live?a=/lines/1", "last-event-id: ~x").await;
+        assert_eq!(damaged.take(1).await, json!({ "a": [400, "bad_value"] }));
+    });
+}
+
+#[test]
+fn a_stream_says_when_it_is_not_live_and_closes_for_another_node_or_cookie() {
+    let options = || EntityOptions { shards: 1, ..EntityOptions::default() };
+    let start =
+        move |boot| App::new("chats").entity::<Chat>().entity_options(options()).start_simulated(boot, "");
+    SimCluster::run(1, &["a", "b"], start, async |cluster: SimCluster| {
+        let chat = cluster.node("a").await.entities_of::<Chat>().unwrap().get("1");
+        let named = |name: &str, read| EventRead { name: Some(name.to_owned()), read, error_status: 400 };
+        let open = |reads| {
+            EventStream::new(reads, None, "").map(|it| String::from_utf8(it.into()).unwrap()).skip(1).take(12)
+        };
+        let mut events = open(vec![named("a", Ok(chat.count().live().into()))]);
+        let mut until = async |words: &str| while !events.next().await.expect(words).contains(words) {};
+        until("data: 0").await;
+        let mut typed = chat.count().live();
+        assert!(typed.next().await.is_some() && typed.is_live());
+        cluster.partition(&["a"]);
+        until(r#""live":false"#).await;
+        assert!(typed.next().now_or_never().is_none() && !typed.is_live());
+        drop(typed);
+        cluster.heal();
+        until(r#""live":true"#).await;
+        cluster.partition(&["a"]);
+        until(r#""live":false"#).await;
+        until(r#""status":503"#).await;
+        assert!(events.count().await < 2);
+
+        cluster.heal();
+        let guest = named("b", Err(ReadFailure { status: 401, cause: "no_token", error: json!("") }));
+        assert!(open(vec![named("a", Ok(chat.count().live().into())), guest]).count().await < 9);
+    });
+}
+
+#[test]
+fn a_gateway_without_files_serves_the_client_for_browsers() {
+    super::gateway::run(async |gateway| {
+        gateway.apply("route = [{ name = 'client', path = '/synod.js', to.file = 'synod.js' }]").await;
+        let answer = Wire::connect(gateway.address, "GET /synod.js HTTP/1.0\r\n\r\n").await.rest().await;
+        assert_has(&answer, &["text/javascript", "export class Client"]);
+    });
+}
+
+#[test]
+fn a_cursor_from_before_a_restore_is_gone_in_a_handler_too() {
+    let error = synod_gateway::HttpError::from(synod::services::entities::LiveReadError::Restored);
+    assert_eq!(actix_web::ResponseError::status_code(&error).as_u16(), 410);
 }

@@ -190,9 +190,11 @@ fn what_an_earlier_version_cannot_read_waits_for_the_end_of_the_upgrade() {
             "sticky = {}",
             "key = '{caller}'",
             "scheme = 'https'",
+            "key = '{query.a?}'",
             "[defaults]\nmax_body_bytes = 1",
         ];
         let mut documents = rules.map(|rule| old.clone() + rule).to_vec();
+        documents.push("strict = true".to_owned());
         documents.push(old.replace("'jwt.a'", "'login'"));
         documents.extend(
             ["to.status = 403", "to.file = 'a'", "to.sign_in = true", "to = [{ redirect = '/' }]"]

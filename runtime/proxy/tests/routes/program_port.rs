@@ -17,6 +17,7 @@ use tokio::io::AsyncWriteExt;
 
 use super::callers::Lot;
 use super::identity::{SECRET, with_secret};
+use super::json::program::Shelf;
 use super::origin::{Answer, request};
 use super::sign_in::{LOCAL, NAME, NOT_LOOPBACK, ROUTES, cookie_of};
 use crate::data_path::node::{Arguments, connect, write_certificate};
@@ -32,6 +33,10 @@ async fn who(node: Data<Node>, user: SignedIn) -> HttpResult<Json<String>> {
     Ok(Json(node.entities_of::<Lot>()?.get("1").who(user.caller(), 0).await?))
 }
 
+async fn bump(node: Data<Node>, _user: SignedIn) -> HttpResult<Json<u32>> {
+    Ok(Json(node.entities_of::<Shelf>()?.get("1").bump().await?))
+}
+
 async fn wait(user: SignedIn) -> Json<(Option<String>, bool)> {
     user.ended().await;
     Json((user.claim("team").map(String::from), user.has_scope("read")))
@@ -43,6 +48,7 @@ fn process() {
     let Some(arguments) = child_arguments() else { return };
     let app = App::new("test")
         .entity::<Lot>()
+        .entity::<Shelf>()
         .entity_options(EntityOptions { shards: 1, ..EntityOptions::default() });
     let app = app.feature::<Login>().feature::<Proxy>().on_start(async |node| {
         let gateway = SocketAddr::from(([127, 0, 0, 1], node.service::<Proxy>().unwrap().address().port()));
@@ -55,7 +61,12 @@ fn process() {
         Ok(set_default_routes(&node, ROUTES)?)
     });
     let app = app.files(embed_files!("tests/routes/page")).get("/page/{file:.*}", static_file);
-    let app = app.post("/sign-in", trial_sign_in).get("/who", who).post("/who", who).get("/wait", wait);
+    let app = app
+        .post("/sign-in", trial_sign_in)
+        .get("/who", who)
+        .post("/who", who)
+        .get("/wait", wait)
+        .get("/bump", bump);
     assert!(run_node(app, arguments[0].clone().into(), Arguments::parse_from(&arguments).options).is_ok());
 }
 
@@ -68,6 +79,7 @@ fn places(root: &Path, ports: &Ports) -> Vec<Place> {
 async fn start(place: &Place, settings: &[&str]) -> Running {
     let usual = [
         "login.trial=true",
+        "login.trial_secret=secret-of-the-test",
         "members.voters=[\"node-1\"]",
         "listen.app=127.0.0.1:0",
         "proxy.listen=127.0.0.1:0",
@@ -94,9 +106,12 @@ async fn a_trial_cookie_and_the_files_are_the_same_at_both_ports_of_all_nodes() 
     let places = places(root.path(), &ports);
     let first = start(&places[0], &["proxy.listen=0.0.0.0:0"]).await;
     let second = start(&places[1], &["listen.app=0.0.0.0:0"]).await;
-    let cookie = cookie_of(&request(first.own, "POST /sign-in", &[LOCAL], NAME).await);
+    let cookie =
+        cookie_of(&request(first.own, "POST /sign-in?trial=secret-of-the-test", &[LOCAL], NAME).await);
     assert_eq!(request(second.gateway, "GET /me", &[LOCAL, &cookie], "").await.status, 200);
     assert_eq!(request(first.own, "GET /who", &[LOCAL, &cookie], "").await.json, "synod:trial <b>Zoë 0");
+    let private = request(first.own, "GET /who", &[LOCAL, &cookie], "").await;
+    assert_eq!(private.header("cache-control"), Some("private, no-store"));
     let forwarded = request(first.own, "GET /who", &[LOCAL, &cookie, "x-forwarded-proto: https"], "").await;
     assert_eq!(forwarded.error(), NOT_LOOPBACK);
     for public in [first.gateway, second.own] {
@@ -118,6 +133,21 @@ async fn a_trial_cookie_and_the_files_are_the_same_at_both_ports_of_all_nodes() 
     }
 }
 
+#[tokio::test]
+async fn an_http_api_that_admits_everybody_is_a_problem_of_a_ready_node() {
+    for is_meant in [false, true] {
+        let (root, ports) = (tempfile::tempdir().unwrap(), Ports::reserve());
+        let word = format!("http.allow_everybody={is_meant}");
+        let settings = ["listen.http=0.0.0.0:0", "http.allow_clear_text=true", &word];
+        let node = start(&places(root.path(), &ports)[0], &settings).await;
+        for probe in ["GET /readyz", "GET /servingz"] {
+            eventually(probe, async || request(node.operator, probe, &[LOCAL], "").await.status == 200).await;
+        }
+        let status = request(node.operator, "GET /status", &[LOCAL], "").await.json;
+        assert_eq!(status["problems"].to_string().contains("admits everybody"), !is_meant, "{status}");
+    }
+}
+
 async fn serves_the_files(port: SocketAddr) {
     let get =
         async |name: &str, headers: &[&str]| request(port, &format!("GET /page/{name}"), headers, "").await;
@@ -131,8 +161,17 @@ async fn serves_the_files(port: SocketAddr) {
     let head = request(port, "HEAD /page/data.json", &[], "").await;
     assert_eq!((head.header("content-length"), &head.json), (Some("2"), &json!(null)));
     assert_eq!(request(port, "POST /page/data.json", &[], "").await.header("allow"), Some("GET, HEAD"));
-    for name in ["none", ".hidden", "../rsa.json", "%2e%2e/rsa.json", "..%2frsa.json", "data.json%00", "%ff"]
-    {
+    for name in [
+        "none",
+        ".hidden",
+        "../rsa.json",
+        "%2e%2e/rsa.json",
+        "..%2frsa.json",
+        "data.json%00",
+        "%ff",
+        "help%2findex.html",
+        "help%%32Findex.html",
+    ] {
         assert!(matches!(get(name, &[]).await.status, 400 | 404), "{name}");
     }
 }
@@ -171,6 +210,8 @@ async fn the_port_reloads_its_certificate_and_takes_both_sorts_of_tokens() {
         assert_eq!(answer.json.get("cause").unwrap_or(&answer.json), expected, "{line} {headers}");
         assert_eq!(answer.header("www-authenticate").is_some(), answer.status == 401);
     }
+    assert_eq!(with_tls(node.own, &old, "GET /bump", "authorization: Bearer synod_1").await.status, 403);
+    assert_eq!(with_tls(node.own, &old, "GET /bump", &cookie(json!({}))).await.json, 1);
     let new = write_certificate(&place.directory);
     node.process.stderr.after("uses a new certificate");
     let now = || UNIX_EPOCH.elapsed().unwrap().as_secs();

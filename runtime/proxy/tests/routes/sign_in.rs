@@ -14,6 +14,7 @@ use super::identity::{SECRET, with_secret};
 use super::origin::Answer;
 
 pub(super) const LOCAL: &str = "host: localhost";
+const PAGE: &str = "referer: http://localhost/?a=1&trial=secret-of-the-test";
 pub(super) const NAME: &str = r#"{"name": " <b>Zoë "}"#;
 pub(super) const NOT_LOOPBACK: &str = "403 not_loopback not_executed";
 pub(super) const ROUTES: &str = r#"route = [
@@ -31,7 +32,7 @@ pub(super) fn cookie_of(answer: &Answer) -> String {
 async fn start(gateway: &Gateway, section: &str) {
     gateway.apply(ROUTES).await;
     assert_eq!(gateway.send("GET /me", &[LOCAL]).await.error(), "503 no_login not_executed");
-    let mut settings = toml::from_str(section).unwrap();
+    let mut settings = toml::from_str(&format!("{section}\ntrial_secret = 'secret-of-the-test'")).unwrap();
     Login::prepare(&mut settings, Some(gateway.directory.path())).unwrap();
     Login::start(gateway.node.clone(), settings).await.unwrap();
     assert_eq!(format!("{:?}", gateway.node.problems().await).contains("needs a login"), section.is_empty());
@@ -49,9 +50,13 @@ fn a_name_gives_a_cookie_that_only_its_own_cluster_and_site_accept() {
             json!({ "name": "a\nb" }),
             json!({ "name": "a".repeat(65) }),
         ] {
-            assert_eq!(gateway.post("/sign-in", &[LOCAL], &body.to_string()).await.status, 400, "{body}");
+            assert_eq!(
+                gateway.post("/sign-in", &[LOCAL, PAGE], &body.to_string()).await.status,
+                400,
+                "{body}"
+            );
         }
-        cookie = cookie_of(&gateway.post("/sign-in", &[LOCAL, "origin: http://localhost"], NAME).await);
+        cookie = cookie_of(&gateway.post("/sign-in", &[LOCAL, PAGE, "origin: http://localhost"], NAME).await);
         let id = Principal::new("synod:trial", "<b>Zoë").id();
         assert_eq!(
             gateway.send("GET /sign-in", &[LOCAL, &cookie]).await.json,
@@ -77,10 +82,24 @@ fn a_name_gives_a_cookie_that_only_its_own_cluster_and_site_accept() {
 }
 
 #[test]
+fn the_trial_needs_its_secret() {
+    run(async |gateway| {
+        start(gateway, "trial = true").await;
+        for (query, page) in
+            [("", "a: b"), ("?trial=", "a: b"), ("?trial=secret", &PAGE.replace("test", "text"))]
+        {
+            let answer = gateway.post(&format!("/sign-in{query}"), &[LOCAL, page], NAME).await;
+            assert_eq!(answer.error(), "403 no_trial_secret not_executed");
+        }
+        assert_eq!(gateway.post("/sign-in?trial=secret-of-the-test", &[LOCAL], NAME).await.status, 200);
+    });
+}
+
+#[test]
 fn the_trial_works_only_on_loopback() {
     run(async |gateway| {
         start(gateway, "trial = true").await;
-        let cookie = cookie_of(&gateway.post("/sign-in", &[LOCAL], NAME).await);
+        let cookie = cookie_of(&gateway.post("/sign-in", &[LOCAL, PAGE], NAME).await);
         for [host, other] in [
             ["host: shop.example", "a: b"],
             ["host: localhost.shop.example", "a: b"],
@@ -104,8 +123,10 @@ fn the_trial_works_only_on_loopback() {
         assert_eq!(Answer::read(stream).await.error(), NOT_LOOPBACK);
         // Without a socket, a request can have any peer.
         for (peer, status) in [("127.0.0.1:1", 200), ("192.0.2.1:1", 403)] {
-            let request =
-                TestRequest::post().insert_header(("host", "localhost")).peer_addr(peer.parse().unwrap());
+            let request = TestRequest::post()
+                .uri("/?trial=secret-of-the-test")
+                .insert_header(("host", "localhost"))
+                .peer_addr(peer.parse().unwrap());
             let answer =
                 trial_sign_in(Data::new(gateway.node.clone()), request.to_http_request(), NAME.into());
             assert_eq!(answer.await.status().as_u16(), status);
@@ -152,6 +173,7 @@ fn a_forgotten_issuer_does_not_turn_the_trial_on() {
 fn half_an_issuer_stops_the_start() {
     for (section, words) in [
         ("cookie = 'session'", "missing field `issuer`"),
+        ("trial_secret = 'short'", "at least 16"),
         ("issuer = 'a'", "exactly one of jwks_url"),
         ("issuer = 'a'\nsecret = 'short'", "secret: a secret has at least"),
         ("issuer = 'a'\nleeway = 'x'", "leeway: "),

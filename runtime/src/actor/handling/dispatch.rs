@@ -6,6 +6,7 @@
 use std::any::{Any, type_name};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::dev::MessageResponse;
 use actix::{Actor, Context, Handler, Message, MessageResult};
@@ -19,19 +20,21 @@ use super::open_answers::{OpenAnswers, Requester};
 use super::reply_path::ReplyPath;
 use super::traced_response::keep_in_span;
 use crate::actor::bond_messages::is_genuine;
+use crate::actor::call_rules::{RuledCall, RuledMessage};
 use crate::actor::core::Core;
 use crate::actor::mailbox::ask_table::{AskEvent, AskId};
 use crate::actor::mailbox::item::LocalItem;
 use crate::actor::mailbox::local_message::{LocalCall, known};
 use crate::actor::mailbox::queue::Mailbox;
-use crate::actor::offer::EncodedAsk;
+use crate::actor::offer::{EncodedAsk, Offered, UntypedEntry, is_of_the_node};
 use crate::actor::remote_message::RemoteMessage;
-use crate::actor::sending::local_ask::ask_encoded;
+use crate::actor::sending::local_ask::{ask_encoded, ask_ruled};
+use crate::actor::sending::route::Local;
 use crate::cluster::Session;
 use crate::error::{AskError, Cause};
 use crate::scope::DecodeRefusals;
 use crate::telemetry::{TraceContext, TraceSampler, TraceSpan};
-use crate::wire::{Call, Decoder, Form, Head, Schema, SharedSlice};
+use crate::wire::{Call, Decoder, Form, Head, Schema, SharedSlice, split_number};
 
 /// A tell up to this size is copied while its future runs, so that it does not keep its receive buffer in memory.
 const COPY_BYTES_MAX: usize = 16 << 10;
@@ -44,7 +47,7 @@ pub struct Entry<A: Actor<Context = Context<A>>> {
     pub(crate) local: LocalEntry<A>,
     pub(crate) remote: RemoteEntry<A>,
     /// The message's id, and how to ask without its type.
-    pub(crate) named_ask: (&'static str, EncodedAsk),
+    pub(crate) named_ask: UntypedEntry,
     pub(crate) takes_caller: bool,
 }
 
@@ -77,10 +80,11 @@ impl<A: Actor<Context = Context<A>>> Entry<A> {
         A: Handler<M>,
         M::Result: Serialize + Send,
     {
+        let ruled = if const { is_of_the_node(M::ID) } { None } else { Some(RuledMessage::of::<M>()) };
         Self {
             local: local::<A, M>,
             remote: remote::<A, M>,
-            named_ask: (M::ID, ask_encoded::<M> as EncodedAsk),
+            named_ask: UntypedEntry { id: M::ID, ask: ask_encoded::<M> as EncodedAsk, ruled },
             takes_caller: Schema::has_caller(M::describe),
         }
     }
@@ -158,7 +162,7 @@ where
     let message = decoder.decode_guarded::<M>(arrival.body, limit);
     drop(refusals);
     let Ok(message) = message else {
-        arrival.refuse(core, AskError::not_executed(Cause::Decode));
+        arrival.handle_undecoded(around);
         return Ok(());
     };
     if !is_genuine(&message, arrival.session.peer()) {
@@ -201,6 +205,25 @@ impl DispatchContext<'_> {
 }
 
 impl RemoteDelivery<'_> {
+    /// Refuses the message, unless it is a member's ask with rules. That one enters the mailbox again once it is converted.
+    fn handle_undecoded(&self, &DispatchContext { core, mailbox, .. }: &DispatchContext<'_>) {
+        let ruled = RuledCall::in_body(self.body.bytes).filter(|_| self.session.peer().role == Role::Member);
+        let (Some(ruled), Head::Ask(correlation, call)) = (ruled, &self.head) else {
+            return self.refuse(core, AskError::not_executed(Cause::Decode));
+        };
+        let (number, message) = split_number(call.message);
+        let is_asked = |it: &Offered| it.number == number && !is_of_the_node(it.name);
+        let Some(interface) = mailbox.offer.interfaces.iter().position(is_asked) else {
+            return self.refuse(core, AskError::not_executed(Cause::Decode));
+        };
+        let Some(answering) = self.admit(core, *correlation, call) else { return };
+        let limit =
+            call.deadline_ms.map_or(core.settings.limits.ask_timeout, |it| Duration::from_millis(it.into()));
+        let to = Local { mailbox: mailbox.clone(), interface: interface as u16 };
+        let answer = ask_ruled(core, to, RuledCall { message: message.into(), ..ruled }, limit);
+        answering.give_encoded(core.clone(), answer, self.parent(core));
+    }
+
     fn requester(&self) -> Requester {
         let body = if matches!(self.head, Head::Ask(..)) {
             Bytes::new()

@@ -1,9 +1,11 @@
 //! Encodes the answer to a remote ask, and sends it.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use serde::Serialize;
 use synod_transport::{FrameWriter, Lane};
 use tokio::sync::oneshot;
@@ -12,8 +14,9 @@ use crate::actor::core::Core;
 use crate::cluster::{LinkSendError, Session, put_value};
 use crate::env::spawn_boxed;
 use crate::error::{AskError, Cause};
+use crate::telemetry::{TraceContext, TraceSpan};
 use crate::wire::slice::slice_of_field;
-use crate::wire::{Encodable, Form, Head, gather};
+use crate::wire::{Encodable, Form, Head, Verbatim, gather};
 
 /// The way back of one remote ask.
 pub(super) struct ReplyPath {
@@ -64,6 +67,25 @@ impl ReplyPath {
             match receiver.await {
                 Ok(result) => answering.give(&core, &result),
                 Err(_) => answering.fail(&core, AskError::unknown(Cause::Cancelled)),
+            }
+            session.shares.asks.give(1);
+        });
+    }
+
+    /// The same for an answer that is encoded already.
+    pub(super) fn give_encoded(
+        self,
+        core: Arc<Core>,
+        answer: BoxFuture<'static, Result<Bytes, AskError>>,
+        parent: Option<TraceContext>,
+    ) {
+        let (session, span) = (self.session.clone(), parent.map(TraceSpan::passing));
+        session.shares.asks.add(1);
+        let answering = Self { within_turn: false, ..self };
+        spawn_boxed(async move {
+            match TraceSpan::around(span.as_ref(), pin!(answer)).await {
+                Ok(answer) => answering.give(&core, &Verbatim(answer)),
+                Err(error) => answering.fail(&core, error),
             }
             session.shares.asks.give(1);
         });

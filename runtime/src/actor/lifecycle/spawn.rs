@@ -270,7 +270,8 @@ impl ActorSystem {
         }
         let callers = self.core.settings.policy.of(key.name);
         let InterfaceKey { id: key, name, quarantine, .. } = key;
-        let named_asks = served.entries.iter().map(|entry| entry.named_ask).collect();
+        let named_asks =
+            served.entries.iter().map(|entry| entry.named_ask.with_reads(A::READING_MESSAGE_IDS)).collect();
         Ok(Offered { key, name, quarantine, number, clients: served.clients, window, callers, named_asks })
     }
 }

@@ -4,10 +4,12 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use synod_transport::PeerName;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::actor::call_rules::CallRules;
 use crate::actor::core::Core;
 use crate::actor::entity_router::{EntityEnvelope, EntityReplySender, EntityRouter, TRANSIENT, number_of};
 use crate::actor::remote_message::{ErasedMessage, RemoteMessage, RemoteValue};
@@ -66,11 +68,22 @@ impl EntityTarget {
         let (until, (sender, answer)) = (Instant::now() + limit, oneshot::channel());
         let envelope = self.core().and_then(|_| self.envelope(message, until, Some(sender)));
         async move {
+            if let Some(asking) = self.ruled(&envelope) {
+                return asking.await;
+            }
             self.submit(envelope?).await?;
             let answer =
                 timeout_at(until, answer).await.map_err(|_late| AskError::unknown(Cause::Timeout))?;
             answer.unwrap_or(Err(AskError::unknown(Cause::Cancelled)))
         }
+    }
+
+    fn ruled(
+        &self,
+        envelope: &Result<EntityEnvelope, AskError>,
+    ) -> Option<BoxFuture<'static, Result<Bytes, AskError>>> {
+        let rules = CallRules::current()?;
+        self.router().ok()?.ask_by(rules, envelope.as_ref().ok()?)
     }
 
     fn decoded<R: RemoteValue>(&self, answer: Result<Bytes, AskError>) -> Result<R, AskError> {
@@ -96,6 +109,7 @@ impl EntityTarget {
     async fn submit(&self, mut envelope: EntityEnvelope) -> Result<(), AskError> {
         while let Err(refused) = self.router()?.accept(envelope) {
             if Instant::now() >= refused.until {
+                self.core()?.outcomes.entities.count_call(Some(Cause::MailboxFull));
                 return Err(AskError::not_executed(Cause::MailboxFull));
             }
             envelope = refused;
@@ -118,6 +132,9 @@ impl EntityTarget {
         until: Instant,
         answer: Option<EntityReplySender>,
     ) -> Result<EntityEnvelope, AskError> {
+        if answer.is_none() {
+            CallRules::check_write()?;
+        }
         let mut body = BytesMut::new();
         encode_erased(message, Form::Named, &mut body).map_err(|_| AskError::not_executed(Cause::Encode))?;
         if body.len() > self.core()?.settings.limits.message_bytes_max / 2 || self.name.len() > NAME_BYTES_MAX

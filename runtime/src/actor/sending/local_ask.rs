@@ -1,17 +1,51 @@
 //! Asks an actor of this node with an encoded message. Each message of an interface has one such function.
 
+use std::future::ready;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 use super::ask::ask_or_wait;
-use super::route::Destination;
+use super::route::{Destination, Local};
+use crate::actor::call_rules::{CallRefusal, RuledCall};
+use crate::actor::core::Core;
 use crate::actor::mailbox::item::LocalItem;
 use crate::actor::mailbox::local_message::LocalCall;
-use crate::actor::offer::EncodedCall;
+use crate::actor::offer::{EncodedCall, UntypedEntry};
 use crate::actor::remote_message::RemoteMessage;
 use crate::error::{AskError, Cause};
-use crate::wire::slice::slice_of_field;
-use crate::wire::{Decoder, Form, gather};
+use crate::wire::{Decoder, Encodable, encode_answer};
+
+/// Asks under the rules of a request. The message is a position in the interface, and a refusal is an answer.
+///
+/// No change of an actor can be seen or undone. So its declaration says whether a message only reads.
+pub(crate) fn ask_ruled(
+    core: &Arc<Core>,
+    to: Local,
+    call: RuledCall,
+    limit: Duration,
+) -> BoxFuture<'static, Result<Bytes, AskError>> {
+    let (RuledCall { mut rules, message, mut body }, interface) = (call, to.interface);
+    let UntypedEntry { ask, ruled, .. } =
+        to.mailbox.offer.interfaces[usize::from(interface)].named_asks[message as usize].clone();
+    let refuse = |refusal: CallRefusal| Box::pin(ready(Ok::<_, AskError>(refusal.to_answer())));
+    if let Some((ruled, form)) = ruled.as_ref().zip(rules.message) {
+        match ruled.codec.read(form, &body) {
+            Ok(stored) => (rules, body) = (rules.after_conversion(&body, &stored), stored),
+            Err(refusal) => return refuse(CallRefusal::of_field(refusal.error)),
+        }
+    }
+    if rules.is_read_only() && !ruled.as_ref().is_some_and(|it| it.is_reading) {
+        let reason = "this request may only read, and the method may write: see `reads(…)`";
+        return refuse(CallRefusal::new(Cause::Denied, reason));
+    }
+    let (to, json_answer) =
+        (Arc::new(Destination::Born(core.clone(), to)), ruled.map(|it| it.answer).zip(rules.answer));
+    ask(EncodedCall { to, interface, message: message as u16, body, limit, json_answer })
+}
 
 /// Decodes the message, asks, and encodes the answer as a named map.
 pub(crate) fn ask_encoded<M: RemoteMessage>(
@@ -22,9 +56,14 @@ pub(crate) fn ask_encoded<M: RemoteMessage>(
             call.to.clone().downcast::<Destination>().map_err(|_| AskError::not_executed(Cause::Unbound))?;
         let item = item_of::<M>(&to, &call)?;
         let answer = ask_or_wait::<M>(to, item, call.limit).await?;
-        let encoded = gather(&answer, Form::Named, slice_of_field);
-        encoded.map(|body| body.join()).map_err(|_| AskError::unknown(Cause::Encode))
+        encoded(&answer, &call)
     })
+}
+
+/// A `Serialize` that panics spoils only this answer.
+fn encoded(answer: &dyn Encodable, call: &EncodedCall) -> Result<Bytes, AskError> {
+    let encoded = catch_unwind(AssertUnwindSafe(|| encode_answer(answer, call.json_answer)));
+    encoded.ok().flatten().ok_or(AskError::unknown(Cause::Encode))
 }
 
 fn item_of<M: RemoteMessage>(to: &Destination, call: &EncodedCall) -> Result<LocalItem, AskError> {

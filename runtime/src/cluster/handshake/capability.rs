@@ -11,12 +11,20 @@ pub(crate) enum Capability {
     FormatLevel1 = 2,
     /// Reads the sorted rows of shards, and so collections, indexes and transactions. That is level 2.
     SortedRows = 3,
+    /// Reads the formats of level 3, such as the counts of workflow ids.
+    FormatLevel3 = 4,
+    /// Reports broken links, and keeps duties away from members that are fenced or cannot store.
+    Fences = 6,
 }
 
 impl Capability {
     /// The bits of all capabilities of this build.
-    pub(crate) const OWN: u64 =
-        Self::UncountedLeases.bit() | Self::Pools.bit() | Self::FormatLevel1.bit() | Self::SortedRows.bit();
+    pub(crate) const OWN: u64 = Self::UncountedLeases.bit()
+        | Self::Pools.bit()
+        | Self::FormatLevel1.bit()
+        | Self::SortedRows.bit()
+        | Self::FormatLevel3.bit()
+        | Self::Fences.bit();
 
     pub(crate) const fn bit(self) -> u64 {
         1 << self as u32

@@ -8,7 +8,7 @@ use synod_transport::PeerName;
 use super::capability::Capability;
 
 /// For each level from 1 on, the capability that it needs and the fixes that wait for it.
-const LEVELS: [(Capability, &str); 2] = [
+const LEVELS: [(Capability, &str); 3] = [
     (
         Capability::FormatLevel1,
         "workflow histories that record what the function observed, so that races keep their winners; \
@@ -16,6 +16,12 @@ const LEVELS: [(Capability, &str); 2] = [
      causal stores that compare their values and recover from wrong clocks",
     ),
     (Capability::SortedRows, "collections, indexes and transactions of entities"),
+    (
+        Capability::FormatLevel3,
+        "new keys for the calls of a workflow whose id is used again; \
+     retries of transactions over several pools after a change of their messages; \
+     strict routes and their new keys",
+    ),
 ];
 
 /// Ends the refusal of a node that is too old.

@@ -17,9 +17,10 @@ use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::state_version::StateVersion;
+use crate::services::entities::strict::{is_error, is_strict};
 use crate::services::entities::turn_rows::TurnRows;
 use crate::services::entities::unique_ids::UniqueIds;
-use crate::wire::{Form, Unwritten, decode, encode_within, widen_header};
+use crate::wire::{Form, JsonAnswer, Unwritten, decode, encode_within, widen_header};
 
 /// Maximum size of an encoded event, and of the encoded state of an entity, in bytes. One message may change three times as much.
 pub const EVENT_BYTES_MAX: usize = 1 << 20;
@@ -37,7 +38,7 @@ pub const EVENT_BYTES_MAX: usize = 1 << 20;
 ///     items: Vec<String>,
 /// }
 ///
-/// #[entity("cart")]
+/// #[entity("cart", strict)]
 /// impl Cart {
 ///     // The attribute implements `Entity` from this method, with `Event = String`.
 ///     fn apply(&mut self, added: String) {
@@ -72,6 +73,9 @@ pub trait Entity: Default + Serialize + DeserializeOwned + Send + 'static {
     note = "implement `Receive<{M}>` for it"
 )]
 pub trait Receive<M: RemoteMessage>: Entity {
+    #[doc(hidden)]
+    const IS_READING_METHOD: bool = false;
+
     /// Answers a message. The events that it persists take effect together or not at all, and the answer leaves once they are in the log of a
     /// majority. After a panic none of them takes effect.
     fn receive(entity: &mut Live<'_, Self>, message: M) -> M::Result;
@@ -88,7 +92,7 @@ pub trait Receive<M: RemoteMessage>: Entity {
 ///     holder: Option<String>,
 /// }
 ///
-/// #[entity("seat")]
+/// #[entity("seat", strict)]
 /// impl Seat {
 ///     fn apply(&mut self, holder: Option<String>) {
 ///         self.holder = holder;
@@ -127,8 +131,13 @@ pub(crate) struct EntityTurn {
     pub(crate) node: Option<AnyNode>,
     pub(crate) actions: Vec<EntityAction>,
     pub(crate) rows: TurnRows,
+    pub(crate) json_answer: Option<JsonAnswer>,
     /// Whether the entity is erased before the actions.
     pub(crate) is_erasure: bool,
+    /// Whether it has returned an `Err` under the rules of a strict kind.
+    pub(crate) is_refused: bool,
+    /// Whether its changes take effect even then.
+    pub(crate) keeps_changes: bool,
     /// Why nothing of it can take effect.
     pub(crate) fault: Option<Cause>,
 }
@@ -144,9 +153,17 @@ impl EntityTurn {
             node: None,
             actions: Vec::new(),
             rows: TurnRows::default(),
+            json_answer: None,
             is_erasure: false,
+            is_refused: false,
+            keeps_changes: false,
             fault: None,
         }
+    }
+
+    /// Takes the encoded answer of a method that returns a `Result`.
+    pub(crate) fn note_result(&mut self, answer: &[u8]) {
+        self.is_refused = is_error(answer) && is_strict(&self.settings, &self.name);
     }
 }
 
@@ -171,6 +188,13 @@ impl<E: Entity> Live<'_, E> {
                 self.state.apply(event);
             }
         }
+    }
+
+    /// Lets all changes of this message take effect although it returns `Err`, as when it counts a wrong password.
+    ///
+    /// Only a strict kind needs it. In a transaction, an `Err` still undoes everything.
+    pub fn keep_changes_on_error(&mut self) {
+        self.turn.keeps_changes = true;
     }
 
     /// Deletes the entity with its events, collections and reminders. The next message finds it as new. To remove its data everywhere, call [`Live::erase_entity`].

@@ -19,7 +19,8 @@ type PoolPlacements = VecMap<PoolName, Arc<Placement>>;
 
 /// All shards, also those of pools that this node does not use. `None` if it can neither read nor remember a placement.
 pub(crate) async fn placed_shards(node: &Node, limit: Duration) -> Option<Vec<CopySet>> {
-    let placements = timeout(limit, stored(node)).await.ok().flatten().or_else(|| remembered(node))?;
+    let placements =
+        timeout(limit, stored_placements(node)).await.ok().flatten().or_else(|| remembered(node))?;
     let mut sets = Vec::new();
     for (pool, placement) in &placements {
         for (shard, place) in (0..).zip(&placement.shards) {
@@ -36,7 +37,7 @@ pub(crate) async fn placed_shards(node: &Node, limit: Duration) -> Option<Vec<Co
 }
 
 /// Reads any replica of the first map, so it needs no majority.
-async fn stored(node: &Node) -> Option<PoolPlacements> {
+pub(crate) async fn stored_placements(node: &Node) -> Option<PoolPlacements> {
     let (cluster, mut placements, mut after) = (node.cluster().ok()?, VecMap::new(), None);
     loop {
         let range = Range { prefix: PLACEMENT_KEY.to_owned(), after, limit: usize::MAX };

@@ -6,9 +6,14 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use crate::env::Env;
 use crate::services::entities::kinds::registry::Kinds;
+use crate::telemetry::Gauge;
 
 /// The budget of a process without a memory limit.
 const DEFAULT_BYTES: usize = 256 << 20;
+/// Maximum for live reads in a process without a limit or a setting.
+const DEFAULT_LIVE_BYTES: usize = 512 << 20;
+/// Live reads get so much of the smallest budget, because they cannot use the disk.
+const LIVE_BYTES_MIN: usize = 4 << 20;
 /// Changes may exceed their part by at least so much before writers wait.
 const SLACK_BYTES_MIN: usize = 1 << 20;
 /// A shard reports its awake entities in such steps, so that threads rarely write the sum.
@@ -17,9 +22,9 @@ const AWAKE_STEP_BYTES: usize = 4 << 10;
 /// Among the settings of [`Kinds`].
 struct BudgetSetting(usize);
 
-/// One for all pools of a host.
+/// One for all pools of a node.
 pub(crate) struct MemoryBudget {
-    default: usize,
+    of_container: Option<usize>,
     /// The smallest setting of any pool. `usize::MAX` for none.
     setting: AtomicUsize,
     awake: AtomicUsize,
@@ -27,6 +32,8 @@ pub(crate) struct MemoryBudget {
     awake_shards: AtomicUsize,
     changes: AtomicUsize,
     pub(crate) has_failed_merges: AtomicBool,
+    /// The memory of readers, questions and answers.
+    pub(crate) live: Gauge,
 }
 
 /// One shard's part of the memory of awake entities.
@@ -36,7 +43,7 @@ pub(crate) struct AwakeBytes {
 }
 
 impl Kinds {
-    /// Bytes of memory for this node's entities: awake ones, changes since the last snapshots, and cached records. The rest is on the disk.
+    /// Bytes of memory for this node's entities: awake ones, changes since the last snapshots, live reads and cached records. The rest is on the disk.
     ///
     /// Default: a quarter of the container's memory limit, or 256 MiB without one. A node with several pools takes the smallest setting.
     #[must_use]
@@ -46,13 +53,13 @@ impl Kinds {
 }
 
 impl MemoryBudget {
-    pub(crate) fn new(env: &Env) -> Arc<Self> {
+    pub(crate) fn new(env: &Env, live: Gauge) -> Arc<Self> {
         // A simulation must not depend on its machine.
         let limit = env.spawner.has_threads().then(container_limit).flatten();
-        let (default, (awake, awake_shards, changes, has_failed_merges)) =
-            (limit.map_or(DEFAULT_BYTES, |bytes| bytes / 4), Default::default());
+        let (awake, awake_shards, changes, has_failed_merges) = Default::default();
         Arc::new(Self {
-            default,
+            of_container: limit.map(|bytes| bytes / 4),
+            live,
             setting: AtomicUsize::new(usize::MAX),
             awake,
             awake_shards,
@@ -68,7 +75,16 @@ impl MemoryBudget {
     }
 
     pub(crate) fn total(&self) -> usize {
-        Some(self.setting.load(Ordering::Relaxed)).filter(|it| *it != usize::MAX).unwrap_or(self.default)
+        self.given().unwrap_or(DEFAULT_BYTES)
+    }
+
+    pub(crate) fn live_max(&self) -> usize {
+        self.given().map_or(DEFAULT_LIVE_BYTES, |bytes| LIVE_BYTES_MIN.max(bytes / 2))
+    }
+
+    /// The memory that live reads take from the cache.
+    pub(crate) fn live_part(&self) -> usize {
+        (self.live.get() as usize).min(self.total() / 2)
     }
 
     /// The most for awake entities, and again for changes. The cache gets all that is unused.
@@ -97,6 +113,10 @@ impl MemoryBudget {
     /// Above so many bytes of changes, replicas take no entries from other hosts either.
     pub(crate) fn changes_max(&self) -> usize {
         self.part() + 3 * self.slack()
+    }
+
+    fn given(&self) -> Option<usize> {
+        Some(self.setting.load(Ordering::Relaxed)).filter(|it| *it != usize::MAX).or(self.of_container)
     }
 
     fn slack(&self) -> usize {

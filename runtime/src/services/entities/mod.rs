@@ -18,6 +18,7 @@
 
 mod admin;
 mod backup;
+mod caller_shares;
 mod collections;
 mod control;
 mod entity;
@@ -28,7 +29,6 @@ mod feeds;
 mod hosting;
 mod idempotency;
 mod indexes;
-mod json;
 mod keys;
 mod kinds;
 mod live;
@@ -52,6 +52,7 @@ mod schemas;
 mod settings;
 mod shard_turn;
 mod state_version;
+mod strict;
 mod testing;
 mod transactions;
 mod turn_failure;
@@ -62,6 +63,8 @@ mod unique_values;
 mod workflow_steps;
 mod workflows;
 
+#[doc(hidden)]
+pub use crate::wire::json::untyped::json_of;
 pub use admin::failed_sends::FailedSends;
 pub use admin::feed_pages::FeedPage;
 pub use admin::open_transactions::{Resolution, ResolveError};
@@ -75,13 +78,15 @@ pub use admin::workflow_export::ExportedWorkflow;
 pub use admin::workflow_inspection::WorkflowQuery;
 pub use admin::workflow_reports::{StepReport, WorkflowPage, WorkflowReport};
 pub(crate) use backup::cut::EntityBackup;
+#[doc(hidden)]
+pub use caller_shares::CallerShare;
 pub use collections::collection::Collection;
 pub use collections::page::{ParseRowCursorError, RowCursor, RowPage};
 pub use collections::range::RowRange;
 pub use entity::{EVENT_BYTES_MAX, Entity, Live, Receive};
 pub use erasure::reports::{ErasureError, ErasurePage, PurgeReport};
 pub use error::PlacementError;
-pub(crate) use facts::placed_shards;
+pub(crate) use facts::{placed_shards, stored_placements};
 pub use feeds::batch::{FeedBatch, FeedChange, FeedItem};
 pub use feeds::offset::{FeedOffset, ParseOffsetError};
 pub use feeds::projection::Projection;
@@ -90,8 +95,6 @@ pub use indexes::page::{IndexCursor, IndexEntry, IndexPage};
 pub use indexes::query::IndexQuery;
 #[doc(hidden)]
 pub use indexes::raw_query::RawIndexQuery;
-#[doc(hidden)]
-pub use json::json_of;
 pub use keys::typed::{KeyLike, KeyTuple};
 pub use kinds::index_definition::EntityIndex;
 #[doc(hidden)]
@@ -107,6 +110,8 @@ pub use live::error::LiveReadError;
 #[doc(hidden)]
 pub use live::raw_read::RawLiveRead;
 pub use live::typed_read::LiveRead;
+#[doc(hidden)]
+pub use live::update::LiveUpdate;
 pub use messages::admin::FailedSend;
 pub use messages::admin::KindSummary;
 pub use messages::erasure::Erasure;
@@ -117,6 +122,8 @@ pub use messages::index_error::IndexError;
 pub use messages::placement::ShardStatus;
 pub use messages::transactions::OpenTransaction;
 pub use messages::workflow_inspection::{WorkflowState, WorkflowSummary};
+#[doc(hidden)]
+pub use name::ID_BYTES_MAX;
 pub(crate) use name::checked_name;
 pub use options::EntityOptions;
 pub(crate) use pool::{PLACEMENT_KEY, PoolName};
@@ -130,7 +137,8 @@ pub use routing::handle::Entities;
 pub use routing::pools::Pools;
 pub use state_version::StateVersion;
 pub use testing::sent_message::SentMessage;
-pub use testing::test_entity::{StoredStateError, TestEntity};
+pub use testing::stored_state::StoredStateError;
+pub use testing::test_entity::TestEntity;
 pub use testing::test_transaction::TestTransaction;
 pub use testing::test_workflow::TestWorkflow;
 pub use transactions::calls::Transaction;

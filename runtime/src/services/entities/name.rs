@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 /// Maximum length of an entity's id in bytes.
-pub(crate) const ID_BYTES_MAX: usize = 1024;
+pub const ID_BYTES_MAX: usize = 1024;
 
 /// The kind and the id of an entity, as `kind/id`.
 pub(crate) type EntityName = Arc<str>;

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use crate::actor::{ActorRef, Interface};
 use crate::node::{Node, Service};
+use crate::services::entities::caller_shares::KeptShares;
 use crate::services::entities::control::availability::monitor;
 use crate::services::entities::control::claim::{ClaimObstacle, KindClaim};
 use crate::services::entities::control::controller::control;
@@ -30,7 +31,6 @@ use crate::services::entities::hosting::region::HostContext;
 use crate::services::entities::indexes::host::IndexHost;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::live::questions::LiveQuestions;
-use crate::services::entities::memory_budget::MemoryBudget;
 use crate::services::entities::messages::interfaces::PLACEMENT_SERVER;
 use crate::services::entities::name::checked_name;
 use crate::services::entities::options::EntityOptions;
@@ -139,7 +139,8 @@ impl Node {
         self.check_undeclared(&placements.pool)?;
         SchemaCache::of(&pools).hosted.lock().extend(kinds.routable_types());
         let resources = self.host_resources(&pools, store).await?;
-        let kinds = kinds.with_settings(UniqueIds::new(self.env().seed, name));
+        let shares = KeptShares::new(&kinds.settings, kinds.keys_kept());
+        let kinds = kinds.with_settings(UniqueIds::new(self.env().seed, name)).with_settings(shares);
         Projections::host(self, &kinds);
         resources.quarantine.watch_kinds(&kinds);
         let host = self.host_context(&resources, kinds, options, placements.clone());
@@ -301,7 +302,8 @@ impl Node {
             (Pages::new(keys, store, self.metrics()), ShardGauges::register(self.metrics()));
         let quarantine = WorkQuarantine::start(self).await;
         pools.spawn(quarantine.clone().follow());
-        let upkeep = TableUpkeep::new(MemoryBudget::new(self.env()), self.metrics());
+        let budget = pools.feature_or_init(|| LiveQuestions::start(self)).budget.clone();
+        let upkeep = TableUpkeep::new(budget, self.metrics());
         self.add_service(upkeep.clone());
         pools.spawn(upkeep.clone().run(pages.clone()));
         let resources = Arc::new(HostResources { pages, upkeep, gauges, quarantine });
@@ -330,7 +332,11 @@ impl Node {
             return Err(ServiceError::Settings(rule.to_owned()));
         }
         let founders = founders.into_iter().map(|(node, name)| (node, name.to_string()));
-        Ok(PlacementStore::new(pool, Placement::founding(founders, options.shards), self.cluster().ok()))
+        let (mut founding, cluster) = (Placement::founding(founders, options.shards), self.cluster().ok());
+        if cluster.is_some() {
+            founding.deal_leaders();
+        }
+        Ok(PlacementStore::new(pool, founding, cluster))
     }
 
     fn begin_entities(

@@ -76,7 +76,7 @@ pub(crate) trait ShardTurn {
     /// Gives the last round with these changes.
     fn stage_work(&mut self, entity: &str, changed: Changed) -> u64;
 
-    /// Lets the entity handle a wrapped message, and replies.
+    /// Lets the entity handle a wrapped message, and replies. For a read of an HTTP request it stores nothing, and does not call `wrap`.
     fn run_and_reply(
         &mut self,
         message: SideMessage<'_>,
@@ -198,6 +198,16 @@ pub(crate) struct Changed {
     pub(crate) state: Vec<ShardChange>,
     /// Why the state is not saved although that is due.
     pub(crate) unsaved: Option<String>,
+    /// Set if an `Err` of a strict kind has dropped all changes.
+    pub(crate) undone: Option<UndoneTurn>,
+}
+
+/// What a turn whose changes are dropped has left in memory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum UndoneTurn {
+    Intact,
+    /// The entity has to be made anew.
+    Torn,
 }
 
 /// Fails if the changes of one message take more than `most` bytes.

@@ -46,12 +46,17 @@ pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
     const IS_OPEN: bool = false;
     /// Whether it is [open to the API gateway alone](Kinds::open_to_gateway).
     const IS_OPEN_TO_GATEWAY: bool = false;
+    /// Whether it is [strict](Kinds::strict).
+    const IS_STRICT_KIND: bool = false;
 
     #[doc(hidden)]
     #[must_use]
     fn workflows() -> Vec<WorkflowDefinition> {
         Vec::new()
     }
+
+    #[doc(hidden)]
+    const WRITING_MESSAGES: &'static [&'static str] = &[];
 
     #[doc(hidden)]
     #[must_use]
@@ -111,7 +116,9 @@ impl Kinds {
     #[must_use]
     pub fn entity<E: HostedEntity>(self) -> Self {
         let kinds = self.with::<E, E::Api>(E::KIND).with_workflows(E::KIND, <E as HostedEntity>::workflows());
-        let kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
+        let mut kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
+        kinds.exposures.entry(E::KIND).writing = E::WRITING_MESSAGES;
+        let kinds = if E::IS_STRICT_KIND { kinds.strict(E::KIND) } else { kinds };
         let kinds = if E::IS_OPEN_TO_GATEWAY { kinds.open_to_gateway(E::KIND) } else { kinds };
         if E::IS_OPEN { kinds.open_to_clients(E::KIND) } else { kinds }
     }

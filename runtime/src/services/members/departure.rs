@@ -7,6 +7,7 @@ use synod_macros::boxed;
 use synod_transport::PeerName;
 use tokio::time::{Instant, sleep};
 
+use crate::address::node_id;
 use crate::services::kv::{Consistency, KvError};
 use crate::services::members::handle::Cluster;
 use crate::services::members::rows;
@@ -26,7 +27,7 @@ pub enum DepartureError {
     #[error("{0} runs: drain it, or stop it and wait until it is down")]
     Running(PeerName),
     /// It is down and cannot give its duties away, or the voters would have no majority without it. Nothing changed.
-    #[error("{0} is down: remove it, or start it first")]
+    #[error("{0} is down: remove it, or start it first. If it runs, mend its links or its disk")]
     Down(PeerName),
     /// Nobody would be left. Nothing changed.
     #[error("{0} is the last member that runs")]
@@ -50,7 +51,13 @@ impl Cluster {
             };
             !view.members.iter().any(runs)
         };
-        let status = self.status().await;
+        let (mut status, unfit) = (self.status().await, self.local.fencing.unfit());
+        // The others could not rely on a member that is fenced or cannot store.
+        for (other, member) in &mut status.view.members {
+            if other.as_str() != name && unfit.contains(&node_id(other)) {
+                member.state = MemberState::Down;
+            }
+        }
         self.change(name, |name, state| match state {
             MemberState::Joining | MemberState::Up if alone(name) => Err(DepartureError::Last(name.clone())),
             MemberState::Joining | MemberState::Up => match needed_without(name, &status) {

@@ -10,13 +10,14 @@ use synod_macros::{Remote, Wire, interface};
 use tokio::time::timeout;
 
 use crate::actor::SpawnError;
+use crate::actor::request_schemas::{ActorSchemaApi, AskActorSchemas, FACTS_ACTOR};
 use crate::join::join_all;
-use crate::node::{Node, Problem};
+use crate::node::{Node, Problem, ProblemKind};
 use crate::services::cluster_facts::NodeFacts;
 use crate::services::members::LocalView;
 
 /// The name of the actor on each member.
-pub(crate) const ACTOR: &str = "synod/facts";
+pub(crate) const ACTOR: &str = FACTS_ACTOR;
 /// Maximum number of problems of a node, and of bytes in the text of each.
 const PROBLEMS_MAX: usize = 64;
 const TEXT_BYTES_MAX: usize = 1_000;
@@ -35,7 +36,7 @@ pub(crate) struct AskFacts {
 interface!(pub(crate) FactsApi = "synod.facts" { AskFacts });
 
 #[derive(Remote)]
-#[remote(FactsApi)]
+#[remote(FactsApi, ActorSchemaApi)]
 struct FactServer(Arc<LocalView>);
 
 pub(crate) async fn serve_facts(node: &Node, local: Arc<LocalView>) -> Result<(), SpawnError> {
@@ -48,6 +49,14 @@ pub(crate) fn wall_ms(node: &Node) -> i64 {
 
 impl Actor for FactServer {
     type Context = Context<Self>;
+}
+
+impl Handler<AskActorSchemas> for FactServer {
+    type Result = Option<String>;
+
+    fn handle(&mut self, ask: AskActorSchemas, _: &mut Context<Self>) -> Option<String> {
+        ask.answer(&self.0.system)
+    }
 }
 
 impl Handler<AskFacts> for FactServer {
@@ -76,6 +85,8 @@ async fn collect(node: &Node, local: &LocalView, limit: Duration) -> NodeFacts {
         sets.truncate(SETS_MAX);
         problems.push(Problem::late_report());
     }
+    let failing = local.system.core.outcomes.complaints().into_iter();
+    problems.extend(failing.map(|text| Problem::new("requests", text).of_kind(ProblemKind::FailingRequests)));
     // The first of each kind stays, because kinds decide whether copies count.
     let mut kinds = Vec::new();
     problems.retain(|problem| {
@@ -91,5 +102,15 @@ async fn collect(node: &Node, local: &LocalView, limit: Duration) -> NodeFacts {
     let suspects = local.unreachable().remove(node.name()).unwrap_or_default();
     let unlinked = suspects.iter().filter(|name| local.system.core.links.member(name.as_str()).is_none());
     let unreachable = unlinked.map(ToString::to_string).collect();
-    NodeFacts { sets, unreplicated, problems, unreachable, wall_ms: (received_ms, wall_ms(node)) }
+    NodeFacts {
+        sets,
+        unreplicated,
+        problems,
+        unreachable,
+        linked: Some(local.system.members().iter().map(ToString::to_string).collect()),
+        broken_links: local.broken_links().iter().map(ToString::to_string).collect(),
+        is_fenced: local.exclusion().is_some(),
+        start_obstacle: services.iter().find_map(|service| service.start_obstacle()),
+        wall_ms: (received_ms, wall_ms(node)),
+    }
 }

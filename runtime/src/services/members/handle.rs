@@ -7,10 +7,11 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use synod_macros::boxed;
 use synod_protocols::LogIndex;
+use synod_transport::PeerName;
 use tokio::sync::watch;
 
 use crate::actor::ActorSystem;
-use crate::node::{Founders, Node, Problem, Profile, Service};
+use crate::node::{Founders, Node, Problem, Profile, Service, Serving};
 use crate::services::backup_parts::exports::Exports;
 use crate::services::error::ServiceError;
 use crate::services::kv::{Consistency, Kv, KvError};
@@ -27,8 +28,10 @@ use crate::services::members::tasks::announcer::announce;
 use crate::services::members::tasks::coordinator::coordinate;
 use crate::services::members::tasks::decommission::replace_leavers;
 use crate::services::members::tasks::event_log::log_events;
+use crate::services::members::tasks::fences::keep_fences;
 use crate::services::members::tasks::follower::follow;
 use crate::services::members::tasks::identification::{agree, await_entries, maintain};
+use crate::services::members::tasks::link_monitor::monitor_links;
 use crate::services::members::tasks::prober::{host, watch_over};
 use crate::services::members::tasks::repair::repair;
 use crate::services::members::view::View;
@@ -54,6 +57,13 @@ pub struct Cluster {
 impl Service for Cluster {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         Box::pin(readiness(&self.local))
+    }
+
+    fn serving(&self) -> BoxFuture<'_, Result<Serving, Problem>> {
+        Box::pin(async {
+            readiness(&self.local).await?;
+            self.local.exclusion().map_or(Ok(Serving::Neutral), Err)
+        })
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
@@ -110,6 +120,8 @@ impl Cluster {
         node.add_service(local.repair.clone());
         cluster.spawn_task(repair(local.clone()));
         cluster.spawn_task(watch_over(local.clone(), detector));
+        cluster.spawn_task(monitor_links(local.clone()));
+        cluster.spawn_task(keep_fences(local.clone()));
         match system.env().spawner.worker("members") {
             Ok(worker) => cluster.spawn_task(remember(local.clone(), worker)),
             Err(error) => tracing::warn!(node = %node.name(), %error, "does not remember the members"),
@@ -158,11 +170,39 @@ impl Cluster {
         self.local.view()
     }
 
+    /// Whether this node has joined, and has a link to every member that is not down.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reaches_all_members(&self) -> bool {
+        self.local.reaches_all_members()
+    }
+
     /// The members with every change that was made before this call.
     #[doc(hidden)]
     #[boxed]
     pub async fn read_view(&self) -> Result<View, KvError> {
         rows::read(self.map(), Consistency::Linearizable).await
+    }
+
+    /// The running members to which this node's link is broken, or was during the last 30 seconds.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn broken_links(&self) -> Vec<PeerName> {
+        self.local.broken_links()
+    }
+
+    /// The members that have given up their duties because of broken links.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fenced(&self) -> Vec<PeerName> {
+        self.local.fenced()
+    }
+
+    /// Whether this node is one of [`Cluster::fenced`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_fenced(&self) -> bool {
+        self.local.is_fenced()
     }
 
     /// Whether `key` of the first map was last written at `index`, as of this call. It may give false although that is so.

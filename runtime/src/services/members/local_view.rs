@@ -10,12 +10,14 @@ use synod_protocols::raft::{Duty, Status};
 use synod_protocols::{NodeId, Timestamp};
 use synod_transport::PeerName;
 use tokio::sync::{Notify, watch};
+use tokio::time::timeout;
 
 use crate::actor::ActorSystem;
 use crate::address::node_id;
 use crate::node::Founders;
 use crate::services::kv::{Kv, receives_changes};
 use crate::services::members::failure_detector::FailureDetector;
+use crate::services::members::fencing::state::Fencing;
 use crate::services::members::messages::{MapMembers, MembersReply, ViewChanges};
 use crate::services::members::repair::state::SelfRepair;
 use crate::services::members::view::{MemberState, View};
@@ -24,11 +26,15 @@ use crate::services::members::view_history::ViewHistory;
 /// After this time without a report from a node, its last one no longer counts.
 pub(crate) const REPORT_LIFETIME: Duration = Duration::from_secs(15);
 
+/// How often a node looks whether a fence on it has come into force or lapsed.
+const FENCE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
 /// The knowledge of one node, shared by its tasks.
 pub(crate) struct LocalView {
     pub(crate) system: ActorSystem,
     pub(crate) map: Kv,
     pub(crate) repair: Arc<SelfRepair>,
+    pub(crate) fencing: Fencing,
     pub(crate) detector: FailureDetector,
     founders: Founders,
     view: Mutex<ViewHistory>,
@@ -60,6 +66,7 @@ impl LocalView {
         let state = State { core: MapMembers::of(&founders), ..State::default() };
         Self {
             repair: Arc::new(SelfRepair::new(&system)),
+            fencing: Fencing::new(system.clone()),
             detector: FailureDetector::new(),
             system,
             map,
@@ -151,6 +158,44 @@ impl LocalView {
         linked.map(|session| session.peer().name.clone()).collect()
     }
 
+    /// Whether `name` is this node, or a link to it is up.
+    pub(crate) fn is_linked(&self, name: &PeerName) -> bool {
+        name == self.system.name() || self.system.core.links.member(name.as_str()).is_some()
+    }
+
+    /// The running members to which this node's link is broken, or was lately.
+    pub(crate) fn broken_links(&self) -> Vec<PeerName> {
+        let view = self.view();
+        let runs = |name: &&PeerName| view.members.get(*name).is_some_and(|it| it.state.is_present());
+        self.fencing.links.lock().broken().filter(runs).cloned().collect()
+    }
+
+    pub(crate) fn fenced(&self) -> Vec<PeerName> {
+        let (view, fenced) = (self.view(), self.fencing.row().fenced);
+        view.members
+            .keys()
+            .filter(|name| fenced.contains(&node_id(name)))
+            .take(fenced.len())
+            .cloned()
+            .collect()
+    }
+
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.fencing.row().fenced.contains(&node_id(self.system.name()))
+    }
+
+    pub(crate) async fn until_fenced(&self) {
+        while !self.is_fenced() {
+            let _unchanged = timeout(FENCE_POLL_INTERVAL, self.fencing.changed.notified()).await;
+        }
+    }
+
+    pub(crate) async fn until_unfenced(&self) {
+        while self.is_fenced() {
+            let _unchanged = timeout(FENCE_POLL_INTERVAL, self.fencing.changed.notified()).await;
+        }
+    }
+
     /// Another node told who holds the first map.
     pub(crate) fn set_core(&self, core: MapMembers, leader: Option<String>) {
         let is_only_voter = core.is_only(self.system.name());
@@ -229,9 +274,9 @@ impl LocalView {
 
     /// What this node tells one that has the view `after`.
     pub(crate) fn changes(&self, after: u64) -> ViewChanges {
-        let changes = self.view.lock().changes(after);
+        let (changes, fences) = (self.view.lock().changes(after), self.fencing.known());
         let state = self.state.lock();
-        ViewChanges { core: state.core.clone(), leader: state.leader.clone(), ..changes }
+        ViewChanges { core: state.core.clone(), leader: state.leader.clone(), fences, ..changes }
     }
 
     /// What this node tells one that asks for all members.

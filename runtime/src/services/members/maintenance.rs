@@ -3,10 +3,17 @@
 use std::time::Duration;
 
 use synod_macros::boxed;
+use synod_transport::PeerName;
 
+use crate::address::node_id;
+use crate::node::KV;
 use crate::services::kv::KvError;
 use crate::services::members::handle::Cluster;
-use crate::services::members::repair::row::RepairRow;
+use crate::services::members::repair::row::{MemberReplacement, RepairRow};
+use crate::services::members::view::View;
+
+/// For how long the leaders of groups act on a replacement that is not requested again.
+const REPLACEMENT_LIFETIME_MS: u64 = 600_000;
 
 impl Cluster {
     /// Sets how long a member has to be down before other members get its votes and shards. Default 10 minutes, minimum 1 second.
@@ -36,5 +43,31 @@ impl Cluster {
         RepairRow::amend(self.map(), &|row| row.is_suspended = false).await?;
         tracing::info!(node = %self.system().name(), "self-repair is resumed");
         Ok(())
+    }
+
+    /// Makes the present number of votes the wanted one, in the first map and all named groups.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn accept_fewer_voters(&self) -> Result<(), KvError> {
+        RepairRow::amend(self.map(), &|row| row.vacancies.clear()).await.map(drop)
+    }
+
+    /// Lets `new` get the votes that the member `old` gives up. Says whether the first map has fewer votes than it should.
+    pub(crate) async fn name_successor(
+        &self,
+        view: &View,
+        old: &PeerName,
+        new: &PeerName,
+    ) -> Result<bool, KvError> {
+        let (incarnation, now_ms) = (view.members[old].incarnation, self.local.wall_ms());
+        let (old, new, until_ms) =
+            (node_id(old), node_id(new), now_ms.saturating_add(REPLACEMENT_LIFETIME_MS));
+        let name = |row: &mut RepairRow| {
+            row.replacements.retain(|it| it.holds(view, now_ms) && (it.old != old || it.new == new));
+            if row.replacements.iter().all(|it| it.old != old) {
+                row.replacements.push(MemberReplacement { old, new, incarnation, until_ms });
+            }
+        };
+        Ok(RepairRow::amend(self.map(), &name).await?.vacancies(KV).is_some())
     }
 }

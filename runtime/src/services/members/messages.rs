@@ -1,13 +1,16 @@
 //! The messages between nodes about the members of their cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
 use synod_macros::{Wire, interface};
+use synod_protocols::NodeId;
 use synod_transport::PeerName;
 
 use crate::node::Founders;
+use crate::services::members::fencing::row::KnownFences;
+use crate::services::members::fencing::state::FitnessReport;
 use crate::services::members::view::{ClusterMember, View};
 
 /// Asks for the members. The answer comes when there is a later view than `after`, or after some seconds.
@@ -47,10 +50,30 @@ pub(crate) struct ReportUnreachable {
     pub(crate) unreachable: Vec<String>,
 }
 
+/// Asks which of these members run steadily. The receiver answers for itself, and asks those that it has links to. Version 0.2 lacks it.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "BTreeSet<NodeId>")]
+#[wire(id = "synod.members.FindSteady")]
+pub(crate) struct FindSteady {
+    pub(crate) nodes: BTreeSet<NodeId>,
+}
+
+/// Reports a member's broken links and bad disk. Version 0.2 lacks it.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "KnownFences")]
+#[wire(id = "synod.members.ReportFitness")]
+pub(crate) struct ReportFitness {
+    pub(crate) report: FitnessReport,
+    /// Whether the receiver is to pass it on to the voters.
+    pub(crate) is_relayed: bool,
+}
+
 interface!(
     // A node that the others took for dead has to learn that, and to come back.
     #[in_quarantine]
-    pub(crate) Members = "synod.members" { AskMembers, ReportUnreachable, AskViewChanges, ConfirmRow }
+    pub(crate) Members = "synod.members" {
+        AskMembers, ReportUnreachable, AskViewChanges, ConfirmRow, FindSteady, ReportFitness
+    }
 );
 
 /// What a node knows of the members.
@@ -83,6 +106,9 @@ pub(crate) struct ViewChanges {
     pub(crate) core: MapMembers,
     /// Who leads it.
     pub(crate) leader: Option<String>,
+    /// Version 0.2 neither sends nor reads this.
+    #[serde(default)]
+    pub(crate) fences: KnownFences,
 }
 
 /// The members of the first map, by duty.

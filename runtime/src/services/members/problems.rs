@@ -54,7 +54,13 @@ fn unfounded(local: &LocalView) -> Option<String> {
         // A node that was removed gets no entries, and serves through the others.
         let is_voter = local.core().voters.iter().any(|voter| voter == local.system.name().as_str());
         let advice = if local.map.replicated()?.replica().shared.standing().get().leader.is_some() {
-            format!("If it lost its disk, run `synod member replace {}`", local.system.name())
+            let own = local.system.name();
+            // A leader of an earlier release ignores `nodes replace`.
+            if local.fencing.is_supported() {
+                format!("If it lost its disk, run `synod nodes replace {own} {own}`")
+            } else {
+                format!("If it lost its disk, run `synod member replace {own}`")
+            }
         } else {
             "It waits for a leader. Check that the volumes of all voters are mounted".to_owned()
         };
@@ -64,7 +70,8 @@ fn unfounded(local: &LocalView) -> Option<String> {
     (!names.is_empty()).then(|| {
         format!(
             "the cluster is founded once every founder has answered that it is empty, and {} did not. \
-             Start all founders. For a new cluster only, you can set members.found_with_majority = true",
+             Start all founders, and let the network carry UDP between them, with an MTU of at least 1,280. \
+             For a new cluster only, you can set members.found_with_majority = true",
             names.join(", ")
         )
     })

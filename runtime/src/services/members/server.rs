@@ -1,11 +1,13 @@
 //! The actor of each node that serves nodes without the first map's data, and receives reports of unreachable members.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, ResponseFuture};
+use futures_util::future::join_all;
 use synod_macros::Remote;
-use synod_protocols::LogIndex;
+use synod_protocols::{LogIndex, NodeId};
 use synod_transport::PeerName;
 use tokio::time::timeout;
 
@@ -13,9 +15,12 @@ use crate::actor::{ActorSystem, NamedRef};
 use crate::address::node_id;
 use crate::error::Cause;
 use crate::services::kv::Consistency;
+use crate::services::members::fencing::row::KnownFences;
+use crate::services::members::fencing::state::FitnessReport;
 use crate::services::members::local_view::LocalView;
 use crate::services::members::messages::{
-    AskMembers, AskViewChanges, ConfirmRow, MapMembers, Members, MembersReply, ReportUnreachable, ViewChanges,
+    AskMembers, AskViewChanges, ConfirmRow, FindSteady, MapMembers, Members, MembersReply, ReportFitness,
+    ReportUnreachable, ViewChanges,
 };
 use crate::services::members::view::View;
 
@@ -27,6 +32,10 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a voter may take to confirm a row. The caller reads the row afterwards.
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// How long a member may take to answer about links, and the same if it has to ask others.
+const DIRECT_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const RELAYED_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The actor.
 #[derive(Remote)]
@@ -62,6 +71,7 @@ pub(crate) async fn next_view(local: &LocalView, node: &PeerName) -> Option<View
     match asked.deadline(TIMEOUT).repeatable().await {
         Ok(changes) => {
             set_core(&changes.core, &changes.leader);
+            local.fencing.learn(changes.fences.clone());
             if let Some(view) = changes.applied_to(&before) {
                 return Some(view);
             }
@@ -88,6 +98,31 @@ pub(crate) async fn is_latest(local: &LocalView, key: &str, index: LogIndex) -> 
     let voter = &voters[(node_id(system.name()).0 % voters.len() as u64) as usize];
     let asked = server_on(system, voter).ask(ConfirmRow { key: key.to_owned(), index: index.0 });
     asked.deadline(CONFIRM_TIMEOUT).await.unwrap_or(false)
+}
+
+/// Those of `nodes` that `asked` finds steady. Empty if it does not answer.
+pub(crate) async fn find_steady(
+    system: &ActorSystem,
+    asked: &PeerName,
+    nodes: BTreeSet<NodeId>,
+    deadline: Duration,
+) -> BTreeSet<NodeId> {
+    server_on(system, asked).ask(FindSteady { nodes }).deadline(deadline).await.unwrap_or_default()
+}
+
+/// Sends a report to the linked voters, and through a `relay` to the others. Learns the fences from their answers.
+pub(crate) async fn report_fitness(local: &LocalView, report: FitnessReport, relay: Option<PeerName>) {
+    local.fencing.record(report.clone());
+    let direct = local.linked_voters().into_iter().map(|voter| (voter, false));
+    let send = |(node, is_relayed): (PeerName, bool)| {
+        let message = ReportFitness { report: report.clone(), is_relayed };
+        async move {
+            if let Ok(fences) = server_on(&local.system, &node).ask(message).deadline(DIRECT_TIMEOUT).await {
+                local.fencing.learn(fences);
+            }
+        }
+    };
+    join_all(direct.chain(relay.map(|relay| (relay, true))).map(send)).await;
 }
 
 /// Waits for a later view than `after`, at most for [`LONG_POLL`].
@@ -121,7 +156,11 @@ impl Handler<AskViewChanges> for MembersServer {
     fn handle(&mut self, AskViewChanges { after }: AskViewChanges, _: &mut Context<Self>) -> Self::Result {
         let local = self.0.clone();
         Box::pin(async move {
-            await_view(&local, after).await;
+            tokio::select! {
+                biased;
+                () = await_view(&local, after) => {}
+                () = local.fencing.changed.notified() => {}
+            }
             local.changes(after)
         })
     }
@@ -146,5 +185,37 @@ impl Handler<ReportUnreachable> for MembersServer {
         let Some(observer) = PeerName::new(&report.name) else { return };
         let unreachable = report.unreachable.iter().filter_map(|name| PeerName::new(name)).collect();
         self.0.report(&observer, &unreachable);
+    }
+}
+
+impl Handler<FindSteady> for MembersServer {
+    type Result = ResponseFuture<BTreeSet<NodeId>>;
+
+    fn handle(&mut self, FindSteady { nodes }: FindSteady, _: &mut Context<Self>) -> Self::Result {
+        let local = self.0.clone();
+        Box::pin(async move {
+            let (system, own) = (&local.system, node_id(local.system.name()));
+            let is_steady = nodes.contains(&own) && local.fencing.links.lock().is_steady(system.core.now());
+            let linked = system.members();
+            let others = linked.iter().filter(|peer| nodes.contains(&node_id(peer)));
+            let asked = others.map(|peer| find_steady(system, peer, [node_id(peer)].into(), DIRECT_TIMEOUT));
+            join_all(asked).await.into_iter().flatten().chain(is_steady.then_some(own)).collect()
+        })
+    }
+}
+
+impl Handler<ReportFitness> for MembersServer {
+    type Result = ResponseFuture<KnownFences>;
+
+    fn handle(&mut self, message: ReportFitness, _: &mut Context<Self>) -> Self::Result {
+        let local = self.0.clone();
+        Box::pin(async move {
+            if message.is_relayed {
+                report_fitness(&local, message.report, None).await;
+            } else {
+                local.fencing.record(message.report);
+            }
+            local.fencing.known()
+        })
     }
 }

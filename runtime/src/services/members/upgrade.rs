@@ -77,6 +77,13 @@ impl Node {
     pub fn fixes_awaiting_upgrade(&self) -> Vec<&'static str> {
         self.system().core.greetings.level().waiting_fixes()
     }
+
+    /// The cluster's format level as this node knows it. Level 2 refuses release 0.2.0, and level 3 release 0.2.1.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn format_level(&self) -> u8 {
+        self.system().core.greetings.level().0
+    }
 }
 
 impl Cluster {
@@ -130,6 +137,11 @@ impl ActorSystem {
     /// The same for level 2: collections, indexes and transactions.
     pub(crate) fn may_write_rows(&self) -> bool {
         self.core.greetings.level() >= FormatLevel(2)
+    }
+
+    /// The same for level 3, which release 0.2.1 does not read.
+    pub(crate) fn may_write_level_3(&self) -> bool {
+        self.core.greetings.level() >= FormatLevel(3)
     }
 
     /// Shares the format level with the other hosts of entities, for a node without a cluster. The future stores it.

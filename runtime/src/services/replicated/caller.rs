@@ -273,8 +273,7 @@ impl<S: StateMachine> Caller<S> {
         settle(&reply.executed()?, uncertain)
     }
 
-    /// Asks whoever leads, again and again as long as that is safe and there is time. Says of the reply whether an earlier attempt may have
-    /// taken effect too.
+    /// Asks the leader, and retries while that is safe. Also returns whether an earlier attempt may have taken effect.
     async fn ask(
         &self,
         search: &mut LeaderSearch,
@@ -285,7 +284,10 @@ impl<S: StateMachine> Caller<S> {
             let (target, time_limit) = (search.target(), search.time_limit());
             let attempt = self.attempt(target, request.clone(), time_limit);
             let mut failure = match search.attempt(target, attempt).await {
-                Ok(reply) => return Ok((reply, uncertain)),
+                Ok(reply) => {
+                    self.forward.count(&request, None);
+                    return Ok((reply, uncertain));
+                }
                 Err(failure) => failure,
             };
             uncertain |= failure.outcome == Outcome::Unknown && !request.is_read();
@@ -293,6 +295,7 @@ impl<S: StateMachine> Caller<S> {
             if (uncertain && !request.is_repeatable())
                 || !self.doubting(target, search.goes_on(target, &failure)).await
             {
+                self.forward.count(&request, Some(&failure));
                 return Err(self.explained(failure).await);
             }
         }

@@ -11,7 +11,7 @@ use crate::env::spawn_boxed;
 use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::locks::{Leaseholder, Ownership};
-use crate::services::singletons::election::{InstanceEnd, campaign};
+use crate::services::singletons::election::{InstanceEnd, campaign, until_resigning};
 use crate::services::singletons::instance::Instance;
 
 /// What a node needs to run the actor, again and again.
@@ -65,7 +65,7 @@ impl<F> Candidate<F> {
                         // Other nodes cannot reach it from the start of a shutdown.
                         () = scope.stop_early_at_shutdown() => {}
                         () = ownership.lost() => {}
-                        () = self.holder.leaving() => {}
+                        () = until_resigning(&self.holder) => {}
                     }
                     let end = if instance.has_failed { InstanceEnd::Failed } else { InstanceEnd::Orderly };
                     let time = self.holder.time();

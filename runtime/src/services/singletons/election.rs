@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_macros::boxed;
 use tokio::time::{Instant, sleep};
 
 use crate::address::stable_hash;
@@ -24,6 +25,17 @@ const BACKOFF: Backoff = Backoff::between(RECLAIM_DELAY, Duration::from_secs(120
 pub(super) enum InstanceEnd {
     Orderly,
     Failed,
+}
+
+/// Completes when the instance on this node is to end, because the node shuts down or gets fenced.
+#[boxed]
+pub(super) async fn until_resigning(holder: &Leaseholder) {
+    let Some(share) = Node::around(&holder.system).and_then(|node| node.service::<Share>()) else { return };
+    tokio::select! {
+        biased;
+        () = holder.leaving() => {}
+        () = share.until_fenced() => {}
+    }
 }
 
 /// Calls `run` each time this node becomes the owner, until the node shuts down. `run` returns once its instance has ended.

@@ -1,12 +1,12 @@
 //! Spreads singletons over their candidates: a node that runs its share leaves a free one to the others for a moment.
 //!
-//! It only delays claims, so it has no bearing on safety. A running singleton is never moved.
+//! It only delays claims, so it has no bearing on safety. Only a fence moves a running singleton.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::node::{Node, Service};
 use crate::services::locks::Vacancy;
@@ -17,6 +17,8 @@ const START_DELAY: Duration = Duration::from_secs(2);
 /// A node's share grows by one after each step, because other members may be no candidates. After the last one it takes all.
 const STEP: Duration = Duration::from_millis(100);
 const STEPS: u128 = 10;
+/// How long a fenced node leaves a free singleton to others. It may be the only candidate.
+const FENCED_DELAY: Duration = Duration::from_secs(5);
 
 /// The singletons of one node.
 pub(super) struct Share {
@@ -25,6 +27,8 @@ pub(super) struct Share {
     offered: AtomicUsize,
     /// Those that it runs or is claiming.
     taken: AtomicUsize,
+    /// Whether the last turn began behind a fence, because no other node took the singleton.
+    is_last_resort: AtomicBool,
 }
 
 /// Counts one singleton as taken while it exists.
@@ -37,7 +41,12 @@ impl Share {
     pub(super) fn offer(node: &Node) -> Option<Arc<Self>> {
         if node.service::<Self>().is_none() {
             let cluster = node.cluster().ok()?;
-            node.add_service(Arc::new(Self { cluster, offered: 0.into(), taken: 0.into() }));
+            node.add_service(Arc::new(Self {
+                cluster,
+                offered: 0.into(),
+                taken: 0.into(),
+                is_last_resort: false.into(),
+            }));
         }
         // Another thread may have added one at the same moment: the first counts.
         let share = node.service::<Self>()?;
@@ -47,6 +56,8 @@ impl Share {
 
     /// Waits until this node may claim one more singleton.
     pub(super) async fn turn(&self, vacancy: Vacancy) -> SharePermit<'_> {
+        let unfenced = timeout(FENCED_DELAY, self.cluster.local.until_unfenced()).await;
+        self.is_last_resort.store(unfenced.is_err(), Ordering::Relaxed);
         let grows_from = match vacancy {
             Vacancy::Found => Instant::now() + START_DELAY,
             Vacancy::Left => Instant::now(),
@@ -61,6 +72,14 @@ impl Share {
             }
             sleep(STEP / 2).await;
         }
+    }
+
+    /// Completes when a fence ends an instance that begins now.
+    pub(super) async fn until_fenced(&self) {
+        if self.is_last_resort.load(Ordering::Relaxed) {
+            self.cluster.local.until_unfenced().await;
+        }
+        self.cluster.local.until_fenced().await;
     }
 
     /// The members that may run singletons. Founders count before they have announced themselves.

@@ -8,7 +8,7 @@ use crate::address::stable_hash;
 use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::locks::{Leaseholder, Ownership};
-use crate::services::singletons::election::{InstanceEnd, campaign};
+use crate::services::singletons::election::{InstanceEnd, campaign, until_resigning};
 use crate::services::singletons::failures::panic_text;
 
 impl Node {
@@ -54,7 +54,7 @@ async fn supervise(
         // After a pause of the process, the task must not take another step.
         biased;
         () = ownership.lost() => {}
-        () = holder.leaving() => {}
+        () = until_resigning(holder) => {}
         // It may need the actors of this node, which stop next.
         _ = holder.system.core.shutdown.closed.wait() => {}
         ended = AssertUnwindSafe(task).catch_unwind() => if let Err(panic) = ended {

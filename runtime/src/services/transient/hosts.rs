@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use crate::actor::{ActorRef, ActorSystem};
 use crate::error::{AskError, Cause};
+use crate::node::Node;
 use crate::retry::Resolver;
 use crate::services::names::NamedActors;
 use crate::services::transient::messages::TransientApi;
@@ -57,6 +58,12 @@ impl Hosts {
         self.stale_at = Instant::now() + RING_LIFETIME;
         let mut kind_hosts = self.named.present().to_vec();
         kind_hosts.retain(|host| self.system.is_in_reach(host));
+        // Some nodes do not reach a fenced host, and would run its entities a second time.
+        let fenced =
+            Node::around(&self.system).and_then(|it| Some(it.cluster().ok()?.fenced())).unwrap_or_default();
+        if kind_hosts.iter().any(|host| !fenced.contains(host.node())) {
+            kind_hosts.retain(|host| !fenced.contains(host.node()));
+        }
         kind_hosts.sort_by(|one, other| one.node().cmp(other.node()));
         kind_hosts.dedup_by(|one, other| one.node() == other.node());
         if kind_hosts != self.kind_hosts {

@@ -1,11 +1,13 @@
 //! Merges the reports of all nodes on each replicated thing, and counts its copies.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use synod_protocols::vec_map::VecMap;
 
 use crate::node::{CopySet, CopyState, ProblemKind};
 use crate::services::cluster_facts::{ClusterFacts, Contact, SurveyedNode};
+use crate::services::verdict::link_graph::LinkGraph;
 
 /// All that is known about one replicated thing.
 #[derive(Clone, Debug, Default)]
@@ -17,13 +19,14 @@ pub(super) struct MergedSet {
     /// The nodes that report a copy. They need not be members.
     pub(super) reported: VecMap<String, CopyState>,
     pub(super) last_copies: BTreeSet<String>,
+    pub(super) links: Arc<LinkGraph>,
 }
 
 /// A copy, judged together with its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CopyCondition {
     Reported(CopyState),
-    /// Its node runs, and lacks facts.
+    /// Its node runs, and lacks facts or a link to the asking node.
     Unknown,
     /// Its node runs, and does not have it.
     Absent,
@@ -33,14 +36,17 @@ pub(super) enum CopyCondition {
     Silent,
 }
 
-pub(super) fn merge(facts: &ClusterFacts) -> Vec<MergedSet> {
+pub(super) fn merge(facts: &ClusterFacts, links: &Arc<LinkGraph>) -> Vec<MergedSet> {
     let mut merged = BTreeMap::<(&str, &str, u64), MergedSet>::new();
     let reports = facts.nodes.iter().flat_map(|node| node.facts.sets.iter().map(|set| (&*node.name, set)));
     for (node, set) in facts.listed.iter().map(|set| ("", set)).chain(reports) {
-        let first = || MergedSet { set: set.clone(), ..MergedSet::default() };
+        let first = || MergedSet { set: set.clone(), links: links.clone(), ..MergedSet::default() };
         merged.entry((&set.service, &set.name, set.variant)).or_insert_with(first).add(node, set);
     }
-    let nodes: VecMap<&str, _> = facts.nodes.iter().map(|it| (&*it.name, condition_of_node(it))).collect();
+    let condition = |it: &SurveyedNode| {
+        if links.is_cut_off(&it.name) { Some(CopyCondition::Unknown) } else { condition_of_node(it) }
+    };
+    let nodes: VecMap<&str, _> = facts.nodes.iter().map(|it| (&*it.name, condition(it))).collect();
     let mut merged: Vec<MergedSet> = merged.into_values().collect();
     for MergedSet { set, copies, reported, .. } in &mut merged {
         let voters = set.quorums.iter().flat_map(|(members, _)| members);
@@ -87,12 +93,28 @@ impl CopyCondition {
 impl MergedSet {
     /// How many more copies may fail without the nodes in `absent`. `None` if too few are known to count.
     pub(super) fn spare(&self, absent: &[&str]) -> Option<usize> {
-        self.margin(&|member, copy| copy.counts() && !absent.contains(&member))
+        let unconnected = self.unconnected(absent);
+        let counts = |member: &str, copy: CopyCondition| {
+            copy.counts() && !absent.contains(&member) && !unconnected.iter().any(|it| it == member)
+        };
+        let may_lead =
+            |member: &String| !self.links.fenced.contains(member) && !self.set.witnesses.contains(member);
+        self.margin(&counts)
+            .filter(|_| self.copies.iter().any(|(it, copy)| counts(it, *copy) && may_lead(it)))
     }
 
-    /// Whether too few copies work, even if all unknown and lagging ones do.
+    /// The members whose copies do not count for lack of links, once the nodes in `absent` have stopped.
+    pub(super) fn unconnected(&self, absent: &[&str]) -> Vec<String> {
+        let holds = |member: &str| self.copies.lookup(member).is_some_and(|copy| copy.counts());
+        self.copies.keys().filter(|it| !self.links.is_connected(it, &holds, absent)).cloned().collect()
+    }
+
+    /// Whether no copy reaches a quorum that works, even if all unknown and lagging ones do.
     pub(super) fn lacks_quorum(&self) -> bool {
-        self.margin(&|_, copy| copy.may_count()).is_none()
+        let reaches_quorum = |hub: &str| {
+            self.margin(&|member, copy| copy.may_count() && !self.links.is_severed(hub, member)).is_some()
+        };
+        !self.copies.iter().any(|(hub, copy)| copy.may_count() && reaches_quorum(hub))
     }
 
     pub(super) fn members_with(&self, pick: impl Fn(CopyCondition) -> bool) -> Vec<String> {

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use synod_protocols::vec_map::VecMap;
 
 use crate::node::{CopyState, ProblemKind};
-use crate::services::cluster_facts::{ClusterFacts, SurveyedNode};
+use crate::services::cluster_facts::{ClusterFacts, Contact};
 use crate::services::verdict::copies::CopyCondition::{self, Absent, BadDisk, Reported, Silent, Unknown};
 use crate::services::verdict::copies::MergedSet;
 use crate::services::verdict::finding::{Finding, listed};
+use crate::services::verdict::link_graph::{LinkGraph, NETWORK_ADVICE};
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum CopyFault {
@@ -22,12 +23,17 @@ enum CopyFault {
     Behind,
 }
 
-pub(super) fn of_copies(facts: &ClusterFacts, sets: &[MergedSet]) -> Vec<Finding> {
+pub(super) fn of_copies(facts: &ClusterFacts, sets: &[MergedSet], links: &LinkGraph) -> Vec<Finding> {
+    if facts.is_unfounded {
+        return vec![unfounded(facts)];
+    }
     // A node without facts may have what no other node reports.
-    let is_complete = !facts.members().any(SurveyedNode::lacks_facts);
+    let is_complete = !facts.members().any(|it| it.lacks_facts() || links.is_cut_off(&it.name));
+    // An earlier release reports no links, and ignores `nodes replace`.
+    let is_upgraded = facts.members().all(|it| it.facts.linked.is_some() || it.contact == Contact::Down);
     let mut alike = VecMap::<_, Vec<&MergedSet>>::new();
     for merged in sets.iter().filter(|it| is_complete || !it.set.quorums.is_empty()) {
-        for fault in faults(merged) {
+        for fault in faults(merged, is_upgraded) {
             alike.entry((fault, &merged.set.service, &merged.set.pool), Vec::new).push(merged);
         }
     }
@@ -53,7 +59,15 @@ pub(super) fn members(sets: &[&MergedSet], pick: fn(CopyCondition) -> bool) -> V
     members.into_iter().collect()
 }
 
-fn faults(merged: &MergedSet) -> Vec<CopyFault> {
+/// An empty founder has nothing to recover. It cannot tell a first start from a missing volume.
+fn unfounded(facts: &ClusterFacts) -> Finding {
+    let silent = facts.members().filter(|it| it.contact == Contact::NoAnswer).map(|it| it.name.clone());
+    let what = "This node has no data, and has not formed a cluster with the other founders".to_owned();
+    let advice = format!("Start all founders on their volumes, and check that {NETWORK_ADVICE}.");
+    Finding::new(ProblemKind::NoQuorum, what, &advice, silent.collect())
+}
+
+fn faults(merged: &MergedSet, is_upgraded: bool) -> Vec<CopyFault> {
     let has = |pick: fn(CopyCondition) -> bool| merged.copies.values().any(|copy| pick(*copy));
     if merged.lacks_quorum() {
         return vec![CopyFault::NoQuorum(merged.set.recovery_advice.clone())];
@@ -62,15 +76,22 @@ fn faults(merged: &MergedSet) -> Vec<CopyFault> {
         return vec![CopyFault::NoLeader];
     }
     let lost = merged.members_with(|it| it == Reported(CopyState::Lost)).into_iter().map(|member| {
-        // The name of a group may contain the placeholder too.
-        let parts = merged.set.replace_command.as_ref().map(|command| (command, command.rsplit_once("NODE")));
-        let command = parts.map(|(all, parts)| parts.map_or(all.clone(), |(a, b)| format!("{a}{member}{b}")));
+        let command = merged.set.replace_command.as_deref().map(|it| command_for(it, &member, is_upgraded));
         CopyFault::Lost(member, command)
     });
     lost.chain(has(is_reverted).then_some(CopyFault::Reverted))
         .chain(has(is_missing).then_some(CopyFault::Missing))
         .chain(has(is_behind).then_some(CopyFault::Behind))
         .collect()
+}
+
+/// The command that makes a lost copy count again. One `nodes replace` covers all maps.
+fn command_for(template: &str, member: &str, is_upgraded: bool) -> String {
+    if is_upgraded && template.starts_with("synod member ") {
+        return format!("synod nodes replace {member} {member}");
+    }
+    // The name of a group may contain the placeholder too.
+    template.rsplit_once("NODE").map_or_else(|| template.to_owned(), |(a, b)| format!("{a}{member}{b}"))
 }
 
 fn describe(fault: CopyFault, sets: &[&MergedSet]) -> Finding {
@@ -123,10 +144,13 @@ fn without_quorum(sets: &[&MergedSet], has: &str, recovery: Option<String>) -> F
     } else {
         (format!("{has} no quorum"), recovery)
     };
-    if nodes.is_empty() {
+    if sets.iter().any(|it| !it.unconnected(&[]).is_empty()) {
+        advice.insert(0, "Mend the broken links.".to_owned());
+    } else if nodes.is_empty() {
         advice.push("No node that answers has a copy. Start all nodes on their volumes.".to_owned());
     }
-    advice.extend(recovery.filter(|_| !lost.is_empty()));
+    let may_be_intact = sets.iter().any(|it| it.links.may_hide_copies());
+    advice.extend(recovery.filter(|_| !lost.is_empty() && !may_be_intact));
     Finding::new(ProblemKind::NoQuorum, what, &advice.join(" "), nodes)
 }
 

@@ -12,6 +12,7 @@ use crate::telemetry::{FloatGaugeFamily, GaugeFamily};
 struct VerdictGauges {
     problems: GaugeFamily,
     shards: GaugeFamily,
+    fenced: GaugeFamily,
     clocks: FloatGaugeFamily,
 }
 
@@ -29,6 +30,8 @@ pub(crate) fn show_verdict(node: &Node) {
             "synod_shards_under_replicated",
             "Shards with a missing or lagging replica, by pool; told by voters",
         ),
+        fenced: metrics
+            .gauges("synod_cluster_fenced", "Whether a member is fenced, by member; told by voters"),
         clocks: metrics.float_gauges(
             "synod_clock_offset_seconds",
             "How far a clock is ahead of the median, by member; told by voters",
@@ -51,6 +54,7 @@ impl VerdictGauges {
     fn clear(&self) {
         self.problems.clear();
         self.shards.clear();
+        self.fenced.clear();
         self.clocks.clear();
     }
 
@@ -67,6 +71,10 @@ impl VerdictGauges {
             let Some(pool) = merged.set.pool.clone() else { continue };
             let is_short = merged.copies.values().any(|it| !it.counts() && *it != CopyCondition::Unknown);
             self.shards.get_or_create(&vec![("pool", pool)]).inc_by(is_short.into());
+        }
+        for member in verdict.contacts.keys() {
+            let is_fenced = verdict.links.fenced.contains(member);
+            self.fenced.get_or_create(&vec![("member", member.clone())]).set(is_fenced.into());
         }
         for (member, offset_ms) in &verdict.clock_offsets_ms {
             self.clocks.get_or_create(&vec![("member", member.clone())]).set(*offset_ms as f64 / 1e3);

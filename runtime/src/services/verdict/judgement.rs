@@ -1,5 +1,8 @@
 //! [`Verdict`]: the problems that follow from the facts of all members, and the nodes that may stop. It does no I/O.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use serde::Serialize;
 use synod_protocols::vec_map::VecMap;
 
@@ -8,12 +11,13 @@ use crate::services::cluster_facts::{ClusterFacts, Contact, SurveyedNode};
 use crate::services::verdict::copies::{CopyCondition, MergedSet, merge};
 use crate::services::verdict::copy_findings::{members, of_copies, subject};
 use crate::services::verdict::finding::{Finding, listed};
+use crate::services::verdict::link_graph::LinkGraph;
 use crate::services::verdict::node_findings::of_nodes;
 
 /// The state of the cluster at one moment, as far as one node reaches it.
 #[derive(Clone, Debug, Serialize)]
 pub struct Verdict {
-    /// The problems. Those that need an operator come first, in the order of their kinds.
+    /// The problems. Those that need an operator come first, and causes before their effects.
     pub findings: Vec<Finding>,
     /// How many more nodes may fail, whichever they are. `None` if something is not known to have a quorum.
     pub spare: Option<usize>,
@@ -26,9 +30,13 @@ pub struct Verdict {
     #[serde(skip)]
     pub(super) clock_offsets_ms: Vec<(String, i64)>,
     #[serde(skip)]
-    contacts: VecMap<String, Contact>,
+    pub(super) contacts: VecMap<String, Contact>,
     #[serde(skip)]
-    unreplicated: VecMap<String, Vec<String>>,
+    pub(super) unreplicated: VecMap<String, Vec<String>>,
+    #[serde(skip)]
+    start_obstacles: VecMap<String, String>,
+    #[serde(skip)]
+    pub(super) links: Arc<LinkGraph>,
 }
 
 /// For how long nodes stop.
@@ -45,15 +53,19 @@ impl ClusterFacts {
     /// The verdict that follows from these facts.
     #[must_use]
     pub fn judge(&self) -> Verdict {
-        let sets = merge(self);
-        let (mut findings, mut of_nodes) = (of_copies(self, &sets), of_nodes(self, &sets));
+        let links = Arc::new(LinkGraph::of(self));
+        let sets = merge(self, &links);
+        let (mut findings, mut of_nodes) = (of_copies(self, &sets, &links), of_nodes(self, &sets, &links));
         // A leader also reports lost members as its own problem, for programs that read no verdict.
         let is_lost_member = |it: &Finding| it.kind == ProblemKind::CopyLost && it.service == "replicas";
         of_nodes.retain(|own| !(is_lost_member(own) && findings.iter().any(is_lost_member)));
         findings.extend(of_nodes);
-        findings.sort_by_key(|it| (!it.needs_operator, it.kind, it.service != "cluster", it.pool.is_none()));
+        findings.sort_by_key(|it| {
+            (!it.needs_operator, causal_rank(it), it.kind, it.service != "cluster", it.pool.is_none())
+        });
         let spare = |pick: fn(&&MergedSet) -> bool| sets.iter().filter(pick).map(|it| it.spare(&[])).min()?;
         let contact = |it: &SurveyedNode| if it.lacks_facts() { Contact::Unsupported } else { it.contact };
+        let obstacle = |it: &SurveyedNode| Some((it.name.clone(), it.facts.start_obstacle.clone()?));
         Verdict {
             findings,
             spare: spare(|_| true),
@@ -66,7 +78,9 @@ impl ClusterFacts {
                 .iter()
                 .map(|it| (it.name.clone(), it.facts.unreplicated.clone()))
                 .collect(),
+            start_obstacles: self.nodes.iter().filter_map(obstacle).collect(),
             sets,
+            links,
         }
     }
 }
@@ -78,8 +92,9 @@ impl Verdict {
         self.findings.iter().any(|finding| finding.needs_operator)
     }
 
-    /// Whether everything that these nodes keep has a quorum of current copies without them. It reserves nothing.
+    /// Whether everything that these nodes keep has a connected quorum of current copies without them. It reserves nothing.
     ///
+    /// For [`Absence::Temporary`], the nodes must know of nothing that keeps them from starting again.
     /// For [`Absence::Permanent`], everything else needs its quorum too, and the nodes must report that they hold no last copy.
     ///
     /// # Errors
@@ -87,6 +102,10 @@ impl Verdict {
     pub fn may_stop(&self, nodes: &[&str], absence: Absence) -> Result<(), Vec<String>> {
         let is_final = absence == Absence::Permanent;
         let mut reasons: Vec<String> = nodes.iter().filter_map(|node| self.doubt(node, absence)).collect();
+        for node in nodes.iter().filter(|_| !is_final) {
+            let obstacle = self.start_obstacles.lookup(*node);
+            reasons.extend(obstacle.map(|it| format!("{node} would not start again: {it}")));
+        }
         let mut weak = VecMap::<_, Vec<&MergedSet>>::new();
         for merged in &self.sets {
             let keeps =
@@ -95,7 +114,7 @@ impl Verdict {
                 weak.entry((&merged.set.service, &merged.set.pool), Vec::new).push(merged);
             }
         }
-        reasons.extend(weak.values().map(|sets| too_few(sets)));
+        reasons.extend(weak.values().map(|sets| too_few(sets, nodes)));
         for node in nodes.iter().filter(|_| is_final) {
             let held = self.sets.iter().filter(|it| it.last_copies.contains(*node));
             let unreplicated = self.unreplicated.lookup(*node).into_iter().flatten();
@@ -119,6 +138,7 @@ impl Verdict {
         let cause = match self.contacts.lookup(node) {
             None => return Some(format!("the cluster has no member {node}")),
             Some(Contact::Answered) => return None,
+            Some(_) if self.links.is_cut_off(node) => "has no link to the node that you asked",
             Some(Contact::Down) if absence == Absence::Temporary => return None,
             Some(Contact::Down | Contact::NoAnswer) => "does not answer",
             Some(Contact::Unsupported) => "is starting, is overloaded or runs an earlier release",
@@ -127,9 +147,17 @@ impl Verdict {
     }
 }
 
-fn too_few(sets: &[&MergedSet]) -> String {
+/// A broken link can cause most other findings, and failing requests can follow from any.
+fn causal_rank(finding: &Finding) -> u8 {
+    let is_link = finding.kind == ProblemKind::Network && finding.advice.is_some();
+    u8::from(!is_link) + u8::from(finding.kind == ProblemKind::FailingRequests)
+}
+
+fn too_few(sets: &[&MergedSet], absent: &[&str]) -> String {
+    let unconnected: BTreeSet<String> = sets.iter().flat_map(|it| it.unconnected(absent)).collect();
     let mut reason = format!("{} would have no quorum", subject(sets));
     for (cause, nodes) in [
+        ("links are missing at", unconnected.into_iter().collect()),
         ("no current copy is on", members(sets, |it| !it.counts() && it != CopyCondition::Unknown)),
         ("no facts come from", members(sets, |it| it == CopyCondition::Unknown)),
     ] {

@@ -9,7 +9,9 @@ mod copy_findings;
 mod finding;
 mod gauges;
 mod judgement;
+mod link_graph;
 mod node_findings;
+mod replacement;
 mod survey;
 
 pub use crate::services::cluster_facts::ClusterFacts;

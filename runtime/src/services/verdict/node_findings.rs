@@ -1,4 +1,4 @@
-//! The findings about whole nodes: silence, disks, links, clocks, versions, and the problems of their services.
+//! The findings about whole nodes: silence, disks, clocks, versions, and the problems of their services.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,25 +8,26 @@ use crate::node::ProblemKind;
 use crate::services::cluster_facts::{ClusterFacts, Contact, SurveyedNode};
 use crate::services::verdict::copies::MergedSet;
 use crate::services::verdict::finding::{Finding, listed, with_verb};
+use crate::services::verdict::link_graph::{LinkGraph, NETWORK_ADVICE};
 
 /// More nodes with the same fault share one finding.
 const SEPARATE_NODES_MAX: usize = 3;
 /// Maximum offset of a clock from the median. Reminders, expiry and the order of writes to stores are off by as much.
 const CLOCK_OFFSET_MAX_MS: i64 = 1_000;
 
-pub(super) fn of_nodes(facts: &ClusterFacts, sets: &[MergedSet]) -> Vec<Finding> {
+pub(super) fn of_nodes(facts: &ClusterFacts, sets: &[MergedSet], links: &LinkGraph) -> Vec<Finding> {
     let mut all = Vec::new();
     let mut add = |pick: fn(&SurveyedNode) -> bool, describe: &dyn Fn(Vec<String>) -> Finding| {
-        let nodes: Vec<String> = facts.members().filter(|it| pick(it)).map(|it| it.name.clone()).collect();
+        let nodes = facts.members().filter(|it| pick(it) && !links.is_cut_off(&it.name));
+        let nodes: Vec<String> = nodes.map(|it| it.name.clone()).collect();
         let size = if nodes.len() > SEPARATE_NODES_MAX { nodes.len() } else { 1 };
         all.extend(nodes.chunks(size).map(|nodes| describe(nodes.to_vec())));
     };
     add(|it| it.contact == Contact::Down, &|nodes| down(nodes, sets));
     add(|it| it.contact == Contact::NoAnswer, &|nodes| {
         let what = with_verb(&nodes, "does not answer", "do not answer");
-        let advice =
-            "Check that the node runs and is not overloaded, and that the network carries UDP to it.";
-        Finding::new(ProblemKind::NodeDown, what, advice, nodes)
+        let advice = format!("Check that the node runs and is not overloaded, and that {NETWORK_ADVICE}.");
+        Finding::new(ProblemKind::NodeDown, what, &advice, nodes)
     });
     add(|it| it.contact == Contact::Unsupported, &|nodes| {
         let what = with_verb(&nodes, "runs, but reports no facts", "run, but report no facts");
@@ -42,7 +43,7 @@ pub(super) fn of_nodes(facts: &ClusterFacts, sets: &[MergedSet]) -> Vec<Finding>
         let what = "This node cannot read where the shards are".to_owned();
         all.push(Finding::new(ProblemKind::NoFacts, what, "Ask a voter of the first map.", Vec::new()));
     }
-    all.extend(of_links(facts));
+    all.extend(links.findings());
     all.extend(of_clocks(facts));
     all.extend(of_versions(facts));
     all.extend(of_problems(facts));
@@ -50,7 +51,7 @@ pub(super) fn of_nodes(facts: &ClusterFacts, sets: &[MergedSet]) -> Vec<Finding>
 }
 
 fn down(nodes: Vec<String>, sets: &[MergedSet]) -> Finding {
-    // A removal needs the first map, and moves only what has a quorum.
+    // A replacement needs the first map, and moves only what has a quorum.
     let is_stuck = |it: &MergedSet| {
         (it.set.is_first_map() || nodes.iter().any(|node| it.copies.contains_key(node))) && it.lacks_quorum()
     };
@@ -58,21 +59,13 @@ fn down(nodes: Vec<String>, sets: &[MergedSet]) -> Finding {
     let advice = if sets.iter().any(is_stuck) {
         "Start the node again, and keep its disk.".to_owned()
     } else {
-        format!("Start the node again. If it is lost for good, run `synod nodes remove {name}`.")
+        format!(
+            "Start the node again, or mend its network. \
+             If it is lost for good, start a new node and run `synod nodes replace {name} NEW`. \
+             If you need no new one, run `synod nodes remove {name}`."
+        )
     };
     Finding::new(ProblemKind::NodeDown, with_verb(&nodes, "is down", "are down"), &advice, nodes)
-}
-
-/// Members that answer the asking node, and not the probes of others.
-fn of_links(facts: &ClusterFacts) -> impl Iterator<Item = Finding> {
-    facts.members().filter(|it| it.contact == Contact::Answered).filter_map(|subject| {
-        let observers = facts.members().filter(|it| it.facts.unreachable.contains(&subject.name));
-        let observers: Vec<String> = observers.map(|it| it.name.clone()).collect();
-        let what = format!("{} cannot reach {}", listed(&observers), subject.name);
-        let advice = "Check the network between them. `synod topology` shows all links.";
-        let finding = Finding::new(ProblemKind::Network, what, advice, vec![subject.name.clone()]);
-        (!observers.is_empty()).then(|| Finding { service: "network".to_owned(), ..finding })
-    })
 }
 
 fn of_clocks(facts: &ClusterFacts) -> impl Iterator<Item = Finding> {

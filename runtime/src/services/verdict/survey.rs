@@ -79,7 +79,11 @@ async fn survey(node: &Node, limit: Duration) -> ClusterFacts {
     }
     let lacks_placements = shards.is_none();
     let listed = shards.into_iter().flatten().chain([first_map]).collect();
-    ClusterFacts { nodes, listed, lacks_placements }
+    let fenced = node.cluster().map(|cluster| cluster.fenced()).unwrap_or_default();
+    let fenced = fenced.iter().map(ToString::to_string).collect();
+    let is_unfounded = status.view.number == 0
+        && node.system().core.greetings.with(|it| it.may_hold_back() && it.origin().identity.is_none());
+    ClusterFacts { nodes, listed, lacks_placements, fenced, is_unfounded }
 }
 
 /// The members, and the linked nodes that the view does not list yet. Each is silent until it answers.
@@ -95,6 +99,7 @@ fn nodes_to_ask(node: &Node, status: &ClusterStatus) -> Vec<SurveyedNode> {
         let is_down = member.is_some_and(|it| it.state == MemberState::Down);
         SurveyedNode {
             is_outsider: !members.contains(&name),
+            is_listed_down: is_down,
             version: member.map(|it| it.version.clone()).unwrap_or_default(),
             contact: if is_down { Contact::Down } else { Contact::NoAnswer },
             name,

@@ -3,18 +3,21 @@
 //! Nothing else in this crate may decode (`clippy.toml` says so). Byte fields of type `Bytes` are copied by their own serde
 //! implementation; [`crate::wire::slice`] makes them slices of the frame where that pays.
 
+use std::io::Write;
+
 use bytes::{Bytes, BytesMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::ser::Error as _;
 use synod_transport::FrameWriter;
 
 use super::codec_error::{DecodeError, EncodeError, Unwritten};
-use super::exact::{Exact, LEFT_OUT};
+use super::exact::{Exact, LEFT_OUT, WITHOUT_MAPS};
 use super::gather::{Gathered, Gatherer, ValueSink, ValueWriter};
 use super::scan::check;
 use crate::wire::encoding::declaration::Declaration;
-use crate::wire::encoding::deserializer::ValueReader;
-use crate::wire::form::Form;
+use crate::wire::encoding::value_reader::ValueReader;
+use crate::wire::form::{Form, JsonForm};
 
 /// What a value may take in memory for each byte that the longest one may have. Honest ones take less for those that they have: a small number
 /// takes eight times its byte, and most take more bytes than one.
@@ -142,6 +145,33 @@ pub(crate) fn gather(
     Ok(gatherer.finish())
 }
 
+/// A value with named fields. With a form, [`json_of`](crate::services::entities::json_of) makes that JSON of it.
+pub(crate) fn encode_named(value: &dyn Encodable, json: Option<JsonForm>) -> Option<Bytes> {
+    let mut out = BytesMut::new();
+    let sink = ValueSink::Buffer(&mut out);
+    let mut writer = ValueWriter { sink, room: usize::MAX, find: |_| None, exceeded: false, json };
+    value.write_value(Form::Named, &mut writer).ok()?;
+    Some(out.freeze())
+}
+
+/// Whether a value is a variant with content, or an option or newtype of one.
+pub(crate) fn is_variant(value: &dyn Encodable) -> bool {
+    let (mut out, (form, json)) = (BytesMut::new(), WITHOUT_MAPS);
+    let sink = ValueSink::Buffer(&mut out);
+    let _cut_off =
+        value.write_value(form, &mut ValueWriter { sink, room: 1, find: |_| None, exceeded: false, json });
+    out.first() == Some(&0x81)
+}
+
+/// Bytes that are written as they are.
+pub(crate) struct Verbatim(pub(crate) Bytes);
+
+impl Encodable for Verbatim {
+    fn write_value(&self, _: Form, writer: &mut ValueWriter<'_>) -> Result<(), rmp_serde::encode::Error> {
+        writer.write_all(&self.0).map_err(rmp_serde::encode::Error::custom)
+    }
+}
+
 /// `Serialize` as a trait object, so that the code that sends values is compiled once for all their types.
 pub(crate) trait Encodable {
     fn write_value(&self, form: Form, writer: &mut ValueWriter<'_>) -> Result<(), rmp_serde::encode::Error>;
@@ -149,10 +179,11 @@ pub(crate) trait Encodable {
 
 impl<T: Serialize> Encodable for T {
     fn write_value(&self, form: Form, writer: &mut ValueWriter<'_>) -> Result<(), rmp_serde::encode::Error> {
+        let written = (form, writer.json);
         let mut serializer = rmp_serde::Serializer::new(writer);
         match form {
-            Form::Compact => self.serialize(Exact::new(&mut serializer, form)),
-            Form::Named => self.serialize(Exact::new(&mut serializer.with_struct_map(), form)),
+            Form::Compact => self.serialize(Exact::new(&mut serializer, written)),
+            Form::Named => self.serialize(Exact::new(&mut serializer.with_struct_map(), written)),
         }
     }
 }
@@ -165,7 +196,7 @@ fn write(
     room: usize,
     find: fn(&[u8]) -> Option<Bytes>,
 ) -> Result<(), Unwritten> {
-    let mut writer = ValueWriter { sink, room, find, exceeded: false };
+    let mut writer = ValueWriter { sink, room, find, exceeded: false, json: None };
     match value.write_value(form, &mut writer) {
         Ok(()) => Ok(()),
         Err(_) if writer.exceeded => Err(Unwritten::TooLarge),

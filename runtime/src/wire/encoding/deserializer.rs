@@ -2,40 +2,16 @@
 //!
 //! The generic functions here are compiled for each struct, variant and field name of each message. So they only call the visitor,
 //! and there is one type for each of serde's traits. With `rmp_serde`'s deserializer, decoding is a third of this crate's code.
-//!
-//! It also limits the memory of a value, because one byte may become a struct with many defaults. Each part costs the size of its
-//! type, also when it is inside another part, so the limit has to be ample. The content of texts and byte fields costs nothing.
 
-use rmp_serde::MSGPACK_EXT_STRUCT_NAME;
 use serde::de::value::Error;
 use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error as _, MapAccess, SeqAccess, Unexpected, VariantAccess,
     Visitor,
 };
 
-use crate::wire::encoding::codec_error::{over_budget, wrong_length, wrong_marker};
-use crate::wire::encoding::declaration::DeclarationSink;
-use crate::wire::encoding::tokens::{EMPTY_ARRAY, NIL, SHORT_BYTES, Scalar, Token, Tokens};
-
-/// Reads one value that [`crate::wire::encoding::scan`] has checked.
-pub(crate) struct ValueReader<'de> {
-    tokens: Tokens<'de>,
-    /// One more than the bytes of memory that the value may still take. Zero once a part has exceeded them.
-    budget: usize,
-    /// The address of the last key of a map.
-    key_address: usize,
-    pub(crate) declarations: DeclarationSink<'de>,
-}
-
-/// The kind of value that a type asks for, where that changes how a token is read.
-#[derive(Clone, Copy, PartialEq)]
-enum Hint {
-    /// Accepts an option that holds nothing.
-    Any,
-    /// Accepts a byte field as an array of numbers.
-    Array,
-    Other,
-}
+use crate::wire::encoding::codec_error::{wrong_length, wrong_marker};
+use crate::wire::encoding::tokens::{EMPTY_ARRAY, Hint, Scalar, Token};
+use crate::wire::encoding::value_reader::ValueReader;
 
 /// The elements of an array or the entries of a map.
 struct PartsReader<'r, 'de> {
@@ -51,22 +27,6 @@ struct VariantReader<'r, 'de> {
 }
 
 impl<'de> ValueReader<'de> {
-    #[inline]
-    pub(crate) const fn new(bytes: &'de [u8], budget: usize) -> Self {
-        Self {
-            tokens: Tokens::new(bytes),
-            budget: budget.saturating_add(1),
-            key_address: 0,
-            declarations: DeclarationSink(None),
-        }
-    }
-
-    /// Whether a part was refused because it takes too much memory.
-    #[inline]
-    pub(crate) const fn is_over_budget(&self) -> bool {
-        self.budget == 0
-    }
-
     fn visit<V: Visitor<'de>>(&mut self, hint: Hint, size: usize, visitor: V) -> Result<V::Value, Error> {
         let token = self.begin(hint, size)?;
         let mut parts = PartsReader { reader: self, length: 0, read: 0 };
@@ -90,124 +50,20 @@ impl<'de> ValueReader<'de> {
             _ => value,
         }
     }
-
-    #[inline]
-    fn spend(&mut self, size: usize) -> Result<(), Error> {
-        self.budget = self.budget.saturating_sub(size);
-        if self.is_over_budget() { Err(over_budget()) } else { Ok(()) }
-    }
-
-    #[inline]
-    fn begin(&mut self, hint: Hint, size: usize) -> Result<Token<'de>, Error> {
-        self.spend(size)?;
-        if hint == Hint::Array
-            && let Some(length) = self.tokens.take_short_array()
-        {
-            return Ok(Token::Array(length));
-        }
-        if let Some(text) = self.tokens.take_short_text() {
-            return Ok(Token::Text(text));
-        }
-        self.token(hint)
-    }
-
-    fn token(&mut self, hint: Hint) -> Result<Token<'de>, Error> {
-        if hint == Hint::Any && self.tokens.take_some() {
-            return Ok(Token::Some);
-        }
-        let marker = self.tokens.marker();
-        match self.tokens.take() {
-            Some(Token::Bytes(bytes)) if hint == Hint::Array && matches!(marker, 0xC4..=0xC6) => {
-                Ok(self.tokens.expand_bytes(bytes))
-            }
-            Some(token) => Ok(token),
-            None => Err(wrong_marker(marker)),
-        }
-    }
-
-    /// Reads a scalar that is not on the fast path.
-    fn scalar(&mut self) -> Result<Scalar, Error> {
-        let (marker, is_key) = (self.tokens.marker(), self.tokens.address() == self.key_address);
-        match self.token(Hint::Other)? {
-            Token::Scalar(scalar) => Ok(scalar),
-            Token::Text(text) if is_key => Scalar::of_json_key(text).ok_or_else(|| wrong_marker(marker)),
-            _ => Err(wrong_marker(marker)),
-        }
-    }
-
-    /// Reads a number of 128 bits, which is written as 16 bytes.
-    fn wide_integer(&mut self, size: usize) -> Result<i128, Error> {
-        let (marker, is_key) = (self.tokens.marker(), self.tokens.address() == self.key_address);
-        let token = match self.begin(Hint::Other, size)? {
-            Token::Text(text) if is_key => Scalar::of_json_key(text).map_or(Token::Text(text), Token::Scalar),
-            token => token,
-        };
-        Ok(match token {
-            Token::Scalar(Scalar::U8(number)) => number.into(),
-            Token::Scalar(Scalar::U16(number)) => number.into(),
-            Token::Scalar(Scalar::U32(number)) => number.into(),
-            Token::Scalar(Scalar::U64(number)) => number.into(),
-            Token::Scalar(Scalar::I8(number)) => number.into(),
-            Token::Scalar(Scalar::I16(number)) => number.into(),
-            Token::Scalar(Scalar::I32(number)) => number.into(),
-            Token::Scalar(Scalar::I64(number)) => number.into(),
-            Token::Bytes(bytes) if marker == SHORT_BYTES => {
-                i128::from_be_bytes(bytes.try_into().map_err(|_| wrong_length(16))?)
-            }
-            _ => return Err(wrong_marker(marker)),
-        })
-    }
-
-    /// Only the 16 bytes have no sign. `rmp_serde` would read -1 as the largest number.
-    fn wide_unsigned(&mut self, size: usize) -> Result<u128, Error> {
-        let (marker, number) = (self.tokens.marker(), self.wide_integer(size)?);
-        let is_negative = number < 0 && marker != SHORT_BYTES;
-        if is_negative { Err(wrong_marker(marker)) } else { Ok(number.cast_unsigned()) }
-    }
-
-    /// Gives whether the option is `Some`.
-    #[inline]
-    fn begin_option(&mut self, size: usize) -> Result<bool, Error> {
-        self.spend(size)?;
-        if self.tokens.marker() == NIL {
-            self.scalar()?;
-            return Ok(false);
-        }
-        self.tokens.take_some();
-        Ok(true)
-    }
-
-    fn begin_newtype(&mut self, name: &str, size: usize) -> Result<(), Error> {
-        self.spend(size)?;
-        let marker = self.tokens.marker();
-        if name == MSGPACK_EXT_STRUCT_NAME && !matches!(self.token(Hint::Other)?, Token::Extension) {
-            return Err(wrong_marker(marker));
-        }
-        Ok(())
-    }
-
-    /// Gives whether the variant has content.
-    fn begin_variant(&mut self, size: usize) -> Result<bool, Error> {
-        self.spend(size)?;
-        if !matches!(self.tokens.marker(), 0x80..=0x8F | 0xDE | 0xDF) {
-            return Ok(false);
-        }
-        match self.token(Hint::Other)? {
-            Token::Map(length) if length != 1 => Err(wrong_length(length)),
-            _ => Ok(true),
-        }
-    }
 }
 
 macro_rules! scalars {
-    ($($method:ident)*) => {
-        $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+    ($($hint:ident: $($method:ident),*;)*) => {
+        $($(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
             self.spend(size_of::<V::Value>())?;
+            if self.json.is_some() {
+                return self.json_scalar(Hint::$hint)?.visit(visitor);
+            }
             match self.tokens.take_scalar() {
                 Some(scalar) => scalar.visit(visitor),
                 None => self.scalar()?.visit(visitor),
             }
-        })*
+        })*)*
     };
 }
 
@@ -223,16 +79,32 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
     type Error = Error;
 
     scalars! {
-        deserialize_bool deserialize_f32 deserialize_f64
-        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64
-        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
+        Other: deserialize_bool;
+        F32: deserialize_f32;
+        F64: deserialize_f64;
+        Integer: deserialize_u8, deserialize_u16, deserialize_u32, deserialize_u64;
+        Integer: deserialize_i8, deserialize_i16, deserialize_i32, deserialize_i64;
     }
 
     hinted! {
         Any: deserialize_any();
         Array: deserialize_seq() deserialize_tuple(usize) deserialize_tuple_struct(&'static str, usize);
-        Other: deserialize_char() deserialize_str() deserialize_string() deserialize_bytes() deserialize_byte_buf()
-            deserialize_unit() deserialize_map() deserialize_identifier() deserialize_ignored_any();
+        Other: deserialize_char() deserialize_str() deserialize_string() deserialize_unit() deserialize_ignored_any();
+        Map: deserialize_map();
+        Name: deserialize_identifier();
+    }
+
+    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        if let Some(json) = self.json
+            && let Some(bytes) = json.bytes(&mut self.tokens)?
+        {
+            return visitor.visit_byte_buf(bytes);
+        }
+        self.visit(Hint::Other, size_of::<V::Value>(), visitor)
+    }
+
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_bytes(visitor)
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -242,7 +114,7 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         self.declarations.add_struct(&self.tokens, fields);
-        self.visit(Hint::Array, size_of::<V::Value>(), visitor)
+        self.visit(Hint::Struct, size_of::<V::Value>(), visitor)
     }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -294,7 +166,7 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
     }
 
     fn is_human_readable(&self) -> bool {
-        false
+        self.json.is_some_and(|json| json.is_readable(&self.tokens))
     }
 }
 
@@ -329,7 +201,7 @@ impl<'de> MapAccess<'de> for PartsReader<'_, 'de> {
 
     #[inline]
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
-        self.reader.key_address = self.reader.tokens.address();
+        self.reader.begin_key();
         self.next_element_seed(seed)
     }
 
@@ -391,7 +263,7 @@ impl<'de> VariantAccess<'de> for VariantReader<'_, 'de> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         self.reader.declarations.add_struct(&self.reader.tokens, fields);
-        self.content("struct variant")?.visit(Hint::Array, 0, visitor)
+        self.content("struct variant")?.visit(Hint::Struct, 0, visitor)
     }
 }
 

@@ -9,15 +9,21 @@ use serde::ser::{
 };
 
 use super::hollow::Hollow;
-use crate::wire::form::Form;
+use crate::wire::form::{Form, JsonForm};
 
 /// Why a value cannot be written as arrays; as a map it can.
 pub(crate) const LEFT_OUT: &str = "a struct leaves out a field before others";
 
+/// The form of structs, and of the JSON that the bytes become, if any.
+pub(crate) type WrittenForm = (Form, Option<JsonForm>);
+
+/// Refuses maps, and writes structs as arrays. So only a variant begins like a map.
+pub(crate) const WITHOUT_MAPS: WrittenForm = (Form::Compact, Some(JsonForm::Loose));
+
 /// A serializer, or a part of one.
 pub(crate) struct Exact<S> {
     inner: S,
-    form: Form,
+    form: WrittenForm,
     /// How many `Some` stand directly around the value.
     options: usize,
     /// Whether the struct under way has left out a field.
@@ -27,13 +33,13 @@ pub(crate) struct Exact<S> {
 /// A value on its way to the inner serializer, which gives it back to one of ours.
 struct ExactValue<'a, T: ?Sized> {
     value: &'a T,
-    form: Form,
+    form: WrittenForm,
     options: usize,
 }
 
 impl<S> Exact<S> {
     #[inline]
-    pub(crate) const fn new(inner: S, form: Form) -> Self {
+    pub(crate) const fn new(inner: S, form: WrittenForm) -> Self {
         Self { inner, form, options: 0, has_gap: false }
     }
 
@@ -95,18 +101,14 @@ impl<S: Serializer> Serializer for Exact<S> {
         serialize_i16(value: i16)
         serialize_i32(value: i32)
         serialize_i64(value: i64)
-        serialize_i128(value: i128)
         serialize_u8(value: u8)
         serialize_u16(value: u16)
         serialize_u32(value: u32)
         serialize_u64(value: u64)
-        serialize_u128(value: u128)
         serialize_f32(value: f32)
         serialize_f64(value: f64)
         serialize_char(value: char)
         serialize_str(value: &str)
-        serialize_bytes(value: &[u8])
-        serialize_unit_struct(name: &'static str)
         serialize_unit_variant(name: &'static str, index: u32, variant: &'static str)
     }
 
@@ -115,9 +117,46 @@ impl<S: Serializer> Serializer for Exact<S> {
         serialize_tuple(length: usize) -> SerializeTuple
         serialize_tuple_struct(name: &'static str, length: usize) -> SerializeTupleStruct
         serialize_tuple_variant(name: &'static str, index: u32, variant: &'static str, length: usize) -> SerializeTupleVariant
-        serialize_map(length: Option<usize>) -> SerializeMap
         serialize_struct(name: &'static str, length: usize) -> SerializeStruct
         serialize_struct_variant(name: &'static str, index: u32, variant: &'static str, length: usize) -> SerializeStructVariant
+    }
+
+    #[inline]
+    fn serialize_map(self, length: Option<usize>) -> Result<Self::SerializeMap, S::Error> {
+        if self.form == WITHOUT_MAPS {
+            return Err(S::Error::custom("it is a map"));
+        }
+        Ok(Exact::new(self.inner.serialize_map(length)?, self.form))
+    }
+
+    fn serialize_i128(self, value: i128) -> Result<S::Ok, S::Error> {
+        match i64::try_from(value) {
+            _ if self.form.1.is_none() => self.inner.serialize_i128(value),
+            Ok(short) => self.inner.serialize_i64(short),
+            Err(_) => self.inner.serialize_str(&value.to_string()),
+        }
+    }
+
+    fn serialize_u128(self, value: u128) -> Result<S::Ok, S::Error> {
+        match u64::try_from(value) {
+            _ if !self.is_human_readable() => self.inner.serialize_u128(value),
+            Ok(short) => self.inner.serialize_u64(short),
+            Err(_) => self.inner.serialize_str(&value.to_string()),
+        }
+    }
+
+    #[inline]
+    fn serialize_bytes(self, value: &[u8]) -> Result<S::Ok, S::Error> {
+        if self.is_human_readable() { value.serialize(self.inner) } else { self.inner.serialize_bytes(value) }
+    }
+
+    #[inline]
+    fn serialize_unit_struct(self, name: &'static str) -> Result<S::Ok, S::Error> {
+        if self.is_human_readable() {
+            self.inner.serialize_unit()
+        } else {
+            self.inner.serialize_unit_struct(name)
+        }
     }
 
     #[inline]
@@ -170,7 +209,7 @@ impl<S: Serializer> Serializer for Exact<S> {
 
     #[inline]
     fn is_human_readable(&self) -> bool {
-        self.inner.is_human_readable()
+        matches!(self.form.1, Some(JsonForm::Strict))
     }
 }
 
@@ -221,7 +260,7 @@ macro_rules! fields {
 
             #[inline]
             fn skip_field(&mut self, name: &'static str) -> Result<(), S::Error> {
-                self.has_gap = self.form == Form::Compact;
+                self.has_gap = self.form.0 == Form::Compact;
                 self.inner.skip_field(name)
             }
 

@@ -7,6 +7,8 @@ use std::io::{self, ErrorKind, Write};
 use bytes::{Bytes, BytesMut};
 use synod_transport::FrameWriter;
 
+use crate::wire::form::JsonForm;
+
 /// Smaller byte fields are copied when they are written: that costs less than a piece of their own.
 pub(crate) const FIELD_BYTES_MIN: usize = 64 << 10;
 
@@ -40,6 +42,8 @@ pub(crate) struct ValueWriter<'a> {
     pub(super) find: fn(&[u8]) -> Option<Bytes>,
     /// Whether there was more to write.
     pub(super) exceeded: bool,
+    /// The JSON that the bytes become.
+    pub(super) json: Option<JsonForm>,
 }
 
 impl Gathered {

@@ -91,6 +91,10 @@ pub(crate) fn is_map(value: &[u8]) -> bool {
     matches!(value.first(), Some(0x80..=0x8F | 0xDE | 0xDF))
 }
 
+pub(crate) fn map_header(length: usize) -> Vec<u8> {
+    [&[0xDF][..], &(length as u32).to_be_bytes()].concat()
+}
+
 pub(crate) fn entries(map: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     let mut parts = parts(map);
     std::iter::from_fn(move || Some((parts.next()?, parts.next()?)))

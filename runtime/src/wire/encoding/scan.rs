@@ -62,17 +62,20 @@ pub(crate) fn check_nesting(bytes: &[u8]) -> Result<(), DecodeError> {
 pub(crate) fn parts(value: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut rest = Scanner { bytes: value, has_hollow: false };
     let count = if let Ok(ValueKind::Branch(count)) = rest.value() { count } else { 0 };
-    (0..count).map_while(move |_| {
-        let (start, mut open) = (rest.bytes, 1);
-        while open > 0 {
-            open -= 1;
-            match rest.value().ok()? {
-                ValueKind::Leaf(length) => rest.skip(length).ok()?,
-                ValueKind::Branch(members) => open += members,
-            }
+    (0..count).map_while(move |_| rest.bytes.split_off(..first_value(rest.bytes)?.len()))
+}
+
+/// The value with which `bytes` begin.
+pub(crate) fn first_value(bytes: &[u8]) -> Option<&[u8]> {
+    let (mut rest, mut open) = (Scanner { bytes, has_hollow: false }, 1);
+    while open > 0 {
+        open -= 1;
+        match rest.value().ok()? {
+            ValueKind::Leaf(length) => rest.skip(length).ok()?,
+            ValueKind::Branch(members) => open += members,
         }
-        Some(&start[..start.len() - rest.bytes.len()])
-    })
+    }
+    Some(&bytes[..bytes.len() - rest.bytes.len()])
 }
 
 enum ValueKind {

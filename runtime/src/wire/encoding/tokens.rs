@@ -2,6 +2,7 @@
 //!
 //! Reading a token does not depend on the type that is decoded, so it is compiled once. [`super::deserializer`] passes tokens to serde.
 
+use serde::Serialize;
 use serde::de::{Error, Visitor};
 
 use crate::scope::DecodeRefusals;
@@ -28,8 +29,26 @@ pub(crate) enum Token<'a> {
     Some,
 }
 
+/// The kind of value that a type asks for, where that changes how a token is read.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Hint {
+    /// Accepts an option that holds nothing.
+    Any,
+    /// Accepts a byte field as an array of numbers, as does `Struct`.
+    Array,
+    Struct,
+    Map,
+    /// That of a field or variant, or a key that is a scalar.
+    Name,
+    Integer,
+    F32,
+    F64,
+    Other,
+}
+
 /// Nil, a boolean, or a number in the width in which it was written.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Serialize)]
+#[serde(untagged)]
 pub(crate) enum Scalar {
     Nil,
     Bool(bool),
@@ -96,6 +115,11 @@ impl Scalar {
 }
 
 impl<'a> Tokens<'a> {
+    /// The rest of the input. Nothing inside an expanded value.
+    pub(crate) const fn unread(&self) -> &'a [u8] {
+        if self.expansion.is_none() { self.rest } else { &[] }
+    }
+
     /// The address of the next byte.
     pub(crate) fn address(&self) -> usize {
         self.rest.as_ptr().addr()

@@ -29,4 +29,6 @@ pub enum JsonType {
     ///
     /// Without a path, its schema stands in each place where it is used.
     Declared(&'static str, &'static str, &'static [JsonTypeFn]),
+    /// A type with two forms: the texts of the schemas of its readable and its binary one.
+    Readable(&'static str, &'static str),
 }

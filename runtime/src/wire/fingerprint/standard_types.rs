@@ -88,16 +88,25 @@ leaf!("time": SystemTime => time!("SystemTime", "_since_epoch"));
 leaf!("u64": ClientId, Incarnation, LogIndex, LogTime, NodeId, RequestId, SessionId, Term, Timestamp, Token, WriteId => U64);
 leaf!("u64": MachineId, ProtocolId => U64);
 
-// `Any` stands for serde's binary form, which is not the JSON that the type itself would write.
-leaf!("ip": IpAddr => JsonType::Any);
-leaf!("ipv4": Ipv4Addr => JsonType::Any);
-leaf!("ipv6": Ipv6Addr => JsonType::Any);
-leaf!("socket": SocketAddr => JsonType::Any);
-leaf!("socketv4": SocketAddrV4 => JsonType::Any);
-leaf!("socketv6": SocketAddrV6 => JsonType::Any);
+/// A type whose readable form is a text.
+macro_rules! text {
+    ($format:literal, $binary:literal) => {
+        JsonType::Readable(
+            concat!(r#"{"type":"string","x-checked":true,"format":""#, $format, r#""}"#),
+            $binary,
+        )
+    };
+}
+
+leaf!("ip": IpAddr => text!("ip", "{}"));
+leaf!("ipv4": Ipv4Addr => text!("ipv4", "{}"));
+leaf!("ipv6": Ipv6Addr => text!("ipv6", "{}"));
+leaf!("socket": SocketAddr => text!("socket-address", "{}"));
+leaf!("socketv4": SocketAddrV4 => text!("socket-address", "{}"));
+leaf!("socketv6": SocketAddrV6 => text!("socket-address", "{}"));
 
 #[cfg(feature = "uuid")]
-leaf!("uuid": uuid::Uuid => JsonType::Any);
+leaf!("uuid": uuid::Uuid => text!("uuid", r#"{"type":"string","format":"hex","x-length":16,"x-checked":true}"#));
 
 #[cfg(feature = "chrono")]
 const _: () = {

@@ -4,44 +4,63 @@ use serde_json::{Map, Value};
 
 use crate::address::stable_hash;
 use crate::wire::fingerprint::json_type::{JsonType, JsonTypeFn};
+use crate::wire::form::JsonForm;
 use crate::wire::json_schema::declared::{DeclaredItem, JsonDirection};
 use crate::wire::json_schema::forms::{
-    ALIASES, CHECKED, NULL, OBJECT, any, any_of, constant, described, list, map, merge, parsed, tuple, with,
-    with_required,
+    ALIASES, CHECKED, NULL, OBJECT, any, any_of, constant, described, list, map, merge, optional_fields,
+    parsed, tuple, with, with_required,
 };
 
 /// Maximum nesting of declarations that stand in place. Only a type that contains itself reaches it.
 const IN_PLACE_MAX: usize = 8;
 /// The field that the gateway fills from the token.
-const CALLER_FIELD: &str = "@caller";
-const HEXADECIMAL: &str = r#"{"type":"string","pattern":"^0x([0-9a-f]{2})*$"}"#;
+pub(crate) const CALLER_FIELD: &str = "@caller";
+const HEXADECIMAL: &str = r#"{"type":"string","format":"hex","pattern":"^0x([0-9a-f]{2})*$"}"#;
+/// A number of 128 bits as text. The second one also has its bytes.
+const DIGITS: &str = r#"{"type":"string","pattern":"^-?[0-9]+$","x-checked":true}"#;
+const LOOSE_DIGITS: &str = r#"{"type":"string","pattern":"^(-?[0-9]+|0x[0-9a-f]{32})$","x-checked":true}"#;
 const BYTE: JsonType = JsonType::Integer(0, 255);
 
 /// Makes schemas that share one table of types.
 pub(crate) struct SchemaBuilder {
     direction: JsonDirection,
+    form: JsonForm,
+    /// The texts of all declarations so far.
+    pub(crate) declarations: Vec<&'static str>,
     types: Map<String, Value>,
     /// Those in `types` that have no schema yet.
     pending: Vec<(String, JsonType)>,
     depth: usize,
+    /// Whether it makes the schemas of `types`.
+    is_in_table: bool,
 }
 
 impl SchemaBuilder {
-    pub(crate) fn new(direction: JsonDirection) -> Self {
-        Self { direction, types: Map::new(), pending: Vec::new(), depth: 0 }
+    pub(crate) fn new(direction: JsonDirection, form: JsonForm) -> Self {
+        Self {
+            direction,
+            form,
+            declarations: Vec::new(),
+            types: Map::new(),
+            pending: Vec::new(),
+            depth: 0,
+            is_in_table: false,
+        }
     }
 
     /// The table of all types to which the schemas refer.
-    pub(crate) fn into_types(mut self) -> Value {
+    pub(crate) fn take_types(&mut self) -> Value {
+        self.is_in_table = true;
         while let Some((key, of)) = self.pending.pop() {
             let schema = self.in_place(of);
             self.types.insert(key, schema);
         }
-        self.types.into()
+        std::mem::take(&mut self.types).into()
     }
 
     /// The schema of a type. For a struct or enum it is a reference.
     pub(crate) fn schema(&mut self, of: JsonType) -> Value {
+        let is_loose = self.form == JsonForm::Loose;
         match of {
             JsonType::Any => any(),
             JsonType::Scalar(text) => parsed(text),
@@ -52,16 +71,20 @@ impl SchemaBuilder {
                     r#"{{"type":"integer","format":"{format}","minimum":{least},"maximum":{most}}}"#
                 ))
             }
-            JsonType::Wide(_) | JsonType::Bytes if self.direction == JsonDirection::Answer => {
+            JsonType::Readable(readable, binary) => parsed(if is_loose { binary } else { readable }),
+            JsonType::Wide(0..) | JsonType::Bytes if is_loose && self.direction == JsonDirection::Answer => {
                 parsed(HEXADECIMAL)
             }
-            JsonType::Wide(least) => self.schema(JsonType::Integer(least, u64::MAX >> u32::from(least < 0))),
-            // A text would be read as its UTF-8, not as the digits that an answer has.
-            JsonType::Bytes => with(list(self.schema(BYTE), None), "x-bytes", true),
+            JsonType::Wide(least) => {
+                let short = self.schema(JsonType::Integer(least, u64::MAX >> u32::from(least < 0)));
+                any_of(vec![short, parsed(if is_loose { LOOSE_DIGITS } else { DIGITS })])
+            }
+            JsonType::Bytes if is_loose => any_of(vec![parsed(HEXADECIMAL), list(self.schema(BYTE), None)]),
+            JsonType::Bytes => with(list(self.schema(BYTE), None), "format", "bytes"),
             JsonType::Option(inner) => any_of(vec![self.schema(inner()), parsed(NULL)]),
             JsonType::List(item, length) => list(self.schema(item()), length),
             JsonType::Tuple(items) => tuple(items.iter().map(|item| self.schema(item())).collect()),
-            JsonType::Map(key, value) => map(self.in_place(key()), self.schema(value()), self.direction),
+            JsonType::Map(key, value) => map(self.in_place(key()), self.schema(value())),
             JsonType::Declared("", text, members) => self.declared(text, members),
             JsonType::Declared(path, text, _) => {
                 // Two versions of a crate have the same paths.
@@ -98,6 +121,7 @@ impl SchemaBuilder {
             JsonType::Any | JsonType::Wide(_) | JsonType::Bytes | JsonType::List(..) | JsonType::Map(..) => {
                 return None;
             }
+            JsonType::Readable(text, _) => return Some(vec![parsed(text)]),
             JsonType::Scalar(_) | JsonType::Integer(..) => return Some(vec![self.schema(of)]),
             JsonType::Option(inner) => {
                 let mut parts = self.key_parts(inner(), depth + 1).filter(|parts| parts.len() == 1)?;
@@ -120,13 +144,18 @@ impl SchemaBuilder {
         Some(parts)
     }
 
-    fn declared(&mut self, text: &str, members: &'static [JsonTypeFn]) -> Value {
+    fn declared(&mut self, text: &'static str, members: &'static [JsonTypeFn]) -> Value {
         let item = DeclaredItem { item: &parsed(text), members, direction: self.direction };
+        self.declarations.push(text);
         self.depth += 1;
         let mut schema = match (item.text("shape"), newtype(item)) {
             _ if item.has("variants") => self.enumeration(item),
             (None, _) => self.in_place(item.json_type()),
-            (Some("unit"), _) => self.direction.choose(parsed(NULL), tuple(Vec::new())),
+            // The message of a method without parameters is one too.
+            (Some("unit"), _) if self.form == JsonForm::Strict || self.is_message() => parsed(NULL),
+            (Some("unit"), _) => {
+                self.direction.choose(any_of(vec![parsed(NULL), tuple(Vec::new())]), tuple(Vec::new()))
+            }
             (_, Some(inner)) => self.in_place(inner),
             (_, None) => closed(self.content(item, None), item),
         };
@@ -140,6 +169,10 @@ impl SchemaBuilder {
             schema[CHECKED] = true.into();
         }
         described(schema, item.text("doc"))
+    }
+
+    fn is_message(&self) -> bool {
+        self.direction == JsonDirection::Request && self.depth == 1 && !self.is_in_table
     }
 
     fn enumeration(&mut self, item: DeclaredItem<'_>) -> Value {
@@ -200,9 +233,7 @@ impl SchemaBuilder {
             let name = field.field_name(item.text("rename_all").or(rule));
             if field.has("flatten") {
                 let part = match field.json_type() {
-                    JsonType::Option(inner) => {
-                        with(any(), "properties", self.in_place(inner())["properties"].take())
-                    }
+                    JsonType::Option(inner) => optional_fields(&self.in_place(inner())),
                     other => self.in_place(other),
                 };
                 merge(&mut object, &part);
@@ -218,6 +249,22 @@ impl SchemaBuilder {
         }
         object
     }
+}
+
+/// Whether a type is an enum, or an option or newtype of one.
+pub(crate) fn is_enum(mut of: JsonType) -> bool {
+    for _ in 0..IN_PLACE_MAX {
+        if let JsonType::Option(inner) = of {
+            of = inner();
+        } else if let JsonType::Declared(_, text, members) = of {
+            let item = DeclaredItem { item: &parsed(text), members, direction: JsonDirection::Answer };
+            if item.has("variants") {
+                return true;
+            }
+            of = newtype(item).unwrap_or_else(|| item.json_type());
+        }
+    }
+    false
 }
 
 fn is_newtype(item: DeclaredItem<'_>) -> bool {

@@ -2,12 +2,16 @@
 
 use serde_json::{Map, Value};
 
-use crate::wire::json_schema::declared::JsonDirection;
-
 /// Marks a value of which the program may refuse more than its schema does.
 pub(super) const CHECKED: &str = "x-checked";
 /// The names of an object's fields, by their aliases.
-pub(super) const ALIASES: &str = "x-aliases";
+pub(crate) const ALIASES: &str = "x-aliases";
+/// Marks a list of pairs that stands for a map.
+pub(crate) const PAIRS: &str = "x-pairs";
+/// The schema of a map's keys, if they have several forms.
+pub(crate) const KEY: &str = "x-key";
+/// The schema of the values of a flattened map.
+pub(crate) const VALUES: &str = "x-values";
 pub(super) const NULL: &str = r#"{"type":"null"}"#;
 pub(super) const OBJECT: &str = r#"{"type":"object","properties":{}}"#;
 
@@ -24,7 +28,7 @@ pub(super) fn with(mut schema: Value, key: &str, value: impl Into<Value>) -> Val
     schema
 }
 
-pub(super) fn elements(list: &Value) -> &[Value] {
+pub(crate) fn elements(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
@@ -73,8 +77,8 @@ pub(super) fn tuple(items: Vec<Value>) -> Value {
     if items.is_empty() { array } else { with(array, "prefixItems", items) }
 }
 
-/// Keys that are numbers or booleans are texts. With compound keys, an answer is a list of pairs unless it is empty.
-pub(super) fn map(key: Value, value: Value, direction: JsonDirection) -> Value {
+/// Keys that are numbers or booleans are texts. With compound keys, a map is a list of pairs unless it is empty.
+pub(super) fn map(key: Value, value: Value) -> Value {
     let object = with(with(any(), "type", "object"), "additionalProperties", value.clone());
     let names = match key["type"].as_str() {
         Some("string") => key,
@@ -85,12 +89,37 @@ pub(super) fn map(key: Value, value: Value, direction: JsonDirection) -> Value {
         }
         other => {
             let is_compound = matches!(other, Some("array" | "object"));
-            let object = if is_compound { with(object, "maxProperties", 0_usize) } else { object };
-            return direction
-                .choose(object.clone(), any_of(vec![list(tuple(vec![key, value]), None), object]));
+            let object = if is_compound {
+                with(object, "maxProperties", 0_usize)
+            } else {
+                with(object, KEY, key.clone())
+            };
+            return any_of(vec![with(list(tuple(vec![key, value]), None), PAIRS, true), object]);
         }
     };
     with(object, "propertyNames", names)
+}
+
+/// The fields of a flattened `Option`: those of all variants, and none is required.
+pub(super) fn optional_fields(part: &Value) -> Value {
+    let mut flat = parsed(OBJECT);
+    merge(&mut flat, part);
+    flat["required"].take();
+    for variant in elements(&flat["allOf"].take())
+        .iter()
+        .flat_map(|it| it["anyOf"].as_array().map_or(std::slice::from_ref(it), Vec::as_slice))
+    {
+        let mut fields = optional_fields(variant);
+        for (name, field) in fields["properties"].as_object_mut().into_iter().flatten() {
+            if let Some(earlier) = flat["properties"].get(name).filter(|it| *it != field) {
+                let mut forms = earlier["anyOf"].as_array().cloned().unwrap_or_else(|| vec![earlier.clone()]);
+                forms.push(field.take());
+                *field = any_of(forms);
+            }
+        }
+        merge(&mut flat, &fields);
+    }
+    flat
 }
 
 /// Adds the fields of `part` to an object, as `flatten` and `tag` do.
@@ -117,7 +146,9 @@ pub(super) fn merge(object: &mut Value, part: &Value) {
         push(&mut object["allOf"], any_of(variants));
     }
     // The values of a map are not stated: TypeScript would demand their type of all other fields too.
-    if part["additionalProperties"].is_object() || part["additionalProperties"] == true {
+    let is_unknown = part["type"].is_null() && part["anyOf"].is_null() && part["const"].is_null();
+    if is_unknown || part["additionalProperties"].is_object() || part["additionalProperties"] == true {
         object["additionalProperties"] = true.into();
+        object[VALUES] = part.get(VALUES).unwrap_or(&part["additionalProperties"]).clone();
     }
 }

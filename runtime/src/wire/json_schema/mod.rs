@@ -4,5 +4,5 @@
 
 pub(crate) mod builder;
 pub(crate) mod declared;
-mod forms;
+pub(crate) mod forms;
 pub(crate) mod validation;

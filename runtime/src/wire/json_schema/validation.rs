@@ -4,9 +4,12 @@
 
 use serde_json::Value;
 
+use crate::wire::encoding::json_reading::{scalar_of, whole_number};
+use crate::wire::encoding::tokens::{Hint, Token};
 use crate::wire::json_schema::forms::{ALIASES, CHECKED, elements};
 
 const MISSING: &str = "is missing";
+pub(crate) const REFUSED: &str = "has a value that its type refuses";
 const DEPTH_MAX: usize = 200;
 const STEPS_MAX: usize = 200_000;
 /// Maximum number of fields that an error names as possible causes.
@@ -25,6 +28,10 @@ pub struct FieldError {
 }
 
 impl FieldError {
+    pub(crate) fn new(path: String, reason: &str) -> Self {
+        Self { path, reason: reason.to_owned() }
+    }
+
     /// The first part of `value` that breaks the schema.
     #[must_use]
     pub fn find(schema: &Value, types: &Value, value: &Value) -> Option<Self> {
@@ -39,26 +46,47 @@ impl FieldError {
             (Ok(()), all) if all.is_empty() || all.len() > SUSPECTS_MAX || walk.steps > STEPS_MAX => {
                 return None;
             }
-            (Ok(()), [one]) => (one.clone(), "has a value that its type refuses".to_owned()),
+            (Ok(()), [one]) => (one.clone(), REFUSED.to_owned()),
             (Ok(()), all) => (String::new(), format!("has a bad value in {}", all.join(" or "))),
         };
         Some(Self { path, reason })
     }
 }
 
-struct SchemaWalk<'a> {
+pub(crate) struct SchemaWalk<'a> {
     types: &'a Value,
     path: String,
     depth: usize,
     steps: usize,
     suspects: Vec<String>,
+    /// Whether `1.0` is no integer, and `"NaN"` no number.
+    is_literal: bool,
 }
 
 type Walked = Result<(), FieldError>;
 
 impl<'a> SchemaWalk<'a> {
-    const fn new(types: &'a Value) -> Self {
-        Self { types, path: String::new(), depth: 0, steps: 0, suspects: Vec::new() }
+    pub(crate) const fn new(types: &'a Value) -> Self {
+        Self { types, path: String::new(), depth: 0, steps: 0, suspects: Vec::new(), is_literal: false }
+    }
+
+    /// The alternative that a value stands for. One that takes it as it is written comes before others.
+    pub(crate) fn alternative(&mut self, schema: &'a Value, value: &Value) -> &'a Value {
+        let mut named: Vec<_> = elements(&schema["anyOf"]).iter().map(|it| self.resolved(it)).collect();
+        named.retain(|it| is_named_by(it, value));
+        for is_literal in [true, false].into_iter().filter(|_| named.len() > 1) {
+            (self.is_literal, self.steps) = (is_literal, 0);
+            self.path.clear();
+            if let Some(found) = named.iter().find(|it| self.check(it, value).is_ok()) {
+                // After its last step, the walk accepts everything.
+                return if self.steps > STEPS_MAX { &Value::Null } else { found };
+            }
+        }
+        match named.first() {
+            Some(first) => first,
+            None if value.is_object() => &Value::Null,
+            None => &schema["anyOf"][0],
+        }
     }
 
     fn check(&mut self, schema: &'a Value, value: &Value) -> Walked {
@@ -67,7 +95,10 @@ impl<'a> SchemaWalk<'a> {
             return if *schema == false { Err(self.error("is not allowed".to_owned())) } else { Ok(()) };
         }
         let schema = self.resolved(schema);
-        if !has_type(schema, value) || !is_in_range(schema, value) {
+        if !has_type(schema, value)
+            || !is_in_range(schema, value)
+            || (self.is_literal && is_respelt(schema, value))
+        {
             return Err(self.error(format!("has to be {}", expected(schema))));
         }
         let is_unknown = (schema["type"].is_null() && schema["anyOf"].is_null())
@@ -140,7 +171,7 @@ impl<'a> SchemaWalk<'a> {
         Err(self.error(format!("has to be {}", texts.join(" or "))))
     }
 
-    fn resolved(&self, schema: &'a Value) -> &'a Value {
+    pub(crate) fn resolved(&self, schema: &'a Value) -> &'a Value {
         schema["$ref"].as_str().map_or(schema, |key| &self.types[key])
     }
 
@@ -154,8 +185,19 @@ impl<'a> SchemaWalk<'a> {
     }
 }
 
+/// Whether the value is another spelling of a number.
+fn is_respelt(schema: &Value, value: &Value) -> bool {
+    match value.as_str() {
+        Some(text) => scalar_of(Hint::F64, Token::Text(text)).is_some() && schema["type"] == "number",
+        None => {
+            value.is_f64() && value.as_f64().and_then(whole_number).is_some() && schema["type"] == "integer"
+        }
+    }
+}
+
 fn has_type(schema: &Value, value: &Value) -> bool {
     let name = match value {
+        _ if is_respelt(schema, value) => return true,
         Value::Null => "null",
         Value::Bool(_) => "boolean",
         Value::Number(number) if schema["type"] == "integer" && !number.is_f64() => "integer",
@@ -171,7 +213,9 @@ fn has_type(schema: &Value, value: &Value) -> bool {
 fn is_in_range(schema: &Value, value: &Value) -> bool {
     let (size, least, most) = match value {
         Value::Null | Value::Bool(_) => return true,
-        Value::Number(number) => (number.as_i128().unwrap_or(0), "minimum", "maximum"),
+        Value::Number(number) => {
+            (number.as_i128().unwrap_or(number.as_f64().unwrap_or(0.0) as i128), "minimum", "maximum")
+        }
         Value::String(text) => (text.chars().take(2).count() as i128, "minLength", "maxLength"),
         Value::Array(items) => (items.len() as i128, "minItems", "maxItems"),
         Value::Object(fields) => (fields.len() as i128, "minProperties", "maxProperties"),
@@ -207,7 +251,7 @@ fn expected(schema: &Value) -> String {
         _ if has("enum") => format!("one of {}", schema["enum"]),
         _ if has("maxLength") => "one character".to_owned(),
         _ if has("maxItems") => format!("an array of {}", schema["maxItems"]),
-        _ if has("maxProperties") => "empty, because JSON cannot hold its keys".to_owned(),
+        _ if has("maxProperties") => "a list of pairs".to_owned(),
         (_, Some(variant)) => format!("an object with the key {variant}"),
         ("integer", _) => format!("a whole number from {} to {}", schema["minimum"], schema["maximum"]),
         ("null", _) => "null".to_owned(),

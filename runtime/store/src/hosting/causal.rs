@@ -121,7 +121,7 @@ impl CausalReplica {
             *self.layout.lock() = layout.clone();
         }
         let upgrading = self.upgrading.lock().as_ref().and_then(Cluster::node);
-        if upgrading.is_some_and(|node| node.fixes_awaiting_upgrade().is_empty()) {
+        if upgrading.is_some_and(|node| node.format_level() >= 2) {
             self.ask(Command::FinishUpgrade).await?;
             *self.upgrading.lock() = None;
         }

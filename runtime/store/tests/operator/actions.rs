@@ -288,6 +288,10 @@ impl Operator {
                 ProblemKind::ClockOffset => *machine.clock_offset_seconds.lock() = 0,
                 _ => machine.repair_disk(),
             }
+        } else if text.contains(&format!("`synod nodes replace {name} {name}`")) {
+            let asked = self.fleet.pick(self.fleet.running().into_values());
+            // The advice returns until it has worked.
+            let _left = asked.node.replace_member(name, name).await;
         } else if text.contains(&format!("`synod member replace {name}`")) {
             self.replace(Kind::Map, name).await;
         } else if text.contains(&format!("`synod member --group {GROUP} replace {name}`")) {

@@ -163,6 +163,8 @@ fn closed_kinds_unknown_kinds_and_limits_abort_at_any_link() {
 
         let unknown = bank.transact((ann.withdraw(1), NowhereApi::at("x").knock()));
         assert_eq!(unknown.await.err(), failed(1, Cause::Unsupported));
+        let keyed = bank.transact((ann.withdraw(1), NowhereApi::at("x").knock())).idempotent("other");
+        assert_eq!(keyed.await, Err(AskError::unknown(Cause::Unsupported).into()));
         let echo = |bytes| bank.transact((ann.withdraw(1), bob.echo("x".repeat(bytes))));
         assert_eq!(echo(1 << 10).await.err(), failed(1, Cause::TooLarge));
         assert_eq!(echo(256 << 10).await, Err(TransactionError::TooLarge));

@@ -4,4 +4,5 @@ mod accounts;
 mod costs;
 mod failures;
 mod isolation;
+mod retries;
 mod steps;

@@ -178,7 +178,7 @@ fn a_failure_never_hides_a_finished_effect() {
     run.cancel().unwrap();
     assert_eq!((effects(&mut run).as_str(), run.status()), ("charge", WorkflowStatus::Paused));
     deploy(&mut run, "no charge");
-    run.resume().unwrap();
+    run.force_resume().unwrap();
     assert_eq!(run.status(), WorkflowStatus::Paused, "a resume accepts only the risk that was shown");
     deploy(&mut run, "patched");
     run.resume().unwrap();
@@ -188,7 +188,11 @@ fn a_failure_never_hides_a_finished_effect() {
     deploy(&mut run, "no charge");
     run.cancel().unwrap();
     assert!(run.pause_reason().unwrap().contains("fails without reaching step \"charge\""));
-    run.resume().unwrap();
+    for _ in 0..2 {
+        assert_eq!((run.resume(), run.status()), (Err(WorkflowError::NeedsForce), WorkflowStatus::Paused));
+        run.restart();
+    }
+    run.force_resume().unwrap();
     assert!(matches!(run.status(), WorkflowStatus::Failed(error) if error.is_cancelled()));
 }
 
@@ -235,7 +239,7 @@ fn an_added_continuation_repeats_no_finished_step() {
             run.advance(HOUR).unwrap();
         } else {
             assert!(run.pause_reason().unwrap().contains("continues as new before step \"fee\""));
-            run.resume().unwrap();
+            run.force_resume().unwrap();
         }
         assert_eq!(run.waiting_for(), ["open"], "{edit}");
     }

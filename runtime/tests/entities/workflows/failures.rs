@@ -198,7 +198,8 @@ fn a_program_that_skips_a_failed_or_cancelled_step_pauses_until_it_is_resumed() 
         }
         assert_eq!(site.attempts("renamed"), 0);
 
-        cancelled.raw().resume().await.unwrap();
+        assert_eq!(cancelled.raw().resume().await, Err(WorkflowError::NeedsForce));
+        cancelled.raw().force_resume().await.unwrap();
         assert_eq!(results(&cancelled).await, ["renamed=1", "wait=go"]);
         site.outside.lock().program = Some(vec![charge, wait]);
         failed.raw().resume().await.unwrap();

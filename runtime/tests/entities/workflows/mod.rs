@@ -6,5 +6,6 @@ mod failures;
 mod generated;
 mod inputs;
 pub(crate) mod job;
+mod reused_ids;
 mod steps;
 mod sweep;

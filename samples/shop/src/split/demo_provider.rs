@@ -50,7 +50,7 @@ pub enum ChargeEvent {
     Refunded,
 }
 
-#[entity("charge")]
+#[entity("charge", strict)]
 impl Charge {
     fn apply(&mut self, event: ChargeEvent) {
         match event {

@@ -152,7 +152,7 @@ async fn dial(
         let result = timeout(limit, dial_one(shared, address, target)).await;
         let at = if by_name { format!(" from {target}") } else { String::new() };
         let silent = |_| {
-            let why = "nothing listens there, or a firewall drops UDP";
+            let why = "nothing listens there, or a firewall drops UDP, or the MTU is below 1,280";
             Err(TransportError::Unreachable(format!("no answer{at} within {limit:?}: {why}")))
         };
         (target, result.unwrap_or_else(silent))

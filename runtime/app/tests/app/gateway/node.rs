@@ -522,6 +522,33 @@ async fn callers_may_come_while_a_copy_catches_up_and_a_rollout_waits() {
 }
 
 #[actix_web::test]
+async fn one_probe_waits_for_readiness_and_then_outlasts_a_full_disk() {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use futures_util::future::{BoxFuture, ready};
+    use synod::node::{Problem, ProblemKind, Service};
+
+    struct Volume(AtomicBool);
+    impl Service for Volume {
+        fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
+            let full = Problem::new("disk", "it is full").of_kind(ProblemKind::DiskFull);
+            Box::pin(ready(if self.0.load(Ordering::Relaxed) { Err(full) } else { Ok(()) }))
+        }
+    }
+    let (directory, volume) = (tempfile::tempdir().unwrap(), Arc::new(Volume(AtomicBool::new(true))));
+    let served = Served::start(directory.path()).await;
+    served.node.add_service(volume.clone());
+    let passes = async |path| served.ask("GET", path, None, "").await.status() == 200;
+    eventually("it serves", async || passes("/servingz").await).await;
+    assert!(!passes("/servingz?after_ready").await);
+    volume.0.store(false, Ordering::Relaxed);
+    eventually("it is ready", async || passes("/servingz?after_ready").await).await;
+    volume.0.store(true, Ordering::Relaxed);
+    assert!(passes("/servingz?after_ready").await && !passes("/readyz").await);
+    served.stop().await;
+}
+
+#[actix_web::test]
 async fn a_certificate_is_a_problem_in_the_last_quarter_of_its_validity() {
     let directory = tempfile::tempdir().unwrap();
     let (served, now, day) =

@@ -100,9 +100,19 @@ pub(crate) async fn watch(request: &HttpRequest, state: &Data<GatewayState>) -> 
 
 /// Whether a browser's `EventSource` asks, or a client that comes back as one does: after any status but 200 it would never ask again.
 fn is_event_source(request: &HttpRequest) -> bool {
-    let accepts = |value: &str| value.to_ascii_lowercase().contains("text/event-stream");
     let mut accepted = request.headers().get_all(ACCEPT).filter_map(|value| value.to_str().ok());
-    request.headers().contains_key(LAST_EVENT_ID) || accepted.any(accepts)
+    request.headers().contains_key(LAST_EVENT_ID) || accepted.any(accepts_events)
+}
+
+/// Whether a line of `Accept` names server-sent events. With `q=0` it refuses them (RFC 9110 §12.4.2).
+#[must_use]
+pub fn accepts_events(line: &str) -> bool {
+    let is_zero =
+        |part: &str| part.strip_prefix("q=0").is_some_and(|it| it.trim_matches(['.', '0']).is_empty());
+    line.to_ascii_lowercase().split(',').any(|range| {
+        let mut parts = range.split(';').map(str::trim);
+        parts.next() == Some("text/event-stream") && !parts.any(is_zero)
+    })
 }
 
 fn stream_of_events() -> HttpResponseBuilder {

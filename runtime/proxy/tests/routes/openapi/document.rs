@@ -45,7 +45,7 @@ const REFUSALS: &str = r#"
 {"Flat": {"in": 1, "_secret": 1, "Posted": {}, "value": 1, "children": []}} => form.Flat.Posted.days is missing
 {"Lines": [{"item": "a"}, {"title": 1}]} => form.Lines[1].title has to be a string
 {"Bytes": ["text", [256]]} => form.Bytes[1][0] has to be a whole number from 0 to 255
-{"WideKeys": {"x": 1}} => form.WideKeys.x needs a name that is a whole number from 0 to 18446744073709551615
+{"WideKeys": {"x": 1}} => form.WideKeys.x has a value that its type refuses
 {"Email": "nobody"} => form.Email has a value that its type refuses
 {"Address": "127.0.0.1"} => form.Address has a value that its type refuses
 {"Cents": 1.5} => form.Cents has to be a whole number from 0 to 18446744073709551615
@@ -143,9 +143,16 @@ async fn envelopes_meet_their_schemas(gateway: &Gateway, document: &Value) {
 }
 
 fn types_have_their_names_and_comments(document: &Value) {
-    let schemas = &document["components"]["schemas"];
+    let (schemas, names) = (&document["components"]["schemas"], keys(&document["components"]["schemas"]));
+    let is_variant = |name: &str| {
+        let is_of = |owner: &str| {
+            name.starts_with(owner) && schemas[owner].to_string().contains(&format!("/{name}\""))
+        };
+        names.split(' ').any(|owner| owner != name && is_of(owner))
+    };
+    let types: Vec<_> = names.split(' ').filter(|name| !is_variant(name)).collect();
     assert_eq!(
-        keys(schemas),
+        types.join(" "),
         "Adjacent Cents Duration Email Flat FlatInput Form FormInput GatewayError Line Line2 LineInput Marker \
          MarkerInput Payment Size SystemTime Tree_u8 WorkflowFailure"
     );
@@ -179,7 +186,7 @@ fn operations_have_only_what_a_client_sets(document: &Value) {
         (&parameters[1]["schema"]["maximum"], &parameters[2]["schema"]),
         (&json!(255), &reference("Size"))
     );
-    assert_eq!(keys(&paths["/desks/{id}"]["get"]), "operationId parameters responses tags");
+    assert_eq!(keys(&paths["/desks/{id}"]["get"]), "operationId parameters responses security tags");
     assert_eq!(paths["/sizes/{size}"]["get"]["parameters"][0]["schema"], reference("Size"));
     assert_eq!(
         keys(&paths["/bill"]["get"]),
@@ -199,7 +206,7 @@ fn operations_have_only_what_a_client_sets(document: &Value) {
 }
 
 #[track_caller]
-fn assert_meets(document: &Value, body: &Value, value: &Value) {
+pub(crate) fn assert_meets(document: &Value, body: &Value, value: &Value) {
     assert_eq!(mismatch(document, body, value), None, "{value}");
 }
 

@@ -1,4 +1,5 @@
 //! The OpenAPI document beside the JSON that really travels, and the errors that name a field.
 
-mod document;
+pub(super) mod document;
+mod enums;
 mod program;

@@ -10,7 +10,6 @@ use tokio::time::Instant;
 use crate::actor::ActorRef;
 use crate::services::entities::admin::reports::InspectError;
 use crate::services::entities::feeds::offset::FeedOffset;
-use crate::services::entities::json::json_of;
 use crate::services::entities::messages::feeds::{
     AskFeed, EncodedChange, EncodedEntry, FeedReply, ResetReason,
 };
@@ -18,6 +17,7 @@ use crate::services::entities::messages::interfaces::ShardApi;
 use crate::services::entities::name::checked_name;
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::state_version::untagged;
+use crate::wire::json::untyped::json_of;
 
 /// How long a host waits for news in one request.
 const WAIT_MAX: Duration = Duration::from_secs(1);

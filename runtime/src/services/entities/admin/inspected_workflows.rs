@@ -10,7 +10,6 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 
 use crate::services::entities::admin::workflow_reports::{StepReport, WorkflowReport};
-use crate::services::entities::json::json_of;
 use crate::services::entities::messages::workflow_inspection::{
     AskWorkflow, AskWorkflows, ShardWorkflows, StoredWorkflow, WorkflowState, WorkflowSummary,
 };
@@ -24,6 +23,7 @@ use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::services::entities::workflow_steps::step_record::{StepRecord, StepState};
 use crate::services::entities::workflows::executions::Executions;
 use crate::services::entities::workflows::task::WorkflowTask;
+use crate::wire::json::untyped::json_of;
 
 /// Maximum number of workflows that one answer looks at, and that it lists.
 const SEARCHED_MAX: usize = 2_000;
@@ -163,8 +163,8 @@ impl FoundWorkflow {
                 "ready".clone_into(&mut step.state);
             }
             if let StepState::Child { entity, .. } = history.state_of(&step.name) {
-                step.result =
-                    json!({ "entity": entity, "id": self.name.key(history.run.number, &step.name) });
+                let id = self.name.key(history.run.generation, history.run.number, &step.name);
+                step.result = json!({ "entity": entity, "id": id });
             }
         }
         let result = match &history.ended {

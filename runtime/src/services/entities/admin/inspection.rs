@@ -18,7 +18,6 @@ use crate::services::entities::admin::reports::{
     RetryOutcome, ScheduledReminder,
 };
 use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;
-use crate::services::entities::json::json_of;
 use crate::services::entities::keys::json::key_to_json;
 use crate::services::entities::messages::admin::{
     AskEntity, AskIds, AskKinds, AskPending, KindSummary, MessageExcerpt, RetrySend, SendProgress,
@@ -28,6 +27,7 @@ use crate::services::entities::messages::interfaces::ShardApi;
 use crate::services::entities::name::checked_name;
 use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::routing::handle::Entities;
+use crate::wire::json::untyped::json_of;
 
 /// Maximum number of ids in a page.
 pub(crate) const PAGE_MAX: usize = 1_000;

@@ -39,6 +39,9 @@ pub enum ResolveError {
     /// Some of its shards may have the resolution.
     #[error("a shard has not confirmed the resolution ({0}): repeat it with the same choice")]
     Ask(#[from] AskError),
+    /// A commit would apply only a part of it. Nothing changed.
+    #[error("a handler has refused the transaction, so it cannot commit: abort it")]
+    Refused,
 }
 
 impl Pools {
@@ -74,6 +77,9 @@ impl Pools {
         let search = || self.intents(AskIntents(Some(id)), TIMEOUT);
         let (before, found) = (search().await?, search().await?);
         let links = |intents: &ShardIntents| Vec::from_iter(intents.open.iter().map(|it| it.link));
+        if found.is_refused && resolution == Resolution::Commit {
+            return Err(ResolveError::Refused);
+        }
         if before.is_sending || found.is_sending || links(&before) != links(&found) {
             return Err(ResolveError::UnderWay);
         }
@@ -98,9 +104,10 @@ impl Pools {
             let until = pool.deadline_of_member(time)?;
             let asks: Vec<_> =
                 (0..pool.placements().shards).map(|shard| pool.ask_host(shard, ask, until)).collect();
-            for ShardIntents { open, is_sending } in try_join_all(asks).await? {
+            for ShardIntents { open, is_sending, is_refused } in try_join_all(asks).await? {
                 all.open.extend(open);
                 all.is_sending |= is_sending;
+                all.is_refused |= is_refused;
             }
         }
         Ok(all)

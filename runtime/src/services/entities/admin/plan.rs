@@ -69,7 +69,7 @@ impl Entities {
             up.insert(node);
         }
         drain.iter().try_for_each(|name| mark_drained(&mut placement, name))?;
-        Ok(ShardPlan::of(&placement, &up))
+        Ok(ShardPlan::of(&placement, &up, &self.placements().unfit()))
     }
 
     /// Lets all shards move away from a node, which stays a member of the cluster. Returns at once; [`Entities::plan`] tells what is left.
@@ -79,7 +79,7 @@ impl Entities {
     #[boxed]
     pub async fn drain(&self, node: &str) -> Result<ShardPlan, PlacementError> {
         let placement = self.placements().amend(|placement| mark_drained(placement, node)).await?;
-        Ok(ShardPlan::of(&placement, &self.placements().reachable()?))
+        Ok(ShardPlan::of(&placement, &self.placements().reachable()?, &self.placements().unfit()))
     }
 
     /// Takes [`Entities::drain`] back.
@@ -90,13 +90,14 @@ impl Entities {
     pub async fn undrain(&self, node: &str) -> Result<ShardPlan, PlacementError> {
         let undrain = |placement: &mut Placement| host(placement, node).map(|host| host.is_drained = false);
         let placement = self.placements().amend(undrain).await?;
-        Ok(ShardPlan::of(&placement, &self.placements().reachable()?))
+        Ok(ShardPlan::of(&placement, &self.placements().reachable()?, &self.placements().unfit()))
     }
 }
 
 impl ShardPlan {
-    fn of(placement: &Placement, up: &BTreeSet<NodeId>) -> Self {
-        let (coming, future) = placement.forecast(up);
+    fn of(placement: &Placement, up: &BTreeSet<NodeId>, unfit: &BTreeSet<NodeId>) -> Self {
+        let up = &(up | unfit);
+        let (coming, future) = placement.forecast_around(up, unfit);
         let name = |node| placement.name_of(node).to_owned();
         let node = |(node, host): (&NodeId, &ShardHost)| {
             let keeps = |of: &Placement| of.shards.iter().filter(|place| place.on(*node).is_some()).count();

@@ -11,9 +11,9 @@ use synod_protocols::shard::Placement;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use crate::actor::{EntityEnvelope, EntityRouter, number_of};
+use crate::actor::{CallRules, EntityEnvelope, EntityRouter, number_of};
 use crate::error::{AskError, Cause};
-use crate::services::entities::messages::gateway::GatewayAccess;
+use crate::services::entities::messages::gateway::{GatewayAccess, RULED};
 use crate::services::entities::messages::live::LIVE_ASK;
 use crate::services::entities::messages::placement::ShardStatus;
 use crate::services::entities::messages::transactions::TRANSACT;
@@ -82,7 +82,7 @@ impl Entities {
         limit: Duration,
     ) -> Result<Bytes, AskError> {
         // The caller may have a right to this one entity, and a transaction names others.
-        if !is_kind(kind) || matches!(number_of(message), TRANSACT | LIVE_ASK) {
+        if !is_kind(kind) || matches!(number_of(message), TRANSACT | LIVE_ASK | RULED) {
             return Err(AskError::not_executed(Cause::Denied));
         }
         let until = Instant::now() + limit;
@@ -98,6 +98,9 @@ impl Entities {
             trace: TraceContext::current().map(Box::new),
         };
         let pools = Pools::of(self.system()).ok_or(AskError::not_executed(Cause::Unreachable))?;
+        if let Some(asking) = CallRules::current().and_then(|rules| pools.clone().ask_by(rules, &envelope)) {
+            return asking.await;
+        }
         pools.accept(envelope).map_err(|_| AskError::not_executed(Cause::MailboxFull))?;
         let answer = timeout_at(until, answer).await.map_err(|_late| AskError::unknown(Cause::Timeout))?;
         answer.unwrap_or(Err(AskError::unknown(Cause::Cancelled)))

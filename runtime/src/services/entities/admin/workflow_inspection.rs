@@ -32,11 +32,13 @@ pub struct WorkflowQuery {
     pub after: Option<String>,
     /// Maximum number of workflows. Default and maximum 1,000.
     pub count: usize,
+    /// Whether [`Entities::resume_workflows`] lets them go on although the program contradicts their histories.
+    pub is_forced: bool,
 }
 
 impl Default for WorkflowQuery {
     fn default() -> Self {
-        Self { kind: None, state: None, after: None, count: PAGE_MAX }
+        Self { kind: None, state: None, after: None, count: PAGE_MAX, is_forced: false }
     }
 }
 
@@ -114,7 +116,9 @@ impl Entities {
         let mut page = self.workflows(&paused, limit / 2).await?;
         let left = until.saturating_duration_since(Instant::now());
         let resume = |it: WorkflowSummary| async move {
-            let resumed = self.workflow(&it.kind, &it.entity, &it.id).deadline(left).resume().await;
+            let workflow = self.workflow(&it.kind, &it.entity, &it.id).deadline(left);
+            let resumed =
+                if query.is_forced { workflow.force_resume().await } else { workflow.resume().await };
             (it, resumed)
         };
         for (it, resumed) in join_all(std::mem::take(&mut page.workflows).into_iter().map(resume)).await {
@@ -122,6 +126,9 @@ impl Entities {
                 Ok(()) => page.workflows.push(it),
                 // It was cancelled or killed meanwhile.
                 Err(WorkflowError::TooLate | WorkflowError::NotFound) => {}
+                Err(error @ WorkflowError::NeedsForce) => page
+                    .incomplete
+                    .push(format!("workflow {} of {}/{} stays paused: {error}", it.id, it.kind, it.entity)),
                 Err(error) => page.incomplete.push(format!(
                     "workflow {} of {}/{} may not be resumed: {error}",
                     it.id, it.kind, it.entity

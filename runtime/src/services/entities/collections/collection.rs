@@ -33,7 +33,7 @@ use crate::services::entities::turn_rows::RowFault;
 /// #[derive(Default, Serialize, Deserialize)]
 /// struct Game;
 ///
-/// #[entity("game")]
+/// #[entity("game", strict)]
 /// impl Game {
 ///     fn apply(&mut self, (): ()) {}
 ///

@@ -12,12 +12,13 @@ use crate::error::Cause;
 use crate::scope::DecodeGuard;
 use crate::services::entities::entity::{EntityTurn, stored_record};
 use crate::services::entities::keys::decoding::decode_key;
-use crate::services::entities::keys::encoding::encode_key;
+use crate::services::entities::keys::encoding::{KeyOrder, encode_key_in};
 use crate::services::entities::keys::parts::KeyError;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::RowSpace;
 use crate::services::entities::rebuild::read;
 use crate::services::entities::state_version::{Rebuilt, StateVersion, untagged};
+use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_rows::RowFault;
 
 /// Maximum size of an encoded key.
@@ -70,7 +71,10 @@ impl<V: Serialize + DeserializeOwned> StoredForm<V> {
         key: &K,
         value: &V,
     ) -> Result<SortedRow, RowFault> {
-        let key = checked_key(self.name, encode_key(key).and_then(|key| decode_key::<K>(&key).map(|_| key)))?;
+        let order =
+            if is_strict(&turn.settings, &turn.name) { KeyOrder::Checked } else { KeyOrder::Unchecked };
+        let key = encode_key_in(order, key).and_then(|key| decode_key::<K>(&key).map(|_| key));
+        let key = checked_key(self.name, key)?;
         if key.len() > KEY_BYTES_MAX {
             return Err(fault(self.name, Cause::TooLarge, "a key has more than 1,024 bytes"));
         }

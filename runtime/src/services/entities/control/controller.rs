@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use synod_protocols::NodeId;
-use synod_protocols::shard::{MoveReason, Placement, REPLICAS, ShardHost};
+use synod_protocols::raft::Restoration;
+use synod_protocols::shard::{Move, MoveReason, Placement, REPLICAS, ShardHost};
+use synod_protocols::{LogIndex, NodeId};
 use tokio::time::{Instant, sleep};
 
 use crate::address::node_id;
@@ -26,14 +27,24 @@ const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Durati
 const POLL_INTERVAL_PER_HOST: Duration = Duration::from_millis(5);
 /// How long the same hosts have to be reachable before shards move. Nodes that start together get their shards in one go.
 const STABLE_PERIOD: Duration = Duration::from_secs(2);
+/// After this time, a move holds up only other moves to the same host.
+const SLOW_AFTER: Duration = Duration::from_secs(30);
+/// A host that has lost its shards so often because of its disk takes none until it restarts. They would fill it again.
+const EVICTIONS_MAX: usize = 2;
 
 struct Controller<'a> {
     replicas: &'a LocalReplicas,
     cluster: &'a Cluster,
     /// The hosts that can be reached, and since when.
     up: (BTreeSet<NodeId>, Instant),
-    /// A placement in which no move could begin with these hosts. Finding that out takes the whole ring.
-    settled: Option<Placement>,
+    /// The members that are fenced or cannot store.
+    unfit: BTreeSet<NodeId>,
+    /// The views in which this host lost its shards because of its disk.
+    evictions: Vec<u64>,
+    /// The moves that are under way, and when this node first saw each.
+    moves: Vec<(Move, Instant)>,
+    /// A placement in which no move could begin with these hosts and so many slow moves. Finding that out takes the whole ring.
+    settled: Option<(Placement, usize)>,
 }
 
 /// Runs until it is dropped.
@@ -50,7 +61,15 @@ pub(crate) async fn control(replicas: &LocalReplicas, cluster: &Cluster) {
         }
         replicas.pending.get_or_init(|| pending);
     }
-    let mut controller = Controller { replicas, cluster, up: (BTreeSet::new(), busy), settled: None };
+    let mut controller = Controller {
+        replicas,
+        cluster,
+        up: (BTreeSet::new(), busy),
+        unfit: BTreeSet::new(),
+        evictions: Vec::new(),
+        moves: Vec::new(),
+        settled: None,
+    };
     loop {
         match controller.look().await {
             Ok(true) => busy = Instant::now(),
@@ -107,13 +126,30 @@ impl Controller<'_> {
 
     /// The host that begins moves.
     fn first_host(&self, placement: &Placement) -> Option<NodeId> {
-        self.up.0.iter().find(|node| placement.hosts.get(node).is_some_and(ShardHost::is_wanted)).copied()
+        let wanted =
+            self.up.0.iter().filter(|node| placement.hosts.get(node).is_some_and(ShardHost::is_wanted));
+        wanted.min_by_key(|node| self.unfit.contains(node)).copied()
     }
 
     fn decide(&mut self, placement: &mut Placement, view: &View) -> Result<(), PlacementError> {
         let LocalReplicas { node, host, .. } = self.replicas;
-        let has_left = placement.hosts.get(&node.id()).is_some_and(|own| own.left.is_some());
-        let may_enrol = !has_left || self.cluster.local.repair.may_host_again();
+        let unfit = host.placements.unfit();
+        if unfit != self.unfit {
+            (self.unfit, self.settled) = (unfit, None);
+        }
+        if self.cluster.local.fencing.row().bad_disks.contains(&node.id())
+            && let Some(left) = placement.hosts.get(&node.id()).and_then(|own| own.left)
+            && !self.evictions.contains(&left)
+        {
+            self.evictions.push(left);
+        }
+        let is_fit = !self.unfit.contains(&node.id()) && self.evictions.len() < EVICTIONS_MAX;
+        let may_return = self.cluster.local.repair.may_host_again();
+        let may_enrol = match placement.hosts.get(&node.id()) {
+            Some(own) => own.left.is_none() || is_fit && may_return == Some(true),
+            // The placement forgets a replaced host once that has erased its replicas.
+            None => is_fit && may_return != Some(false),
+        };
         for (name, member) in &view.members {
             match member.state {
                 MemberState::Up if name == node.name() && may_enrol => {
@@ -128,42 +164,81 @@ impl Controller<'_> {
                 MemberState::Up | MemberState::Joining | MemberState::Down => {}
             }
         }
-        let mut up = host.placements.reachable()?;
+        // A fenced host runs, so moves do not wait for it.
+        let mut up = &host.placements.reachable()? | &self.unfit;
         up.retain(|node| placement.hosts.contains_key(node));
         self.replace_lost(placement, view, &up);
+        let slow = self.slow_moves(placement);
         if up != self.up.0 {
             (self.up, self.settled) = ((up, Instant::now()), None);
         } else if self.first_host(placement) == Some(node.id())
             && self.up.1.elapsed() >= STABLE_PERIOD
-            && self.settled.as_ref() != Some(placement)
+            && self
+                .settled
+                .as_ref()
+                .is_none_or(|(settled, count)| settled != placement || *count != slow.len())
         {
             let before = placement.clone();
-            placement.advance(&up, host.options.moves_max);
-            self.settled = (*placement == before).then_some(before);
+            placement.advance_around(&up, host.options.moves_max, &self.unfit, &slow);
+            self.settled = (*placement == before).then_some((before, slow.len()));
         }
         Ok(())
+    }
+
+    fn slow_moves(&mut self, placement: &Placement) -> Vec<Move> {
+        let since =
+            |next| self.moves.iter().copied().find(|(it, _)| *it == next).unwrap_or((next, Instant::now()));
+        self.moves = placement.moves().into_iter().map(since).collect();
+        self.moves.iter().filter(|(_, since)| since.elapsed() >= SLOW_AFTER).map(|(it, _)| *it).collect()
     }
 
     /// Lets shards move away from the hosts that self-repair names, and reports what is left.
     fn replace_lost(&self, placement: &mut Placement, view: &View, up: &BTreeSet<NodeId>) {
         let (repair, pool) = (&self.cluster.local.repair, &self.replicas.host.placements.pool);
         let down = view.members.iter().filter(|(_, member)| member.state == MemberState::Down);
-        let mut lost = &repair.lost_hosts() & &down.map(|(name, _)| node_id(name)).collect();
-        let has_spare = placement.replace_hosts(view.number, &lost, up);
+        let mut lost =
+            &repair.lost_hosts() & &down.map(|(name, _)| node_id(name)).chain(self.unfit.clone()).collect();
+        let has_spare = placement.replace_hosts(view.number, &lost, &(up - &self.unfit));
         let kept = |node: &NodeId| placement.shards.iter().filter(|place| place.on(*node).is_some()).count();
         lost.retain(|node| kept(node) > 0);
         let (pending, mut shortages) = (lost.iter().map(kept).sum::<usize>(), Vec::new());
         if !has_spare && pending > 0 {
             let nodes = lost.iter().map(|node| placement.name_of(*node)).collect::<Vec<_>>().join(", ");
-            let text = format!("no spare host can take the shards of {nodes}: start {nodes}, or add a host");
+            let text =
+                format!("no spare host can take the shards of {nodes}: start or mend {nodes}, or add a host");
             shortages.push(pool.label(&text));
         }
+        if self.evictions.len() >= EVICTIONS_MAX {
+            shortages.push(pool.label(
+                "this node takes no shards, because its disk failed twice: enlarge it, and restart the node",
+            ));
+        }
+        shortages.extend(missing_host(placement, view).map(|text| pool.label(&text)));
         let before = repair.report_pool(pool.placement_key(), RepairProgress { pending, shortages });
         if before != pending && self.first_host(placement) == Some(self.replicas.node.id()) {
             let text = pool.label("self-repair: replicas left to move");
             tracing::info!(node = %self.replicas.node.name(), pending, "{text}");
         }
     }
+}
+
+/// The problem of a pool that has too few hosts since a dead one was removed. A drained host erases its replicas, and is forgotten.
+fn missing_host(placement: &Placement, view: &View) -> Option<String> {
+    let hosts = placement.hosts.values().filter(|host| host.is_wanted()).count();
+    let is_missed = |host: &&ShardHost| {
+        let is_removed = match view.members.iter().find(|(name, _)| name.as_str() == host.name) {
+            Some((_, member)) => member.state == MemberState::Removed,
+            // The view forgets a removed member after a day, and all members at a recovery.
+            None => host.left.is_some_and(|left| {
+                view.number > left && !Restoration::parts(LogIndex(left), LogIndex(view.number))
+            }),
+        };
+        is_removed && host.left.is_some() && !host.is_drained
+    };
+    let name = &placement.hosts.values().filter(|_| hosts < REPLICAS).find(is_missed)?.name;
+    Some(format!(
+        "shards have {hosts} of {REPLICAS} replicas since {name} was removed: add a host, or accept that with `synod shards drain {name}`"
+    ))
 }
 
 /// Takes this node out of a shard, if two other replicas run and the shard's host has a whole one. An ordinary move brings it back.

@@ -13,10 +13,10 @@ use synod_protocols::vec_map::VecMap;
 use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
+use crate::address::node_id;
 use crate::join::join_all;
 use crate::node::{Node, Problem, Service, Serving};
 use crate::services::backup_parts::pending::read_pending_row;
-use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::locator::status_on;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::replicated::QUORUM_GRACE;
@@ -28,7 +28,7 @@ const GRACE: Duration = Duration::from_secs(5);
 /// Maximum number of shards without a host that are followed.
 const FOLLOWED_MAX: usize = 8;
 
-struct HostProbe(Mutex<Findings>, PoolName, ActorSystem);
+struct HostProbe(Mutex<Findings>, Arc<PlacementStore>, ActorSystem);
 
 #[derive(Default)]
 struct Findings {
@@ -38,6 +38,8 @@ struct Findings {
     hostless: VecMap<u32, Instant>,
     /// Whether the pool has never begun. A rollout may have yet to give it to its founders.
     is_new: bool,
+    /// Whether the pool has ever let `/servingz` pass.
+    has_served_callers: bool,
 }
 
 impl Service for HostProbe {
@@ -47,12 +49,7 @@ impl Service for HostProbe {
     }
 
     fn serving(&self) -> BoxFuture<'_, Result<Serving, Problem>> {
-        let mut own = Node::around(&self.2).map(|node| node.replica_summaries()).unwrap_or_default();
-        own.retain(|replica| replica.shard().is_some());
-        if !own.is_empty() && own.iter().all(|replica| replica.leader.is_none()) {
-            return Box::pin(ready(Err(Problem::new("shards", "none of this node's shards has a host"))));
-        }
-        Box::pin(ready(self.check_served().map(|()| Serving::Independent)))
+        Box::pin(ready(self.check_serving().map(|()| Serving::Independent)))
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
@@ -68,11 +65,32 @@ impl Service for HostProbe {
         } else {
             return Box::pin(ready(Vec::new()));
         };
-        Box::pin(ready(vec![Problem::new("shards", self.1.label(&text))]))
+        Box::pin(ready(vec![Problem::new("shards", self.1.pool.label(&text))]))
     }
 }
 
 impl HostProbe {
+    fn check_serving(&self) -> Result<(), Problem> {
+        // Shards without a host then fail at all nodes alike, and callers need the rest of the program.
+        if self.reaches_all_hosts() && self.0.lock().has_served_callers {
+            return Ok(());
+        }
+        let mut own = Node::around(&self.2).map(|node| node.replica_summaries()).unwrap_or_default();
+        own.retain(|replica| replica.shard().is_some());
+        if !own.is_empty() && own.iter().all(|replica| replica.leader.is_none()) {
+            return Err(Problem::new("shards", "none of this node's shards has a host"));
+        }
+        self.check_served().inspect(|()| self.0.lock().has_served_callers = true)
+    }
+
+    /// Whether this node has a link to each host of the pool that is not down.
+    fn reaches_all_hosts(&self) -> bool {
+        let Some(cluster) = &self.1.cluster else { return false };
+        let (view, (_, placement)) = (cluster.view(), self.1.known());
+        let is_fine = |name| cluster.local.is_linked(name) || !placement.hosts.contains_key(&node_id(name));
+        view.number > 0 && view.present().all(|(name, _)| is_fine(name))
+    }
+
     fn check_served(&self) -> Result<(), Problem> {
         let findings = self.0.lock();
         // Probes of nodes that are down take a while, so the time alone shows nothing.
@@ -80,7 +98,7 @@ impl HostProbe {
         let text =
             "this node finds no shard with a host: the hosts are starting, are down or lack their data";
         if findings.served.is_none_or(is_late) {
-            Err(Problem::new("shards", self.1.label(text)))
+            Err(Problem::new("shards", self.1.pool.label(text)))
         } else {
             Ok(())
         }
@@ -96,7 +114,7 @@ impl Findings {
 
 /// Reports the shards of other nodes to `node` from now on, if it is in a cluster. The future runs until it is dropped.
 pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl Future<Output = ()> + use<> {
-    let probe = Arc::new(HostProbe(Mutex::default(), placements.pool.clone(), node.system().clone()));
+    let probe = Arc::new(HostProbe(Mutex::default(), placements.clone(), node.system().clone()));
     let (system, own, is_disk_new) = (node.system().clone(), node.id(), node.is_disk_new());
     if placements.cluster.is_some() {
         node.add_service(probe.clone());
@@ -132,7 +150,8 @@ pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl 
                 && placement.shards.iter().all(|place| placements.is_unfounded(place));
             let was_new = probe.0.lock().is_new;
             let is_new = may_be_new && (was_new || is_pool_new(&placements).await);
-            *probe.0.lock() = Findings { served, hostless, is_new };
+            let has_served_callers = probe.0.lock().has_served_callers;
+            *probe.0.lock() = Findings { served, hostless, is_new, has_served_callers };
             sleep(if served.is_none() && !may_be_new { INTERVALS.0 } else { INTERVALS.1 }).await;
         }
     }

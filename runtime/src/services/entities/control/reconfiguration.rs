@@ -93,11 +93,14 @@ async fn hand_over(
     paces: &mut BTreeMap<u32, HandoverTiming>,
 ) -> bool {
     let (now, linked, mut attempts) = (Instant::now(), replicas.node.system().members(), Vec::new());
+    let unfit = replicas.host.placements.unfit();
     for led in led {
         let (place, Some(pace)) = (&placement.shards[led.shard as usize], paces.get_mut(&led.shard)) else {
             continue;
         };
-        let Some(to) = place.voters().next().filter(|to| led.may_hand_to(*to)) else { continue };
+        let Some(to) = place.voters().next().filter(|to| led.may_hand_to(*to) && !unfit.contains(to)) else {
+            continue;
+        };
         if now > pace.tried + RESET_AFTER {
             pace.wait = HANDOVER_DELAYS.0;
         }

@@ -62,7 +62,7 @@ fn explain(replicas: &LocalReplicas, oldest: &OpenTransaction, count: usize) -> 
     let later = if oldest.is_passed_on { " or a later one" } else { "" };
     format!(
         "the transaction {id} has locked entities for {} s, and waits for {place}{later} ({count} waiting here): \
-         start the nodes of that shard. If they are lost, run `synod recover --shards`, then see `synod entities transactions`",
+         mend what `synod status` reports about links or that shard, then see `synod entities transactions`",
         age_ms / 1000
     )
 }

@@ -177,6 +177,7 @@ impl TableUpkeep {
             *(if is_stuck(journal) { &mut stuck } else { &mut changes }) += usage.changes;
             (cached, pinned, on_disk) = (cached + usage.cached, pinned + usage.pinned, on_disk + file_bytes);
         }
+        pinned += self.budget.live_part();
         let (total, needed) = (self.budget.total(), changes + stuck + pinned + self.budget.awake());
         let room = total.saturating_sub(needed);
         if cached > room {

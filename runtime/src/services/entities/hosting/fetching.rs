@@ -16,7 +16,7 @@ use crate::services::entities::shard_turn::{CallOrigin, CallOutcome};
 /// Bytes of records that are read for one bundle. Messages to further entities are sent again.
 const READ_BYTES_MAX: usize = 16 << 20;
 /// The most records that one message needs. They are read whatever their size.
-const READS_MIN: usize = 4;
+const READS_MIN: usize = 5;
 /// Maximum number of entities whose messages wait for rows. Further messages that need rows are sent again.
 const WAITING_MAX: usize = 128;
 

@@ -26,7 +26,9 @@ use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, is_send_by_key
 use crate::services::entities::quarantine::work::{UserWork, WorkSort};
 use crate::services::entities::routing::packing::{CallResult, EntityCall, take_answer};
 use crate::services::entities::row_access::{UPGRADE_UNFINISHED, writes_rows};
-use crate::services::entities::shard_turn::{CallOrigin, CallOutcome, Changed, SideMessage, check_size};
+use crate::services::entities::shard_turn::{
+    CallOrigin, CallOutcome, Changed, SideMessage, UndoneTurn, check_size,
+};
 use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
 use crate::telemetry::{TraceContext, TraceSpan};
 
@@ -166,7 +168,7 @@ impl Region {
     }
 
     /// Lets an entity that is awake handle a message.
-    fn run(
+    pub(super) fn run(
         &mut self,
         letter: CallOrigin,
         name: &str,
@@ -206,7 +208,7 @@ impl Region {
             // Its workflow is noted.
             EntityWork::Change(_) => (WorkSort::Workflow, Ok(None)),
         };
-        let _running = admitted.map_err(|it| Failed { why: it.into(), is_torn: false, reason: None })?;
+        let running = admitted.map_err(|it| Failed { why: it.into(), is_torn: false, reason: None })?;
         let span = TraceContext::current().and_then(|parent| self.span_of(parent, name, &work));
         let _entered = span.as_ref().map(TraceSpan::enter);
         let HostContext { system, kinds, .. } = &*self.host;
@@ -216,6 +218,7 @@ impl Region {
             token: self.tenure.map_or(0, |tenure| tenure.0),
             node: Some(system.core.clone()),
             rows,
+            json_answer: self.ruled.json_answer.take(),
             ..EntityTurn::new(resident.name.clone(), now, kinds.settings.clone())
         };
         let limit = system.core.settings.limits.message_bytes_max;
@@ -229,6 +232,11 @@ impl Region {
         }
         self.metrics.handled += 1;
         let (answer, changed) = ran.inspect_err(|_| span.iter().for_each(TraceSpan::record_failure))?;
+        drop(running);
+        if changed.undone == Some(UndoneTurn::Torn) {
+            self.roll_back(name);
+        }
+        self.ruled.check(&changed)?;
         if erases(&changed.actions) && !self.host.system.is_upgrade_finished() {
             return Err(Failed::at_limit(Cause::Unsupported, ErasureError::UpgradeUnfinished.to_string()));
         }
@@ -254,6 +262,9 @@ impl Region {
     pub(crate) fn undo(&mut self, name: &str, Failed { why, is_torn, reason }: Failed) -> Unhandled {
         if let Some(reason) = reason {
             self.complain(name, "a message to an entity fails", &reason);
+            if why == Cause::TooLarge.into() {
+                self.ruled.note_limit(&reason);
+            }
         }
         if is_torn {
             self.renew(name);

@@ -6,15 +6,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::timeout;
 
+use crate::actor::CallRules;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::kinds::registry::EntityWork;
 use crate::services::entities::messages::live::{LiveAsk, LiveReply};
 use crate::services::entities::name::kind_of;
 use crate::services::entities::recovery_epoch::STRIDE;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
+use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::turn_rows::{FollowedPage, PagesRead};
-use crate::wire::encode_body;
+use crate::wire::{AnswerType, JsonForm, encode_body};
 
 const PROOF_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -25,11 +27,17 @@ impl Region {
         self.ensure_awake(entity)?;
         let began = self.host.system.core.now();
         let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
+        self.ruled.rules = CallRules { message: ask.json, answer: ask.json, ..CallRules::default() };
+        let body = self.stored_message(entity, ask.message, &ask.body)?;
+        if ask.is_shown && is_strict(&self.host.kinds.settings, entity) {
+            // Its reader knows whether it is a `Result`, so no `Ok` is added.
+            self.ruled.json_answer = Some((AnswerType::of::<Result<(), ()>>(), JsonForm::Strict));
+        }
         let followed = ask
             .follows
             .then(|| Arc::new(FollowedPage { after: ask.after.clone(), read: Default::default() }));
         self.rows.followed.clone_from(&followed);
-        let ran = self.run_entity(entity, EntityWork::Message(ask.message, &ask.body));
+        let ran = self.run_entity(entity, EntityWork::Message(ask.message, &body));
         let ran = ran.map_err(|failed| self.undo(entity, failed));
         let time = self.host.system.core.now().since(began);
         self.metrics.count_message(kind_of(entity), time, ran.as_ref().err().copied());
@@ -64,7 +72,8 @@ impl Region {
     }
 
     fn set_watch(&mut self, entity: &str, ask: &LiveAsk, encoded: Bytes, pages: PagesRead) -> LiveReply {
-        let Some(id) = self.watches.add(ask.watch, entity, self.names.next_u64()) else {
+        let bytes_max = self.host.budget.live_max();
+        let Some(id) = self.watches.add(ask.watch, entity, self.names.next_u64(), bytes_max) else {
             return LiveReply::Overloaded;
         };
         let era = (self.journal.inspect(|journal| journal.succession().tenure().0) / STRIDE) as u32;

@@ -86,7 +86,7 @@ impl Region {
             let (claim, addressed) = (&waiter.claim, waiter.claim.entities[0].as_str());
             if self.bundle.sent_back.contains(addressed) || bytes > HELD_BYTES_MAX {
                 self.send_back(claim.message, addressed);
-            } else if self.is_full() || self.locks.table.blocks(claim) || !self.fetch(&claim.entities, None) {
+            } else if self.is_full() || self.locks.table.blocks(claim) || !self.fetch(&claim.entities, &[]) {
                 self.locks.table.wait(waiter);
             } else {
                 self.locks.resumed_since = Some(waiter.since);

@@ -25,6 +25,8 @@ pub(crate) mod reply_batch;
 pub(crate) mod resident_entities;
 pub(crate) mod rounds;
 mod row_waits;
+mod ruled_calls;
+mod ruled_turn;
 pub(crate) mod saving;
 pub(crate) mod side_messages;
 mod surveys;

@@ -24,6 +24,7 @@ use crate::services::entities::hosting::region_parts::{
 use crate::services::entities::hosting::reminder_scan::ReminderUpkeep;
 use crate::services::entities::hosting::resident_entities::Residents;
 use crate::services::entities::hosting::row_waits::RowWaits;
+use crate::services::entities::hosting::ruled_turn::RuledTurn;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::indexes::host::IndexHost;
 use crate::services::entities::indexes::owned::OwnedIndexes;
@@ -144,6 +145,7 @@ pub(crate) struct Region {
     pub(super) keys: IdempotencyKeys,
     pub(super) transactions: Transactions,
     pub(super) locks: RegionLocks,
+    pub(super) ruled: RuledTurn,
     pub(super) replies: OpenReplies,
     pub(super) outbox: RegionOutbox,
     pub(super) reminders: ReminderUpkeep,
@@ -188,6 +190,7 @@ impl Region {
             keys: IdempotencyKeys::default(),
             transactions: Transactions::default(),
             locks: RegionLocks::default(),
+            ruled: RuledTurn::default(),
             erased: Vec::new(),
             replies: OpenReplies::default(),
             outbox: RegionOutbox::new(host.outbox_sender(shard)),

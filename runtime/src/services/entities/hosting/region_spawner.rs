@@ -1,4 +1,4 @@
-//! Starts the actors of a pool's regions, each on the thread that its name gives, beside the [`ThreadRegions`] of that thread.
+//! Starts the actors of a pool's regions, dealt evenly over the threads, each beside the [`ThreadRegions`] of its thread.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use synod_protocols::prng::Prng;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::actor::{ActorRef, SpawnError};
-use crate::address::stable_hash;
+use crate::address::{node_id, stable_hash};
 use crate::env::spawn_boxed;
 use crate::services::entities::hosting::region::{HostContext, RegionSettings};
 use crate::services::entities::hosting::region_actor::RegionActor;
@@ -48,7 +48,7 @@ impl RegionSpawner {
     ) -> Result<ActorRef<ShardApi>, SpawnError> {
         let (host, system) = (self.host.clone(), self.host.system.clone());
         let name = host.placements.pool.region(system.name().as_str(), settings.shard);
-        settings.thread = (stable_hash(name.as_bytes()) % self.threads.len() as u64) as u32;
+        settings.thread = self.thread_of(settings.shard);
         let (done, spawned) = oneshot::channel();
         let job = move |thread: Rc<ThreadRegions>| {
             let actor = system.spawn_here(name, move |_| {
@@ -59,6 +59,18 @@ impl RegionSpawner {
         };
         self.threads[settings.thread as usize].send(Box::new(job)).map_err(|_| SpawnError::NoPlace)?;
         spawned.await.unwrap_or(Err(SpawnError::NoPlace))
+    }
+
+    /// Shards in which this node has the same rank take turns, so that each thread gets its share of those that the node leads.
+    fn thread_of(&self, shard: u32) -> u32 {
+        let (own, placements) = (node_id(self.host.system.name()), &self.host.placements);
+        let placement = placements.known().1;
+        let rank =
+            |shard: u32| placement.shards[shard as usize].replicas.iter().position(|it| it.node == own);
+        let earlier = (0..shard).filter(|other| rank(*other) == rank(shard)).count();
+        let turn = (earlier + rank(shard).unwrap_or_default()) as u64;
+        (stable_hash(placements.pool.as_str().as_bytes()).wrapping_add(turn) % self.threads.len() as u64)
+            as u32
     }
 }
 

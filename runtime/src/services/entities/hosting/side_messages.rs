@@ -2,15 +2,17 @@
 //!
 //! They travel like any other, so they keep their order and take effect once.
 
-use crate::actor::number_of;
+use crate::actor::{RuledCall, number_of};
 use crate::error::Cause;
 use crate::services::entities::erasure::handling::handle_erase;
 use crate::services::entities::hosting::receipts::refused;
 use crate::services::entities::hosting::region::Region;
+use crate::services::entities::hosting::ruled_turn::RuledTurn;
 use crate::services::entities::messages::erasure::EraseEntity;
+use crate::services::entities::messages::gateway::RULED;
 use crate::services::entities::messages::idempotency::KeyedMessage;
 use crate::services::entities::messages::live::LIVE_ASK;
-use crate::services::entities::messages::workflows::{StepAsk, WorkflowRequest};
+use crate::services::entities::messages::workflows::{StepAsk, WorkflowOperation, WorkflowRequest};
 use crate::services::entities::name::{ID_BYTES_MAX, id_of};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::{EXPIRE, SideRecord};
@@ -22,9 +24,9 @@ use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::workflows::delivery::handle_step_ask;
 use crate::wire::WireId;
 
-const REQUEST: u32 = number_of(WorkflowRequest::ID);
+pub(super) const REQUEST: u32 = number_of(WorkflowRequest::ID);
 const STEP_ASK: u32 = number_of(StepAsk::ID);
-const KEYED: u32 = number_of(KeyedMessage::ID);
+pub(super) const KEYED: u32 = number_of(KeyedMessage::ID);
 const ERASE: u32 = number_of(EraseEntity::ID);
 const EXPIRY: u32 = number_of(EXPIRE);
 
@@ -39,6 +41,7 @@ impl Region {
             KEYED => |region, message| region.with_keys(|keys, turn| keys.handle(turn, message)),
             ERASE => |region, message| handle_erase(region, message),
             LIVE_ASK => Self::handle_live_ask,
+            RULED => Self::handle_ruled_call,
             EXPIRY => Self::expire_record,
             _ => return None,
         })
@@ -51,7 +54,9 @@ impl Region {
     ) -> CallOutcome {
         let SideMessage { origin, entity, call } = message;
         let is_named = entity.contains('/') && id_of(entity).len() <= ID_BYTES_MAX;
-        match if is_named { handle(self, message) } else { Err(Cause::TooLarge.into()) } {
+        let handled = if is_named { handle(self, message) } else { Err(Cause::TooLarge.into()) };
+        self.ruled = RuledTurn::default();
+        match handled {
             Ok(outcome) => outcome,
             Err(Unhandled::Paged) => self.defer(origin, entity, call),
             Err(Unhandled::Refused(refusal)) => {
@@ -64,11 +69,22 @@ impl Region {
     /// The side records that handling a message reads.
     pub(crate) fn side_records_of(name: &str, call: &EntityCall) -> Vec<String> {
         let names = match call.message {
-            REQUEST => side_body(call).map(|WorkflowRequest { id, .. }| {
-                vec![SideRecord::Open.name(name, &id), SideRecord::Ended.name(name, &id)]
+            REQUEST => side_body(call).map(|WorkflowRequest { id, operation, .. }| {
+                let mut names = vec![SideRecord::Open.name(name, &id), SideRecord::Ended.name(name, &id)];
+                if let WorkflowOperation::Start { .. } | WorkflowOperation::StartChild { .. } = operation {
+                    names.push(SideRecord::Uses.name(name, &id));
+                }
+                names
             }),
             KEYED => {
                 side_body(call).map(|KeyedMessage { key, .. }| vec![SideRecord::Answer.name(name, &key)])
+            }
+            RULED => {
+                let inner =
+                    RuledCall::in_body(&call.body).filter(|it| it.message != RULED).ok_or(Cause::Decode);
+                inner.map(|RuledCall { message, body, .. }| {
+                    Self::side_records_of(name, &EntityCall { message, body, ..call.clone() })
+                })
             }
             _ => Ok(Vec::new()),
         };

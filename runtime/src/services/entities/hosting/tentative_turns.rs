@@ -4,6 +4,7 @@ use bytes::Bytes;
 use synod_protocols::shard::MessageId;
 use synod_protocols::shard::transaction::{LockClaim, LockWaiter, OutboxTraffic};
 
+use crate::error::Cause;
 use crate::services::entities::hosting::region::{HeldReply, Region};
 use crate::services::entities::kinds::registry::EntityWork;
 use crate::services::entities::messages::transactions::TransactionCall;
@@ -35,11 +36,11 @@ impl LinkTurn for Region {
         self.locks.has_changed = true;
     }
 
-    fn fetch(&mut self, entities: &[String], record: Option<&str>) -> bool {
+    fn fetch(&mut self, entities: &[String], records: &[String]) -> bool {
         if entities.iter().any(|entity| self.parked.contains_key(entity.as_str())) {
             return false;
         }
-        let names = || record.into_iter().chain(entities.iter().map(String::as_str));
+        let names = || records.iter().chain(entities).map(String::as_str);
         let unread = self.unread(names());
         if unread.iter().any(|(name, _)| self.known_record(name).is_none()) {
             self.locks.wanted.extend(names().map(str::to_owned));
@@ -59,6 +60,10 @@ impl LinkTurn for Region {
         self.rows.assume(&Vec::from_iter(own.flat_map(|turn| turn.changed.actions.iter().cloned())));
         let event_number = self.residents.find(name, began).map_or(0, |it| it.saving.event_number());
         let (answer, changed) = match self.run_entity(name, EntityWork::Message(call.message, &call.body)) {
+            // Its caller takes the answer for no `Result`, and would commit the other turns.
+            Ok((_, changed)) if changed.undone.is_some() && !call.is_fallible => {
+                (Err(Cause::Decode.into()), None)
+            }
             Ok((answer, changed)) => (Ok(answer), Some(changed).filter(|it| !it.actions.is_empty())),
             Err(failed) => {
                 let torn = failed.is_torn.then(Changed::default);
@@ -138,7 +143,7 @@ impl LinkTurn for Region {
 
 impl Region {
     /// Makes an entity anew from its record and its staged changes, so that the next message need not wait for their round.
-    fn roll_back(&mut self, name: &str) {
+    pub(super) fn roll_back(&mut self, name: &str) {
         let now = self.host.system.core.now();
         let Some(changed) = self.residents.find(name, now).map(|it| it.changed) else { return };
         let records = self.journal.inspect(|journal| {

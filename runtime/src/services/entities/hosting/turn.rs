@@ -17,7 +17,7 @@ use crate::services::entities::kinds::registry::IncomingMessage;
 use crate::services::entities::persistence::annotations::{changes_of, set_count, trace_of_sends};
 use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange};
 use crate::services::entities::persistence::erasure::erasure_of;
-use crate::services::entities::shard_turn::{Changed, check_size};
+use crate::services::entities::shard_turn::{Changed, UndoneTurn, check_size};
 use crate::services::entities::turn_failure::Failed;
 use crate::telemetry::TraceContext;
 
@@ -39,6 +39,12 @@ pub(crate) fn run_turn(
     saving.prepare(&**entity);
     turn.event_number = saving.event_number();
     let (answer, mut changed) = (entity.receive(call, &mut turn)?, Changed::default());
+    if turn.is_refused && !turn.keeps_changes {
+        let is_torn =
+            turn.actions.iter().any(|it| matches!(it, EntityAction::Event(_) | EntityAction::Delete));
+        changed.undone = Some(if is_torn { UndoneTurn::Torn } else { UndoneTurn::Intact });
+        return Ok((answer, changed));
+    }
     let EntityTurn { name, actions, rows, now, settings, is_erasure, .. } = turn;
     check_size(
         actions.iter().map(EntityAction::size).chain(rows.changes.iter().map(RowUpdate::size)).sum(),

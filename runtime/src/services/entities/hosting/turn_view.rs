@@ -8,6 +8,7 @@ use synod_protocols::shard::OwnerEpoch;
 
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::kinds::registry::EntityWork;
+use crate::services::entities::messages::idempotency::KeyedReply;
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::record::EntityRecord;
@@ -21,6 +22,7 @@ use crate::services::entities::shard_turn::{
 };
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 use crate::services::replicated::{LeaderRequest, Proof};
+use crate::wire::encode_body;
 
 impl ShardTurn for Region {
     fn shard(&self) -> ShardContext<'_> {
@@ -128,7 +130,12 @@ impl ShardTurn for Region {
     ) -> Result<CallOutcome, Unhandled> {
         self.ensure_awake(entity)?;
         let began = self.host.system.core.now();
+        let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
         let ran = self.run_entity(entity, work).and_then(|(answer, mut changed)| {
+            // Of the messages that come here, only those with a key have rules.
+            if self.ruled.is_read(&changed) {
+                return Ok((CallResult::Success(encode_body(&KeyedReply::Answer(answer))), changed));
+            }
             let (answer, further) = wrap(answer)?;
             let answer = CallResult::Success(answer);
             changed.actions.extend(further);
@@ -140,7 +147,7 @@ impl ShardTurn for Region {
         let time = self.host.system.core.now().since(began);
         self.metrics.count_message(kind_of(entity), time, ran.as_ref().err().copied());
         let (answer, changed) = ran?;
-        Ok(self.hold(origin, &call.entity, answer, changed, 0))
+        Ok(self.hold(origin, &call.entity, answer, changed, after))
     }
 
     fn reply(&mut self, SideMessage { origin, call, .. }: SideMessage<'_>, turn: SideTurn) -> CallOutcome {

@@ -1,10 +1,14 @@
 //! Handles a message with an idempotency key. The answer is stored together with the message's changes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
 
 use crate::error::Cause;
+use crate::services::entities::caller_shares::{KEPT_ADVICE, KeptBudget, KeptShares, OVER_SHARE};
 use crate::services::entities::entity::millis;
-use crate::services::entities::kinds::registry::EntityWork;
+use crate::services::entities::kinds::registry::{EntityWork, Kinds};
 use crate::services::entities::messages::idempotency::{KeptAnswer, KeyedMessage, KeyedReply};
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
@@ -27,6 +31,16 @@ pub(crate) struct IdempotencyKeys {
     staged: BTreeMap<String, (u64, KeptAnswer)>,
 }
 
+impl Kinds {
+    /// Bytes that callers of the API gateway may have this host keep under idempotency keys and ids of workflows. Default 2 GiB.
+    ///
+    /// Once half of it is used, a caller with more than a 256th gets status 429 for new keys and starts. That needs a strict kind or route.
+    #[must_use]
+    pub fn with_kept_answers_budget(self, bytes: u64) -> Self {
+        self.with_settings(Arc::new(KeptBudget(bytes)))
+    }
+}
+
 impl IdempotencyKeys {
     /// A message that fails stores nothing, so its key stays free.
     pub(crate) fn handle(
@@ -34,7 +48,7 @@ impl IdempotencyKeys {
         turn: &mut dyn ShardTurn,
         keyed: SideMessage<'_>,
     ) -> Result<CallOutcome, Unhandled> {
-        let KeyedMessage { key, message, body } = side_body(keyed.call)?;
+        let KeyedMessage { key, message, body, share } = side_body(keyed.call)?;
         if !is_label(&key) {
             return Err(Cause::Decode.into());
         }
@@ -52,6 +66,12 @@ impl IdempotencyKeys {
                 turn.reply(keyed, SideTurn { answer: encode_body(&reply), changes: Vec::new(), after })
             );
         }
+        let share = share.filter(|it| it.applies(&turn.shard().kinds.settings, keyed.entity));
+        if share.is_some_and(|share| KeptShares::of(&turn.shard().kinds.settings).is_exceeded(share)) {
+            turn.warn(keyed.entity, OVER_SHARE, KEPT_ADVICE);
+            let answer = encode_body(&KeyedReply::OverShare);
+            return Ok(turn.reply(keyed, SideTurn { answer, ..SideTurn::default() }));
+        }
         let mut kept = KeptAnswer {
             message,
             fingerprint: fingerprint(&body),
@@ -61,7 +81,9 @@ impl IdempotencyKeys {
         let bytes_max = KEPT_BYTES_MAX.min(turn.shard().round_bytes_max / 4);
         let kept_ms = millis(turn.shard().kinds.keys_kept());
         let keep = if turn.shard().system.is_upgrade_finished() { kept_for } else { kept_until_reminder };
+        let mut is_stored = false;
         let outcome = turn.run_and_reply(keyed, EntityWork::Message(message, &body), &mut |answer| {
+            is_stored = true;
             kept.answer = Some(answer.clone()).filter(|answer| answer.len() <= bytes_max);
             let request = (!kept.request.is_empty()).then(|| ShardChange::Entity {
                 name: record.clone(),
@@ -70,6 +92,13 @@ impl IdempotencyKeys {
             let changes = keep(&record, encode_body(&kept), kept_ms).into_iter().chain(request);
             Ok((encode_body(&KeyedReply::Answer(answer)), changes.collect()))
         })?;
+        if !is_stored {
+            return Ok(outcome);
+        }
+        if let Some(share) = share {
+            let bytes = record.len() + kept.request.len() + kept.answer.as_ref().map_or(0, Bytes::len);
+            KeptShares::of(&turn.shard().kinds.settings).add(share, bytes);
+        }
         self.staged.insert(record, (turn.last_round(), kept));
         Ok(outcome)
     }
@@ -102,6 +131,9 @@ impl IdempotencyKeys {
         let Some(stored) = turn.record(record)? else { return Ok(None) };
         let (kept, mut request) = stored.read();
         let kept = kept.and_then(|bytes| decode(bytes, usize::MAX).ok()).ok_or(Cause::Decode)?;
-        Ok(Some((0, KeptAnswer { request: kept_request(request.next().unwrap_or_default()), ..kept })))
+        Ok(Some((
+            0,
+            KeptAnswer { request: Bytes::copy_from_slice(request.next().unwrap_or_default()), ..kept },
+        )))
     }
 }

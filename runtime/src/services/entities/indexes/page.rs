@@ -5,9 +5,10 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::services::entities::keys::json::{from_hex, to_hex};
+use crate::services::entities::keys::json::to_hex;
 use crate::services::entities::keys::parts::split_key;
 use crate::services::entities::messages::index_error::IndexError;
+use crate::wire::from_hex;
 
 /// Some entries of an index, sorted by key and then by id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

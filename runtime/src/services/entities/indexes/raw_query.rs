@@ -10,13 +10,15 @@ use tokio::time::{Instant, timeout_at};
 use crate::actor::ActorSystem;
 use crate::services::entities::indexes::fan_out::FanOut;
 use crate::services::entities::indexes::page::{IndexCursor, IndexEntry, IndexPage};
-use crate::services::entities::keys::json::{key_from_json, key_to_json};
+use crate::services::entities::keys::json::{has_long_float, key_from_json, key_in_form};
 use crate::services::entities::keys::parts::{KeyError, split_key};
+use crate::services::entities::messages::gateway::AskJson;
 use crate::services::entities::messages::index_error::IndexError;
 use crate::services::entities::messages::indexes::{IndexSelection, KeyBound};
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::pools::Pools;
 use crate::services::replicated::DEADLINE;
+use crate::wire::JsonForm;
 
 const DEFAULT_LIMIT: u32 = 100;
 const DEADLINE_MAX: Duration = Duration::from_secs(365 * 86_400);
@@ -97,7 +99,35 @@ impl RawIndexQuery {
     /// Runs the query.
     #[must_use]
     pub fn json_page(self) -> BoxFuture<'static, Result<IndexPage<Value>, IndexError>> {
-        self.page(key_to_json)
+        self.json_page_in(JsonForm::Loose)
+    }
+
+    /// The same for one form of JSON.
+    #[must_use]
+    pub fn json_page_in(self, form: JsonForm) -> BoxFuture<'static, Result<IndexPage<Value>, IndexError>> {
+        let (pools, kind, source) =
+            (Pools::of(&self.system), self.selection.kind.clone(), self.selection.index.clone());
+        let page = self.page(|key| Ok(Bytes::copy_from_slice(key)));
+        Box::pin(async move {
+            let IndexPage { entries, next } = page.await?;
+            let mut keys: Vec<Bytes> = entries.iter().map(|it| it.key.clone()).collect();
+            if keys.iter().any(|key| has_long_float(key))
+                && let Some(pool) = pools.and_then(|it| it.known_of_kind(&kind))
+            {
+                keys = pool
+                    .ask_json(0, AskJson { kind, source, form, values: keys.clone() })
+                    .await
+                    .unwrap_or(keys);
+            }
+            let mut page = IndexPage { entries: Vec::new(), next };
+            for (IndexEntry { id, .. }, key) in entries.into_iter().zip(keys) {
+                page.entries.push(IndexEntry {
+                    key: key_in_form(&key, form).map_err(|_| IndexError::MixedVersions)?,
+                    id,
+                });
+            }
+            Ok(page)
+        })
     }
 
     pub(super) fn new(system: &ActorSystem, kind: &str, index: &str) -> Self {

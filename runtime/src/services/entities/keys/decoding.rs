@@ -3,22 +3,32 @@
 use serde::de::{DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, SeqAccess, Visitor};
 
 use crate::services::entities::keys::parts::{DEPTH_MAX, END, KeyError, KeyPart, NONE};
+use crate::wire::{whole_number, widened};
 
 pub(crate) fn decode_key<K: DeserializeOwned>(bytes: &[u8]) -> Result<K, KeyError> {
-    let mut reader = KeyReader { rest: bytes, converted: None, depth: 0, is_exhausted: false };
+    let mut reader = KeyReader { rest: bytes, ..KeyReader::default() };
     let key = K::deserialize(&mut reader)?;
     reader.finish().map(|()| key)
 }
 
 /// The bytes of a key of type `K` or of its first parts. A text becomes a number or a boolean where `K` has one.
 pub(crate) fn convert_prefix<K: DeserializeOwned>(bytes: &[u8]) -> Result<Vec<u8>, KeyError> {
-    let mut reader = KeyReader { rest: bytes, converted: Some(Vec::new()), depth: 0, is_exhausted: false };
+    let mut reader = KeyReader { rest: bytes, converted: Some(Vec::new()), ..KeyReader::default() };
     match K::deserialize(&mut reader) {
         Err(error) if !reader.is_exhausted => Err(error),
         Ok(_) | Err(_) => reader.finish().map(|()| reader.converted.unwrap_or_default()),
     }
 }
 
+/// A key of type `K` for JSON: each `f32` has its shortest digits.
+pub(crate) fn shown_key<K: DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {
+    let mut reader =
+        KeyReader { rest: bytes, converted: Some(Vec::new()), is_shown: true, ..KeyReader::default() };
+    K::deserialize(&mut reader).ok()?;
+    reader.finish().ok().and(reader.converted)
+}
+
+#[derive(Default)]
 struct KeyReader<'a> {
     rest: &'a [u8],
     /// The parts so far, if they are converted.
@@ -26,6 +36,8 @@ struct KeyReader<'a> {
     depth: usize,
     /// Whether the type has asked for a part after the last one.
     is_exhausted: bool,
+    /// Whether the parts are converted for JSON, and not from it.
+    is_shown: bool,
 }
 
 /// Gives the part of the wanted type that another part stands for.
@@ -65,6 +77,19 @@ impl KeyReader<'_> {
         }
     }
 
+    /// Converts a list of numbers that stands for bytes, if one comes next.
+    fn listed_bytes(&mut self) -> Option<Vec<u8>> {
+        let (converted, mut rest, mut bytes) = (self.converted.as_mut()?, self.rest, Vec::new());
+        KeyPart::read(&mut rest).ok().filter(|part| *part == KeyPart::ListStart)?;
+        while rest.first() != Some(&END) {
+            let KeyPart::Unsigned(byte) = KeyPart::read(&mut rest).ok()? else { return None };
+            bytes.push(byte.try_into().ok()?);
+        }
+        self.rest = &rest[1..];
+        KeyPart::Bytes(bytes.clone()).write(converted);
+        Some(bytes)
+    }
+
     fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, KeyError>) -> Result<T, KeyError> {
         if self.depth == DEPTH_MAX {
             return Err(KeyError::too_deep());
@@ -92,9 +117,25 @@ impl<'de> Deserializer<'de> for &mut KeyReader<'_> {
         |part| text_of(part)?.parse().ok().map(KeyPart::Bool) => deserialize_bool;
         as_integer => deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128;
         as_integer => deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128;
-        |part| Some(KeyPart::Float(f64::from(as_float(part)? as f32))) => deserialize_f32;
         |part| as_float(part).map(KeyPart::Float) => deserialize_f64;
-        |part| Some(KeyPart::Bytes(text_of(part)?.into())) => deserialize_bytes deserialize_byte_buf;
+    }
+
+    fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, KeyError> {
+        if self.is_shown {
+            return self.visit(|part| Some(KeyPart::Float(widened(as_float(part)? as f32))), visitor);
+        }
+        self.visit(|part| Some(KeyPart::Float(f64::from(as_float(part)? as f32))), visitor)
+    }
+
+    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, KeyError> {
+        match self.listed_bytes() {
+            Some(bytes) => visitor.visit_byte_buf(bytes),
+            None => self.visit(|part| Some(KeyPart::Bytes(text_of(part)?.into())), visitor),
+        }
+    }
+
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, KeyError> {
+        self.deserialize_bytes(visitor)
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, KeyError> {
@@ -175,6 +216,9 @@ fn text_of(part: &KeyPart) -> Option<&str> {
 
 /// Takes one spelling of each number, so that the users `7` and `07` never share a prefix.
 fn as_integer(part: &KeyPart) -> Option<KeyPart> {
+    if let KeyPart::Float(number) = part {
+        return whole_number(*number).map(|it| KeyPart::signed(it.into()));
+    }
     let text = text_of(part)?;
     let unsigned = text.parse::<u128>().ok().filter(|it| it.to_string() == text).map(KeyPart::Unsigned);
     unsigned.or_else(|| text.parse::<i128>().ok().filter(|it| it.to_string() == text).map(KeyPart::signed))

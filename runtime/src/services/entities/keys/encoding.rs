@@ -9,21 +9,64 @@ use serde::ser::{self, Impossible, Serialize, Serializer};
 
 use crate::services::entities::keys::parts::{KeyError, KeyPart, NONE, write_text};
 
+/// Parts of the names of types whose serde form sorts otherwise than their values, each with the mend.
+const MISORDERED: [(&str, &str); 11] = [
+    ("::cmp::Reverse<", "read in descending order"),
+    ("::HashSet<", "use a `BTreeSet`"),
+    ("::BinaryHeap<", "use a sorted `Vec`"),
+    ("core::net::", "use its octets"),
+    ("rust_decimal::", "use an integer, such as cents"),
+    ("bigdecimal::", "use an integer, such as cents"),
+    ("semver::", "use a tuple of numbers"),
+    ("chrono::datetime::", "use a `SystemTime`"),
+    ("::OffsetDateTime", "use a `SystemTime`"),
+    ("jiff::timestamp::", "use a `SystemTime`"),
+    ("jiff::zoned::", "use a `SystemTime`"),
+];
+
+/// Whether a key may have a type that sorts wrongly. A strict kind stores no such key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeyOrder {
+    Unchecked,
+    Checked,
+}
+
+impl KeyOrder {
+    pub(crate) fn check(self, type_name: &str) -> Result<(), KeyError> {
+        if self == Self::Unchecked || type_name == std::any::type_name::<String>() || !type_name.contains(':')
+        {
+            return Ok(());
+        }
+        match MISORDERED.iter().find(|(part, _)| type_name.contains(part)) {
+            Some((_, mend)) => Err(KeyError(format!("a key with `{type_name}` would sort wrongly: {mend}"))),
+            None => Ok(()),
+        }
+    }
+}
+
 pub(crate) fn encode_key<K: Serialize + ?Sized>(key: &K) -> Result<Vec<u8>, KeyError> {
+    encode_key_in(KeyOrder::Unchecked, key)
+}
+
+pub(crate) fn encode_key_in<K: Serialize + ?Sized>(order: KeyOrder, key: &K) -> Result<Vec<u8>, KeyError> {
     // serde hides the wrapper, so such keys would sort the wrong way.
     if type_name::<K>().contains("cmp::Reverse<") {
         return Err(KeyError("a key cannot have a `Reverse`: read in descending order instead".to_owned()));
     }
-    let mut writer = KeyWriter(Vec::new());
-    key.serialize(&mut writer)?;
+    let mut writer = KeyWriter(Vec::new(), order);
+    writer.member(key)?;
     Ok(writer.0)
 }
 
-struct KeyWriter(Vec<u8>);
+struct KeyWriter(Vec<u8>, KeyOrder);
 
 type KeyWritten = Result<(), KeyError>;
 
 impl KeyWriter {
+    fn member<T: Serialize + ?Sized>(&mut self, value: &T) -> KeyWritten {
+        self.1.check(type_name::<T>()).and_then(|()| value.serialize(self))
+    }
+
     fn part(&mut self, part: &KeyPart) -> KeyWritten {
         part.write(&mut self.0);
         Ok(())
@@ -69,7 +112,7 @@ impl Serializer for &mut KeyWriter {
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> KeyWritten {
         let start = self.0.len();
-        value.serialize(&mut *self)?;
+        self.member(value)?;
         match self.0.get(start) {
             None | Some(&NONE) => Err(unsupported("a `Some` that begins with `None` or `()`")),
             Some(_) => Ok(()),
@@ -89,7 +132,7 @@ impl Serializer for &mut KeyWriter {
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> KeyWritten {
-        value.serialize(self)
+        self.member(value)
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(self, _: &str, _: u32, _: &str, _: &T) -> KeyWritten {
@@ -144,7 +187,7 @@ macro_rules! members {
             type Error = KeyError;
 
             fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> KeyWritten {
-                value.serialize(&mut **self)
+                self.member(value)
             }
 
             fn end(self) -> KeyWritten {
@@ -166,7 +209,7 @@ impl ser::SerializeStruct for &mut KeyWriter {
     type Error = KeyError;
 
     fn serialize_field<T: Serialize + ?Sized>(&mut self, _: &str, value: &T) -> KeyWritten {
-        value.serialize(&mut **self)
+        self.member(value)
     }
 
     fn skip_field(&mut self, _: &str) -> KeyWritten {

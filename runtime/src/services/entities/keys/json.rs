@@ -3,11 +3,17 @@
 use serde_json::{Number, Value, json};
 
 use crate::services::entities::keys::parts::{DEPTH_MAX, KeyError, KeyPart};
+use crate::wire::{JsonForm, from_hex, widened};
 
-pub(crate) fn key_to_json(mut bytes: &[u8]) -> Result<Value, KeyError> {
+pub(crate) fn key_to_json(bytes: &[u8]) -> Result<Value, KeyError> {
+    key_in_form(bytes, JsonForm::Loose)
+}
+
+/// In the strict form, bytes are an array of numbers.
+pub(crate) fn key_in_form(mut bytes: &[u8], form: JsonForm) -> Result<Value, KeyError> {
     let mut parts = Vec::new();
     while !bytes.is_empty() {
-        parts.push(read(&mut bytes, 0)?.ok_or_else(|| KeyError("the key is damaged".to_owned()))?);
+        parts.push(read(&mut bytes, form, 0)?.ok_or_else(|| KeyError("the key is damaged".to_owned()))?);
     }
     Ok(if matches!(&parts[..], [one] if !one.is_array()) { parts.remove(0) } else { parts.into() })
 }
@@ -24,13 +30,16 @@ pub(crate) fn to_hex(bytes: &[u8]) -> String {
     digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
 }
 
-pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    text.as_bytes().chunks(2).map(|pair| Some((digit(&pair[0])? << 4 | digit(pair.get(1)?)?) as u8)).collect()
+/// Whether a key may hold an `f32` that has fewer digits than it shows.
+pub(crate) fn has_long_float(mut key: &[u8]) -> bool {
+    let mut parts = std::iter::from_fn(|| KeyPart::read(&mut key).ok());
+    parts.any(
+        |part| matches!(part, KeyPart::Float(it) if f64::from(it as f32) == it && widened(it as f32) != it),
+    )
 }
 
 /// `None` at the end of a list.
-fn read(bytes: &mut &[u8], depth: usize) -> Result<Option<Value>, KeyError> {
+fn read(bytes: &mut &[u8], form: JsonForm, depth: usize) -> Result<Option<Value>, KeyError> {
     let number = |number: Option<Number>, it: &dyn ToString| {
         number.map_or_else(|| it.to_string().into(), Value::Number)
     };
@@ -41,10 +50,11 @@ fn read(bytes: &mut &[u8], depth: usize) -> Result<Option<Value>, KeyError> {
         KeyPart::Negative(it) => number(Number::from_i128(it), &it),
         KeyPart::Float(it) => number(Number::from_f64(it), &it),
         KeyPart::Text(text) => text.into(),
+        KeyPart::Bytes(bytes) if form == JsonForm::Strict => bytes.into(),
         KeyPart::Bytes(bytes) => json!({ "hex": to_hex(&bytes) }),
         KeyPart::ListStart if depth == DEPTH_MAX => return Err(KeyError::too_deep()),
         KeyPart::ListStart => {
-            std::iter::from_fn(|| read(bytes, depth + 1).transpose()).collect::<Result<_, _>>()?
+            std::iter::from_fn(|| read(bytes, form, depth + 1).transpose()).collect::<Result<_, _>>()?
         }
         KeyPart::ListEnd => return Ok(None),
     }))

@@ -2,6 +2,8 @@
 
 use synod_protocols::vec_map::VecMap;
 
+use crate::actor::{RuledMessage, number_of};
+
 /// Who may call the kinds of a program from outside the cluster.
 #[derive(Clone, Default)]
 pub(crate) struct Exposures(VecMap<String, Exposure>);
@@ -10,8 +12,12 @@ pub(crate) struct Exposures(VecMap<String, Exposure>);
 pub(crate) struct Exposure {
     pub(crate) is_for_clients: bool,
     pub(crate) is_for_gateway: bool,
+    /// The ids of the methods that take `&mut Live`.
+    pub(crate) writing: &'static [&'static str],
     /// The id of each message and workflow, and whether it takes the caller.
     pub(crate) messages: Vec<(&'static str, bool)>,
+    /// The messages by their numbers.
+    ruled: Vec<(u32, RuledMessage)>,
 }
 
 impl Exposures {
@@ -21,6 +27,14 @@ impl Exposures {
 
     pub(crate) fn entry(&mut self, kind: &str) -> &mut Exposure {
         self.0.entry(kind.to_owned(), Exposure::default)
+    }
+
+    pub(crate) fn add_ruled(&mut self, kind: &str, id: &str, message: &RuledMessage) {
+        self.entry(kind).ruled.push((number_of(id), message.clone()));
+    }
+
+    pub(crate) fn ruled(&self, kind: &str, message: u32) -> Option<&RuledMessage> {
+        self.of(kind)?.ruled.iter().find(|(number, _)| *number == message).map(|(_, it)| it)
     }
 
     /// Opens a kind, and returns the program's mistake if it must not.

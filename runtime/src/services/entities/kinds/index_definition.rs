@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 
 use crate::address::stable_hash;
 use crate::error::Cause;
-use crate::services::entities::keys::decoding::{convert_prefix, decode_key};
-use crate::services::entities::keys::encoding::encode_key;
+use crate::services::entities::keys::decoding::{convert_prefix, decode_key, shown_key};
+use crate::services::entities::keys::encoding::{KeyOrder, encode_key_in};
 use crate::services::entities::keys::parts::KeyError;
 use crate::wire::JsonTypeFn;
 
@@ -43,14 +43,17 @@ pub struct IndexDefinition {
     /// The hash of the name of the entity's type. It tells the programs of one simulation apart.
     pub(crate) entity_type: u64,
     pub(crate) key_type: JsonTypeFn,
+    key_name: &'static str,
+    order: KeyOrder,
     keys: Arc<KeyFn>,
     convert: fn(&[u8]) -> Result<Vec<u8>, KeyError>,
+    show: fn(&[u8]) -> Option<Vec<u8>>,
 }
 
 /// The keys of one entity in one index, sorted and distinct.
 pub(crate) type EncodedKeys = Vec<Vec<u8>>;
 
-type KeyFn = dyn Fn(&dyn Any) -> Result<EncodedKeys, KeyError> + Send + Sync;
+type KeyFn = dyn Fn(&dyn Any, KeyOrder) -> Result<EncodedKeys, KeyError> + Send + Sync;
 
 impl IndexDefinition {
     /// The index `X` of the entity `E`, with the source of its method.
@@ -60,11 +63,11 @@ impl IndexDefinition {
         key_type: JsonTypeFn,
         method: fn(&E) -> R,
     ) -> Self {
-        let keys = move |state: &dyn Any| {
+        let keys = move |state: &dyn Any, order| {
             let keys = method(state.downcast_ref().expect("an index belongs to the type of its kind"));
             // A key that does not read back would fail every query that meets it.
             let checked = |bytes: Vec<u8>| decode_key::<X::Key>(&bytes).map(|_| bytes);
-            keys.into_iter().map(|key| encode_key(&key).and_then(checked)).collect()
+            keys.into_iter().map(|key| encode_key_in(order, &key).and_then(checked)).collect()
         };
         Self {
             name: X::NAME,
@@ -72,15 +75,24 @@ impl IndexDefinition {
             source: stable_hash(format!("{} {source}", X::VERSION).as_bytes()),
             entity_type: stable_hash(type_name::<E>().as_bytes()),
             key_type,
+            key_name: type_name::<X::Key>(),
+            order: KeyOrder::Unchecked,
             keys: Arc::new(keys),
             convert: convert_prefix::<X::Key>,
+            show: shown_key::<X::Key>,
         }
+    }
+
+    /// Refuses keys that would sort wrongly. It fails at once if the name of their type shows that.
+    pub(super) fn require_order(&mut self) -> Result<(), KeyError> {
+        self.order = KeyOrder::Checked;
+        self.order.check(self.key_name)
     }
 
     /// Runs the method. An error has the reason for the log.
     pub(crate) fn keys_of(&self, state: &dyn Any) -> Result<EncodedKeys, (Cause, String)> {
         let failed = |cause, reason: &str| (cause, format!("its index {} {reason}", self.name));
-        let keys = catch_unwind(AssertUnwindSafe(|| (self.keys)(state)));
+        let keys = catch_unwind(AssertUnwindSafe(|| (self.keys)(state, self.order)));
         let keys = keys.map_err(|_| failed(Cause::Panicked, "panicked"))?;
         let mut keys = keys.map_err(|error| failed(Cause::Encode, &format!("gives a bad key: {error}")))?;
         keys.sort_unstable();
@@ -95,6 +107,12 @@ impl IndexDefinition {
             return Err(failed(Cause::TooLarge, &rule));
         }
         Ok(keys)
+    }
+
+    /// A stored key, for JSON.
+    pub(crate) fn shown(&self, key: &[u8]) -> Option<Vec<u8>> {
+        let show = self.show;
+        catch_unwind(|| show(key)).ok()?
     }
 
     /// The stored form of the first parts of a key, as a caller has given them.

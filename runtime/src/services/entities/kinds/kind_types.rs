@@ -1,11 +1,11 @@
 //! The types of a kind, and their JSON schemas.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use serde_json::Value;
 
 use crate::actor::RemoteMessage;
-use crate::wire::{JsonDirection, JsonTypeFn, SchemaBuilder, Wire};
+use crate::wire::{AnswerType, JsonDirection, JsonForm, JsonTypeFn, SchemaBuilder};
 
 /// Maximum size of the schemas of one kind.
 pub(crate) const SCHEMA_BYTES_MAX: usize = 512 << 10;
@@ -15,52 +15,61 @@ pub(crate) const SCHEMA_BYTES_MAX: usize = 512 << 10;
 pub(crate) struct CallTypes {
     id: &'static str,
     request: JsonTypeFn,
-    answer: JsonTypeFn,
+    answer: AnswerType,
 }
 
 pub(crate) struct KindTypes {
     calls: Vec<CallTypes>,
     /// The name and the key of each.
     indexes: Vec<(&'static str, JsonTypeFn)>,
-    text: OnceLock<Option<String>>,
+    /// What the schemas say beside the types.
+    rules: Value,
+    /// By form.
+    text: [OnceLock<Option<String>>; 2],
+    value: [OnceLock<Arc<Value>>; 2],
 }
 
 impl CallTypes {
     pub(crate) fn of<M: RemoteMessage>() -> Self {
-        Self { id: M::ID, request: M::wire_json_type, answer: <M::Result as Wire>::wire_json_type }
+        Self { id: M::ID, request: M::wire_json_type, answer: AnswerType::of::<M::Result>() }
     }
 }
 
 impl KindTypes {
-    pub(crate) const fn new(calls: Vec<CallTypes>, indexes: Vec<(&'static str, JsonTypeFn)>) -> Self {
-        Self { calls, indexes, text: OnceLock::new() }
+    pub(crate) fn new(calls: Vec<CallTypes>, indexes: Vec<(&'static str, JsonTypeFn)>, rules: Value) -> Self {
+        Self { calls, indexes, rules, text: Default::default(), value: Default::default() }
+    }
+
+    pub(crate) fn value(&self, form: JsonForm) -> Arc<Value> {
+        self.value[form as usize].get_or_init(|| Arc::new(self.schemas(form))).clone()
     }
 
     /// The schemas as JSON, unless they are too large.
-    pub(crate) fn text(&self, kind: &str) -> Option<String> {
+    pub(crate) fn text(&self, kind: &str, form: JsonForm) -> Option<String> {
         let write = || {
-            let text = self.schemas().to_string();
+            let text = self.schemas(form).to_string();
             if text.len() > SCHEMA_BYTES_MAX {
                 tracing::warn!(kind, "OpenAPI leaves a kind out, because its schemas exceed 512 KiB");
                 return None;
             }
             Some(text)
         };
-        self.text.get_or_init(write).clone()
+        self.text[form as usize].get_or_init(write).clone()
     }
 
-    fn schemas(&self) -> Value {
-        let mut requests = SchemaBuilder::new(JsonDirection::Request);
-        let (mut answers, mut all) = (SchemaBuilder::new(JsonDirection::Answer), Value::Null);
+    fn schemas(&self, form: JsonForm) -> Value {
+        let mut requests = SchemaBuilder::new(JsonDirection::Request, form);
+        let (mut answers, mut all) = (SchemaBuilder::new(JsonDirection::Answer, form), self.rules.clone());
         for CallTypes { id, request, answer } in &self.calls {
             all["calls"][id]["request"] = requests.in_place(request());
-            all["calls"][id]["answer"] = answers.schema(answer());
+            all["calls"][id]["answer"] = answers.schema((answer.json_type)());
+            all["calls"][id]["is_result"] = answer.is_result(form).into();
         }
         for (name, key) in &self.indexes {
             all["indexes"][name] = answers.index_key(key());
         }
-        all["request_types"] = requests.into_types();
-        all["answer_types"] = answers.into_types();
+        all["request_types"] = requests.take_types();
+        all["answer_types"] = answers.take_types();
         all
     }
 }

@@ -6,4 +6,5 @@ pub(crate) mod exposure;
 pub(crate) mod index_definition;
 pub(crate) mod kind_types;
 pub(crate) mod registry;
+mod strict_kinds;
 pub(crate) mod workflow_definition;

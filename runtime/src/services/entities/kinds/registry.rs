@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use serde_json::Value;
 use synod_protocols::vec_map::VecMap;
 
-use crate::actor::{Interface, RemoteMessage, number_of};
+use crate::actor::{Interface, RemoteMessage, RuledMessage, number_of};
 use crate::error::{AskError, Cause};
 use crate::scope::DecodeRefusals;
 use crate::services::entities::entity::{Entity, EntityTurn, Live, Receive, stored_record};
@@ -23,7 +24,7 @@ use crate::services::entities::settings::{EntitySettings, LiveSettings};
 use crate::services::entities::turn_failure::Failed;
 use crate::services::entities::workflow_steps::options::WorkflowOptions;
 use crate::services::entities::workflow_steps::pending::ChangeFn;
-use crate::wire::{Decoder, Form, Rewriter, Schema, encode};
+use crate::wire::{Decoder, Form, Rewriter, Schema, Wire, encode, encode_answer};
 
 /// An interface all of whose messages the entity `E` receives. `interface!` implements it.
 #[diagnostic::on_unimplemented(
@@ -41,6 +42,7 @@ pub struct Receiver<E> {
     takes_caller: bool,
     rewriter: Rewriter,
     types: CallTypes,
+    ruled: RuledMessage,
     receive: ReceiveFn<E>,
 }
 
@@ -55,6 +57,7 @@ impl<E: Entity> Receiver<E> {
             id: M::ID,
             takes_caller: Schema::has_caller(M::describe),
             types: CallTypes::of::<M>(),
+            ruled: RuledMessage { is_reading: E::IS_READING_METHOD, ..RuledMessage::of::<M>() },
             rewriter: Rewriter::of::<M>(),
             receive: receive::<E, M>,
         }
@@ -71,9 +74,12 @@ fn receive<E: Receive<M>, M: RemoteMessage>(
     let message = refusals.during(|| decoder.decode_guarded(body, limit));
     let message: M = message.map_err(|_| AskError::not_executed(Cause::Decode))?;
     let answer = E::receive(live, message);
-    let mut out = BytesMut::new();
-    encode(&answer, Form::Named, &mut out).map_err(|_| AskError::not_executed(Cause::Encode))?;
-    Ok(out.freeze())
+    let answer =
+        encode_answer(&answer, live.turn.json_answer).ok_or(AskError::not_executed(Cause::Encode))?;
+    if <M::Result as Wire>::IS_STD_RESULT {
+        live.turn.note_result(&answer);
+    }
+    Ok(answer)
 }
 
 /// The kinds of entities that a program has, by name.
@@ -93,7 +99,7 @@ pub struct Kinds {
     pub(crate) exposures: Exposures,
     pub(crate) settings: EntitySettings,
     workflows: VecMap<String, KindWorkflows>,
-    indexes: VecMap<String, Vec<IndexDefinition>>,
+    pub(super) indexes: VecMap<String, Vec<IndexDefinition>>,
     message_types: VecMap<String, Vec<CallTypes>>,
     keys_kept: Option<Duration>,
     /// Names that are none, or are given twice.
@@ -109,6 +115,7 @@ impl Kinds {
         }
         let receivers = I::receivers();
         self.exposures.entry(kind).messages.extend(receivers.iter().map(|it| (it.id, it.takes_caller)));
+        receivers.iter().for_each(|it| self.exposures.add_ruled(kind, it.id, &it.ruled));
         self.message_types.insert(kind.to_owned(), receivers.iter().map(|it| it.types).collect());
         let messages = receivers.iter().map(|it| it.id).collect();
         let rewriters = receivers.iter().map(|it| it.rewriter).collect();
@@ -206,8 +213,32 @@ impl Kinds {
         self.message_types.iter().filter(move |(kind, _)| is_routable(kind)).map(|(kind, messages)| {
             let workflows = self.workflows(kind).definitions.values().map(|it| it.types);
             let indexes = self.indexes(kind).iter().map(|it| (it.name, it.key_type)).collect();
-            (kind.clone(), KindTypes::new(messages.iter().copied().chain(workflows).collect(), indexes))
+            (
+                kind.clone(),
+                KindTypes::new(
+                    messages.iter().copied().chain(workflows).collect(),
+                    indexes,
+                    self.rules_of_routes(kind),
+                ),
+            )
         })
+    }
+
+    /// What a route has to respect beside the types.
+    fn rules_of_routes(&self, kind: &str) -> Value {
+        let mut rules = Value::Null;
+        let Some(exposure) = self.exposures.of(kind) else { return rules };
+        (rules["is_for_gateway"], rules["has_all_fields"]) = (exposure.is_for_gateway.into(), true.into());
+        for (id, takes_caller) in &exposure.messages {
+            let (call, workflow) = (&mut rules["calls"][id], self.workflows(kind).definitions.get(id));
+            call["takes_caller"] = (*takes_caller).into();
+            call["may_write"] = exposure.writing.contains(id).into();
+            call["is_workflow"] = workflow.is_some().into();
+            if let Some(names) = workflow.and_then(|it| it.signals.clone()) {
+                call["signals"] = names;
+            }
+        }
+        rules
     }
 
     pub(crate) fn keys_kept(&self) -> Duration {

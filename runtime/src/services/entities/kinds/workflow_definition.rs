@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
+use serde_json::Value;
 use synod_protocols::vec_map::VecMap;
 
 use crate::actor::RemoteMessage;
@@ -17,7 +18,7 @@ use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflow_steps::options::WorkflowOptions;
 use crate::services::entities::workflow_steps::pending::SharedScope;
 use crate::services::entities::workflow_steps::step_record::StepResult;
-use crate::wire::{DecodeError, Rewriter, Schema};
+use crate::wire::{DecodeError, JsonCodec, Rewriter, Schema};
 
 /// A function that runs. It gives its result, or the reason why that cannot be stored.
 pub(crate) type WorkflowFuture = LocalBoxFuture<'static, Result<StepResult, String>>;
@@ -31,6 +32,10 @@ pub struct WorkflowDefinition {
     pub(crate) takes_caller: bool,
     rewriter: Rewriter,
     pub(crate) types: CallTypes,
+    /// An object with the name of each signal as a key, if all are known.
+    pub(crate) signals: Option<Value>,
+    pub(crate) json_input: Arc<JsonCodec>,
+    pub(crate) json_result: Arc<JsonCodec>,
     /// Reads the arguments, and runs none of the function's code yet.
     pub(crate) begin: Arc<BeginFn>,
 }
@@ -58,9 +63,21 @@ impl WorkflowDefinition {
             id: M::ID,
             takes_caller: Schema::has_caller(M::describe),
             types: CallTypes::of::<M>(),
+            signals: None,
+            json_input: Arc::new(JsonCodec::of::<M>()),
+            json_result: Arc::new(JsonCodec::of::<M::Result>()),
             rewriter: Rewriter::of::<M>(),
             begin: Arc::new(begin),
         }
+    }
+
+    /// It waits for no other signals.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_signals(self, names: &[&str]) -> Self {
+        let mut signals = Value::Null;
+        names.iter().for_each(|name| signals[name] = true.into());
+        Self { signals: Some(signals), ..self }
     }
 }
 

@@ -5,16 +5,12 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 
 use crate::services::entities::collections::page::RowCursor;
-use crate::services::entities::json::json_of;
 use crate::services::entities::live::error::LiveReadError;
+use crate::services::entities::memory_budget::MemoryBudget;
 use crate::services::entities::turn_rows::PagesRead;
 use crate::telemetry::Gauge;
-
-/// Maximum memory for the readers, questions and answers of a node.
-const BYTES_MAX: i64 = 512 << 20;
-/// How the two variants of an encoded `Result` begin.
-const OK: &[u8] = b"\x81\xa2Ok";
-const ERR: &[u8] = b"\x81\xa3Err";
+use crate::wire::json::answer::{ERR, OK};
+use crate::wire::json::untyped::json_of;
 
 /// One answer of a live read, without its type.
 pub struct LiveAnswer {
@@ -26,7 +22,7 @@ pub struct LiveAnswer {
     is_empty_page: bool,
     is_fallible: bool,
     json: OnceLock<Option<Bytes>>,
-    _memory: LiveMemory,
+    pub(super) memory: LiveMemory,
 }
 
 /// Counts some bytes until it is dropped.
@@ -68,7 +64,7 @@ impl LiveAnswer {
         (encoded, is_fallible): (Bytes, bool),
         pages: PagesRead,
         era: u32,
-        total: &Gauge,
+        total: &MemoryBudget,
     ) -> Result<Self, LiveReadError> {
         let page = match pages {
             _ if is_fallible && encoded.starts_with(ERR) => None,
@@ -77,7 +73,7 @@ impl LiveAnswer {
             PagesRead::Unpaged | PagesRead::Other => return Err(LiveReadError::NotFollowable),
         };
         // With room for its JSON.
-        let _memory = LiveMemory::take(total, 3 * encoded.len())?;
+        let memory = LiveMemory::take(total, 3 * encoded.len())?;
         Ok(Self {
             encoded,
             is_empty_page: page == Some(None),
@@ -85,7 +81,7 @@ impl LiveAnswer {
             era,
             is_fallible,
             json: OnceLock::new(),
-            _memory,
+            memory,
         })
     }
 }
@@ -99,9 +95,13 @@ impl PartialEq for LiveAnswer {
 impl Eq for LiveAnswer {}
 
 impl LiveMemory {
-    pub(super) fn take(total: &Gauge, bytes: usize) -> Result<Self, LiveReadError> {
-        let (before, taken) = (total.inc_by(bytes as i64), Self(total.clone(), bytes as i64));
-        if before + taken.1 <= BYTES_MAX { Ok(taken) } else { Err(LiveReadError::Overloaded) }
+    pub(super) fn take(total: &MemoryBudget, bytes: usize) -> Result<Self, LiveReadError> {
+        let (before, taken) = (total.live.inc_by(bytes as i64), Self(total.live.clone(), bytes as i64));
+        if before as usize + bytes <= total.live_max() { Ok(taken) } else { Err(LiveReadError::Overloaded) }
+    }
+
+    pub(super) const fn bytes(&self) -> usize {
+        self.1 as usize
     }
 }
 

@@ -28,6 +28,9 @@ pub enum LiveReadError {
     /// This node or the host has reached its limit of memory for live reads.
     #[error("there are too many live reads: try again later, or at another node")]
     Overloaded,
+    /// The node is short of memory for live reads, and this HTTP client or its address has more than its share.
+    #[error("this client has more than its share of live reads: close some, or ask for smaller answers")]
+    AboveShare,
 }
 
 impl LiveReadError {

@@ -10,5 +10,7 @@ pub(crate) mod error;
 mod polling;
 pub(crate) mod questions;
 pub(crate) mod raw_read;
+mod shares;
 pub(crate) mod typed_read;
+pub(crate) mod update;
 pub(crate) mod watches;

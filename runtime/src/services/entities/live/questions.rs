@@ -1,8 +1,8 @@
 //! The questions of a node. Readers with equal messages to one entity share a question, with its asks and its latest answer.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -11,18 +11,25 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use synod_protocols::prng::Prng;
 use synod_protocols::vec_map::VecMap;
-use tokio::sync::{Notify, SetOnce};
+use tokio::sync::{Notify, Semaphore, SetOnce};
 
 use crate::error::Cause;
 use crate::node::{Node, Service};
 use crate::services::entities::live::answer::{LiveAnswer, LiveMemory};
 use crate::services::entities::live::error::LiveReadError;
+use crate::services::entities::live::shares::{ClientShares, ReaderCharge};
+use crate::services::entities::live::update::ReadFreshness;
+use crate::services::entities::memory_budget::MemoryBudget;
+use crate::services::entities::messages::live::WatchId;
 use crate::services::entities::name::EntityName;
 use crate::telemetry::{Counter, Gauge};
+use crate::wire::JsonForm;
 
 /// About what a reader takes beside its message, and a question with its task.
 const READER_BYTES: usize = 1_000;
 const QUESTION_BYTES: usize = 2_000;
+/// So many readers of a question decide whose permit it needs.
+const SAMPLED_READERS: usize = 16;
 
 pub(super) type LiveResult = Result<Arc<LiveAnswer>, LiveReadError>;
 
@@ -36,7 +43,8 @@ pub(crate) struct LiveQuestions {
     readers: Gauge,
     questions: Gauge,
     pub(super) retrying: Gauge,
-    pub(super) bytes: Gauge,
+    pub(crate) budget: Arc<MemoryBudget>,
+    pub(super) shares: Arc<ClientShares>,
     pub(super) asks: Counter,
     /// Of the shards that this node hosts.
     pub(crate) watches: Gauge,
@@ -67,6 +75,8 @@ pub(super) struct QuestionKey {
     pub(super) is_foreign: bool,
     /// Whether the answer may be a `Result`.
     pub(super) is_fallible: bool,
+    pub(super) json: Option<JsonForm>,
+    pub(super) is_shown: bool,
     pub(super) follows: bool,
     pub(super) after: Option<Bytes>,
 }
@@ -88,7 +98,22 @@ struct QuestionState {
     /// When the last ask began.
     asked: u64,
     latest: Option<FinishedAsk>,
+    freshness: ReadFreshness,
+    /// Each ask removes those that have left or are refused.
+    readers: Vec<Weak<ReaderEntry>>,
     is_closed: bool,
+}
+
+/// The question's task charges each answer to it, because a reader that has stalled would not.
+struct ReaderEntry {
+    charge: Arc<ReaderCharge>,
+    is_refused: AtomicBool,
+}
+
+pub(super) enum QuestionNews {
+    /// With the time at which its ask ended.
+    Answer(Arc<LiveAnswer>, u64),
+    Freshness(ReadFreshness),
 }
 
 /// Its times are those of [`LiveQuestions::tick`].
@@ -105,12 +130,16 @@ pub(super) struct QuestionShare {
     pub(super) question: Arc<LiveQuestion>,
     /// The reader takes only answers to asks that began after this time.
     since: u64,
+    entry: Arc<ReaderEntry>,
     _memory: LiveMemory,
 }
 
 impl LiveQuestions {
     pub(crate) fn start(node: &Node) -> Arc<Self> {
         let metrics = node.metrics();
+        let bytes =
+            metrics.gauge("synod_live_bytes", "Estimated memory of the open live reads and their answers");
+        let budget = MemoryBudget::new(node.env(), bytes);
         let questions = Arc::new(Self {
             process: Prng::fork(node.env().seed ^ node.id().0, u64::MAX).next_u64(),
             table: Mutex::default(),
@@ -122,8 +151,8 @@ impl LiveQuestions {
                 "synod_live_retrying_questions",
                 "Questions of live reads whose entity does not answer",
             ),
-            bytes: metrics
-                .gauge("synod_live_bytes", "Estimated memory of the open live reads and their answers"),
+            shares: ClientShares::new(budget.clone()),
+            budget,
             asks: metrics.counter("synod_live_asks", "Messages that live reads have sent to entities"),
             watches: metrics
                 .gauge("synod_live_watches", "Questions of all nodes that wait for a change on this host"),
@@ -142,17 +171,21 @@ impl LiveQuestions {
         self: &Arc<Self>,
         key: &QuestionKey,
         since: u64,
+        charge: Arc<ReaderCharge>,
     ) -> Result<(QuestionShare, bool), LiveReadError> {
-        let key_bytes = key.entity.len() + key.body.len() + key.after.as_ref().map_or(0, Bytes::len);
+        if !charge.admits(key.charged_bytes(None)) {
+            return Err(LiveReadError::AboveShare);
+        }
+        let (key_bytes, entry) = (key.bytes(), Arc::new(ReaderEntry { charge, is_refused: false.into() }));
         let (_memory, mut table) =
-            (LiveMemory::take(&self.bytes, READER_BYTES + key_bytes)?, self.table.lock());
+            (LiveMemory::take(&self.budget, READER_BYTES + key_bytes)?, self.table.lock());
         if table.has_ended {
             return Err(LiveReadError::of(Cause::Stopped));
         }
         let is_new = !table.by_key.contains_key(key);
         if is_new {
             let (state, outdated, answered, changed) = Default::default();
-            let (id, _memory) = (self.tick(), LiveMemory::take(&self.bytes, QUESTION_BYTES + key_bytes)?);
+            let (id, _memory) = (self.tick(), LiveMemory::take(&self.budget, QUESTION_BYTES + key_bytes)?);
             let question =
                 Arc::new(LiveQuestion { id, key: key.clone(), state, outdated, answered, changed, _memory });
             table.by_id.insert(id, question.clone());
@@ -162,23 +195,31 @@ impl LiveQuestions {
         let (question, readers) = table.by_key.get_mut(key).expect("it is known or was added");
         *readers += 1;
         self.readers.inc();
-        if question.state.lock().asked < since {
+        let mut state = question.state.lock();
+        if state.readers.len() > 2 * *readers {
+            state.readers.retain(|reader| reader.strong_count() > 0);
+        }
+        state.readers.push(Arc::downgrade(&entry));
+        if state.asked < since {
             question.outdated.notify_one();
         }
-        Ok((QuestionShare { all: self.clone(), question: question.clone(), since, _memory }, is_new))
+        Ok((QuestionShare { all: self.clone(), question: question.clone(), since, entry, _memory }, is_new))
     }
 
     /// The watches of these questions have fired.
     pub(super) fn invalidate(&self, ids: &[u64]) {
         let table = self.table.lock();
-        ids.iter().filter_map(|id| table.by_id.get(id)).for_each(|question| question.outdated.notify_one());
+        ids.iter()
+            .filter_map(|id| table.by_id.get(&(id & !WatchId::HEAVY)))
+            .for_each(|question| question.outdated.notify_one());
     }
 }
 
 impl Service for LiveQuestions {
     fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
         let [readers, questions, retrying, bytes, watches] =
-            [&self.readers, &self.questions, &self.retrying, &self.bytes, &self.watches].map(Gauge::get);
+            [&self.readers, &self.questions, &self.retrying, &self.budget.live, &self.watches]
+                .map(Gauge::get);
         let status = json!({ "readers": readers, "questions": questions, "retrying": retrying, "bytes": bytes, "watches": watches });
         Box::pin(ready((readers + watches > 0).then_some(("live_reads", status))))
     }
@@ -187,6 +228,17 @@ impl Service for LiveQuestions {
         let mut table = self.table.lock();
         table.has_ended = true;
         table.by_id.values().for_each(|question| question.close());
+    }
+}
+
+impl QuestionKey {
+    fn bytes(&self) -> usize {
+        self.entity.len() + self.body.len() + self.after.as_ref().map_or(0, Bytes::len)
+    }
+
+    /// The memory of a reader that has its question and this answer to itself.
+    fn charged_bytes(&self, answer: Option<&Arc<LiveAnswer>>) -> usize {
+        READER_BYTES + QUESTION_BYTES + 2 * self.bytes() + answer.map_or(0, |it| it.memory.bytes())
     }
 }
 
@@ -199,17 +251,70 @@ impl LiveQuestion {
         (!state.is_closed).then_some(state.asked)
     }
 
-    pub(super) fn publish(&self, ask: FinishedAsk) {
+    /// Its number in the next watch.
+    pub(super) fn watch_number(&self) -> u64 {
+        let state = self.state.lock();
+        let is_heavy = state.readers.iter().filter_map(Weak::upgrade).all(|it| it.charge.is_heavy());
+        if is_heavy { self.id | WatchId::HEAVY } else { self.id }
+    }
+
+    /// Refuses the readers that the answer leaves above their share. It keeps the answer only for others.
+    pub(super) fn publish(&self, mut ask: FinishedAsk) {
         let mut state = self.state.lock();
         // The earlier one has its JSON already.
         let equal = state.latest.take().map(|it| it.result).filter(|earlier| *earlier == ask.result);
-        let has_changed = equal.is_none();
-        state.latest = Some(FinishedAsk { result: equal.unwrap_or(ask.result), ..ask });
+        let mut has_news = std::mem::take(&mut state.freshness) != ReadFreshness::Current || equal.is_none();
+        ask.result = equal.unwrap_or(ask.result);
+        let bytes = self.key.charged_bytes(ask.result.as_ref().ok());
+        state.readers.retain(|reader| {
+            let Some(reader) = reader.upgrade() else { return false };
+            let is_refused = !reader.charge.admits(bytes);
+            reader.is_refused.store(is_refused, Ordering::Relaxed);
+            has_news |= is_refused;
+            !is_refused
+        });
+        if state.readers.is_empty() {
+            // So that the next reader causes an ask.
+            state.asked = 0;
+        } else {
+            state.latest = Some(ask);
+        }
         drop(state);
         self.answered.notify_waiters();
-        if has_changed {
+        if has_news {
             self.changed.notify_waiters();
         }
+    }
+
+    /// Tells the readers that the entity does not answer.
+    pub(super) fn degrade(&self, freshness: ReadFreshness) {
+        let mut state = self.state.lock();
+        if state.freshness < freshness {
+            state.freshness = freshness;
+            drop(state);
+            self.answered.notify_waiters();
+            self.changed.notify_waiters();
+        }
+    }
+
+    /// Whether it is closed, or has only refused readers. The next reader then causes an ask.
+    pub(super) fn is_unwanted(&self) -> bool {
+        let mut state = self.state.lock();
+        if state.readers.is_empty() {
+            state.asked = 0;
+        }
+        state.is_closed || state.readers.is_empty()
+    }
+
+    /// Those of its latest reader's caller, unless another caller shares the question and one of them is not heavy.
+    pub(super) fn ask_permits(&self) -> Option<Arc<Semaphore>> {
+        let state = self.state.lock();
+        let readers = || state.readers.iter().rev().filter_map(Weak::upgrade).take(SAMPLED_READERS);
+        let permits = readers().next()?.charge.ask_permits()?;
+        let is_same =
+            |it: Arc<ReaderEntry>| it.charge.ask_permits().is_some_and(|it| Arc::ptr_eq(&it, &permits));
+        let is_limited = readers().all(is_same) || readers().all(|it| it.charge.is_heavy());
+        is_limited.then_some(permits)
     }
 
     fn close(&self) {
@@ -221,21 +326,29 @@ impl LiveQuestion {
 }
 
 impl QuestionShare {
-    /// Waits until the latest answer is wanted. Gives it, and when its ask ended.
+    /// Waits until the latest answer is wanted, or the freshness differs from the `known` one.
     pub(super) async fn wait(
         &self,
         is_wanted: impl Fn(&Arc<LiveAnswer>) -> bool,
-    ) -> Result<(Arc<LiveAnswer>, u64), LiveReadError> {
+        known: ReadFreshness,
+    ) -> Result<QuestionNews, LiveReadError> {
         loop {
             let next = {
                 let state = self.question.state.lock();
                 match state.latest.as_ref().filter(|ask| ask.began > self.since) {
                     _ if state.is_closed => return Err(LiveReadError::of(Cause::Stopped)),
-                    None => self.question.answered.notified(),
-                    Some(FinishedAsk { result: Ok(answer), .. }) if !is_wanted(answer) => {
-                        self.question.changed.notified()
+                    _ if self.entry.is_refused.load(Ordering::Relaxed) => {
+                        return Err(LiveReadError::AboveShare);
                     }
-                    Some(ask) => return Ok((ask.result.clone()?, ask.ended)),
+                    Some(ask) if ask.result.as_ref().map_or(true, &is_wanted) => {
+                        let answer = ask.result.clone()?;
+                        self.entry.charge.set(self.question.key.charged_bytes(Some(&answer)));
+                        return Ok(QuestionNews::Answer(answer, ask.ended));
+                    }
+                    // Only an answer shows that a read is live again.
+                    None if state.freshness <= known => self.question.answered.notified(),
+                    Some(_) if state.freshness == known => self.question.changed.notified(),
+                    None | Some(_) => return Ok(QuestionNews::Freshness(state.freshness)),
                 }
             };
             next.await;
@@ -253,7 +366,14 @@ impl Drop for QuestionShare {
             table.by_key.remove(&self.question.key);
             table.by_id.remove(&self.question.id);
             self.all.questions.dec();
-            self.question.close();
+            return self.question.close();
+        }
+        drop(table);
+        let (mut state, own) = (self.question.state.lock(), Arc::as_ptr(&self.entry));
+        if state.readers.iter().rev().all(|it| it.strong_count() == 0 || it.as_ptr() == own) {
+            // Only refused readers are left, so the answer would count for nobody.
+            (state.latest, state.asked) = (None, 0);
+            state.readers.clear();
         }
     }
 }

@@ -1,5 +1,7 @@
 //! [`RawLiveRead`]: one reader without types. A follower goes on to the question with the next cursor after each page.
 
+use std::future::ready;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,10 +15,14 @@ use crate::services::entities::collections::page::RowCursor;
 use crate::services::entities::live::answer::LiveAnswer;
 use crate::services::entities::live::asking::{ASK_INTERVAL, keep_current};
 use crate::services::entities::live::error::LiveReadError;
-use crate::services::entities::live::questions::{LiveQuestions, LiveResult, QuestionKey, QuestionShare};
+use crate::services::entities::live::questions::{LiveQuestions, QuestionKey, QuestionNews, QuestionShare};
+use crate::services::entities::live::shares::{LiveClient, ReaderCharge};
+use crate::services::entities::live::update::{LiveUpdate, ReadFreshness};
 use crate::services::entities::name::{ID_BYTES_MAX, id_of, name_of};
+use crate::services::entities::principal::Principal;
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::pools::Pools;
+use crate::wire::JsonForm;
 
 /// Maximum size of the encoded message.
 const BODY_BYTES_MAX: usize = 16 << 10;
@@ -31,13 +37,20 @@ pub struct RawLiveRead {
     pub(super) key: QuestionKey,
     /// That of the cursor in `key`, if it has one.
     pub(super) era: Option<u32>,
+    client: Option<LiveClient>,
 }
 
 struct LiveReader {
     read: RawLiveRead,
     share: Option<QuestionShare>,
-    /// The last answer, and when its ask ended.
-    last: Option<(Arc<LiveAnswer>, u64)>,
+    charge: Option<Arc<ReaderCharge>>,
+    last: Option<Arc<LiveAnswer>>,
+    /// The time after which its next ask must have begun. The default is when it joins.
+    since: Option<u64>,
+    /// As it was last reported.
+    freshness: ReadFreshness,
+    /// Those that are left of [`UNSUPPORTED_RETRIES`].
+    retries: u32,
     /// When it last joined a question. Each page leads to a new one, so this paces a follower.
     joined: Option<Instant>,
 }
@@ -59,6 +72,12 @@ impl RawLiveRead {
         self
     }
 
+    /// For a message that was JSON of this form, and answers that become it.
+    pub const fn with_json(mut self, form: JsonForm) -> Self {
+        self.key.json = Some(form);
+        self
+    }
+
     /// Follows the page that the method reads.
     pub const fn following(mut self) -> Self {
         self.key.follows = true;
@@ -72,14 +91,29 @@ impl RawLiveRead {
         self
     }
 
+    /// Counts its memory towards the shares of this address and caller.
+    pub fn for_client(mut self, address: IpAddr, caller: Option<&Principal>) -> Self {
+        self.client = Some(LiveClient::new(address, caller.map(Principal::id)));
+        self
+    }
+
     /// It begins at its first poll, and ends after an error or an `Err` of the method.
     #[must_use]
     pub fn into_stream(self) -> BoxStream<'static, Result<Arc<LiveAnswer>, LiveReadError>> {
-        let reader = Box::new(LiveReader { read: self, share: None, last: None, joined: None });
+        let answer = |update| if let LiveUpdate::Answer(answer) = update { Some(answer) } else { None };
+        self.into_updates().filter_map(move |update| ready(update.map(answer).transpose())).boxed()
+    }
+
+    /// The same answers, and between them whether the read is live.
+    #[must_use]
+    pub fn into_updates(self) -> BoxStream<'static, Result<LiveUpdate, LiveReadError>> {
+        let (share, charge, last, since, freshness, retries, joined) = Default::default();
+        let reader =
+            Box::new(LiveReader { read: self, share, charge, last, since, freshness, retries, joined });
         let answers = unfold(Some(reader), |reader| async move {
             let mut reader = reader?;
             let result = reader.next().await;
-            let goes_on = result.as_ref().is_ok_and(|answer| !answer.is_err());
+            let goes_on = result.is_ok() && reader.last.as_ref().is_none_or(|answer| !answer.is_err());
             Some((result, goes_on.then_some(reader)))
         });
         answers.fuse().boxed()
@@ -102,7 +136,7 @@ impl RawLiveRead {
             is_fallible: true,
             ..QuestionKey::default()
         };
-        Self { system: system.map_err(LiveReadError::of), key, era: None }
+        Self { system: system.map_err(LiveReadError::of), key, era: None, client: None }
     }
 
     /// Moves the cursor behind the rows of an answer.
@@ -111,59 +145,57 @@ impl RawLiveRead {
             (self.key.after, self.era) = (answer.last.clone(), Some(answer.era));
         }
     }
-
-    /// `since` is the time after which an ask must have begun. The default is now.
-    fn join(&self, since: Option<u64>) -> Result<QuestionShare, LiveReadError> {
-        let (system, unreachable) = (self.system.clone()?, LiveReadError::of(Cause::Unreachable));
-        let pools = Pools::of(&system).ok_or(unreachable)?;
-        let all = pools.feature::<LiveQuestions>().ok_or(unreachable)?;
-        let (share, is_new) = all.join(&self.key, since.unwrap_or_else(|| all.tick()))?;
-        if is_new {
-            system
-                .core
-                .run(number_of(&self.key.entity) as usize, keep_current(pools, all, share.question.clone()));
-        }
-        Ok(share)
-    }
 }
 
 impl LiveReader {
-    async fn next(&mut self) -> LiveResult {
-        let (last, mut since) = self.last.take().unzip();
+    async fn next(&mut self) -> Result<LiveUpdate, LiveReadError> {
+        let last = self.last.clone();
         let era = self.read.era;
         let is_restored = |answer: &LiveAnswer| era.is_some_and(|era| era != answer.era);
         let is_new = |answer: &Arc<LiveAnswer>| {
             is_restored(answer) || last.as_ref().is_none_or(|last| answer.is_news_after(last))
         };
-        let mut retries = if last.is_some() { UNSUPPORTED_RETRIES.0 } else { 0 };
-        loop {
-            let share = match self.share.take() {
-                Some(share) => share,
-                None => self.join(since).await?,
-            };
-            let (answer, ended) = match share.wait(is_new).await {
-                Err(LiveReadError::Unsupported) if retries > 0 => {
-                    (retries, since) = (retries - 1, None);
-                    sleep(UNSUPPORTED_RETRIES.1).await;
-                    continue;
-                }
-                result => result?,
-            };
-            if is_restored(&answer) {
-                return Err(LiveReadError::Restored);
+        let share = match self.share.take() {
+            Some(share) => share,
+            None => self.join().await?,
+        };
+        match share.wait(is_new, self.freshness).await {
+            Ok(QuestionNews::Answer(answer, _)) if is_restored(&answer) => Err(LiveReadError::Restored),
+            Ok(QuestionNews::Answer(answer, ended)) => {
+                self.read.advance(&answer);
+                self.share = answer.last.is_none().then_some(share);
+                (self.last, self.since) = (Some(answer.clone()), Some(ended));
+                (self.freshness, self.retries) = (ReadFreshness::Current, UNSUPPORTED_RETRIES.0);
+                Ok(LiveUpdate::Answer(answer))
             }
-            self.read.advance(&answer);
-            self.share = answer.last.is_none().then_some(share);
-            self.last = Some((answer.clone(), ended));
-            return Ok(answer);
+            Ok(QuestionNews::Freshness(freshness)) => {
+                (self.share, self.freshness) = (Some(share), freshness);
+                Ok(freshness.update())
+            }
+            Err(LiveReadError::Unsupported) if self.retries > 0 => {
+                (self.retries, self.since, self.freshness) = (self.retries - 1, None, ReadFreshness::Stale);
+                sleep(UNSUPPORTED_RETRIES.1).await;
+                Ok(LiveUpdate::Stale)
+            }
+            Err(error) => Err(error),
         }
     }
 
-    async fn join(&mut self, since: Option<u64>) -> Result<QuestionShare, LiveReadError> {
+    async fn join(&mut self) -> Result<QuestionShare, LiveReadError> {
         if let Some(pause) = self.joined.and_then(|joined| ASK_INTERVAL.checked_sub(joined.elapsed())) {
             sleep(pause).await;
         }
         self.joined = Some(Instant::now());
-        self.read.join(since)
+        let RawLiveRead { system, key, client, .. } = &self.read;
+        let (system, unreachable) = (system.clone()?, LiveReadError::of(Cause::Unreachable));
+        let pools = Pools::of(&system).ok_or(unreachable)?;
+        let all = pools.feature::<LiveQuestions>().ok_or(unreachable)?;
+        let charge = self.charge.get_or_insert_with(|| all.shares.charge(client.clone())).clone();
+        let (share, is_new) = all.join(key, self.since.unwrap_or_else(|| all.tick()), charge)?;
+        if is_new {
+            let task = keep_current(pools, all, share.question.clone());
+            system.core.run(number_of(&key.entity) as usize, task);
+        }
+        Ok(share)
     }
 }

@@ -12,8 +12,8 @@ use crate::error::Cause;
 use crate::services::entities::collections::page::RowCursor;
 use crate::services::entities::live::answer::LiveAnswer;
 use crate::services::entities::live::error::LiveReadError;
-use crate::services::entities::live::questions::LiveResult;
 use crate::services::entities::live::raw_read::RawLiveRead;
+use crate::services::entities::live::update::LiveUpdate;
 use crate::wire::{Decoder, Form, Wire, encode};
 
 /// The answer of an entity's method, now and whenever it differs. [`Invocation::live`] and [`Invocation::follow`] give it.
@@ -23,7 +23,8 @@ use crate::wire::{Decoder, Form, Wire, encode};
 #[must_use = "it reads nothing until you call `next`"]
 pub struct LiveRead<T> {
     read: RawLiveRead,
-    answers: Option<BoxStream<'static, LiveResult>>,
+    answers: Option<BoxStream<'static, Result<LiveUpdate, LiveReadError>>>,
+    is_live: bool,
     value: PhantomData<fn() -> T>,
 }
 
@@ -35,7 +36,7 @@ impl<I: Accepts<M>, M: RemoteMessage> Invocation<I, M> {
         let entity = encoded.and(self.to.entity_target().ok_or(Cause::Unsupported));
         let mut read = RawLiveRead::new(entity, M::ID, body.freeze());
         read.key.is_fallible = <M::Result as Wire>::IS_STD_RESULT;
-        LiveRead { read, answers: None, value: PhantomData }
+        LiveRead { read, answers: None, is_live: false, value: PhantomData }
     }
 
     /// Watches a method that reads one ascending [page](crate::services::entities::RowRange::page) of a collection whose keys only grow.
@@ -53,6 +54,14 @@ impl<T: RemoteValue> LiveRead<T> {
         StreamExt::next(self).await
     }
 
+    /// Whether the last answer is current, as far as [`next`](Self::next) has seen. Await that with a timeout, and then call this.
+    ///
+    /// It is false before the first answer, after the end, and once the entity has not answered for five seconds.
+    #[must_use]
+    pub const fn is_live(&self) -> bool {
+        self.is_live
+    }
+
     /// The place after the last row that a follower has received.
     #[must_use]
     pub fn cursor(&self) -> RowCursor {
@@ -61,14 +70,14 @@ impl<T: RemoteValue> LiveRead<T> {
 
     /// Lets a follower begin after the [`cursor`](Self::cursor) of an earlier one, from any node.
     pub fn after(self, cursor: RowCursor) -> Self {
-        Self { read: self.read.after(cursor), answers: None, value: PhantomData }
+        Self { read: self.read.after(cursor), answers: None, is_live: false, value: PhantomData }
     }
 
     fn decoded(&mut self, answer: &LiveAnswer) -> Result<T, LiveReadError> {
         let core = self.read.system.clone()?.core.clone();
         let limit = core.settings.limits.message_bytes_max;
         let Ok(value) = Decoder::new(core).decode(&answer.encoded, limit) else {
-            self.answers = Some(empty().boxed());
+            (self.answers, self.is_live) = (Some(empty().boxed()), false);
             return Err(LiveReadError::of(Cause::Decode));
         };
         self.read.advance(answer);
@@ -81,14 +90,22 @@ impl<T: RemoteValue> Stream for LiveRead<T> {
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();
-        let answers = this.answers.get_or_insert_with(|| this.read.clone().into_stream());
-        let result = ready!(answers.poll_next_unpin(context));
-        Poll::Ready(result.map(|result| this.decoded(&*result?)))
+        let answers = this.answers.get_or_insert_with(|| this.read.clone().into_updates());
+        loop {
+            let update = ready!(answers.poll_next_unpin(context));
+            this.is_live = matches!(update, Some(Ok(LiveUpdate::Answer(_) | LiveUpdate::Current)));
+            match update.transpose()? {
+                Some(LiveUpdate::Answer(answer)) => return Poll::Ready(Some(this.decoded(&answer))),
+                Some(LiveUpdate::Stale | LiveUpdate::Unreachable | LiveUpdate::Current) => {}
+                None => return Poll::Ready(None),
+            }
+        }
     }
 }
 
 impl<T> From<LiveRead<T>> for RawLiveRead {
-    fn from(typed: LiveRead<T>) -> Self {
+    fn from(mut typed: LiveRead<T>) -> Self {
+        typed.read.key.is_shown = true;
         typed.read
     }
 }

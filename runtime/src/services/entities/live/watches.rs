@@ -95,11 +95,21 @@ impl ThreadWatches {
 
 impl ShardWatches {
     /// Sets a watch, and gives the id of its queue, which is `new_id` for a new one. `None` at a limit.
-    pub(crate) fn add(&self, watch: WatchId, entity: &str, new_id: u64) -> Option<u64> {
+    ///
+    /// `node_bytes_max` limits the watches of all threads. Heavy clients get only the first half of each limit.
+    pub(crate) fn add(
+        &self,
+        watch: WatchId,
+        entity: &str,
+        new_id: u64,
+        node_bytes_max: usize,
+    ) -> Option<u64> {
         let (table, entity) = (&mut *self.thread.0.borrow_mut(), EntityName::from(entity));
         table.remove(watch);
         let has_queue = table.queues.len() < QUEUES_MAX || table.queues.get(&watch.process).is_some();
-        if !has_queue || table.bytes > BYTES_MAX {
+        let (weight, node_bytes) =
+            (1 + usize::from(watch.is_heavy()), table.count.get() as usize * WATCH_BYTES);
+        if !has_queue || weight * table.bytes > BYTES_MAX || weight * node_bytes > node_bytes_max {
             return None;
         }
         table.bytes += WATCH_BYTES + entity.len();

@@ -1,8 +1,28 @@
 //! The messages by which the API gateway learns how it may call a kind, and its schemas. Clients cannot send them.
 
 use actix::Message;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
+
+use crate::actor::number_of;
+use crate::wire::JsonForm;
+
+/// The number of a [`RuledCall`](crate::actor::RuledCall) to an entity.
+pub(crate) const RULED: u32 = number_of("synod.entities.Ruled");
+
+/// Asks any replica to prepare stored values for JSON. `None` if it lacks their type, or cannot read one.
+#[derive(Clone, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<Vec<Bytes>>")]
+#[wire(id = "synod.entities.Json")]
+pub(crate) struct AskJson {
+    pub(crate) kind: String,
+    /// The id of the workflow whose results they are, or else the name of the index whose keys they are.
+    pub(crate) source: String,
+    #[wire(opaque)]
+    pub(crate) form: JsonForm,
+    pub(crate) values: Vec<Bytes>,
+}
 
 /// Any replica answers it.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]

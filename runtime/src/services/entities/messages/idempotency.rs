@@ -5,6 +5,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
+use crate::services::entities::caller_shares::CallerShare;
+
 /// Wraps a message to an entity. Release dea9174 refuses it, so no host ignores a key.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "KeyedReply")]
@@ -13,6 +15,9 @@ pub(crate) struct KeyedMessage {
     pub(crate) key: String,
     pub(crate) message: u32,
     pub(crate) body: Bytes,
+    /// Only the API gateway sets it. Requests travel with the names of their fields, so earlier releases ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) share: Option<CallerShare>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]
@@ -22,6 +27,8 @@ pub(crate) enum KeyedReply {
     NotKept,
     /// The key belongs to another message.
     Conflict,
+    /// Only to a message with a share.
+    OverShare,
 }
 
 /// The value of a key's record. It is positional, so add fields only at the end.
@@ -30,7 +37,7 @@ pub(crate) struct KeptAnswer {
     pub(crate) message: u32,
     pub(crate) fingerprint: u64,
     pub(crate) answer: Option<Bytes>,
-    /// The message, if it is short. It is stored as the record's event, which release 0.2.0 ignores.
+    /// The message if it is short, or the messages of a transaction. It is stored as the record's event, which release 0.2.0 ignores.
     #[serde(skip)]
     pub(crate) request: Bytes,
 }

@@ -11,7 +11,7 @@ use crate::services::entities::messages::delivery::{
 };
 use crate::services::entities::messages::erasure::{AskErasureStamp, AskErasures, PurgeDisk};
 use crate::services::entities::messages::feeds::AskFeed;
-use crate::services::entities::messages::gateway::{AskGatewayAccess, AskSchemas};
+use crate::services::entities::messages::gateway::{AskGatewayAccess, AskJson, AskSchemas};
 use crate::services::entities::messages::indexes::{AskIndex, AskIndexForClient};
 use crate::services::entities::messages::live::PollWatches;
 use crate::services::entities::messages::placement::{
@@ -49,7 +49,7 @@ interface!(
         Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica, AskGatewayAccess,
         AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient, AskFeed, AskIntents,
         AskIndex, AskIndexForClient, PollWatches,
-        AskWorkflows, AskWorkflow, BundleRequest, AskErasures, AskHistory, VerifySnapshot
+        AskWorkflows, AskWorkflow, BundleRequest, AskErasures, AskHistory, VerifySnapshot, AskJson
     }
 );
 

@@ -9,6 +9,7 @@ use synod_macros::Wire;
 
 use crate::actor::number_of;
 use crate::services::entities::turn_rows::PagesRead;
+use crate::wire::JsonForm;
 
 /// The number of a [`LiveAsk`]. Release 8216cee refuses it, and runs no method.
 pub(crate) const LIVE_ASK: u32 = number_of("synod.entities.Live");
@@ -26,6 +27,12 @@ pub(crate) struct LiveAsk {
     pub(crate) follows: bool,
     /// The key of the last row that a follower has.
     pub(crate) after: Option<Bytes>,
+    /// The form of message and answer, for a route. With one the ask has named fields, so that release 20efa77 ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) json: Option<JsonForm>,
+    /// Whether a typed read goes to a page. A strict kind then answers in the strict form. The ask has named fields too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_shown: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -34,6 +41,15 @@ pub(crate) struct WatchId {
     pub(crate) process: u64,
     /// That process never uses it again.
     pub(crate) question: u64,
+}
+
+impl WatchId {
+    /// Set in `question` if each of its readers belongs to a client with many or large reads. Earlier releases take it as part of the number.
+    pub(crate) const HEAVY: u64 = 1 << 63;
+
+    pub(crate) const fn is_heavy(self) -> bool {
+        self.question & Self::HEAVY != 0
+    }
 }
 
 #[derive(Serialize, Deserialize)]

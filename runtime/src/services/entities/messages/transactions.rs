@@ -1,4 +1,7 @@
 //! The messages of transactions. Outboxes, receipts and histories store them by position, so add variants and fields only at the end.
+//!
+//! A chain or an intent with an idempotency key is stored with the names of its fields, so that release 0.2.1 ignores those that it lacks.
+//! So rename no field of them or of their parts.
 
 use actix::Message;
 use bytes::Bytes;
@@ -8,7 +11,8 @@ use synod_protocols::shard::transaction::{ChainRank, OutboxTraffic};
 
 use crate::actor::number_of;
 use crate::error::Cause;
-use crate::wire::WireId;
+use crate::services::entities::strict::is_error;
+use crate::wire::{Encodable, WireId, encode_named};
 
 /// A [`TransactionRequest`] from a caller.
 pub(crate) const TRANSACT: u32 = number_of("synod.transactions.Request");
@@ -70,6 +74,28 @@ pub(crate) struct TransactionChain {
     /// Milliseconds since 1970.
     pub(crate) deadline_ms: u64,
     pub(crate) is_foreign: bool,
+    /// With a key, unless a host of release 0.2.1 has passed the chain on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) search: Option<KeySearch>,
+}
+
+/// Lets each link look for an earlier attempt, whose first message may have been another.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct KeySearch {
+    pub(crate) key: String,
+    /// The calls of all links so far.
+    pub(crate) passed: Vec<TransactionCall>,
+}
+
+/// What a key keeps of one message of its transaction.
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) struct KeptCall {
+    /// The hash of the entity's name.
+    pub(crate) entity: u64,
+    pub(crate) message: u32,
+    pub(crate) fingerprint: u64,
+    /// The body, if it is short.
+    pub(crate) request: Bytes,
 }
 
 /// An idempotency key.
@@ -79,6 +105,9 @@ pub(crate) struct TransactionKey {
     pub(crate) record: String,
     pub(crate) fingerprint: u64,
     pub(crate) is_foreign: bool,
+    /// In an intent: the encoded [`KeptCall`] of each position.
+    #[serde(default, skip_serializing_if = "Bytes::is_empty")]
+    pub(crate) calls: Bytes,
 }
 
 /// Ends an intent. The answer says whether there was one.
@@ -105,6 +134,8 @@ pub(crate) enum TransactionReply {
     Unavailable,
     /// An operator has committed it, so it has no answers.
     Resolved,
+    /// An encoded reply, if the calls at these positions repeat the kept ones. The key's host lacks their types. It needs format level 3.
+    IfRepeated(Bytes, Vec<(u8, KeptCall)>),
 }
 
 /// Asks the host of a shard for its intents: all, or those of one transaction. `None` if the node is not the host.
@@ -118,6 +149,9 @@ pub(crate) struct ShardIntents {
     pub(crate) open: Vec<OpenTransaction>,
     /// Whether the outbox has a message of the one transaction.
     pub(crate) is_sending: bool,
+    /// Whether a handler has refused the one transaction.
+    #[serde(default)]
+    pub(crate) is_refused: bool,
 }
 
 /// The part of an undecided transaction in one shard.
@@ -159,7 +193,7 @@ impl TransactionCall {
         if answers.iter().map(|(_, it)| it.len()).sum::<usize>() + answer.len() > bytes_max {
             return Err(self.failure(Cause::TooLarge));
         }
-        if self.is_fallible && answer.starts_with(b"\x81\xa3Err") {
+        if self.is_fallible && is_error(&answer) {
             return Err(TransactionReply::Refused(self.position, answer));
         }
         answers.push((self.position, answer));
@@ -172,6 +206,11 @@ impl TransactionReply {
         answers.sort_by_key(|(position, _)| *position);
         Self::Done(answers.into_iter().map(|(_, answer)| answer).collect())
     }
+}
+
+/// Encodes a chain or an intent that has a key.
+pub(crate) fn encode_keyed(value: &dyn Encodable) -> Bytes {
+    encode_named(value, None).expect("a derived Serialize of plain data does not refuse")
 }
 
 pub(crate) const fn traffic_of(message: u32) -> OutboxTraffic {

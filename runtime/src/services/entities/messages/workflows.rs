@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
 use crate::actor::number_of;
+use crate::services::entities::caller_shares::CallerShare;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::workflow_steps::error::WorkflowError;
 use crate::services::entities::workflow_steps::history::{ParentStep, WorkflowEnd};
@@ -18,6 +19,9 @@ use crate::wire::{WireId, encode_body};
 pub(crate) struct WorkflowRequest {
     pub(crate) id: String,
     pub(crate) operation: WorkflowOperation,
+    /// Only the API gateway sets it. Requests travel with the names of their fields, so earlier releases ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) share: Option<CallerShare>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]
@@ -60,6 +64,7 @@ pub(crate) enum WorkflowOperation {
         until_ms: u64,
         reason: String,
     },
+    ForceResume,
 }
 
 impl WorkflowOperation {
@@ -68,6 +73,7 @@ impl WorkflowOperation {
         match self {
             Self::Start { .. } | Self::Signal { .. } | Self::Cancel => true,
             Self::Resume
+            | Self::ForceResume
             | Self::Kill
             | Self::Timer { .. }
             | Self::Reply { .. }
@@ -88,6 +94,8 @@ pub(crate) enum WorkflowReply {
     TooLate,
     TooManySignals,
     SignalPending,
+    NeedsForce,
+    OverShare,
 }
 
 impl WorkflowReply {
@@ -97,6 +105,8 @@ impl WorkflowReply {
             Self::NotFound => Err(WorkflowError::NotFound),
             Self::Conflict => Err(WorkflowError::Conflict),
             Self::SignalPending => Err(WorkflowError::SignalPending),
+            Self::NeedsForce => Err(WorkflowError::NeedsForce),
+            Self::OverShare => Err(WorkflowError::OverShare),
             Self::TooLate => Err(WorkflowError::TooLate),
             Self::TooManySignals => Err(WorkflowError::TooManySignals),
         }
@@ -147,6 +157,6 @@ pub(crate) enum AwaitReply {
 
 /// A request as an outbox stores it.
 pub(crate) fn request_to(entity: &str, id: &str, operation: WorkflowOperation) -> OutboxMessage {
-    let body = encode_body(&WorkflowRequest { id: id.to_owned(), operation });
+    let body = encode_body(&WorkflowRequest { id: id.to_owned(), operation, share: None });
     OutboxMessage { to: entity.to_owned(), message: number_of(WorkflowRequest::ID), body }
 }

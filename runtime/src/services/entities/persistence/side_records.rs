@@ -33,10 +33,13 @@ pub(crate) enum SideRecord {
     Paused,
     /// The answer to a message with an idempotency key.
     Answer,
+    /// How many workflows of an id have had keys for calls or children. It never expires, and needs format level 3.
+    Uses,
 }
 
 impl SideRecord {
-    pub(crate) const ALL: [Self; 5] = [Self::Open, Self::Ended, Self::Runnable, Self::Paused, Self::Answer];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Open, Self::Ended, Self::Runnable, Self::Paused, Self::Answer, Self::Uses];
 
     /// How the names of these records begin.
     pub(crate) const fn prefix(self) -> &'static str {
@@ -46,6 +49,7 @@ impl SideRecord {
             Self::Runnable => "#:r/",
             Self::Paused => "#:p/",
             Self::Answer => "#:k/",
+            Self::Uses => "#:u/",
         }
     }
 

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::node::Service;
+use crate::services::entities::messages::live::WatchId;
 use crate::services::entities::routing::locator::{KnownOwners, OwningThreads};
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::pool_sender::PoolSender;
@@ -15,7 +16,7 @@ pub struct Entities {
     /// For transactions across shards. Their answers take several commits, and must not delay other messages.
     chains: OnceLock<PoolSender>,
     /// For live reads, so that they wait for no write to another entity, and need no receipts.
-    live: OnceLock<PoolSender>,
+    live: [OnceLock<PoolSender>; 2],
     placements: Arc<PlacementStore>,
     owners: KnownOwners,
     threads: OwningThreads,
@@ -30,13 +31,20 @@ impl Entities {
         self.placements.pool.as_str()
     }
 
+    /// The name of a shard's Raft group.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn group_name(&self, shard: u32) -> String {
+        self.placements.pool.group(shard)
+    }
+
     pub(crate) fn new(system: &ActorSystem, placements: Arc<PlacementStore>) -> Arc<Self> {
         let sender = PoolSender::new(system, &placements, 0);
         Arc::new(Self {
             system: system.clone(),
             sender,
             chains: OnceLock::new(),
-            live: OnceLock::new(),
+            live: Default::default(),
             placements,
             owners: KnownOwners::default(),
             threads: OwningThreads::default(),
@@ -64,9 +72,10 @@ impl Entities {
         self.chains.get_or_init(|| PoolSender::new(&self.system, &self.placements, 1)).enqueue(envelope)
     }
 
-    /// As [`Entities::enqueue`], for a live read.
-    pub(crate) fn enqueue_live(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
-        self.live.get_or_init(|| PoolSender::new(&self.system, &self.placements, 2)).enqueue(envelope)
+    /// The queues for a live read. Heavy clients have their own, so that others do not wait behind them.
+    pub(crate) fn live_sender(&self, watch: WatchId) -> &PoolSender {
+        let lane = usize::from(watch.is_heavy());
+        self.live[lane].get_or_init(|| PoolSender::new(&self.system, &self.placements, 2 + lane as u64))
     }
 
     /// Queues an envelope for a shard of this pool, or gives it back because too many wait.

@@ -13,6 +13,7 @@ pub(crate) mod placement_store;
 pub(crate) mod pool_sender;
 pub(crate) mod pools;
 pub(crate) mod routes;
+mod ruled_calls;
 pub(crate) mod shard_queue;
 pub(crate) mod shard_task;
 pub(crate) mod shared_sender;

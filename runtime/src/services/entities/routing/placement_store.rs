@@ -132,6 +132,11 @@ impl PlacementStore {
         Ok(up.map(node_id).collect())
     }
 
+    /// The members that are fenced or cannot store.
+    pub(crate) fn unfit(&self) -> BTreeSet<NodeId> {
+        self.cluster.as_ref().map(|cluster| cluster.local.fencing.unfit()).unwrap_or_default()
+    }
+
     /// Reads the row; gives its index.
     async fn fetch(&self) -> Result<Option<LogIndex>, PlacementError> {
         let (cluster, key, known) = (self.cluster()?, self.pool.placement_key(), self.known().0);

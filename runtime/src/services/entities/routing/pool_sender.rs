@@ -30,6 +30,16 @@ impl PoolSender {
         Self { sender: SharedSender::new(system), shards: (0..placements.shards).map(queue).collect() }
     }
 
+    /// Whether this entity's shard has had no owner for a second. A redirect takes less.
+    pub(crate) fn is_ownerless(&self, entity: &str) -> bool {
+        let shard = shard_of(entity.as_bytes(), self.shards.len() as u32);
+        self.shards[shard as usize]
+            .queue
+            .ownerless_since
+            .lock()
+            .is_some_and(|since| since.elapsed().as_secs() > 0)
+    }
+
     /// Queues an envelope, or gives it back because too many wait.
     pub(crate) fn enqueue(&self, mut envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
         let now = Instant::now();

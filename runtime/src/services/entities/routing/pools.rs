@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::{AbortHandle, BoxFuture, abortable, ready};
 use futures_util::stream::FuturesUnordered;
@@ -14,7 +15,7 @@ use synod_protocols::LogIndex;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use crate::actor::{ActorSystem, EntityEnvelope, EntityRouter};
+use crate::actor::{ActorSystem, CallRules, EntityEnvelope, EntityRouter};
 use crate::error::AskError;
 use crate::join::join_all;
 use crate::node::{Node, Service};
@@ -26,6 +27,7 @@ use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::placement_follower::follow;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::routes::KindRoutes;
+use crate::services::entities::routing::ruled_calls;
 use crate::services::members::Cluster;
 
 /// How often the directory is read while messages wait for it, and otherwise.
@@ -166,6 +168,10 @@ impl Pools {
         Some(self.routes.read().listed.as_ref()?.contains_key(kind))
     }
 
+    pub(crate) fn hosts(&self, kind: &str) -> bool {
+        self.routes.read().hosted.keys().any(|it| it == kind)
+    }
+
     pub(crate) fn is_declared(&self, pool: &PoolName) -> bool {
         self.routes.read().declared.contains(pool)
     }
@@ -299,6 +305,15 @@ impl Pools {
 }
 
 impl EntityRouter for Pools {
+    fn ask_by(
+        self: Arc<Self>,
+        rules: CallRules,
+        call: &EntityEnvelope,
+    ) -> Option<BoxFuture<'static, Result<Bytes, AskError>>> {
+        let call = call.copy();
+        Some(Box::pin(async move { ruled_calls::ask(&*self, rules, call).await }))
+    }
+
     fn accept(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
         if let Some(pool) = self.sole.0.get().filter(|_| self.sole.1.load(Ordering::Acquire)) {
             return pool.enqueue(envelope);

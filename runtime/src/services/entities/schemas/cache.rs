@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use crate::services::entities::kinds::kind_types::KindTypes;
 use crate::services::entities::routing::pools::Pools;
 
-/// As many as the routes of a gateway can name.
-const KINDS_MAX: usize = 400;
+/// As many as the routes of a gateway can name, in both forms.
+const KINDS_MAX: usize = 800;
 
 #[derive(Default)]
 pub(crate) struct SchemaCache {

@@ -22,13 +22,15 @@ use crate::services::entities::keys::decoding::decode_key;
 use crate::services::entities::kinds::index_definition::EntityIndex;
 use crate::services::entities::kinds::registry::{EntityWork, IncomingMessage, Kinds, Reaches};
 use crate::services::entities::name::{EntityName, checked_name, kind_of};
-use crate::services::entities::persistence::annotations::{count_in, counter_of, set_count};
+use crate::services::entities::persistence::annotations::set_count;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, ShardCommand};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::rows::layer::RowLayer;
+use crate::services::entities::shard_turn::UndoneTurn;
 use crate::services::entities::state_version::untagged;
 use crate::services::entities::testing::sent_message::SentMessage;
+use crate::services::entities::testing::stored_state::{StoredStateError, load};
 use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::turn_rows::TurnRows;
 use crate::services::entities::typed::{EntityKind, HostedEntity};
@@ -52,7 +54,7 @@ const REMINDERS_AT_ONCE_MAX: u32 = 10_000;
 ///     total: u64,
 /// }
 ///
-/// #[entity("counter")]
+/// #[entity("counter", strict)]
 /// impl Counter {
 ///     fn apply(&mut self, added: u64) {
 ///         self.total = self.total.saturating_add(added);
@@ -84,11 +86,6 @@ pub struct TestEntity<E: Entity> {
     pub(super) sent: Vec<SentMessage>,
 }
 
-/// The stored bytes of an entity cannot be read, or its state cannot be stored.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct StoredStateError(String);
-
 impl<E: HostedEntity> TestEntity<E> {
     /// A new entity with this id.
     ///
@@ -97,7 +94,8 @@ impl<E: HostedEntity> TestEntity<E> {
     #[must_use]
     pub fn new(id: &str) -> Self {
         let entity = Self::with_interface::<E::Api>(E::KIND, id);
-        Self { kinds: entity.kinds.with_indexes(E::KIND, E::declared_indexes()), ..entity }
+        let kinds = entity.kinds.with_indexes(E::KIND, E::declared_indexes());
+        Self { kinds: if E::IS_STRICT_KIND { kinds.strict(E::KIND) } else { kinds }, ..entity }
     }
 
     /// The keys by which an index finds the entity, in ascending order.
@@ -154,6 +152,12 @@ impl<E: Entity> TestEntity<E> {
     pub fn with_settings<T: Any + Send + Sync>(mut self, settings: T) -> Self {
         self.kinds = self.kinds.with_settings(Arc::new(settings));
         self
+    }
+
+    /// With the rules of [`Kinds::strict`], for a hand-written interface.
+    #[must_use]
+    pub fn strict(self) -> Self {
+        Self { kinds: self.kinds.strict(kind_of(&self.name)), ..self }
     }
 
     /// Sends a message and gives its answer. Both are encoded and decoded.
@@ -325,11 +329,11 @@ impl<E: Entity> TestEntity<E> {
         let call = IncomingMessage { work, decoder, limit };
         let indexes = self.kinds.indexes(kind_of(&self.name));
         let ran = run_turn(&mut self.resident, call, turn, indexes, usize::MAX);
+        if ran.as_ref().map_or_else(|failed| failed.is_torn, |(_, it)| it.undone == Some(UndoneTurn::Torn)) {
+            let woken = wake(&self.kinds, &self.journal, &self.name);
+            self.resident = woken.unwrap_or_else(|error| panic!("{error}"));
+        }
         let (answer, changed) = ran.map_err(|failed| {
-            if failed.is_torn {
-                let woken = wake(&self.kinds, &self.journal, &self.name);
-                self.resident = woken.unwrap_or_else(|error| panic!("{error}"));
-            }
             let Unhandled::Refused(refusal) = failed.why else { unreachable!("all rows are in memory") };
             AskError::not_executed(refusal.cause())
         })?;
@@ -390,11 +394,7 @@ impl<E: Entity> TestEntity<E> {
 }
 
 fn wake(kinds: &Kinds, journal: &Journal, name: &EntityName) -> Result<Resident, StoredStateError> {
-    let find = |name: &str| journal.records().read(name).expect("nothing is on a disk");
-    let (kind, record) = (kinds.find(kind_of(name)).expect("it is the one kind"), find(name));
-    let entity = kind.wake(record.as_ref());
-    let entity = entity.map_err(|reason| StoredStateError(format!("{name} cannot wake up: {reason}")))?;
-    let saved = find(&counter_of(name)).as_ref().map_or(0, count_in);
+    let (entity, record, saved) = load(kinds, journal, name)?;
     let saving = Saving::new(&*entity, record.as_ref(), saved);
     Ok(Resident::new(name.clone(), entity, saving, Timestamp::ZERO))
 }

@@ -67,6 +67,9 @@ impl<E: HostedEntity> TestEntity<E> {
         let input = encoded(&call.message).unwrap_or_else(|cause| panic!("{} cannot start: {cause}", M::ID));
         let mut history = WorkflowHistory { workflow: M::ID.to_owned(), input, ..WorkflowHistory::default() };
         (history.run.is_observed, history.run.has_verified_caller) = (true, true);
+        if E::IS_STRICT_KIND {
+            history.make_strict();
+        }
         let name = WorkflowName::new(&self.name, "test");
         self.with_history(name, history)
     }
@@ -86,7 +89,7 @@ impl<E: HostedEntity> TestEntity<E> {
             (kind_of(&self.name), M::ID),
             "the export is of another workflow"
         );
-        // A resume would go on anyway, but the test asks whether the program fits.
+        // A forced resume would go on anyway, but the test asks whether the program fits.
         history.run.resumed_from = None;
         if history.paused.take().is_some() && !history.run.is_observed {
             history.skippable = 0;
@@ -211,9 +214,17 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
     /// Resumes it after a pause.
     ///
     /// # Errors
-    /// It has ended.
+    /// It has ended, or the program still contradicts its history.
     pub fn resume(&mut self) -> Result<(), WorkflowError> {
         self.request(WorkflowOperation::Resume)
+    }
+
+    /// Resumes it although the program contradicts its history.
+    ///
+    /// # Errors
+    /// It has ended.
+    pub fn force_resume(&mut self) -> Result<(), WorkflowError> {
+        self.request(WorkflowOperation::ForceResume)
     }
 
     /// Lets time pass. Sleeps, deadlines, retries and the entity's reminders come when they are due.
@@ -282,6 +293,7 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
             node: Arc::new(()),
             resources: &KindResources::new(0, Counter::default()),
             is_upgrade_finished: true,
+            counts_uses: false,
             ready: Arc::default(),
             now_ms: millis(self.entity.now().duration_since(UNIX_EPOCH).unwrap_or_default()),
             value_bytes_max: VALUE_BYTES_MAX,

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::actor::{ActorSystem, Core, EntityEnvelope};
+use crate::actor::{ActorSystem, CallRules, Core, EntityEnvelope};
 use crate::error::{AskError, Cause};
 use crate::node::Node;
 use crate::scope::AnyNode;
@@ -22,6 +22,7 @@ use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::pools::Pools;
 use crate::services::entities::transactions::error::TransactionError;
+use crate::services::entities::transactions::retries::verified;
 use crate::services::entities::transactions::typed::{Transactable, TransactionAnswers, TransactionCalls};
 use crate::telemetry::TraceContext;
 use crate::wire::decode;
@@ -84,7 +85,9 @@ impl<T: Transactable> Transaction<T> {
         self
     }
 
-    /// Runs once for this key, and gives each repetition the first answers or refusal. The entity of the first message keeps the key.
+    /// Runs once for this key, and gives each repetition the first answers or refusal.
+    ///
+    /// The entity of the first message keeps the key. A repetition may order its entities otherwise, and gets the answers in its own order.
     pub fn idempotent(mut self, key: &str) -> Self {
         self.options.key = Some(key.to_owned());
         self
@@ -109,7 +112,7 @@ impl<T: Transactable + Send + 'static> IntoFuture for Transaction<T> {
 impl TransactionOptions {
     fn run(
         self,
-        list: TransactionCalls,
+        mut list: TransactionCalls,
     ) -> BoxFuture<'static, Result<(Vec<Bytes>, AnyNode), TransactionError>> {
         Box::pin(async move {
             if self.key.as_ref().is_some_and(|key| !is_label(key)) {
@@ -123,14 +126,25 @@ impl TransactionOptions {
             let limit = self.deadline.unwrap_or(core.settings.limits.ask_timeout);
             let system = ActorSystem::around(core);
             let is_keyed = self.key.is_some();
+            let sent = std::mem::take(&mut list.sent);
             let reply = send(&system, list, self.key, limit.min(Duration::from_millis(LIMIT_MAX_MS))).await;
-            match reply.and_then(TransactionReply::into_answers) {
+            let answers = reply.and_then(|reply| verified(reply, &sent).into_answers());
+            system.core.outcomes.transactions.count_call(match &answers {
+                Err(
+                    TransactionError::Failed { cause, .. } | TransactionError::Ask(AskError { cause, .. }),
+                ) => Some(*cause),
+                Ok(_) | Err(_) => None,
+            });
+            match answers {
                 Ok(answers) => Ok((answers, system.core as AnyNode)),
-                // The key was not read. The lock in the way may be that of an earlier attempt, which goes on to commit.
+                // The key may not have been read. An earlier attempt may have committed, or hold the lock in the way.
                 Err(
                     TransactionError::Failed { cause, .. } | TransactionError::Ask(AskError { cause, .. }),
                 ) if is_keyed
-                    && matches!(cause, Cause::Timeout | Cause::MailboxFull | Cause::Unreachable) =>
+                    && matches!(
+                        cause,
+                        Cause::Timeout | Cause::MailboxFull | Cause::Unreachable | Cause::Unsupported
+                    ) =>
                 {
                     Err(AskError::unknown(cause).into())
                 }
@@ -146,6 +160,7 @@ async fn send(
     key: Option<String>,
     limit: Duration,
 ) -> Result<TransactionReply, TransactionError> {
+    CallRules::check_write()?;
     let (until, is_foreign) = (Instant::now() + limit, list.is_foreign);
     let pools = timeout_at(until, pools_of(system, &list.calls)).await;
     let pools = pools.map_err(|_late| AskError::not_executed(Cause::Timeout))??;

@@ -7,9 +7,9 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use synod_protocols::Outcome;
 
 use crate::error::{AskError, Cause};
-use crate::services::entities::json::json_of;
 use crate::services::entities::messages::transactions::TransactionReply;
 use crate::services::entities::persistence::side_records::LABEL_RULE;
+use crate::wire::json::untyped::json_of;
 use crate::wire::{decode, encode_body};
 
 /// Why a transaction has no answers. No entity has changed, unless [`TransactionError::outcome`] is unknown.
@@ -39,7 +39,7 @@ pub enum TransactionError {
     /// The idempotency key breaks its rule. Nothing was sent.
     #[error("an idempotency key has {LABEL_RULE}")]
     Key,
-    /// The entity of the first message has the idempotency key from another request.
+    /// One of its entities has the idempotency key from another request.
     #[error("the idempotency key belongs to another request: choose a new key")]
     Conflict,
     /// An operator has committed the transaction after the loss of a shard.
@@ -102,7 +102,7 @@ impl TransactionReply {
             Self::Failed(position, code) => {
                 TransactionError::Failed { position: position.into(), cause: Cause::from_code(code) }
             }
-            Self::Conflict => TransactionError::Conflict,
+            Self::Conflict | Self::IfRepeated(..) => TransactionError::Conflict,
             Self::Unavailable => TransactionError::Unavailable,
             Self::Resolved => TransactionError::Resolved,
         })

@@ -10,9 +10,9 @@ use synod_protocols::shard::transaction::{LOCK_WAIT, LinkStep, LinkVote};
 use crate::error::Cause;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::messages::transactions::{
-    ANSWERS_BYTES_MAX, DECIDE, IntentDecision, LIMIT_MAX_MS, MESSAGES_MAX, PREPARE, PREPARE_LAST,
+    ANSWERS_BYTES_MAX, DECIDE, IntentDecision, KeySearch, LIMIT_MAX_MS, MESSAGES_MAX, PREPARE, PREPARE_LAST,
     REQUEST_BYTES_MAX, REQUEST_MARK, TRANSACT, TRANSACT_STEP, TransactionChain, TransactionKey,
-    TransactionReply, TransactionRequest,
+    TransactionReply, TransactionRequest, encode_keyed,
 };
 use crate::services::entities::messages::workflows::{StepAsk, WorkflowOperation, request_to};
 use crate::services::entities::persistence::annotations::trace_of_sends;
@@ -161,6 +161,7 @@ impl Transactions {
         if let Some(key) = key {
             chain.key =
                 Some(TransactionKey::new(&key, &chain).filter(|_| is_label(&key)).ok_or(Cause::Decode)?);
+            chain.search = Some(KeySearch { key, passed: Vec::new() });
         }
         self.run_link(context, chain, Some(caller))
     }
@@ -190,7 +191,7 @@ impl Transactions {
         Ok(match link.place().step(vote) {
             LinkStep::Prepare => self.prepare(context, link, caller),
             LinkStep::PassRefusal => {
-                link.chain.calls.retain(|call| call.position == 0);
+                link.chain.calls.retain(|call| link.chain.search.is_some() || call.position == 0);
                 self.prepare(context, link, caller)
             }
             LinkStep::Commit => {
@@ -230,10 +231,11 @@ impl Transactions {
             key,
             later: (next.entity.clone(), later.last().map(|last| last.entity.clone())),
             prepared_ms: now_ms(turn),
+            is_refused: chain.refusal.is_some(),
         };
         let message = if next.ranks_last { PREPARE_LAST } else { PREPARE };
-        let passed =
-            send(entity, OutboxMessage { to: next.entity.clone(), message, body: encode_body(&chain) });
+        let body = if chain.search.is_some() { encode_keyed(&chain) } else { encode_body(&chain) };
+        let passed = send(entity, OutboxMessage { to: next.entity.clone(), message, body });
         let mut changes = vec![stored.store(id), passed];
         let states = turns.iter().flat_map(|it| &it.changed.state);
         let bytes = INTENT_BYTES + changes.iter().chain(states).map(ShardChange::size).sum::<usize>();

@@ -27,6 +27,8 @@ pub(crate) fn list_intents(
         Some(journal.inspect(|journal| ShardIntents {
             open: listed(journal, now_ms, only),
             is_sending: only.is_some_and(|id| sent_by(journal).contains(&id)),
+            is_refused:
+                Intent::all_in(journal).flatten().any(|((id, _), it)| only == Some(id) && it.is_refused),
         }))
     })
 }

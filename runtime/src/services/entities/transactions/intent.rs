@@ -9,7 +9,7 @@ use synod_protocols::shard::MessageId;
 use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
 use crate::services::entities::kinds::registry::Kinds;
-use crate::services::entities::messages::transactions::TransactionKey;
+use crate::services::entities::messages::transactions::{TransactionKey, encode_keyed};
 use crate::services::entities::persistence::annotations::date_in;
 use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange};
 use crate::services::entities::persistence::feed_segments::kind_of_segment;
@@ -23,7 +23,7 @@ use crate::wire::{decode, encode_body};
 /// A transaction, and the number of a link.
 pub(super) type IntentId = (u64, u8);
 
-/// It is stored by position, so add fields only at the end.
+/// It is stored by position, or by names with a key or a refusal. So add fields only at the end, and rename none, also in its parts.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Intent {
     pub(super) entities: Vec<String>,
@@ -36,6 +36,9 @@ pub(super) struct Intent {
     pub(super) later: (String, Option<String>),
     /// Milliseconds since 1970.
     pub(super) prepared_ms: u64,
+    /// Whether the chain goes on only to look for an earlier attempt.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_refused: bool,
 }
 
 /// Where the reply goes.
@@ -86,7 +89,9 @@ impl Intent {
     }
 
     pub(super) fn store(&self, id: IntentId) -> ShardChange {
-        RowUpdate::Put { key: key_of(id), value: encode_body(self) }.into()
+        let value =
+            if self.key.is_some() || self.is_refused { encode_keyed(self) } else { encode_body(self) };
+        RowUpdate::Put { key: key_of(id), value }.into()
     }
 
     pub(super) fn remove(id: IntentId) -> ShardChange {

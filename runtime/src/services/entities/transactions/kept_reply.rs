@@ -3,7 +3,6 @@
 use bytes::Bytes;
 
 use crate::actor::number_of;
-use crate::address::stable_hash;
 use crate::error::Cause;
 use crate::services::entities::entity::millis;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
@@ -11,11 +10,12 @@ use crate::services::entities::messages::idempotency::KeptAnswer;
 use crate::services::entities::messages::transactions::{
     TRANSACT, TransactionChain, TransactionKey, TransactionReply,
 };
-use crate::services::entities::persistence::change::ShardChange;
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::{SideRecord, kept_for};
 use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::transactions::link_turn::{LinkTurn, TentativeTurn};
+use crate::services::entities::transactions::retries::{RetryMatch, all_calls, compare, hash_at, reordered};
 use crate::services::entities::turn_failure::Unhandled;
 use crate::wire::{decode, encode_body};
 
@@ -26,32 +26,20 @@ impl TransactionKey {
     /// It does not depend on the order of the chain, which a later version of the program may change.
     pub(super) fn new(key: &str, chain: &TransactionChain) -> Option<Self> {
         let first = chain.calls.iter().find(|call| call.position == 0)?;
-        let hashes = chain.calls.iter().map(|call| {
-            stable_hash(&encode_body(&(call.position, &call.entity, call.message, fingerprint(&call.body))))
-        });
+        let hashes = chain.calls.iter().map(|call| hash_at(call.position, call, fingerprint(&call.body)));
+        let fingerprint = hashes.fold(0, u64::wrapping_add);
         let record = SideRecord::Answer.name(&first.entity, key);
-        Some(Self { record, fingerprint: hashes.fold(0, u64::wrapping_add), is_foreign: chain.is_foreign })
-    }
-
-    /// The reply to a repetition. `None` if the key is free.
-    pub(super) fn find(
-        &self,
-        turn: &dyn ShardTurn,
-        keys: &IdempotencyKeys,
-    ) -> Result<Option<TransactionReply>, Unhandled> {
-        let Some((_, kept)) = keys.kept_answer(turn, &self.record)? else { return Ok(None) };
-        let is_readable = kept.message == FOR_CLIENT || (kept.message == TRANSACT && !self.is_foreign);
-        if !is_readable || kept.fingerprint != self.fingerprint {
-            return Ok(Some(TransactionReply::Conflict));
-        }
-        Ok(Some(decode(&kept.answer.unwrap_or_default(), usize::MAX).map_err(|_| Cause::Decode)?))
+        Some(Self { record, fingerprint, is_foreign: chain.is_foreign, calls: Bytes::new() })
     }
 
     /// The record and its value. A failure leaves the key free.
     pub(super) fn keep(self, reply: &TransactionReply) -> Option<(String, KeptAnswer)> {
         match reply {
             TransactionReply::Done(_) | TransactionReply::Refused(..) | TransactionReply::Resolved => {}
-            TransactionReply::Failed(..) | TransactionReply::Conflict | TransactionReply::Unavailable => {
+            TransactionReply::Failed(..)
+            | TransactionReply::Conflict
+            | TransactionReply::Unavailable
+            | TransactionReply::IfRepeated(..) => {
                 return None;
             }
         }
@@ -59,9 +47,54 @@ impl TransactionKey {
             (if self.is_foreign { FOR_CLIENT } else { TRANSACT }, Some(encode_body(reply)));
         Some((
             self.record,
-            KeptAnswer { message, fingerprint: self.fingerprint, answer, request: Bytes::new() },
+            KeptAnswer { message, fingerprint: self.fingerprint, answer, request: self.calls },
         ))
     }
+}
+
+/// The reply to a repetition, or a conflict. `None` if these records of a link leave the key free. `own` is the key that the link would keep.
+///
+/// Keys belong to entities. So an unrelated request under the key is a conflict only at the entity of the first message.
+pub(super) fn earlier_reply(
+    turn: &dyn ShardTurn,
+    keys: &IdempotencyKeys,
+    chain: &TransactionChain,
+    own: Option<&TransactionKey>,
+    records: &[String],
+) -> Result<Option<TransactionReply>, Unhandled> {
+    let mut is_conflict = false;
+    for record in records {
+        let Some((_, kept)) = keys.kept_answer(turn, record)? else { continue };
+        let own = own.filter(|key| key.record == *record);
+        is_conflict |= own.is_some();
+        if kept.message != FOR_CLIENT && kept.message != TRANSACT {
+            continue;
+        }
+        let is_readable = kept.message == FOR_CLIENT || !chain.is_foreign;
+        let reply =
+            || decode(kept.answer.as_deref().unwrap_or_default(), usize::MAX).map_err(|_| Cause::Decode);
+        if is_readable && own.is_some_and(|key| key.fingerprint == kept.fingerprint) {
+            return Ok(Some(reply()?));
+        }
+        // A client must not get the kept messages.
+        let may_compare = !chain.is_foreign && turn.shard().system.may_write_level_3();
+        match compare(&all_calls(chain), &kept, turn.shard().kinds) {
+            RetryMatch::Unrelated => {}
+            RetryMatch::Same { order, unverified } if is_readable => {
+                let reply = reordered(reply()?, &order).ok_or(Cause::Decode)?;
+                if unverified.is_empty() {
+                    return Ok(Some(reply));
+                }
+                if !may_compare {
+                    // Its caller reports an unknown outcome. A conflict would advise a new key.
+                    return Ok(Some(TransactionReply::Failed(unverified[0].0, Cause::Unsupported.code())));
+                }
+                return Ok(Some(TransactionReply::IfRepeated(encode_body(&reply), unverified)));
+            }
+            RetryMatch::Same { .. } | RetryMatch::Different => return Ok(Some(TransactionReply::Conflict)),
+        }
+    }
+    Ok(is_conflict.then_some(TransactionReply::Conflict))
 }
 
 /// As [`LinkTurn::stage_turns`], together with the record of a key.
@@ -73,6 +106,12 @@ pub(super) fn stage_with_key(
 ) -> u64 {
     let Some((record, kept)) = kept else { return turn.stage_turns(turns, further) };
     further.extend(kept_for(&record, encode_body(&kept), millis(turn.shard().kinds.keys_kept())));
+    if !kept.request.is_empty() {
+        further.push(ShardChange::Entity {
+            name: record.clone(),
+            deed: EntityAction::Event(kept.request.clone()),
+        });
+    }
     let round = turn.stage_turns(turns, further);
     keys.note_staged(record, round, kept);
     round

@@ -11,10 +11,13 @@ use crate::services::entities::messages::transactions::{
 };
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::size_of_all;
+use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::transactions::checks::check_known;
+use crate::services::entities::transactions::kept_reply::earlier_reply;
 use crate::services::entities::transactions::link_turn::{LinkTurn, TentativeTurn};
+use crate::services::entities::transactions::retries::{all_calls, kept_calls};
 use crate::services::entities::turn_failure::Unhandled;
 
 /// Maximum size of the intents of a shard, beside the last one.
@@ -29,6 +32,8 @@ pub(super) struct ChainLink {
     pub(super) claim: LockClaim<String>,
     /// If this link has to keep the reply under it.
     pub(super) key: Option<TransactionKey>,
+    /// The names of the records that may have the reply to an earlier attempt.
+    records: Vec<String>,
     pub(super) turns: Vec<TentativeTurn>,
 }
 
@@ -55,13 +60,20 @@ impl ChainLink {
         let claim =
             LockClaim { message, entities, rank: calls[0].rank(), takes_locks: !chain.calls.is_empty() };
         calls.sort_unstable_by_key(|call| call.position);
-        let key = chain.key.take_if(|_| calls[0].position == 0);
-        Self { chain, calls, claim, key, turns: Vec::new() }
+        let mut key = chain.key.take_if(|_| calls[0].position == 0);
+        let mut records = Vec::from_iter(key.as_ref().map(|key| key.record.clone()));
+        if let Some(search) = &mut chain.search {
+            search.passed.extend_from_slice(&calls);
+            records = claim.entities.iter().map(|it| SideRecord::Answer.name(it, &search.key)).collect();
+            key.iter_mut().for_each(|key| key.calls = kept_calls(&all_calls(&chain)));
+        }
+        Self { chain, calls, claim, key, records, turns: Vec::new() }
     }
 
     pub(super) fn place(&self) -> LinkPlace {
         match &self.chain.calls[..] {
             [] => LinkPlace::Last,
+            _ if self.chain.search.is_some() => LinkPlace::BeforeKey,
             later if self.chain.key.is_some() && later.iter().any(|it| it.position == 0) => {
                 LinkPlace::BeforeKey
             }
@@ -77,10 +89,8 @@ impl ChainLink {
         intents_bytes: usize,
     ) -> Result<(), LinkObstacle> {
         self.admit(turn, intents_bytes)?;
-        if let Some(key) = &self.key
-            && let Some(reply) =
-                key.find(turn, keys).map_err(|it| obstacle(LinkVote::Stopped, &self.calls[0], it))?
-        {
+        let earlier = earlier_reply(turn, keys, &self.chain, self.key.as_ref(), &self.records);
+        if let Some(reply) = earlier.map_err(|it| obstacle(LinkVote::Stopped, &self.calls[0], it))? {
             self.key = None;
             return Err(LinkObstacle::Vote(LinkVote::Stopped, reply));
         }
@@ -117,8 +127,7 @@ impl ChainLink {
         if claim.takes_locks && intents_bytes > INTENTS_BYTES_MAX {
             return stop(&calls[0], Cause::MailboxFull);
         }
-        let is_ready =
-            !is_blocked && turn.fetch(&claim.entities, self.key.as_ref().map(|key| key.record.as_str()));
+        let is_ready = !is_blocked && turn.fetch(&claim.entities, &self.records);
         if is_ready { Ok(()) } else { Err(LinkObstacle::Wait) }
     }
 

@@ -29,8 +29,8 @@ pub(crate) trait LinkTurn: ShardTurn {
     /// Has the message handled again once its claim is free and its records are read, or returns it to its sender.
     fn wait(&mut self, message: SideMessage<'_>, claim: LockClaim<String>);
 
-    /// Whether these unlocked entities can run now, and the side record can be read. Otherwise it has them read.
-    fn fetch(&mut self, entities: &[String], record: Option<&str>) -> bool;
+    /// Whether these unlocked entities can run now, and the side records can be read. Otherwise it has them read.
+    fn fetch(&mut self, entities: &[String], records: &[String]) -> bool;
 
     /// Runs a handler after the `earlier` turns of its link, and adds its turn if that changes something. After a failure, discard them all.
     fn run_call(

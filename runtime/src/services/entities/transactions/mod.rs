@@ -12,4 +12,5 @@ pub(crate) mod intent;
 mod kept_reply;
 mod link;
 pub(crate) mod link_turn;
+mod retries;
 pub(crate) mod typed;

@@ -15,7 +15,7 @@ use crate::services::entities::name::{id_of, kind_of, name_of};
 use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::typed::EntityKind;
-use crate::wire::{Decoder, Encodable, Form, Wire, encode_body, encode_erased};
+use crate::wire::{Decoder, Encodable, Form, Rewriter, Wire, encode_body, encode_erased};
 
 /// The messages of a transaction: one call of an entity's method, or a tuple, `Vec` or `Option` of such messages.
 #[diagnostic::on_unimplemented(
@@ -40,6 +40,8 @@ pub struct TransactionCalls {
     /// The node of the first reference that has one.
     pub(crate) core: Option<Arc<Core>>,
     pub(crate) is_foreign: bool,
+    /// The body and the type of each call, by position.
+    pub(super) sent: Vec<(Bytes, Rewriter)>,
 }
 
 /// The answers that are not decoded yet.
@@ -73,7 +75,7 @@ impl TransactionCalls {
     fn add(
         &mut self,
         to: Option<&EntityTarget>,
-        value: &dyn Encodable,
+        (value, rewriter): (&dyn Encodable, Rewriter),
         (message, is_fallible, ranks_last): (u32, bool, bool),
     ) -> Result<(), TransactionError> {
         let (position, mut body) = (self.calls.len(), BytesMut::new());
@@ -87,6 +89,7 @@ impl TransactionCalls {
         self.core = self.core.take().or_else(|| to.core().ok().cloned());
         self.is_foreign |= to.is_foreign;
         let (position, body) = (position as u8, body.freeze());
+        self.sent.push((body.clone(), rewriter));
         self.calls.push(TransactionCall { position, entity, message, body, is_fallible, ranks_last });
         Ok(())
     }
@@ -109,7 +112,7 @@ impl<I: Accepts<M> + EntityKind, M: RemoteMessage> Transactable for Invocation<I
 
     fn add_calls(&self, list: &mut TransactionCalls) -> Result<(), TransactionError> {
         let traits = (number_of(M::ID), <M::Result as Wire>::IS_STD_RESULT, I::IS_LAST_IN_TRANSACTIONS);
-        list.add(self.to.entity_target(), &self.message, traits)
+        list.add(self.to.entity_target(), (&self.message, Rewriter::of::<M>()), traits)
     }
 
     fn take_answers(&self, list: &mut TransactionAnswers) -> Option<M::Result> {

@@ -19,7 +19,7 @@ use crate::services::entities::workflow_steps::pending::{
 use crate::services::entities::workflow_steps::step_record::StepResult;
 use crate::services::entities::workflow_steps::wakers::CallWaker;
 use crate::telemetry::TraceContext;
-use crate::wire::decode;
+use crate::wire::{decode, decode_any_json};
 
 /// A step for as long as the function awaits it.
 pub(crate) struct AwaitedStep<'a> {
@@ -68,6 +68,13 @@ impl<'a> AwaitedStep<'a> {
 
     pub(crate) async fn value<T: DeserializeOwned>(self) -> Result<T, StepError> {
         Ok(self.decoded(&self.result().await?, DecodeRefusals::NONE).await)
+    }
+
+    /// The value of a signal, which a client may have sent as JSON.
+    pub(crate) fn signalled<T: DeserializeOwned>(&self, bytes: &[u8]) -> Option<T> {
+        let mut node = Some(self.scope.node.clone());
+        let _bound = DecodeGuard::enter(&mut node, None);
+        DecodeRefusals::CALLERS.during(|| decode_any_json(bytes))
     }
 
     pub(crate) async fn decoded<T: DeserializeOwned>(&self, bytes: &[u8], refusals: DecodeRefusals) -> T {

@@ -1,6 +1,6 @@
 //! [`Workflow`]: the steps that a workflow's function can take.
 
-use std::any::Any;
+use std::any::{Any, type_name};
 use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::panic::AssertUnwindSafe;
@@ -20,6 +20,7 @@ use crate::scope::{AnyNode, DecodeRefusals};
 use crate::services::entities::entity::{Entity, Live, millis, stored};
 use crate::services::entities::name::{checked_name, id_of, kind_of};
 use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::strict::{is_error, is_result};
 use crate::services::entities::workflow_steps::awaited::{AwaitedStep, pause};
 use crate::services::entities::workflow_steps::error::{CallError, StepError};
 use crate::services::entities::workflow_steps::options::RetryPolicy;
@@ -27,7 +28,7 @@ use crate::services::entities::workflow_steps::pending::{
     CancelMode, ChangeFn, SharedScope, StepAction, StepPolicy, StepTimer,
 };
 use crate::telemetry::TraceSpan;
-use crate::wire::{DecodeError, Decoder};
+use crate::wire::{DecodeError, Decoder, decode_any_json};
 
 /// A running workflow of an entity of type `E`. Each step has a name of its own, and its result is stored under that name.
 ///
@@ -43,14 +44,13 @@ use crate::wire::{DecodeError, Decoder};
 ///     is_approved: bool,
 /// }
 ///
-/// #[entity("order")]
+/// #[entity("order", strict)]
 /// impl Order {
 ///     fn apply(&mut self, is_approved: bool) {
 ///         self.is_approved = is_approved;
 ///     }
 ///
 ///     pub async fn review(flow: Workflow<Self>) -> Result<(), StepError> {
-///         let flow = flow.strict();
 ///         let verdict = flow.signal("verdict", Duration::from_secs(86_400)).await?;
 ///         flow.change("record", move |order| order.persist(verdict == Some(true))).await
 ///     }
@@ -70,6 +70,8 @@ pub struct Workflow<E> {
 impl<E: Entity> Workflow<E> {
     /// Changes or reads the entity, exactly once. Events, sends and the result are stored together.
     ///
+    /// In a strict kind, a closure that returns `Err` changes nothing.
+    ///
     /// # Errors
     /// The workflow was cancelled, or the retry policy gave up on a closure that panics. The entity is unchanged.
     pub async fn change<T: Serialize + DeserializeOwned>(
@@ -77,9 +79,12 @@ impl<E: Entity> Workflow<E> {
         name: impl Into<String>,
         change: impl FnOnce(&mut Live<'_, E>) -> T + 'static,
     ) -> Result<T, StepError> {
+        let is_undoable = self.scope.is_strict && is_result(type_name::<T>());
         let change: ChangeFn = Box::new(move |state, turn| {
             let state = state.downcast_mut().expect("a workflow is of its entity's kind");
-            stored(&change(&mut Live { state, turn })).map(|(bytes, _)| bytes)
+            let (result, _) = stored(&change(&mut Live { state, turn }))?;
+            turn.is_refused = is_undoable && is_error(&result);
+            Ok(result)
         });
         self.enter(name.into(), StepAction::Change(Some(change))).value().await
     }
@@ -117,7 +122,7 @@ impl<E: Entity> Workflow<E> {
     ) -> Result<T, StepError> {
         let step = self.enter(name.into(), StepAction::Call);
         while let Some(waker) = poll_fn(|context| step.poll_permit(context)).await {
-            let key = self.scope.name.key(self.scope.run, &step.name);
+            let key = self.scope.name.key(self.scope.generation, self.scope.run, &step.name);
             let running = pin!(AssertUnwindSafe(async { attempt(key).await }).catch_unwind());
             let span = self.scope.span_of(&step.name);
             // It polls the attempt first, so a result beats the timeout.
@@ -168,10 +173,15 @@ impl<E: Entity> Workflow<E> {
         name: impl Into<String>,
         deadline: Duration,
     ) -> Result<Option<T>, StepError> {
-        let check =
-            |bytes: &Bytes| decode_foreign::<T>(Arc::new(()), bytes).map(drop).map_err(|it| it.to_string());
+        let check = |bytes: &Bytes| match decode_any_json::<T>(bytes) {
+            Some(_) => Ok(()),
+            None => decode_foreign::<T>(Arc::new(()), bytes).map(drop).map_err(|it| it.to_string()),
+        };
         let step = self.enter(name.into(), StepAction::Signal(StepTimer::After(millis(deadline)), check));
         let bytes = step.result().await?;
+        if let Some(value) = step.signalled(&bytes) {
+            return Ok(Some(value));
+        }
         Ok(if bytes.is_empty() { None } else { Some(step.decoded(&bytes, DecodeRefusals::CALLERS).await) })
     }
 }
@@ -185,7 +195,7 @@ impl<E> Workflow<E> {
 
     /// The same workflow, all of whose steps fail after a cancel. Compensate with [`Workflow::without_cancel`].
     ///
-    /// Without it, the steps that the function enters after it has learned of the cancel still run.
+    /// The workflows of a strict kind begin so. In others, the steps that the function enters after it has learned of the cancel still run.
     #[must_use]
     pub fn strict(&self) -> Self {
         Self { policy: StepPolicy { cancel: CancelMode::Strict, ..self.policy }, ..self.clone() }
@@ -219,11 +229,8 @@ impl<E> Workflow<E> {
     }
 
     pub(crate) fn new(scope: SharedScope) -> Self {
-        Self {
-            policy: StepPolicy { retry: scope.retry, cancel: CancelMode::Lenient },
-            scope,
-            entity: PhantomData,
-        }
+        let cancel = if scope.is_strict { CancelMode::Strict } else { CancelMode::Lenient };
+        Self { policy: StepPolicy { retry: scope.retry, cancel }, scope, entity: PhantomData }
     }
 
     pub(crate) fn enter(&self, name: String, action: StepAction) -> AwaitedStep<'_> {

@@ -187,6 +187,14 @@ pub enum WorkflowError {
     /// An operator ended the workflow.
     #[error("an operator killed the workflow")]
     Killed,
+    /// The program still contradicts the workflow's history. It stays paused.
+    #[error(
+        "the program still contradicts the workflow's history: deploy one that fits, or resume with --force"
+    )]
+    NeedsForce,
+    /// A caller of the API gateway is above its share of running workflows or kept answers. Nothing was started.
+    #[error("this caller has started too many workflows: try again later")]
+    OverShare,
 }
 
 /// The text, cut to the size of a stored reason.

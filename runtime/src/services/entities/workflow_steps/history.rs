@@ -13,6 +13,7 @@ use crate::scope::DecodeRefusals;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::repetition::equivalence::kept_request;
 use crate::services::entities::workflow_steps::error::StepError;
+use crate::services::entities::workflow_steps::name::IdGeneration;
 use crate::services::entities::workflow_steps::step_record::{
     ReplayRank, StepChange, StepRecord, StepState, StepTrail,
 };
@@ -22,6 +23,8 @@ use crate::wire::{decode, encode_body};
 const DROP_BYTES: usize = 1_024;
 /// The first byte of a state with observations, which is an array of three.
 const OBSERVED_STATE: u8 = 0x93;
+/// The upper half of the nonce of a workflow that began in a strict kind. Earlier releases keep that, and would refuse a further field.
+const STRICT_NONCE: u64 = 0x7374_7263;
 
 /// The state of one workflow. A *position* is the number of an entry, from 1 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,11 +79,14 @@ pub(crate) struct RunRecord {
     pub(crate) counted_signals: Vec<(u64, u64)>,
     /// The signals that were accepted, and can no longer count.
     pub(crate) untaken_signals: Vec<String>,
-    /// The reason for the last pause, until a step begins.
+    /// The reason for the last pause if a forced resume ended it, until a step begins.
     pub(crate) resumed_from: Option<String>,
-    /// Whether the workflow took a caller when it got its input, so that no client has written that. A further field has to store it always.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// Whether the workflow took a caller when it got its input, so that no client has written that.
+    #[serde(default)]
     pub(crate) has_verified_caller: bool,
+    /// `None` if it started before format level 3. A further field has to store it always.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) generation: Option<IdGeneration>,
     /// The date of the entries that are applied next.
     #[serde(skip)]
     pub(crate) now_ms: u64,
@@ -110,7 +116,7 @@ pub(crate) enum HistoryEntry {
     Cancelled,
     Paused(String),
     Resumed,
-    /// A replay did not reach a step that it has to, and an operator accepts that. Without observations, the pause follows.
+    /// A replay did not reach a step that it has to, and an operator accepts that.
     ErrorSkipped,
     /// Entries with their date. It has no position itself.
     Batch(u64, Vec<HistoryEntry>),
@@ -141,6 +147,15 @@ impl WorkflowHistory {
             return encode_body(self);
         }
         encode_body(&(self, &self.run, Vec::from_iter(self.steps.values().map(|step| &step.trail))))
+    }
+
+    /// For a run that begins. Its continuations count on in the lower half of the nonce.
+    pub(crate) const fn make_strict(&mut self) {
+        self.nonce = STRICT_NONCE << 32 | self.nonce >> 33;
+    }
+
+    pub(crate) const fn is_strict(&self) -> bool {
+        self.nonce >> 32 == STRICT_NONCE
     }
 
     pub(crate) const fn input_refusals(&self) -> DecodeRefusals {

@@ -19,7 +19,7 @@ use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::workflow_steps::error::CallError;
 use crate::services::entities::workflow_steps::history::WorkflowHistory;
-use crate::services::entities::workflow_steps::name::WorkflowName;
+use crate::services::entities::workflow_steps::name::{IdGeneration, WorkflowName};
 use crate::services::entities::workflow_steps::options::RetryPolicy;
 use crate::services::entities::workflow_steps::resources::KindResources;
 use crate::services::entities::workflow_steps::step_record::{StepResult, StepState};
@@ -41,6 +41,9 @@ pub(crate) struct TaskScope {
     pub(crate) retry: RetryPolicy,
     /// How often the workflow has continued as new.
     pub(crate) run: u32,
+    pub(crate) generation: Option<IdGeneration>,
+    /// Whether its kind was strict when it started.
+    pub(crate) is_strict: bool,
     pub(crate) resources: Arc<KindResources>,
     pub(crate) wake_flag: Arc<WakeFlag>,
     pub(crate) steps: RefCell<PendingSteps>,

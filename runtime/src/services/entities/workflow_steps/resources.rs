@@ -10,6 +10,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::node::{Problem, ProblemKind, Service};
+use crate::services::entities::caller_shares::RunningShares;
 use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::telemetry::Counter;
 
@@ -27,6 +28,7 @@ pub(crate) struct KindResources {
     pub(crate) calls: Arc<Semaphore>,
     /// A permit for each byte.
     pub(crate) cache: Arc<Semaphore>,
+    pub(crate) running: RunningShares,
     failures: Counter,
     /// The second in which a failure was last logged.
     logged_at: AtomicU64,
@@ -43,7 +45,8 @@ impl Service for FailingSteps {
 impl KindResources {
     pub(crate) fn new(calls_max: usize, failures: Counter) -> Arc<Self> {
         let [calls, cache] = [calls_max, CACHE_BYTES].map(|permits| Arc::new(Semaphore::new(permits)));
-        Arc::new(Self { calls, cache, failures, logged_at: u64::MAX.into(), failing: Mutex::default() })
+        let (running, failing) = Default::default();
+        Arc::new(Self { calls, cache, running, failures, logged_at: u64::MAX.into(), failing })
     }
 
     fn problem(&self, kind: &str) -> Option<Problem> {

@@ -6,6 +6,7 @@ use crate::services::entities::messages::workflows::{WorkflowOperation, request_
 use crate::services::entities::persistence::annotations::trace_of_sends;
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::side_records::SideRecord;
+use crate::services::entities::strict::is_strict;
 use crate::services::entities::workflow_steps::history::{HistoryEntry, ParentStep};
 use crate::services::entities::workflow_steps::pending::WorkflowStart;
 use crate::services::entities::workflow_steps::step_record::{StepChange, StepState};
@@ -15,12 +16,14 @@ use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
 const INSERTED_CHILD_WAIT_MS: u64 = 10_000;
 
 impl Execution {
-    /// The child's id is the step's key. So its calls keep their keys after a restore.
+    /// The child's id is the step's key. So its calls keep their keys after a restore, and get new ones with those of its parent.
     pub(super) fn start_child(
         &mut self,
         step: String,
         WorkflowStart { entity, workflow, input }: WorkflowStart,
+        env: &ExecutionEnv<'_>,
     ) {
+        self.count_use(env);
         let start = WorkflowOperation::StartChild {
             workflow: workflow.to_owned(),
             input,
@@ -56,6 +59,9 @@ impl Execution {
         early.sort();
         self.close_signals(env);
         self.history.begin_run(input);
+        if !self.history.is_strict() && is_strict(env.settings, self.name.entity()) {
+            self.history.make_strict();
+        }
         self.history.run.has_verified_caller = env.workflows.takes_caller(&self.history.workflow);
         for (_, name, value) in early {
             self.history.apply(HistoryEntry::Step(name, StepChange::Signalled(value)));
@@ -68,7 +74,7 @@ impl Execution {
     }
 
     fn send_to_child(&mut self, entity: &str, step: &str, operation: WorkflowOperation) {
-        let id = self.name.key(self.history.run.number, step);
+        let id = self.name.key(self.history.run.generation, self.history.run.number, step);
         self.change(SideRecord::Open, EntityAction::Send(request_to(entity, &id, operation)));
     }
 

@@ -1,7 +1,6 @@
 //! Handles the messages about workflows that a region receives among those to its entities.
 
 use bytes::Bytes;
-use synod_protocols::Outcome;
 use synod_protocols::shard::MessageId;
 
 use crate::actor::number_of;
@@ -16,23 +15,17 @@ use crate::services::entities::persistence::annotations::changes_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::is_label;
 use crate::services::entities::quarantine::work::UserWork;
-use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::services::entities::routing::packing::EntityCall;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
-use crate::services::entities::workflow_steps::error::{StepError, shortened};
-use crate::services::entities::workflow_steps::history::{
-    ParentStep, RunRecord, WorkflowEnd, WorkflowHistory,
-};
+use crate::services::entities::workflow_steps::error::shortened;
+use crate::services::entities::workflow_steps::history::ParentStep;
 use crate::services::entities::workflow_steps::name::WorkflowName;
-use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
+use crate::services::entities::workflows::execution::ExecutionEnv;
 use crate::services::entities::workflows::executions::Executions;
 use crate::services::entities::workflows::scheduler::{check_value, value_bytes_max};
-use crate::telemetry::TraceContext;
 use crate::wire::{WireId, decode, encode_body};
 
-/// Maximum number of a shard's workflows in memory. A further start is refused.
-const EXECUTIONS_MAX: usize = 65_536;
 /// Maximum number of refused starts and signals that a shard lists among its failed sends. Further ones are only logged.
 const REFUSALS_MAX: usize = 32;
 
@@ -44,7 +37,7 @@ impl Executions {
         request: SideMessage<'_>,
     ) -> Result<CallOutcome, Unhandled> {
         let SideMessage { entity, call, .. } = request;
-        let WorkflowRequest { id, operation } = side_body(call)?;
+        let WorkflowRequest { id, operation, share } = side_body(call)?;
         check_request(turn, &id, &operation, call)?;
         let running = turn.shard().quarantine.admit(entity, UserWork::workflow(&id));
         let (name, host) = (WorkflowName::new(entity, &id), self.host.clone());
@@ -64,13 +57,19 @@ impl Executions {
         }
         let mut execution = self.take_execution(turn, &name)?;
         let reply = match &mut execution {
+            Some(it) if running.is_err() && it.replays_for(&operation) => Err(TurnRefusal::SetAside),
             Some(execution) => execution.apply(operation, &env),
             // Its sender may not know the kind's pool yet.
             None if host.kinds.find(name.kind()).is_none() => return Err(Cause::Unsupported.into()),
-            None => self.create(turn, &name, operation, &env).map_err(TurnRefusal::Error).map(|created| {
-                execution = created.map(Box::new);
-                execution.as_ref().map_or(WorkflowReply::NotFound, |_| WorkflowReply::Accepted)
-            }),
+            None => match self.create(turn, &name, (operation, share), &env) {
+                Ok(Ok(created)) => {
+                    execution = Some(created);
+                    Ok(WorkflowReply::Accepted)
+                }
+                Ok(Err(reply)) => Ok(reply),
+                Err(Unhandled::Refused(refusal)) => Err(refusal),
+                Err(Unhandled::Paged) => return Err(Unhandled::Paged),
+            },
         };
         drop(running);
         let mut changes = execution.as_mut().map(|it| std::mem::take(&mut it.changes)).unwrap_or_default();
@@ -79,12 +78,7 @@ impl Executions {
         let is_from_handler = request.origin.id.sender >= MessageId::KEEPING;
         let reply = match (reply.map(WorkflowReply::into_result), parent, subject) {
             (refusal @ (Ok(Err(_)) | Err(_)), Some(parent), _) => {
-                let cause =
-                    refusal.map_or_else(|it| it.cause().to_string(), |_| "its id is taken".to_owned());
-                let ParentStep { entity: to, id, nonce, step } = *parent;
-                let answer = Err(shortened(format!("{entity} cannot start the child: {cause}")));
-                let refusal = request_to(&to, &id, WorkflowOperation::Reply { nonce, step, answer });
-                changes.extend(changes_of(entity, EntityAction::Send(refusal)));
+                changes.extend(refuse_child(entity, *parent, refusal.err()));
                 Ok(WorkflowReply::Conflict)
             }
             (Ok(Err(error)), None, Some(subject)) if is_from_handler => {
@@ -104,65 +98,6 @@ impl Executions {
             self.put(execution);
         }
         Ok(outcome?)
-    }
-
-    /// The workflow that a request makes where there is none.
-    fn create(
-        &self,
-        turn: &mut dyn ShardTurn,
-        name: &WorkflowName,
-        operation: WorkflowOperation,
-        env: &ExecutionEnv<'_>,
-    ) -> Result<Option<Execution>, Cause> {
-        let run = |parent: Option<_>| RunRecord {
-            is_observed: env.is_upgrade_finished || parent.is_some(),
-            parent,
-            ..RunRecord::default()
-        };
-        let (workflow, input, mut run) = match operation {
-            WorkflowOperation::Start { workflow, input } => (workflow, input, run(None)),
-            WorkflowOperation::StartChild { workflow, input, parent } => (workflow, input, run(Some(parent))),
-            // It has overtaken a start that is being repeated.
-            WorkflowOperation::CancelChild { parent } => {
-                let history = WorkflowHistory {
-                    run: run(Some(parent)),
-                    started_ms: env.now_ms,
-                    ..WorkflowHistory::default()
-                };
-                let mut execution = Execution::load(name.clone(), history, 0);
-                execution.end(WorkflowEnd::Failed(StepError::cancelled("", Outcome::NotExecuted)), env);
-                return Ok(Some(execution));
-            }
-            _ => return Ok(None),
-        };
-        if self.by_name.len() >= EXECUTIONS_MAX {
-            return Err(Cause::MailboxFull);
-        }
-        run.has_verified_caller = env.workflows.takes_caller(&workflow);
-        if run.has_verified_caller && !run.is_observed {
-            turn.warn(
-                name.entity(),
-                "a workflow does not start",
-                "its #[caller] needs `synod upgrade finish`",
-            );
-            return Err(Cause::Unsupported);
-        }
-        let is_known = env.workflows.definitions.lookup(workflow.as_str()).is_some();
-        let history = WorkflowHistory {
-            fingerprint: fingerprint(&input),
-            nonce: turn.draw(),
-            started_ms: env.now_ms,
-            bytes: input.len(),
-            trace: TraceContext::current().map(|parent| parent.to_string().into()),
-            workflow,
-            input,
-            run,
-            ..WorkflowHistory::default()
-        };
-        Execution::start(name.clone(), history, env).map(Some).map_err(|reason| {
-            turn.warn(name.entity(), "a workflow does not start", &reason);
-            if is_known { Cause::Decode } else { Cause::Unsupported }
-        })
     }
 }
 
@@ -198,6 +133,15 @@ pub(crate) fn handle_step_ask(
             Ok(turn.reply(ask, SideTurn { changes, ..SideTurn::default() }))
         }
     }
+}
+
+/// Tells a parent that its child does not start. Without a refusal, other work has the id.
+fn refuse_child(entity: &str, parent: ParentStep, refusal: Option<TurnRefusal>) -> Vec<ShardChange> {
+    let cause = refusal.map_or_else(|| "its id is taken".to_owned(), |it| it.cause().to_string());
+    let ParentStep { entity: to, id, nonce, step } = parent;
+    let answer = Err(shortened(format!("{entity} cannot start the child: {cause}")));
+    let reply = request_to(&to, &id, WorkflowOperation::Reply { nonce, step, answer });
+    changes_of(entity, EntityAction::Send(reply)).collect()
 }
 
 /// A handler gets no answer, so an operator has to see the refusal. The request itself is not repeated, or it could succeed a day later.
@@ -242,6 +186,7 @@ fn check_request(
         WorkflowOperation::Signal { step, value } => (step.as_str(), value.len()),
         WorkflowOperation::Cancel
         | WorkflowOperation::Resume
+        | WorkflowOperation::ForceResume
         | WorkflowOperation::Kill
         | WorkflowOperation::Timer { .. }
         | WorkflowOperation::Reply { .. }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use synod_protocols::Outcome;
 
 use crate::scope::AnyNode;
+use crate::services::entities::caller_shares::{KeptShares, RunningPermit};
 use crate::services::entities::entity::millis;
 use crate::services::entities::kinds::workflow_definition::{KindWorkflows, WorkflowFuture};
 use crate::services::entities::messages::workflows::{WorkflowOperation, request_to};
@@ -19,7 +20,7 @@ use crate::services::entities::persistence::erasure::AT_ERASURE;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::side_records::{SideRecord, kept_for, kept_until_reminder};
 use crate::services::entities::settings::EntitySettings;
-use crate::services::entities::workflow_steps::error::{StepError, shortened};
+use crate::services::entities::workflow_steps::error::StepError;
 use crate::services::entities::workflow_steps::history::{
     HistoryEntry, ParentStep, WorkflowEnd, WorkflowHistory,
 };
@@ -39,10 +40,6 @@ pub(crate) const VALUE_BYTES_MAX: usize = 256 << 10;
 const HISTORY_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of entries that wait for a later one, with which they are stored.
 const NOTES_MAX: usize = 6;
-/// Maximum number of them that a pause adds, all in one round.
-const PAUSE_NOTES_MAX: usize = 64;
-/// How the reason for a pause begins that only a resume may end, and no cancel.
-pub(super) const PROGRAM_CHANGED: &str = "the program has changed, and";
 const CENTURY_MS: u64 = 36_525 * 86_400_000;
 
 /// What an execution needs of its host.
@@ -53,6 +50,8 @@ pub(crate) struct ExecutionEnv<'a> {
     pub(crate) resources: &'a Arc<KindResources>,
     /// Whether all hosts can run histories with observations.
     pub(crate) is_upgrade_finished: bool,
+    /// Whether all hosts know [`SideRecord::Uses`].
+    pub(crate) counts_uses: bool,
     pub(crate) ready: Arc<ReadyWorkflows>,
     /// Milliseconds since 1970.
     pub(crate) now_ms: u64,
@@ -78,6 +77,10 @@ pub(crate) struct Execution {
     pub(super) committed: Option<u64>,
     /// For how many calls of [`Execution::tick`] nothing was stored.
     idle_ticks: usize,
+    /// Whether it has stored the use of its id since it was loaded.
+    is_counted: bool,
+    /// Its place in the share of the caller that started it.
+    pub(super) share: Option<RunningPermit>,
 }
 
 impl Execution {
@@ -108,6 +111,8 @@ impl Execution {
             rounds,
             committed,
             idle_ticks: 0,
+            is_counted: false,
+            share: None,
             notes: Vec::new(),
         }
     }
@@ -181,47 +186,13 @@ impl Execution {
         Some(pending.policy.retry)
     }
 
-    /// Drops the function, and waits for an operator.
-    pub(crate) fn pause(&mut self, reason: String) {
-        // They accept signals during the pause.
-        let entered = self.task.as_ref().map(|task| task.entered_again(&self.history)).unwrap_or_default();
-        for step in entered.into_iter().take(PAUSE_NOTES_MAX) {
-            self.note(step, StepChange::Begun { has_effect: false, is_inserted: false });
+    /// A step is about to get a key, so the next workflow with this id needs other ones.
+    pub(super) fn count_use(&mut self, env: &ExecutionEnv<'_>) {
+        let generation = self.history.run.generation;
+        if (env.counts_uses || generation.is_some()) && !std::mem::replace(&mut self.is_counted, true) {
+            let uses = generation.unwrap_or_default().uses.saturating_add(1).to_le_bytes();
+            self.change(SideRecord::Uses, EntityAction::State(Bytes::copy_from_slice(&uses)));
         }
-        let (entity, id, reason) = (self.name.entity(), self.name.id(), shortened(reason));
-        tracing::warn!(
-            entity,
-            id,
-            reason,
-            "a workflow pauses: remove the cause, then run `synod workflows resume`"
-        );
-        self.record(HistoryEntry::Paused(reason));
-        self.change(SideRecord::Paused, EntityAction::State(Bytes::new()));
-        self.stop();
-    }
-
-    /// Pauses, unless an operator has just resumed it from a pause for this same risk. It then replays without the checks.
-    pub(super) fn pause_for_risk(&mut self, risk: &str) {
-        let cure = "deploy one that fits this history, or resume to go on anyway";
-        let reason = shortened(format!("{PROGRAM_CHANGED} {risk}: {cure}"));
-        let is_observed = self.history.run.is_observed;
-        if is_observed && self.history.run.resumed_from.as_ref() == Some(&reason) {
-            self.task = None;
-            return self.record(HistoryEntry::ErrorSkipped);
-        }
-        if !is_observed {
-            self.record(HistoryEntry::ErrorSkipped);
-        }
-        self.pause(reason);
-    }
-
-    /// Ends a pause. A workflow that only waits is replayed, so that it meets a changed program.
-    pub(crate) fn resume(&mut self) {
-        if self.history.paused.is_some() {
-            self.change(SideRecord::Paused, EntityAction::Delete);
-            self.record(HistoryEntry::Resumed);
-        }
-        self.mark_runnable();
     }
 
     /// Replaces the history by the result, which expires later.
@@ -233,12 +204,22 @@ impl Execution {
         self.change(SideRecord::Open, EntityAction::Delete);
         self.notes.clear();
         self.close_signals(env);
+        let WorkflowHistory { run, steps, .. } = &self.history;
+        let has_effect = !run.is_observed || run.number > 0 || steps.values().any(|it| it.trail.has_effect);
+        // It may have made its calls before the upgrade was finished.
+        if run.generation.is_none() && has_effect {
+            self.count_use(env);
+        }
         self.history.end(end, env.now_ms);
         self.tell_parent();
         let (record, kept_ms) =
             (self.name.record(SideRecord::Ended), millis(env.workflows.options.results_kept));
         let keep = if env.is_upgrade_finished { kept_for } else { kept_until_reminder };
-        self.changes.extend(keep(&record, self.history.state(), kept_ms));
+        let result = self.history.state();
+        if let Some(permit) = self.share.take() {
+            KeptShares::of(env.settings).add(permit.share(), result.len());
+        }
+        self.changes.extend(keep(&record, result, kept_ms));
     }
 
     /// Sends the result of a child that has ended.
@@ -320,6 +301,8 @@ impl Execution {
             node: env.node.clone(),
             retry: env.workflows.options.retry,
             run: self.history.run.number,
+            generation: self.history.run.generation,
+            is_strict: self.history.is_strict(),
             resources: env.resources.clone(),
             wake_flag: WakeFlag::new(self.name.clone(), env.ready.clone()),
             steps: PendingSteps::of(&self.history, doubtful_before).into(),
@@ -346,13 +329,13 @@ impl Execution {
         }
     }
 
-    fn mark_runnable(&mut self) {
+    pub(super) fn mark_runnable(&mut self) {
         if !std::mem::replace(&mut self.is_runnable, true) {
             self.change(SideRecord::Runnable, EntityAction::State(Bytes::new()));
         }
     }
 
-    fn stop(&mut self) {
+    pub(super) fn stop(&mut self) {
         self.task = None;
         if std::mem::take(&mut self.is_runnable) {
             self.change(SideRecord::Runnable, EntityAction::Delete);

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::actor::{ActorSystem, EntityTarget};
 use crate::error::{AskError, Cause};
+use crate::services::entities::caller_shares::CallerShare;
 use crate::services::entities::entity::millis;
 use crate::services::entities::messages::workflows::{
     AwaitReply, AwaitWorkflow, WorkflowOperation, WorkflowRequest,
@@ -53,6 +54,7 @@ pub struct RawWorkflow {
     pub(crate) entity: Option<EntityTarget>,
     id: String,
     deadline: Option<Duration>,
+    share: Option<CallerShare>,
 }
 
 impl Entities {
@@ -75,6 +77,13 @@ impl RawWorkflow {
     #[must_use]
     pub fn deadline(self, deadline: Duration) -> Self {
         Self { deadline: Some(deadline), ..self }
+    }
+
+    /// For the API gateway: a start counts against this share.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_share(self, share: CallerShare) -> Self {
+        Self { share: Some(share), ..self }
     }
 
     /// The id that its caller chose.
@@ -136,10 +145,25 @@ impl RawWorkflow {
     /// Lets a paused workflow go on, with fresh attempts for each step. One that waits is replayed, and so meets a changed program.
     ///
     /// # Errors
-    /// [`WorkflowError::TooLate`] if it has ended.
+    /// [`WorkflowError::TooLate`] if it has ended. [`WorkflowError::NeedsForce`].
     #[boxed]
     pub async fn resume(&self) -> Result<(), WorkflowError> {
         self.request(WorkflowOperation::Resume).await
+    }
+
+    /// As [`RawWorkflow::resume`], but it goes on past the contradiction that paused it. That may skip a compensation.
+    ///
+    /// # Errors
+    /// [`WorkflowError::TooLate`] if it has ended.
+    #[boxed]
+    pub async fn force_resume(&self) -> Result<(), WorkflowError> {
+        match self.request(WorkflowOperation::ForceResume).await {
+            // A host of release 0.2 forces every resume.
+            Err(WorkflowError::Ask(error)) if error == AskError::not_executed(Cause::Decode) => {
+                self.resume().await
+            }
+            answer => answer,
+        }
     }
 
     /// Ends the workflow at once, so that nothing is compensated. Messages that it has sent still arrive.
@@ -200,7 +224,7 @@ impl RawWorkflow {
     }
 
     pub(crate) fn new(entity: Option<EntityTarget>, id: &str) -> Self {
-        Self { entity, id: id.to_owned(), deadline: None }
+        Self { entity, id: id.to_owned(), deadline: None, share: None }
     }
 
     fn target(&self) -> Result<(&EntityTarget, Duration), WorkflowError> {
@@ -211,7 +235,10 @@ impl RawWorkflow {
 
     async fn request(&self, operation: WorkflowOperation) -> Result<(), WorkflowError> {
         let (entity, deadline) = self.target()?;
-        entity.ask(WorkflowRequest { id: self.id.clone(), operation }, deadline).await?.into_result()
+        entity
+            .ask(WorkflowRequest { id: self.id.clone(), operation, share: self.share }, deadline)
+            .await?
+            .into_result()
     }
 }
 

@@ -7,7 +7,11 @@ use crate::services::entities::turn_failure::TurnRefusal;
 use crate::services::entities::workflow_steps::error::StepError;
 use crate::services::entities::workflow_steps::history::{HistoryEntry, WorkflowEnd};
 use crate::services::entities::workflow_steps::step_record::{StepChange, StepResult, StepState};
-use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, PROGRAM_CHANGED};
+use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
+use crate::services::entities::workflows::stepping::ExecutionNeed;
+
+/// Maximum number of writes after which a trial replay gives up.
+const TRIAL_WRITES_MAX: usize = 64;
 
 impl Execution {
     /// Repeating an operation changes nothing more.
@@ -39,7 +43,7 @@ impl Execution {
             WorkflowOperation::Cancel | WorkflowOperation::CancelChild { .. } => {
                 self.record(HistoryEntry::Cancelled);
                 // A client must not let it go on with a program that does not fit.
-                if self.history.paused.as_ref().is_none_or(|reason| !reason.starts_with(PROGRAM_CHANGED)) {
+                if self.contradiction().is_none() {
                     self.resume();
                 }
             }
@@ -49,7 +53,9 @@ impl Execution {
                     self.store(step, result, env);
                 }
             }
+            WorkflowOperation::Resume if self.would_pause_again(env) => return Ok(WorkflowReply::NeedsForce),
             WorkflowOperation::Resume => self.resume(),
+            WorkflowOperation::ForceResume => self.force_resume(),
             WorkflowOperation::Kill => self.end(WorkflowEnd::Killed, env),
             WorkflowOperation::Timer { nonce, .. } if nonce != history.nonce => {}
             WorkflowOperation::Timer { step, .. } => match history.state_of(&step) {
@@ -69,6 +75,26 @@ impl Execution {
             }
         }
         Ok(WorkflowReply::Accepted)
+    }
+
+    /// Whether applying the operation runs the function.
+    pub(super) fn replays_for(&self, operation: &WorkflowOperation) -> bool {
+        matches!(operation, WorkflowOperation::Resume) && self.contradiction().is_some()
+    }
+
+    /// Whether this program still has the contradiction of the pause. It replays a copy, which stores nothing and makes no call.
+    fn would_pause_again(&self, env: &ExecutionEnv<'_>) -> bool {
+        let Some(contradiction) = self.contradiction() else { return false };
+        let mut trial = Self::load(self.name.clone(), self.history.clone(), 0);
+        trial.committed = None;
+        trial.resume();
+        for _ in 0..TRIAL_WRITES_MAX {
+            trial.changes.clear();
+            if !matches!(trial.advance(env), ExecutionNeed::Write) {
+                break;
+            }
+        }
+        trial.contradiction() == Some(contradiction)
     }
 
     /// A child that somebody else has cancelled counts as failed.

@@ -116,6 +116,7 @@ impl Executions {
             node: host.system.core.clone(),
             resources: host.resources(kind),
             is_upgrade_finished: host.system.is_upgrade_finished(),
+            counts_uses: host.system.may_write_level_3(),
             ready: self.ready.clone(),
             now_ms: u64::try_from(host.system.env().clock.wall().as_millis()).unwrap_or(u64::MAX),
             value_bytes_max: value_bytes_max(turn),
@@ -268,7 +269,7 @@ impl Executions {
 }
 
 /// The changes of a step with such a value fit into a round.
-pub(super) fn value_bytes_max(turn: &dyn ShardTurn) -> usize {
+pub(crate) fn value_bytes_max(turn: &dyn ShardTurn) -> usize {
     VALUE_BYTES_MAX.min(turn.shard().round_bytes_max / 4)
 }
 

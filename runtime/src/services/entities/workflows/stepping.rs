@@ -20,7 +20,8 @@ use crate::services::entities::workflow_steps::pending::{
 };
 use crate::services::entities::workflow_steps::step_record::{StepChange, StepResult};
 use crate::services::entities::workflows::decision::{StepDecision, StepStart, cancel_for, decide};
-use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, PROGRAM_CHANGED};
+use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
+use crate::services::entities::workflows::pauses::PROGRAM_CHANGED;
 use crate::services::entities::workflows::replay::ReplayNote;
 use crate::services::entities::workflows::task::TaskPoll;
 use crate::telemetry::TraceSpan;
@@ -255,9 +256,9 @@ impl Execution {
             StepDecision::Begin(StepStart::Change) if !self.changes.is_empty() => self.postpone(name),
             StepDecision::Begin(StepStart::Change) => return Some(ExecutionNeed::Change(name)),
             StepDecision::Begin(StepStart::Ask(message)) => self.ask(name, message, env),
-            StepDecision::Begin(StepStart::Call) => self.allow_call(name)?,
+            StepDecision::Begin(StepStart::Call) => self.allow_call(name, env)?,
             StepDecision::Begin(StepStart::Timer(timer)) => self.set_timer(name, timer, env),
-            StepDecision::Begin(StepStart::Child(start)) => self.start_child(name, start),
+            StepDecision::Begin(StepStart::Child(start)) => self.start_child(name, start, env),
             StepDecision::Begin(StepStart::Continue(next)) => {
                 self.begin_continuation(name, next.input, env)?
             }
@@ -359,7 +360,8 @@ impl Execution {
     }
 
     /// Lets a call begin once everything before it is committed. Another owner then reaches the same call.
-    fn allow_call(&mut self, name: String) -> Option<()> {
+    fn allow_call(&mut self, name: String, env: &ExecutionEnv<'_>) -> Option<()> {
+        self.count_use(env);
         let task = self.task.as_mut()?;
         let mut steps = task.scope.steps.borrow_mut();
         let step = steps.by_name.get_mut(&name)?;

@@ -92,7 +92,7 @@ fn is_starting(journal: &Journal, name: &WorkflowName) -> bool {
             && sent.to == name.entity()
             && matches!(
                 decode(&sent.body, usize::MAX),
-                Ok(WorkflowRequest { id, operation: WorkflowOperation::Start { .. } }) if id == name.id()
+                Ok(WorkflowRequest { id, operation: WorkflowOperation::Start { .. }, .. }) if id == name.id()
             )
     };
     // A transaction is acknowledged before its intents are applied.

@@ -7,14 +7,18 @@ use serde::{Deserialize, Serialize};
 use synod_protocols::raft::Restoration;
 use synod_protocols::{LogIndex, NodeId};
 
+use crate::address::node_id;
 use crate::services::kv::{Consistency, Kv, KvError, Read, VALUE_LIMIT};
-use crate::services::replicated::DEADLINE;
+use crate::services::members::view::View;
+use crate::services::replicated::{DEADLINE, Vacancies};
 use crate::services::row_requests::compare_and_set;
 use crate::wire::{Form, decode, encode};
 
 const KEY: &str = "synod/names/cluster/repair";
 /// Maximum number of stand-ins that are remembered. Further ones keep their votes.
 const STAND_INS_MAX: usize = 4_096;
+/// Maximum number of groups whose vacancies are remembered. The first map is always among them.
+const VACANCIES_MAX: usize = 2_048;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -24,6 +28,29 @@ pub(crate) struct RepairRow {
     pub(crate) overdue: BTreeSet<NodeId>,
     /// The votes that went into a worse zone, by service.
     stand_ins: Vec<(String, NodeId)>,
+    /// Ordered by service. Version 0.2 drops this and the next field when it writes the row.
+    pub(crate) vacancies: Vec<(String, Vacancies)>,
+    pub(crate) replacements: Vec<MemberReplacement>,
+}
+
+/// An operator's request to give the votes of one member to another.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MemberReplacement {
+    pub(crate) old: NodeId,
+    pub(crate) new: NodeId,
+    /// The process of `old`. A later one may have started without its volume by mistake.
+    pub(crate) incarnation: u64,
+    pub(crate) until_ms: u64,
+}
+
+impl MemberReplacement {
+    pub(crate) fn holds(&self, view: &View, now_ms: u64) -> bool {
+        now_ms < self.until_ms
+            && view
+                .members
+                .iter()
+                .any(|(name, it)| it.incarnation == self.incarnation && node_id(name) == self.old)
+    }
 }
 
 impl RepairRow {
@@ -59,6 +86,19 @@ impl RepairRow {
 
     pub(crate) fn stand_ins(&self, service: &str) -> BTreeSet<NodeId> {
         self.stand_ins.iter().filter(|(of, _)| of == service).map(|(_, node)| *node).collect()
+    }
+
+    pub(crate) fn vacancies(&self, service: &str) -> Option<Vacancies> {
+        self.vacancies.iter().find(|(of, _)| of == service).map(|(_, vacancies)| *vacancies)
+    }
+
+    pub(crate) fn set_vacancies(&mut self, service: &str, vacancies: Option<Vacancies>) {
+        self.vacancies.retain(|(of, _)| of != service);
+        if let Some(vacancies) = vacancies {
+            let place = self.vacancies.partition_point(|(of, _)| of.as_str() < service);
+            self.vacancies.insert(place, (service.to_owned(), vacancies));
+            self.vacancies.truncate(VACANCIES_MAX);
+        }
     }
 
     pub(crate) fn set_stand_ins(&mut self, service: &str, nodes: &BTreeSet<NodeId>) {

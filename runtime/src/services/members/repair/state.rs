@@ -106,9 +106,9 @@ impl SelfRepair {
         self.state.lock().findings.as_ref().map(|it| it.lost_hosts.clone()).unwrap_or_default()
     }
 
-    /// Whether shards may move back to this node. They would follow each start of a host that keeps crashing.
-    pub(crate) fn may_host_again(&self) -> bool {
-        self.state.lock().findings.as_ref().is_some_and(|it| !it.has_just_returned)
+    /// Whether shards may move back to this node, if that is known. They would follow each start of a host that keeps crashing.
+    pub(crate) fn may_host_again(&self) -> Option<bool> {
+        self.state.lock().findings.as_ref().map(|it| !it.has_just_returned)
     }
 
     /// Gives the number of pending replicas in the report before.

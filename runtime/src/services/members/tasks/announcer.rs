@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_protocols::Timestamp;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::node::Profile;
 use crate::services::kv::{Consistency, KvError};
@@ -19,6 +19,8 @@ const PAUSE: Duration = Duration::from_millis(500);
 const RESET_AFTER: Duration = Duration::from_secs(600);
 /// How long to wait while the cluster is full.
 const FULL_RETRY_DELAY: Duration = Duration::from_secs(10);
+/// How often a node with broken links checks whether its address has changed.
+const ADDRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What is to be done about a node's row.
 #[derive(Debug, PartialEq, Eq)]
@@ -48,7 +50,7 @@ pub(crate) async fn announce(local: Arc<LocalView>, profile: Profile) {
     loop {
         views.mark_unchanged();
         match settle(&local, &profile, &mut falls).await {
-            Ok(RowAction::Nothing) => drop(views.changed().await),
+            Ok(RowAction::Nothing) => drop(timeout(ADDRESS_INTERVAL, views.changed()).await),
             Ok(RowAction::Write | RowAction::Revive) => {}
             Ok(RowAction::Leave) => {
                 tracing::info!(node = %local.system.name(), "this node has left the cluster");
@@ -72,10 +74,15 @@ async fn settle(local: &LocalView, profile: &Profile, falls: &mut Falls) -> Resu
     let (own, process, view) = (local.system.name(), local.system.incarnation(), local.view());
     let is_right =
         |member: &ClusterMember| task(member, process) == RowAction::Nothing && !member.endpoint.is_empty();
-    if view.members.get(own).is_some_and(is_right) {
+    let listed = view.members.get(own).filter(|member| is_right(member));
+    // A new row would call a drain off.
+    if listed.is_some_and(|member| member.state != MemberState::Up || local.broken_links().is_empty()) {
         return Ok(RowAction::Nothing);
     }
     let endpoint = endpoint(local, profile).await;
+    if listed.is_some_and(|member| endpoint.is_empty() || member.endpoint == endpoint) {
+        return Ok(RowAction::Nothing);
+    }
     let present = rows::find(&local.map, own).await?;
     let task = present.as_ref().map_or(RowAction::Write, |(member, _)| task(member, process));
     match task {

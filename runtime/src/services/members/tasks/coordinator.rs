@@ -84,7 +84,7 @@ fn arrived(local: &LocalView, view: &View, arrivals: &mut JoiningSince) -> Vec<P
         let (name, since) = (&process.0, *arrivals.entry(process.clone()).or_insert(now));
         let is_reached = reports.values().all(|unreachable| !unreachable.contains(name));
         let probation = if member.falls == 0 { Duration::ZERO } else { PROBATION };
-        (is_linked(local, name) && is_reached && now.since(since) >= probation).then(|| name.clone())
+        (local.is_linked(name) && is_reached && now.since(since) >= probation).then(|| name.clone())
     };
     joining.iter().filter_map(is_let_in).collect()
 }
@@ -106,13 +106,9 @@ fn unreachable(local: &LocalView, view: &View) -> Vec<PeerName> {
     let leaving = leaving.iter().filter_map(|node| probed.get(node));
     // One that was not let in yet waits, as long as it runs.
     leaving
-        .filter(|name| view.members[**name].state != MemberState::Joining || !is_linked(local, name))
+        .filter(|name| view.members[**name].state != MemberState::Joining || !local.is_linked(name))
         .map(|name| (*name).clone())
         .collect()
-}
-
-fn is_linked(local: &LocalView, name: &PeerName) -> bool {
-    name == local.system.name() || local.system.core.links.member(name.as_str()).is_some()
 }
 
 /// The members that probe each other.

@@ -9,7 +9,7 @@ use synod_protocols::raft::Role;
 use synod_protocols::repair::{Downtime, RepairMember, RepairRoster, RepairStanding};
 use synod_protocols::vec_map::VecMap;
 use synod_transport::PeerName;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 
 use crate::address::node_id;
 use crate::node::Node;
@@ -18,12 +18,17 @@ use crate::services::members::local_view::LocalView;
 use crate::services::members::repair::row::RepairRow;
 use crate::services::members::repair::state::{PROBLEMS_MAX, RepairFindings, RepairProgress};
 use crate::services::members::view::{ClusterMember, MemberState, View};
-use crate::services::replicated::Replicas;
+use crate::services::replicated::{Replicas, Vacancies, VoteDemand};
 
 /// The pause between two rounds, for each hundred members.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a node without the first map's data reads the row while nothing is due.
 const IDLE_READ_INTERVAL: Duration = Duration::from_secs(60);
+/// The same for a node that leads a named group.
+const LEADER_READ_INTERVAL: Duration = Duration::from_secs(5);
+/// How long the vote of a member that leaves waits for a spare to start the group.
+const SPARE_TIMEOUT: Duration = Duration::from_secs(5);
+const LEAVING: [MemberState; 2] = [MemberState::Leaving, MemberState::Removed];
 /// How long shards wait for the first map's vote to move.
 const VOTE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of groups that one leader repairs at a time.
@@ -31,30 +36,42 @@ const CHANGES_MAX: usize = 4;
 
 struct RepairController {
     local: Arc<LocalView>,
+    replicas: Arc<Replicas>,
     downtimes: VecMap<NodeId, Downtime>,
     row: RepairRow,
     /// When the row was read. `None` after a failure.
     read: Option<Instant>,
     /// The lost members, and when that set last changed.
     lost: (BTreeSet<NodeId>, Instant),
+    /// The same for the members that are drained or removed.
+    leaving: (BTreeSet<NodeId>, Instant),
+    /// The running members that are fenced or cannot store. They count as down.
+    unfit: BTreeSet<NodeId>,
 }
 
 /// Runs until the node ends.
 pub(crate) async fn repair(local: Arc<LocalView>) {
+    let Some(replicas) = Node::around(&local.system).map(|node| node.replicas()) else { return };
+    let mut views = local.views();
     let mut controller = RepairController {
         local: local.clone(),
+        replicas,
         downtimes: VecMap::new(),
         row: RepairRow::default(),
         read: None,
         lost: (BTreeSet::new(), Instant::now()),
+        leaving: (BTreeSet::new(), Instant::now()),
+        unfit: BTreeSet::new(),
     };
     loop {
         let before = local.view();
         let pause = POLL_INTERVAL * (1 + before.members.len() as u32 / 100);
-        sleep(pause).await;
+        let begun = Instant::now();
+        let _ =
+            timeout(pause, views.wait_for(|view| members_in(view, &LEAVING) != controller.leaving.0)).await;
         // No member can rejoin while the first map does not answer, so that time does not count.
         if controller.read.is_some() {
-            controller.count(&before, pause);
+            controller.count(&before, pause.min(begun.elapsed()));
         }
         if let Err(error) = controller.step().await {
             tracing::debug!(node = %local.system.name(), %error, "self-repair waits for the first map");
@@ -72,6 +89,9 @@ impl RepairController {
             let mut downtime = self.downtime(node);
             match member.state {
                 MemberState::Down => downtime.add_down(time),
+                MemberState::Up | MemberState::Joining if self.unfit.contains(&node) => {
+                    downtime.add_down(time)
+                }
                 MemberState::Up | MemberState::Leaving => downtime.add_up(time),
                 MemberState::Joining => downtime.add_down(Duration::ZERO),
                 MemberState::Removed => return None,
@@ -82,33 +102,52 @@ impl RepairController {
     }
 
     async fn step(&mut self) -> Result<(), KvError> {
+        // Before the row is read, which then names the successors of the members that leave.
+        let (view, led) = (self.local.view(), self.replicas.led_maps());
+        let leaving = members_in(&view, &LEAVING);
+        if leaving != self.leaving.0 {
+            self.leaving = (leaving, Instant::now());
+        }
+        self.unfit = self.local.fencing.unfit();
         let status = self.local.map.status().await.ok();
         let is_voter = status.as_ref().is_some_and(|it| it.voters.contains(&it.id));
         let has_data = status.as_ref().is_some_and(receives_entries);
         let is_due = self.downtimes.keys().any(|node| self.time_left(*node).is_zero());
-        let is_old = self.read.is_none_or(|at| at.elapsed() >= IDLE_READ_INTERVAL);
+        let interval = match (led.is_empty(), self.leaving.0.is_empty()) {
+            (true, _) => IDLE_READ_INTERVAL,
+            (false, true) => LEADER_READ_INTERVAL,
+            (false, false) => Duration::ZERO,
+        };
+        let is_old = self.read.is_none_or(|at| at.elapsed() >= interval);
         if has_data {
             self.read_row(Consistency::Stale).await?;
         }
-        if self.row.has_work() || !has_data && (is_voter || is_due || is_old || self.row.is_suspended) {
+        let has_vacancies = led.iter().any(|service| self.row.vacancies(service).is_some());
+        if self.row.has_work()
+            || has_vacancies
+            || !has_data && (is_voter || is_due || is_old || self.row.is_suspended)
+        {
             self.read_row(Consistency::Linearizable).await?;
         }
-        let view = self.local.view();
         if status.is_some_and(|it| it.role == Role::Leader) && view.number > 0 {
             self.mark(&view).await?;
         }
-        let roster = (self.row.has_work() && !self.row.is_suspended).then(|| self.roster(&view));
-        let lost = roster.as_ref().map(|it| it.with(RepairStanding::Lost)).unwrap_or_default();
+        let now_ms = self.local.wall_ms();
+        self.row.replacements.retain(|it| it.holds(&view, now_ms));
+        let is_asked = has_vacancies || !self.leaving.0.is_empty() || !self.row.replacements.is_empty();
+        let is_repairing = self.row.has_work() && !self.row.is_suspended;
+        let demand = (is_repairing || is_asked && !led.is_empty()).then(|| self.demand(&view));
+        let lost = demand.as_ref().map(|it| it.roster.with(RepairStanding::Lost)).unwrap_or_default();
         if lost != self.lost.0 {
             self.lost = (lost, Instant::now());
         }
         self.local.repair.report_findings(Some(self.findings(&view)));
-        let progress = match &roster {
-            Some(roster) => self.move_votes(roster, &view).await?,
+        let progress = match demand {
+            Some(demand) => self.move_votes(led, demand, &view).await?,
             None => RepairProgress::default(),
         };
         let pending = progress.pending;
-        if self.local.repair.report_votes(progress) != pending && roster.is_some() {
+        if self.local.repair.report_votes(progress) != pending && is_repairing {
             tracing::info!(node = %self.local.system.name(), pending, "self-repair: votes left to move");
         }
         Ok(())
@@ -127,8 +166,11 @@ impl RepairController {
             let is_overdue = |(node, state): &(NodeId, MemberState)| match state {
                 MemberState::Removed => false,
                 _ if row.overdue.contains(node) => !self.downtime(*node).is_stable(),
-                MemberState::Down => !row.is_suspended && self.time_left(*node).is_zero(),
-                MemberState::Joining | MemberState::Up | MemberState::Leaving => false,
+                MemberState::Leaving => false,
+                MemberState::Joining | MemberState::Up if !self.unfit.contains(node) => false,
+                MemberState::Joining | MemberState::Up | MemberState::Down => {
+                    !row.is_suspended && self.time_left(*node).is_zero()
+                }
             };
             members.filter(is_overdue).map(|(node, _)| node).collect()
         };
@@ -136,16 +178,32 @@ impl RepairController {
             let row = RepairRow::amend(&self.local.map, &|row| row.overdue = overdue(row)).await?;
             let members = names(view, &(&row.overdue - &self.row.overdue));
             if !members.is_empty() {
-                tracing::warn!(node = %self.local.system.name(), members, "self-repair begins for members that are down for too long");
+                tracing::warn!(node = %self.local.system.name(), members, "self-repair begins for members that are down or unfit for too long");
             }
             self.row = row;
         }
         Ok(())
     }
 
+    fn demand(&self, view: &View) -> VoteDemand {
+        // The machine of a witness is not meant to hold data.
+        let (roster, witnesses) =
+            (self.roster(view), self.local.founders().witnesses.iter().map(node_id).collect());
+        VoteDemand {
+            spares: &roster.with(RepairStanding::Up) - &witnesses,
+            roster,
+            leaving: self.leaving.0.clone(),
+            removed: members_in(view, &[MemberState::Removed]),
+            successors: self.row.replacements.iter().map(|it| (it.old, it.new)).collect(),
+            awaits_spares: self.leaving.1.elapsed() < SPARE_TIMEOUT,
+        }
+    }
+
     fn roster(&self, view: &View) -> RepairRoster {
         let member = |(name, member): (&PeerName, &ClusterMember)| {
-            let standing = match (member.state, self.row.overdue.contains(&node_id(name))) {
+            let is_overdue = self.row.overdue.contains(&node_id(name)) && !self.row.is_suspended;
+            let is_unfit = self.unfit.contains(&node_id(name)) && !LEAVING.contains(&member.state);
+            let standing = match (if is_unfit { MemberState::Down } else { member.state }, is_overdue) {
                 (MemberState::Up, false) => RepairStanding::Up,
                 (MemberState::Up, true) => RepairStanding::Returned,
                 (MemberState::Down, true) => RepairStanding::Lost,
@@ -176,37 +234,44 @@ impl RepairController {
     }
 
     /// Takes one step in the groups that this node leads.
-    async fn move_votes(&self, roster: &RepairRoster, view: &View) -> Result<RepairProgress, KvError> {
+    async fn move_votes(
+        &self,
+        led: Vec<String>,
+        mut demand: VoteDemand,
+        view: &View,
+    ) -> Result<RepairProgress, KvError> {
         let (local, mut progress, mut changes) = (&self.local, RepairProgress::default(), 0);
-        let Some(replicas) = Node::around(&local.system).and_then(|node| node.service::<Replicas>()) else {
-            return Ok(progress);
-        };
-        // The machine of a witness is not meant to hold data.
-        let witnesses = local.founders().witnesses.iter().map(node_id).collect();
-        let spares = &roster.with(RepairStanding::Up) - &witnesses;
-        for service in replicas.led_maps() {
-            let stand_ins = self.row.stand_ins(&service);
-            let has_room = changes < CHANGES_MAX;
-            let offered = if has_room { spares.clone() } else { BTreeSet::new() };
-            let Some(step) = replicas.plan_votes(&service, roster, offered, &stand_ins).await else {
+        for service in led {
+            let stand_ins =
+                if self.row.is_suspended { BTreeSet::new() } else { self.row.stand_ins(&service) };
+            let (vacancies, has_room) = (self.row.vacancies(&service), changes < CHANGES_MAX);
+            if !has_room {
+                demand.spares.clear();
+            }
+            let Some(step) = self.replicas.plan_votes(&service, &demand, &stand_ins, vacancies).await else {
                 continue;
             };
             progress.pending += step.lost.len();
             if !has_room {
                 continue;
             }
-            if !step.unreplaced.is_empty() && progress.shortages.len() < PROBLEMS_MAX {
-                progress.shortages.push(shortage(&service, &names(view, &step.unreplaced)));
+            if progress.shortages.len() < PROBLEMS_MAX {
+                progress.shortages.extend(shortage(&service, &names(view, &step.unreplaced), step.vacancies));
             }
-            if step.stand_ins != stand_ins {
+            if step.stand_ins != stand_ins && !self.row.is_suspended {
                 RepairRow::amend(&local.map, &|row| row.set_stand_ins(&service, &step.stand_ins)).await?;
             }
-            changes += usize::from(step.change.is_some() || step.is_changing && step.unreplaced.is_empty());
+            // Before a vote is dropped, so that no crash loses the wanted number.
+            if step.vacancies != vacancies {
+                RepairRow::amend(&local.map, &|row| row.set_vacancies(&service, step.vacancies)).await?;
+            }
+            let mut is_changing = step.is_changing && step.unreplaced.is_empty();
             if let Some(change) = step.change {
                 let voters = names(view, &change.voters);
                 tracing::info!(node = %local.system.name(), service, voters, "self-repair changes the voters");
-                replicas.begin_change(&service, change).await;
+                is_changing = !self.replicas.begin_change(&service, change).await;
             }
+            changes += usize::from(is_changing);
         }
         Ok(progress)
     }
@@ -220,14 +285,24 @@ impl RepairController {
     }
 }
 
-fn shortage(service: &str, nodes: &str) -> String {
+fn shortage(service: &str, nodes: &str, vacancies: Option<Vacancies>) -> Option<String> {
     let group = service
         .split('/')
         .nth(1)
         .map_or_else(|| "the first map".to_owned(), |name| format!("the group {name}"));
-    format!(
-        "no spare member can take the vote of {nodes} in {group}: start {nodes}, or add a node in the same zone"
-    )
+    if !nodes.is_empty() {
+        return Some(format!(
+            "no spare member can take the vote of {nodes} in {group}: start or mend {nodes}, or add a node in the same zone"
+        ));
+    }
+    let Vacancies { wanted, left, .. } = vacancies.filter(|it| it.is_problem)?;
+    Some(format!(
+        "{group} has {left} of {wanted} votes: add a node, or accept that with `synod repair shrink`"
+    ))
+}
+
+fn members_in(view: &View, states: &[MemberState]) -> BTreeSet<NodeId> {
+    view.members.iter().filter(|(_, it)| states.contains(&it.state)).map(|(name, _)| node_id(name)).collect()
 }
 
 fn names(view: &View, nodes: &BTreeSet<NodeId>) -> String {

@@ -20,9 +20,10 @@ use crate::services::replicated::routing::leader_probe::has_other_leader;
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Replicas {
-    /// Lets others take the places of nodes that go, in every group that this node leads. The maps of the command line run on every node, so any
-    /// `free` one can take a place there. Gives the number of groups in which this node has a place itself.
-    pub(crate) async fn replace_leavers(&self, going: &BTreeSet<NodeId>, free: &BTreeSet<NodeId>) -> usize {
+    /// Takes nodes that go out of the program's own services that this node leads. Self-repair moves their votes in maps.
+    ///
+    /// Gives the number of groups in which this node has a place itself.
+    pub(crate) async fn remove_leavers(&self, going: &BTreeSet<NodeId>) -> usize {
         let mut places = 0;
         for service in self.services() {
             // Their placement moves shards, and ends a replica when its group can do without it.
@@ -40,16 +41,15 @@ impl Replicas {
             {
                 places += 1;
             }
-            let runs_everywhere = service.split('/').next() == Some(KV);
-            let free = if runs_everywhere { free } else { &BTreeSet::new() };
             if status.role == Role::Leader
+ && service.split('/').next() != Some(KV)
                 && !service.starts_with(VOTER_MACHINES)
                 // A change that waits for a node that goes would never end.
                 && status.membership.goal().is_none_or(|goal| goal.keys().any(|node| going.contains(node)))
                 && let Some(change) =
-                    Change::replacing((&status.membership, status.membership_index), going, free)
+                    Change::without((&status.membership, status.membership_index), going)
             {
-                tracing::info!(node = %self.system.name(), service, "other nodes take the places of those that leave");
+                tracing::info!(node = %self.system.name(), service, "the service goes on without members that leave");
                 let changed =
                     timeout(CHANGE_TIMEOUT, replica.answer(Audience::Members, LeaderRequest::Change(change)));
                 if let Ok(Err(error)) = changed.await {

@@ -1,4 +1,6 @@
-//! Moves leadership away from a node whose disk hangs.
+//! Moves leadership away from a node that is fenced, or whose disk hangs.
+
+use std::collections::BTreeSet;
 
 use synod_protocols::NodeId;
 use synod_protocols::quorum::Tally;
@@ -12,7 +14,23 @@ use crate::services::replicated::hosting::progress_server::{SERVICES_MAX, progre
 use crate::services::replicated::hosting::replicas::Replicas;
 use crate::services::replicated::request::LeaderRequest;
 
+/// Maximum number of committed entries that a successor lacks. The group takes no writes while it catches up.
+const BEHIND_MAX: u64 = 1_024;
+
 impl Replicas {
+    /// The services that this node leads, in order.
+    pub(crate) fn led(&self) -> Vec<String> {
+        let led = self.standings().into_iter().filter(|(_, standing)| standing.role == Role::Leader);
+        led.map(|(service, _)| service.to_string()).collect()
+    }
+
+    /// Hands these services to linked voters. One that has only `avoided` ones stays here.
+    pub(crate) async fn hand_over_avoiding(&self, services: &[String], avoided: &BTreeSet<NodeId>) {
+        let linked: Vec<NodeId> =
+            self.system.members().iter().chain([self.system.name()]).map(node_id).collect();
+        self.hand_all(services, &linked, avoided).await;
+    }
+
     /// Call it repeatedly while the disk hangs.
     pub(crate) async fn evacuate(&self) {
         self.hand_over_led().await;
@@ -31,8 +49,7 @@ impl Replicas {
 
     /// Hands over the groups that have a quorum of working disks. The others could elect no leader, and this one still serves reads.
     async fn hand_over_led(&self) {
-        let mut led = self.standings();
-        led.retain(|(_, standing)| standing.role == Role::Leader);
+        let led = self.led();
         if led.is_empty() {
             return;
         }
@@ -44,12 +61,16 @@ impl Replicas {
         };
         let working: Vec<NodeId> =
             join_all(self.system.members().into_iter().map(ask)).await.into_iter().flatten().collect();
-        for batch in led.chunks(SERVICES_MAX) {
-            join_all(batch.iter().map(|(service, _)| self.hand_to_any(service, &working))).await;
+        self.hand_all(&led, &working, &BTreeSet::new()).await;
+    }
+
+    async fn hand_all(&self, services: &[String], working: &[NodeId], avoided: &BTreeSet<NodeId>) {
+        for batch in services.chunks(SERVICES_MAX) {
+            join_all(batch.iter().map(|service| self.hand_to_any(service, working, avoided))).await;
         }
     }
 
-    async fn hand_to_any(&self, service: &str, working: &[NodeId]) -> Option<()> {
+    async fn hand_to_any(&self, service: &str, working: &[NodeId], avoided: &BTreeSet<NodeId>) -> Option<()> {
         let replica = self.replica(service)?;
         let status = replica.status().await.ok()?;
         let works = |node: NodeId| working.contains(&node) && !status.flaws.contains_key(&node);
@@ -58,7 +79,12 @@ impl Replicas {
         }
         let may_lead =
             |node| status.membership.member(node).is_some_and(|it| it.votes() && it.duty.holds_data());
-        let voters = status.match_index.iter().filter(|(node, _)| works(**node) && may_lead(**node));
+        let voters = status.match_index.iter().filter(|(node, matched)| {
+            works(**node)
+                && may_lead(**node)
+                && !avoided.contains(node)
+                && matched.0 + BEHIND_MAX >= status.commit.0
+        });
         let successor = *voters.max_by_key(|(_, matched)| **matched)?.0;
         replica.answer(Audience::Members, LeaderRequest::Transfer(Some(successor))).await.ok().map(drop)
     }

@@ -212,7 +212,7 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
                 let member = self.names.of(*member);
                 tracing::warn!(
                     node, service, member, %store, rejoin,
-                    "a member speaks from another disk than the group knows and has no vote until it is taken in again (synod member replace)"
+                    "a member speaks from another disk than the group knows and has no vote until it is taken in again (synod status says how)"
                 );
             }
             Event::SnapshotInstalled { index } => {

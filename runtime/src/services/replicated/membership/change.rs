@@ -27,12 +27,10 @@ pub struct Change {
 }
 
 impl Change {
-    /// The members without those that go. As many voters as before, if enough of the `free` nodes can take their places. `None` if nobody goes, or
-    /// nobody would be left.
-    pub(crate) fn replacing(
+    /// The members without those that go. `None` if nobody goes, or no voter would be left.
+    pub(crate) fn without(
         (membership, index): (&Membership, LogIndex),
         going: &BTreeSet<NodeId>,
-        free: &BTreeSet<NodeId>,
     ) -> Option<Self> {
         let members = membership.members();
         if !members.keys().any(|node| going.contains(node)) {
@@ -42,13 +40,8 @@ impl Change {
             let members = members.iter().filter(|(_, member)| duties.contains(&member.duty));
             members.map(|(&node, _)| node).filter(|node| !going.contains(node)).collect()
         };
-        let (mut voters, witnesses) = (with(&[Duty::Voter]), with(&[Duty::Witness, Duty::JoiningWitness]));
-        let wanted = members.values().filter(|member| member.duty == Duty::Voter).count();
-        let missing = wanted.saturating_sub(voters.len());
-        let fit = free.iter().filter(|node| !voters.contains(node) && !witnesses.contains(node));
-        voters.extend(fit.take(missing).copied().collect::<Vec<_>>());
-        let learners = with(&[Duty::Learner]).difference(&voters).copied().collect();
-        let since = Some(index);
+        let (voters, witnesses) = (with(&[Duty::Voter]), with(&[Duty::Witness, Duty::JoiningWitness]));
+        let (learners, since) = (with(&[Duty::Learner]), Some(index));
         (!voters.is_empty()).then_some(Self { voters, witnesses, learners, replace: BTreeSet::new(), since })
     }
 
@@ -76,17 +69,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn others_take_the_places_of_those_that_go() {
+    fn the_other_members_keep_their_duties() {
         let nodes = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
         let membership = Membership::founding(&nodes(&[1, 2, 3]), &nodes(&[3]));
-        let replacing = |going: &[u64], free: &[u64]| {
-            let change = Change::replacing((&membership, LogIndex(7)), &nodes(going), &nodes(free))?;
+        let without = |going: &[u64]| {
+            let change = Change::without((&membership, LogIndex(7)), &nodes(going))?;
             Some((change.voters, change.witnesses))
         };
-        assert_eq!(replacing(&[4], &[5]), None, "it is no member");
-        assert_eq!(replacing(&[1, 2], &[]), None, "nobody would be left");
-        assert_eq!(replacing(&[2], &[]), Some((nodes(&[1]), nodes(&[3]))));
-        assert_eq!(replacing(&[2], &[1, 3, 4, 5]), Some((nodes(&[1, 4]), nodes(&[3]))));
-        assert_eq!(replacing(&[3], &[4]), Some((nodes(&[1, 2]), nodes(&[]))), "nobody else is a witness");
+        assert_eq!(without(&[4]), None, "it is no member");
+        assert_eq!(without(&[1, 2]), None, "nobody would be left");
+        assert_eq!(without(&[2]), Some((nodes(&[1]), nodes(&[3]))));
+        assert_eq!(without(&[3]), Some((nodes(&[1, 2]), nodes(&[]))));
     }
 }

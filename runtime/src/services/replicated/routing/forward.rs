@@ -12,7 +12,7 @@ use synod_protocols::{LogIndex, NodeId};
 use synod_transport::PeerName;
 
 use crate::actor::ActorSystem;
-use crate::services::replicated::error::ReplicaError;
+use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::membership::change::Change;
 use crate::services::replicated::membership::unfit::Unfit;
 use crate::services::replicated::proof::Proof;
@@ -100,5 +100,22 @@ pub trait Forward: Send + Sync + 'static {
         _newcomers: BTreeSet<NodeId>,
     ) -> BoxFuture<'static, Result<(), Unfit>> {
         Box::pin(ready(Ok(())))
+    }
+}
+
+impl dyn Forward {
+    /// Counts the outcome of a read or write for the node's share of failures. A caller's own mistakes do not count.
+    pub(crate) fn count(&self, request: &LeaderRequest, failure: Option<&ReplicaError>) {
+        use ReplicaCause::{NoSpace, Stopped, Timeout};
+        let is_work = !matches!(request, LeaderRequest::Change(_) | LeaderRequest::Transfer(_));
+        let Some((system, _)) = self.node().filter(|_| is_work) else { return };
+        let share = &system.core.outcomes.replicated;
+        match failure {
+            None => share.succeeded(),
+            Some(it) if it.is_passing() || matches!(it.cause, NoSpace | Stopped | Timeout) => {
+                share.failed(&format_args!("the error \"{}\"", it.cause));
+            }
+            Some(_) => {}
+        }
     }
 }

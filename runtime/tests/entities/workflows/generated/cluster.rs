@@ -237,7 +237,7 @@ impl Caller<'_> {
             }
             self.record().pauses.push(reason);
             // A repeat might answer another pause. The next inspection shows whether it is needed.
-            let _ = self.handle().raw().clone().deadline(TIMEOUT).resume().await;
+            let _ = self.handle().raw().clone().deadline(TIMEOUT).force_resume().await;
         }
         End::Hangs
     }

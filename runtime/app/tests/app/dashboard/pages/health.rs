@@ -87,7 +87,7 @@ fn a_killed_node_is_shown_with_its_time_until_it_is_back() {
             (killed_ms..killed_ms + 18_000).contains(&finding["since_ms"].as_u64().unwrap()),
             "{finding}"
         );
-        assert!(finding["advice"].as_str().unwrap().contains(&format!("synod nodes remove {leader}")));
+        assert!(finding["advice"].as_str().unwrap().contains(&format!("synod nodes replace {leader}")));
 
         node.cluster().unwrap().map().put(Put::new("key", "value"), Call::default()).await.unwrap();
         let first = page(&node, "consensus").await["groups"][0].take();
@@ -134,10 +134,32 @@ fn a_killed_follower_lags_and_a_second_loss_has_its_own_time_and_advice() {
             sleep(seconds(1)).await;
         }
         let findings = page(&node, "overview").await["findings"].to_string();
-        assert!(findings.contains("no majority") && !findings.contains("nodes remove"), "{findings}");
+        assert!(findings.contains("no majority") && !findings.contains("nodes replace"), "{findings}");
         let first = page(&node, "consensus").await["groups"][0].take();
         assert_eq!(first["leader"], Value::Null);
         assert_eq!(each(&first["members"], "node"), ["a", "b", "c"]);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_first_line_names_a_broken_link() {
+    run(1, &["a", "b", "c"], async |cluster| {
+        cluster.simulation().cut_path(cluster.node("b").await.name(), cluster.node("c").await.name());
+        sleep(seconds(20)).await;
+        let overview = page(&cluster.node("a").await, "overview").await;
+        assert_eq!(overview["summary"], "The link between b and c is broken. No further node may fail.");
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn shards_whose_hosts_are_all_dead_have_no_leader() {
+    run(1, &["a", "b", "c", "thin"], async |cluster| {
+        let node = cluster.node("thin").await;
+        until(&node, "consensus", 10, |it| it["total"] == SHARDS + 1).await;
+        ["a", "b", "c"].into_iter().for_each(|name| cluster.kill(name));
+        until(&node, "consensus", 10, |it| it["leaderless"] == SHARDS).await;
     });
 }
 

@@ -1,13 +1,14 @@
 //! Turns any stored value into JSON, without its type. Nothing is refused for having no JSON form.
 //!
-//! Bytes become hexadecimal text, a key that is a number becomes text, and a map with compound keys becomes a list of pairs.
+//! Bytes become hexadecimal text, a key that is a number becomes text, and a map with compound or null keys becomes a list of pairs.
 
 use std::fmt::{self, Write};
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Number, Value};
 
-use crate::wire::{DecodeError, decode};
+use crate::wire::encoding::codec::decode;
+use crate::wire::encoding::codec_error::DecodeError;
 
 /// The JSON form of an encoded value.
 ///
@@ -15,6 +16,11 @@ use crate::wire::{DecodeError, decode};
 /// The bytes are no value.
 pub fn json_of(encoded: &[u8]) -> Result<Value, DecodeError> {
     decode(encoded, usize::MAX).map(|AnyJson(value)| value)
+}
+
+/// The `f64` with the same shortest digits, such as 0.1, if it gives this `f32` again.
+pub(crate) fn widened(value: f32) -> f64 {
+    value.to_string().parse().ok().filter(|wide: &f64| *wide as f32 == value).unwrap_or(value.into())
 }
 
 struct AnyJson(Value);
@@ -48,6 +54,10 @@ impl<'de> Visitor<'de> for AnyJsonVisitor {
 
     fn visit_u64<E: Error>(self, value: u64) -> Result<Value, E> {
         Ok(value.into())
+    }
+
+    fn visit_f32<E: Error>(self, value: f32) -> Result<Value, E> {
+        self.visit_f64(widened(value))
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
@@ -85,7 +95,7 @@ impl<'de> Visitor<'de> for AnyJsonVisitor {
         while let Some((AnyJson(key), AnyJson(value))) = entries.next_entry()? {
             pairs.push((key, value));
         }
-        if pairs.iter().any(|(key, _)| key.is_array() || key.is_object()) {
+        if pairs.iter().any(|(key, _)| key.is_array() || key.is_object() || key.is_null()) {
             return Ok(pairs.into_iter().map(|(key, value)| Value::Array(vec![key, value])).collect());
         }
         let text = |key: Value| key.as_str().map_or_else(|| key.to_string(), str::to_owned);

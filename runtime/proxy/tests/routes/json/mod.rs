@@ -1,0 +1,7 @@
+//! What the host does for a route: it converts the JSON, and keeps a read from writing.
+
+pub(super) mod program;
+mod reads;
+mod refusals;
+mod round_trips;
+mod values;

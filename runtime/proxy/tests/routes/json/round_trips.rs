@@ -1,0 +1,179 @@
+//! Each answer is valid input with the same value, and fits the document.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::{Value, json};
+use synod::prelude::*;
+use synod::services::entities::RawLiveRead;
+use synod_testkit::eventually;
+
+use super::super::gateway::{Gateway, run};
+use super::super::identity::{SECRET, issuer, with_secret};
+use super::super::live::Source;
+use super::super::openapi::document::assert_meets;
+use super::program::{LOOSE, STRICT, TARGETS, serve, target_of};
+
+#[test]
+fn values_come_back_in_the_loose_form() {
+    let key = json!(["0x000000ff", { "V4": [10, 0, 0, 1] }, 0.1, -5, "0x01ff"]);
+    serve(LOOSE, async |gateway| come_back(gateway, &key).await);
+}
+
+#[test]
+fn values_come_back_in_the_strict_form() {
+    let key = json!(["000000ff", "10.0.0.1", 0.1, -5, [1, 255]]);
+    serve(STRICT, async |gateway| come_back(gateway, &key).await);
+}
+
+#[test]
+#[ignore = "slow"]
+fn values_of_many_seeds_come_back() {
+    for head in [LOOSE, STRICT] {
+        serve(head, async |gateway| {
+            let document = document_of(gateway).await;
+            for seed in 100..200 {
+                by_route_and_live_read(gateway, &document, seed).await;
+            }
+        });
+    }
+}
+
+#[test]
+fn data_is_no_result_and_no_body_is_an_empty_object() {
+    serve(LOOSE, async |gateway| {
+        assert_eq!(gateway.post("/shelf/Maybe", &[], "").await.json, json!({ "error": 1 }));
+        let cases = [
+            ("Votes?word=Ok", json!({ "Ok": 1 })),
+            ("Votes?word=Err", json!({ "Err": 1 })),
+            ("Count", json!(0)),
+        ];
+        for (path, expected) in cases {
+            for target in TARGETS {
+                assert_eq!(
+                    gateway.send(&format!("GET /{target}/{path}"), &[]).await.json,
+                    expected,
+                    "{target}"
+                );
+            }
+            assert_eq!(Source::open(gateway, &format!("/shelf/{path}"), "").await.next().await.1, expected);
+        }
+    });
+}
+
+#[test]
+fn a_retry_is_recognised_after_its_route_has_become_strict() {
+    serve(LOOSE, async |gateway| {
+        let body = json!({ "seed": 0, "items": [{ "Slice": vec![1; 600] }] }).to_string();
+        for _ in 0..2 {
+            assert_eq!(
+                gateway.post("/shelf/Compare", &["idempotency-key: k"], &body).await.error(),
+                "400 - -"
+            );
+            let to = target_of("shelf", "Compare");
+            let route = "name = 'a', path = '/shelf/Compare', methods = ['POST'], auth = 'none'";
+            gateway.apply(&format!("{STRICT}\nroute = [{{ {route}, to = {{ {to} }} }}]")).await;
+        }
+    });
+}
+
+#[test]
+fn a_verified_or_constant_text_is_never_hexadecimal() {
+    serve(LOOSE, async |gateway| {
+        let token = with_secret(SECRET.as_bytes(), &json!({ "sub": "0x61" }));
+        let routes = issuer("a", &format!("secret = '{SECRET}'"));
+        let arguments = "arguments = { user = '{client}', fixed = '0x62', chosen = '{query.data}' }";
+        for target in TARGETS {
+            let to = format!("to = {{ {}, {arguments} }}", target_of(target, "Whose"));
+            gateway.apply(&routes.replace("to.service = 'api'", &to)).await;
+            let answer = gateway.send("GET /a?data=0x63", &[&format!("authorization: Bearer {token}")]).await;
+            assert_eq!(answer.json, json!(["0x30783631", "0x30783632", "0x63"]), "{target}");
+        }
+    });
+}
+
+async fn document_of(gateway: &Gateway) -> Value {
+    let get = async || gateway.send("GET /openapi.json", &[]).await;
+    eventually("the gateway has the schemas", async || get().await.status == 200).await;
+    get().await.json
+}
+
+async fn come_back(gateway: &Gateway, key: &Value) {
+    let document = &document_of(gateway).await;
+    for seed in 0..2 {
+        let body = json!({ "items": by_route_and_live_read(gateway, document, seed).await });
+        for (path, body) in [("pass", &body), ("pass", &body), ("key", key), ("key", key)] {
+            let answer = gateway.post(&format!("/{path}/{seed}"), &[], &body.to_string()).await;
+            assert_eq!(answer.status, 202, "{path} {answer:?}");
+        }
+        let status = gateway.send(&format!("GET /passed/{seed}"), &[]).await.json;
+        assert_meets(document, &document["paths"]["/passed/{run}"]["get"]["responses"]["200"], &status);
+        assert_eq!(&status["result"][1], key);
+        assert_drawn(gateway, "shelf", seed, &status["result"][0], &[]).await;
+    }
+    by_index_key(gateway, document).await;
+}
+
+async fn by_route_and_live_read(gateway: &Gateway, document: &Value, seed: u64) -> Value {
+    let paths = &document["paths"];
+    for target in TARGETS {
+        let items = gateway.send(&format!("GET /{target}/Draw?seed={seed}"), &[]).await.json;
+        assert_meets(document, &paths["/shelf/Draw"]["get"]["responses"]["200"], &items);
+        assert_meets(
+            document,
+            &paths["/shelf/Compare"]["post"]["requestBody"],
+            &json!({ "seed": seed, "items": items }),
+        );
+        assert_drawn(gateway, target, seed, &items, &[]).await;
+    }
+    let items = Source::open(gateway, &format!("/shelf/Draw?seed={seed}"), "").await.next().await.1;
+    let key = format!("idempotency-key: {seed}");
+    let first = assert_drawn(gateway, "shelf", seed, &items, &[&key]).await;
+    assert_eq!(assert_drawn(gateway, "shelf", seed, &items, &[&key]).await, first);
+    items
+}
+
+async fn assert_drawn(gateway: &Gateway, target: &str, seed: u64, items: &Value, headers: &[&str]) -> Value {
+    let body = json!({ "seed": seed, "items": items }).to_string();
+    let answer = gateway.post(&format!("/{target}/Compare"), headers, &body).await;
+    assert_eq!(answer.status, 200, "{target} {} {body}", answer.json);
+    answer.json
+}
+
+async fn by_index_key(gateway: &Gateway, document: &Value) {
+    eventually("the index is built", async || gateway.send("GET /keys", &[]).await.status == 200).await;
+    let page = gateway.send("GET /keys", &[]).await.json;
+    assert_meets(document, &document["paths"]["/keys"]["get"]["responses"]["200"], &page);
+    for entry in (0..8).map(|at| &page["entries"][at]) {
+        assert!(entry["key"][2] == 0.1 || entry["key"][2] == -7.3, "{entry}");
+        let line =
+            format!("GET /keys?prefix={}", utf8_percent_encode(&entry["key"].to_string(), NON_ALPHANUMERIC));
+        assert_eq!(gateway.send(&line, &[]).await.json["entries"], json!([entry]));
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Badge;
+
+#[entity("badge", strict)]
+impl Badge {
+    fn apply(&mut self, (): ()) {}
+
+    pub(crate) fn icons(&self) -> BTreeMap<String, Bytes> {
+        [("Ok".to_owned(), Bytes::from_static(&[1, 255]))].into()
+    }
+}
+
+#[test]
+fn a_typed_live_read_of_a_strict_kind_shows_its_own_json() {
+    run(async |gateway| {
+        let node = &gateway.node;
+        let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+        node.host_pool("badges", ["a"], Kinds::default().entity::<Badge>(), options).await.unwrap();
+        let read = RawLiveRead::from(node.entities_of::<Badge>().unwrap().get("1").icons().live());
+        let answer = read.into_stream().next().await.unwrap().unwrap();
+        assert_eq!(&answer.json().unwrap()[..], br#"{"Ok":[1,255]}"#);
+    });
+}

@@ -1,0 +1,201 @@
+//! [`CallRules`]: what the host has to know about a call that an HTTP request has caused.
+//!
+//! The host has the types and sees the changes. So it converts the JSON, and refuses a read that would write.
+
+use std::any::Any;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::actor::remote_message::RemoteMessage;
+use crate::error::{AskError, Cause};
+use crate::scope::with_rules_slot;
+use crate::wire::{AnswerType, FieldError, JsonCodec, JsonForm, decode, encode_body};
+
+/// No MessagePack begins with it. It marks a refusal among answers, and a [`RuledCall`] among the messages to an actor.
+const MARK: &[u8] = &[0xC1];
+const NIL: &[u8] = &[0xC0];
+
+/// The rules of one request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallRules {
+    /// The forms of message and answer. `None` is the stored one.
+    pub(crate) message: Option<JsonForm>,
+    pub(crate) answer: Option<JsonForm>,
+    pub(crate) effect: CallEffect,
+}
+
+/// What a call may do.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum CallEffect {
+    /// Anything.
+    #[default]
+    Write,
+    /// Anything, but its idempotency key is stored only with a change.
+    Read,
+    /// It is refused if it would change something.
+    ReadOnly,
+}
+
+/// Why a host has refused a call with rules. It had no effect.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CallRefusal {
+    cause: u8,
+    /// For the client.
+    pub reason: String,
+    /// The path of the field that is at fault.
+    pub field: Option<String>,
+}
+
+/// Wraps a message. Release 20efa77 refuses it, and runs no method.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct RuledCall {
+    pub(crate) rules: CallRules,
+    pub(crate) message: u32,
+    pub(crate) body: Bytes,
+}
+
+/// What a host needs to apply rules to one type of message.
+#[derive(Clone)]
+pub(crate) struct RuledMessage {
+    pub(crate) codec: Arc<JsonCodec>,
+    pub(crate) answer: AnswerType,
+    /// Whether its method is declared so that it cannot write.
+    pub(crate) is_reading: bool,
+}
+
+/// The rules in force, and the last refusal under them.
+type RequestState = (CallRules, Option<CallRefusal>);
+
+/// Exchanges the thread's state with its own when it is made, and again when it is dropped.
+struct RulesGuard<'a>(&'a mut Option<Box<dyn Any + Send>>);
+
+impl CallRules {
+    /// Those of the operator's port. It shares idempotency keys with programs, so answers keep their stored form.
+    pub const OF_HTTP_API: Self =
+        Self { message: Some(JsonForm::Loose), answer: None, effect: CallEffect::Write };
+
+    /// Those of a route of the API gateway.
+    #[must_use]
+    pub const fn of_route(form: JsonForm, effect: CallEffect) -> Self {
+        Self { message: Some(form), answer: Some(form), effect }
+    }
+
+    /// Applies them to all calls of stored entities that `work` awaits. Also gives the last refusal.
+    pub async fn around<F: Future + Unpin>(self, mut work: F) -> (F::Output, Option<CallRefusal>) {
+        let mut state: Option<Box<dyn Any + Send>> = Some(Box::<RequestState>::new((self, None)));
+        let polled = poll_fn(|task| {
+            let _guard = RulesGuard::enter(&mut state);
+            Pin::new(&mut work).poll(task)
+        });
+        (polled.await, state.and_then(|it| it.downcast::<RequestState>().ok()?.1))
+    }
+
+    /// Lets the rest of the work in [`CallRules::around`] only read.
+    pub fn forbid_writes() {
+        with_state(|(rules, _)| rules.effect = CallEffect::ReadOnly);
+    }
+
+    pub(crate) fn current() -> Option<Self> {
+        with_state(|(rules, _)| *rules).filter(|rules| *rules != Self::default())
+    }
+
+    /// Fails in a request that may only read.
+    pub(crate) fn check_write() -> Result<(), AskError> {
+        let is_refused = Self::current().is_some_and(Self::is_read_only);
+        if is_refused { Err(CallRefusal::of_write().reported()) } else { Ok(()) }
+    }
+
+    /// A safe request without a body must not write defaults, as a followed link would.
+    pub(crate) fn after_conversion(self, json: &[u8], stored: &[u8]) -> Self {
+        let is_filled_in = self.effect == CallEffect::Read && json == NIL && stored != NIL;
+        if is_filled_in { Self { effect: CallEffect::ReadOnly, ..self } } else { self }
+    }
+
+    pub(crate) fn is_read_only(self) -> bool {
+        self.effect == CallEffect::ReadOnly
+    }
+}
+
+impl CallRefusal {
+    /// Its cause is `Denied` for a read that would write.
+    #[must_use]
+    pub fn error(&self) -> AskError {
+        AskError::not_executed(Cause::from_code(self.cause))
+    }
+
+    pub(crate) fn new(cause: Cause, reason: &str) -> Self {
+        Self { cause: cause.code(), reason: reason.to_owned(), field: None }
+    }
+
+    pub(crate) fn of_write() -> Self {
+        Self::new(Cause::Denied, "it writes, and this request may only read")
+    }
+
+    pub(crate) fn of_field(error: FieldError) -> Self {
+        let refusal = Self::new(Cause::Decode, &error.to_string());
+        Self { field: Some(error.path).filter(|path| !path.is_empty()), ..refusal }
+    }
+
+    /// Keeps it for [`CallRules::around`].
+    pub(crate) fn reported(self) -> AskError {
+        let error = self.error();
+        with_state(|(_, last)| *last = Some(self));
+        error
+    }
+
+    pub(crate) fn to_answer(&self) -> Bytes {
+        [MARK, &encode_body(self)].concat().into()
+    }
+
+    pub(crate) fn in_answer(answer: Bytes) -> Result<Bytes, Self> {
+        answer.strip_prefix(MARK).and_then(|it| decode(it, usize::MAX).ok()).map_or(Ok(answer), Err)
+    }
+}
+
+impl RuledCall {
+    pub(crate) fn to_body(&self) -> Bytes {
+        [MARK, &encode_body(self)].concat().into()
+    }
+
+    pub(crate) fn in_body(body: &[u8]) -> Option<Self> {
+        decode(body.strip_prefix(MARK)?, usize::MAX).ok()
+    }
+}
+
+impl RuledMessage {
+    pub(crate) fn of<M: RemoteMessage>() -> Self {
+        Self {
+            codec: Arc::new(JsonCodec::of::<M>()),
+            answer: AnswerType::of::<M::Result>(),
+            is_reading: false,
+        }
+    }
+}
+
+impl<'a> RulesGuard<'a> {
+    fn enter(state: &'a mut Option<Box<dyn Any + Send>>) -> Self {
+        let mut guard = Self(state);
+        guard.exchange();
+        guard
+    }
+
+    fn exchange(&mut self) {
+        *self.0 = with_rules_slot(|slot| std::mem::replace(slot, self.0.take()));
+    }
+}
+
+impl Drop for RulesGuard<'_> {
+    fn drop(&mut self) {
+        self.exchange();
+    }
+}
+
+fn with_state<T>(access: impl FnOnce(&mut RequestState) -> T) -> Option<T> {
+    with_rules_slot(|slot| slot.as_mut()?.downcast_mut::<RequestState>().map(access))
+}

@@ -1,0 +1,164 @@
+//! Handles a call with the rules of its request. Keys and workflows get its message in the stored form.
+
+use std::future::ready;
+
+use actix::ResponseFuture;
+use bytes::Bytes;
+
+use crate::actor::{CallEffect, CallRefusal, RuledCall};
+use crate::error::Cause;
+use crate::services::entities::entity::EVENT_BYTES_MAX;
+use crate::services::entities::hosting::region::{Region, RegionHandler};
+use crate::services::entities::hosting::side_messages::{KEYED, REQUEST};
+use crate::services::entities::messages::gateway::{AskJson, RULED};
+use crate::services::entities::messages::idempotency::KeyedMessage;
+use crate::services::entities::messages::workflows::{WorkflowOperation, WorkflowRequest};
+use crate::services::entities::name::{ID_BYTES_MAX, kind_of};
+use crate::services::entities::persistence::side_records::SideRecord;
+use crate::services::entities::quarantine::work::UserWork;
+use crate::services::entities::repetition::fingerprint::fingerprint;
+use crate::services::entities::routing::packing::EntityCall;
+use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
+use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
+use crate::services::entities::workflow_steps::history::WorkflowHistory;
+use crate::services::entities::workflows::scheduler::value_bytes_max;
+use crate::wire::{JsonCodec, JsonRefusal, encode_body, marked_as_json};
+
+impl Region {
+    pub(super) fn handle_ruled_call(&mut self, outer: SideMessage<'_>) -> Result<CallOutcome, Unhandled> {
+        let RuledCall { rules, message, body } = RuledCall::in_body(&outer.call.body).ok_or(Cause::Decode)?;
+        self.ruled.rules = rules;
+        let cause = match self.handle_unwrapped(outer, EntityCall { message, body, ..outer.call.clone() }) {
+            Err(Unhandled::Refused(TurnRefusal::Error(cause))) => cause,
+            outcome => return outcome,
+        };
+        let refusal = match self.ruled.refusal.take() {
+            Some(refusal) if refusal.error().cause == cause => refusal,
+            // As a failure, it would say that this host knows no rules.
+            _ if cause == Cause::Unsupported => CallRefusal::new(cause, "the target does not have it"),
+            _ if cause == Cause::TooLarge => {
+                let reason = format!(
+                    "an event or a send has more than {EVENT_BYTES_MAX} bytes, or a receiver's id more than {ID_BYTES_MAX}"
+                );
+                CallRefusal::new(cause, &reason)
+            }
+            _ => return Err(cause.into()),
+        };
+        let after = self.backlog.last;
+        Ok(self.reply(outer, SideTurn { answer: refusal.to_answer(), changes: Vec::new(), after }))
+    }
+
+    /// Converts the message of a method, and prepares its turn.
+    pub(super) fn stored_message(
+        &mut self,
+        entity: &str,
+        message: u32,
+        body: &Bytes,
+    ) -> Result<Bytes, Unhandled> {
+        let host = self.host.clone();
+        let Some(ruled) = host.kinds.exposures.ruled(kind_of(entity), message) else {
+            return Ok(body.clone());
+        };
+        self.ruled.json_answer = self.ruled.rules.answer.map(|form| (ruled.answer, form));
+        if ruled.is_reading && self.ruled.rules.effect == CallEffect::Write {
+            self.ruled.rules.effect = CallEffect::Read;
+        }
+        let _running = host.quarantine.admit(entity, UserWork::message(message, body))?;
+        let stored = self.converted(&ruled.codec, body)?;
+        self.ruled.rules = self.ruled.rules.after_conversion(body, &stored);
+        Ok(stored)
+    }
+
+    fn handle_unwrapped(
+        &mut self,
+        outer: SideMessage<'_>,
+        mut call: EntityCall,
+    ) -> Result<CallOutcome, Unhandled> {
+        let (SideMessage { origin, entity, .. }, handler) = (outer, Self::side_handler(call.message));
+        call.body = match call.message {
+            RULED => return Err(Cause::Denied.into()),
+            KEYED => {
+                let mut keyed: KeyedMessage = side_body(&call)?;
+                let method = self.host.kinds.exposures.ruled(kind_of(entity), keyed.message);
+                keyed.share.take_if(|_| method.is_some_and(|it| it.is_reading));
+                let stored = self.stored_message(entity, keyed.message, &keyed.body)?;
+                if stored != keyed.body && !self.repeats_unconverted_key(entity, &keyed)? {
+                    keyed.body = stored;
+                }
+                encode_body(&keyed)
+            }
+            _ if handler.is_some() && self.ruled.rules.is_read_only() => {
+                self.ruled.refusal = Some(CallRefusal::of_write());
+                return Err(Cause::Denied.into());
+            }
+            REQUEST => self.stored_request(entity, side_body(&call)?)?,
+            message => self.stored_message(entity, message, &call.body)?,
+        };
+        if let Some(handle) = handler {
+            return handle(self, SideMessage { call: &call, ..outer });
+        }
+        let began = self.host.system.core.now();
+        let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
+        let ran = self.ensure_awake(entity).and_then(|()| self.run(origin, entity, &call));
+        let time = self.host.system.core.now().since(began);
+        self.metrics.count_message(kind_of(entity), time, ran.as_ref().err().copied());
+        let (answer, changed) = ran?;
+        Ok(self.hold(origin, &call.entity, answer, changed, after))
+    }
+
+    /// A signal stays JSON, because it may come before the step that has its type.
+    fn stored_request(&mut self, entity: &str, mut request: WorkflowRequest) -> Result<Bytes, Unhandled> {
+        let (host, most) = (self.host.clone(), value_bytes_max(self));
+        self.ruled
+            .note_limit(&format!("the arguments or the signal of a workflow have more than {most} bytes"));
+        if let WorkflowOperation::Start { workflow, input, .. } = &mut request.operation
+            && let Some(definition) =
+                host.kinds.workflows(kind_of(entity)).definitions.lookup(workflow.as_str())
+        {
+            let running = host.quarantine.admit(entity, UserWork::workflow(&request.id));
+            let _running = running.map_err(|_| TurnRefusal::SetAside)?;
+            let stored = self.converted(&definition.json_input, input)?;
+            if stored != *input && !self.repeats_unconverted_start(entity, &request.id, input)? {
+                *input = stored;
+            }
+        }
+        if let WorkflowOperation::Signal { value, .. } = &mut request.operation {
+            *value = marked_as_json(value);
+        }
+        Ok(encode_body(&request))
+    }
+
+    /// Release 20efa77 took the fingerprint of the JSON as it came, and a route without `strict` converts less of it.
+    fn repeats_unconverted_key(&self, entity: &str, keyed: &KeyedMessage) -> Result<bool, Unhandled> {
+        let kept = self.keys.kept_answer(self, &SideRecord::Answer.name(entity, &keyed.key))?;
+        Ok(kept.is_some_and(|(_, kept)| kept.fingerprint == fingerprint(&keyed.body)))
+    }
+
+    fn repeats_unconverted_start(&self, entity: &str, id: &str, json: &[u8]) -> Result<bool, Unhandled> {
+        let [open, ended] = [SideRecord::Open, SideRecord::Ended].map(|it| self.record(&it.name(entity, id)));
+        let history = open?.or(ended?).and_then(|record| WorkflowHistory::read(&record));
+        Ok(history.is_some_and(|it| it.fingerprint == fingerprint(json)))
+    }
+
+    /// A message that cannot run goes on unchanged. It may repeat one that an earlier version of the program has answered.
+    fn converted(&mut self, codec: &JsonCodec, json: &Bytes) -> Result<Bytes, Unhandled> {
+        let Some(form) = self.ruled.rules.message else { return Ok(json.clone()) };
+        codec.read(form, json).or_else(|JsonRefusal { error, is_decodable }| {
+            self.ruled.refusal = Some(CallRefusal::of_field(error));
+            if is_decodable { Err(Cause::Decode.into()) } else { Ok(json.clone()) }
+        })
+    }
+}
+
+impl RegionHandler<AskJson> for Region {
+    type Result = ResponseFuture<Option<Vec<Bytes>>>;
+
+    fn handle(&mut self, AskJson { kind, source, form, values }: AskJson) -> Self::Result {
+        let kinds = &self.host.kinds;
+        let convert = |value: &Bytes| match kinds.workflows(&kind).definitions.lookup(source.as_str()) {
+            Some(workflow) => workflow.json_result.write(form, value),
+            None => kinds.indexes(&kind).iter().find(|it| it.name == source)?.shown(value).map(Bytes::from),
+        };
+        Box::pin(ready(values.iter().map(convert).collect()))
+    }
+}

@@ -1,0 +1,149 @@
+//! Decides whether a transaction repeats the one that a key keeps. Only the order of the messages to one entity counts.
+
+use bytes::Bytes;
+
+use crate::address::stable_hash;
+use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::messages::idempotency::KeptAnswer;
+use crate::services::entities::messages::transactions::{
+    KeptCall, TransactionCall, TransactionChain, TransactionReply,
+};
+use crate::services::entities::name::kind_of;
+use crate::services::entities::repetition::equivalence::{is_repetition, kept_request};
+use crate::services::entities::repetition::fingerprint::fingerprint;
+use crate::wire::{Rewriter, decode, encode_body};
+
+/// Maximum size of the bodies that one key keeps. They fit into a receipt beside the answers.
+const KEPT_BODIES_BYTES_MAX: usize = 1_536;
+/// Maximum number of messages whose orders are searched for a fingerprint.
+const SEARCHED_MAX: usize = 8;
+
+pub(super) enum RetryMatch {
+    /// It has other entities or other methods.
+    Unrelated,
+    /// It has other arguments, or another order within one entity.
+    Different,
+    Same {
+        /// For each position of the first attempt, that of the retry.
+        order: Vec<usize>,
+        /// The calls with another encoding whose kinds this host lacks.
+        unverified: Vec<(u8, KeptCall)>,
+    },
+}
+
+/// The calls of all links, by position. Empty if the chain does not carry them.
+pub(super) fn all_calls(chain: &TransactionChain) -> Vec<&TransactionCall> {
+    let Some(search) = &chain.search else { return Vec::new() };
+    let at = |position| search.passed.iter().chain(&chain.calls).find(|call| call.position == position);
+    (0..=u8::MAX).filter_map(at).take(search.passed.len() + chain.calls.len()).collect()
+}
+
+/// What a key keeps of these calls.
+pub(super) fn kept_calls(calls: &[&TransactionCall]) -> Bytes {
+    let (mut kept, mut room) = (Vec::new(), KEPT_BODIES_BYTES_MAX);
+    for TransactionCall { entity, message, body, .. } in calls {
+        let request = if body.len() <= room { kept_request(body) } else { Bytes::new() };
+        room -= request.len();
+        let entity = stable_hash(entity.as_bytes());
+        kept.push(KeptCall { entity, message: *message, fingerprint: fingerprint(body), request });
+    }
+    encode_body(&kept)
+}
+
+/// The fingerprint of a transaction is the sum of these. It is stored, so it never changes.
+pub(super) fn hash_at(position: u8, call: &TransactionCall, fingerprint: u64) -> u64 {
+    stable_hash(&encode_body(&(position, &call.entity, call.message, fingerprint)))
+}
+
+pub(super) fn compare(calls: &[&TransactionCall], kept: &KeptAnswer, kinds: &Kinds) -> RetryMatch {
+    let Ok(first) = decode::<Vec<KeptCall>>(&kept.request, usize::MAX) else {
+        return compare_fingerprint(calls, kept);
+    };
+    let entities: Vec<u64> = calls.iter().map(|call| stable_hash(call.entity.as_bytes())).collect();
+    let (mut order, mut unverified) = (Vec::new(), Vec::new());
+    for earlier in &first {
+        let fits = |at: &usize| entities[*at] == earlier.entity && calls[*at].message == earlier.message;
+        order.extend((0..calls.len()).find(|at| fits(at) && !order.contains(at)));
+    }
+    if order.len() != calls.len() || order.len() != first.len() {
+        return RetryMatch::Unrelated;
+    }
+    for (done, earlier) in first.into_iter().enumerate() {
+        if !may_follow(calls, &order[..done], order[done]) {
+            return RetryMatch::Different;
+        }
+        let call = calls[order[done]];
+        let rewriter = kinds.find(kind_of(&call.entity)).and_then(|kind| kind.rewriter(call.message));
+        match rewriter {
+            _ if earlier.is_repeated_by(&call.body, rewriter) => {}
+            Some(_) => return RetryMatch::Different,
+            None => unverified.push((call.position, earlier)),
+        }
+    }
+    RetryMatch::Same { order, unverified }
+}
+
+/// The first reply with the positions of the retry. `None` if it has other positions than its calls.
+pub(super) fn reordered(reply: TransactionReply, order: &[usize]) -> Option<TransactionReply> {
+    if let TransactionReply::Refused(position, answer) = reply {
+        return Some(TransactionReply::Refused(*order.get(usize::from(position))? as u8, answer));
+    }
+    let TransactionReply::Done(answers) = reply else { return Some(reply) };
+    Some(TransactionReply::done(order.iter().map(|at| *at as u8).zip(answers).collect()))
+}
+
+/// The caller's part: compares the calls that the key's host could not. `sent` has the body and the type of each position.
+pub(super) fn verified(reply: TransactionReply, sent: &[(Bytes, Rewriter)]) -> TransactionReply {
+    let TransactionReply::IfRepeated(first, unverified) = reply else { return reply };
+    let is_same = unverified.iter().all(|(position, earlier)| {
+        let call = sent.get(usize::from(*position));
+        call.is_some_and(|(body, rewriter)| earlier.is_repeated_by(body, Some(*rewriter)))
+    });
+    decode(&first, usize::MAX).ok().filter(|_| is_same).unwrap_or(TransactionReply::Conflict)
+}
+
+impl KeptCall {
+    fn is_repeated_by(&self, body: &[u8], rewriter: Option<Rewriter>) -> bool {
+        is_repetition(body, (self.fingerprint, &self.request), rewriter)
+    }
+}
+
+/// Whether `order` lacks the call `next`, and has all earlier ones to its entity.
+fn may_follow(calls: &[&TransactionCall], order: &[usize], next: usize) -> bool {
+    !order.contains(&next)
+        && (0..next).all(|at| calls[at].entity != calls[next].entity || order.contains(&at))
+}
+
+/// Release 0.2.1 kept only the fingerprint, so this searches for an order that gives it.
+fn compare_fingerprint(calls: &[&TransactionCall], kept: &KeptAnswer) -> RetryMatch {
+    if !(1..=SEARCHED_MAX).contains(&calls.len()) {
+        // With as many answers it may be a retry, which must not run again.
+        let reply = decode(kept.answer.as_deref().unwrap_or_default(), usize::MAX);
+        let may_repeat = matches!(reply, Ok(TransactionReply::Done(answers)) if answers.len() == calls.len());
+        return if may_repeat { RetryMatch::Different } else { RetryMatch::Unrelated };
+    }
+    let (mut hashes, mut order) = (Vec::new(), Vec::new());
+    for call in calls {
+        let body = fingerprint(&call.body);
+        hashes.extend((0..calls.len()).map(|position| hash_at(position as u8, call, body)));
+    }
+    if complete_order(calls, &hashes, kept.fingerprint, &mut order) {
+        return RetryMatch::Same { order, unverified: Vec::new() };
+    }
+    RetryMatch::Unrelated
+}
+
+/// Adds the other calls to `order`, so that their hashes have the sum `rest`. `hashes` has that of each call at each position.
+fn complete_order(calls: &[&TransactionCall], hashes: &[u64], rest: u64, order: &mut Vec<usize>) -> bool {
+    for next in 0..calls.len() {
+        if may_follow(calls, order, next) {
+            let rest = rest.wrapping_sub(hashes[next * calls.len() + order.len()]);
+            order.push(next);
+            if complete_order(calls, hashes, rest, order) {
+                return true;
+            }
+            order.pop();
+        }
+    }
+    order.len() == calls.len() && rest == 0
+}

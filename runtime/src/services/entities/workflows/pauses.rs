@@ -1,0 +1,78 @@
+//! Pauses a workflow, and ends its pause. Only a forced resume lets a program go on that contradicts the history.
+
+use bytes::Bytes;
+
+use crate::services::entities::persistence::change::EntityAction;
+use crate::services::entities::persistence::side_records::SideRecord;
+use crate::services::entities::workflow_steps::error::shortened;
+use crate::services::entities::workflow_steps::history::HistoryEntry;
+use crate::services::entities::workflow_steps::step_record::StepChange;
+use crate::services::entities::workflows::execution::Execution;
+
+/// Maximum number of notes that a pause adds, all in one round.
+const PAUSE_NOTES_MAX: usize = 64;
+/// How the reason for a pause begins that only a resume may end, and no cancel.
+pub(super) const PROGRAM_CHANGED: &str = "the program has changed, and";
+/// How the advice in that reason begins. Its rest differs between releases.
+const ADVICE: &str = ": deploy one that";
+
+impl Execution {
+    /// Drops the function, and waits for an operator.
+    pub(crate) fn pause(&mut self, reason: String) {
+        // They accept signals during the pause.
+        let entered = self.task.as_ref().map(|task| task.entered_again(&self.history)).unwrap_or_default();
+        for step in entered.into_iter().take(PAUSE_NOTES_MAX) {
+            self.note(step, StepChange::Begun { has_effect: false, is_inserted: false });
+        }
+        let (entity, id, reason) = (self.name.entity(), self.name.id(), shortened(reason));
+        tracing::warn!(
+            entity,
+            id,
+            reason,
+            "a workflow pauses: remove the cause, then run `synod workflows resume`"
+        );
+        self.record(HistoryEntry::Paused(reason));
+        self.change(SideRecord::Paused, EntityAction::State(Bytes::new()));
+        self.stop();
+    }
+
+    /// Pauses, unless an operator has just accepted this same risk. It then replays without the checks.
+    pub(super) fn pause_for_risk(&mut self, risk: &str) {
+        let reason =
+            shortened(format!("{PROGRAM_CHANGED} {risk}{ADVICE} fits this history, or resume with --force"));
+        let accepted = self.history.run.resumed_from.as_deref().and_then(contradiction_in);
+        if accepted == contradiction_in(&reason) {
+            self.task = None;
+            return self.record(HistoryEntry::ErrorSkipped);
+        }
+        self.pause(reason);
+    }
+
+    /// Why it is paused, if a changed program has caused that.
+    pub(super) fn contradiction(&self) -> Option<&str> {
+        contradiction_in(self.history.paused.as_deref()?)
+    }
+
+    /// Ends a pause. A workflow that only waits is replayed, so that it meets a changed program.
+    pub(super) fn resume(&mut self) {
+        if self.contradiction().is_some() {
+            // In all releases, the entry of a resume accepts the last reason.
+            self.record(HistoryEntry::Paused(String::new()));
+        }
+        self.force_resume();
+    }
+
+    /// The same, and the replay goes on if it meets the contradiction of this pause again.
+    pub(super) fn force_resume(&mut self) {
+        if self.history.paused.is_some() {
+            self.change(SideRecord::Paused, EntityAction::Delete);
+            self.record(HistoryEntry::Resumed);
+        }
+        self.mark_runnable();
+    }
+}
+
+fn contradiction_in(reason: &str) -> Option<&str> {
+    let text = reason.strip_prefix(PROGRAM_CHANGED)?;
+    Some(text.rsplit_once(ADVICE).map_or(text, |(contradiction, _)| contradiction))
+}

@@ -1,0 +1,120 @@
+//! Starts a workflow: admits it within its caller's share, and fixes its rules and its keys.
+
+use synod_protocols::Outcome;
+
+use crate::error::Cause;
+use crate::services::entities::caller_shares::{CallerShare, KEPT_ADVICE, KeptShares, OVER_SHARE};
+use crate::services::entities::messages::workflows::{WorkflowOperation, WorkflowReply};
+use crate::services::entities::persistence::annotations::count_in;
+use crate::services::entities::persistence::erasure::ErasureTombstone;
+use crate::services::entities::persistence::side_records::SideRecord;
+use crate::services::entities::repetition::fingerprint::fingerprint;
+use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::entities::strict::is_strict;
+use crate::services::entities::turn_failure::Unhandled;
+use crate::services::entities::workflow_steps::error::StepError;
+use crate::services::entities::workflow_steps::history::{RunRecord, WorkflowEnd, WorkflowHistory};
+use crate::services::entities::workflow_steps::name::{IdGeneration, WorkflowName};
+use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
+use crate::services::entities::workflows::executions::Executions;
+use crate::telemetry::TraceContext;
+
+/// Maximum number of a shard's workflows in memory. A further start is refused.
+const EXECUTIONS_MAX: usize = 65_536;
+
+impl Executions {
+    /// The workflow that a request makes where there is none, or else the reply.
+    pub(super) fn create(
+        &self,
+        turn: &mut dyn ShardTurn,
+        name: &WorkflowName,
+        (operation, share): (WorkflowOperation, Option<CallerShare>),
+        env: &ExecutionEnv<'_>,
+    ) -> Result<Result<Box<Execution>, WorkflowReply>, Unhandled> {
+        let begun = |parent: Option<_>| {
+            let is_observed = env.is_upgrade_finished || parent.is_some();
+            let run = RunRecord { is_observed, parent, ..RunRecord::default() };
+            WorkflowHistory { run, started_ms: env.now_ms, ..WorkflowHistory::default() }
+        };
+        let history = match operation {
+            WorkflowOperation::Start { workflow, input } => {
+                WorkflowHistory { workflow, input, ..begun(None) }
+            }
+            WorkflowOperation::StartChild { workflow, input, parent } => {
+                WorkflowHistory { workflow, input, ..begun(Some(parent)) }
+            }
+            // It has overtaken a start that is being repeated.
+            WorkflowOperation::CancelChild { parent } => {
+                let mut execution = Execution::load(name.clone(), begun(Some(parent)), 0);
+                execution.end(WorkflowEnd::Failed(StepError::cancelled("", Outcome::NotExecuted)), env);
+                return Ok(Ok(Box::new(execution)));
+            }
+            _ => return Ok(Err(WorkflowReply::NotFound)),
+        };
+        let share = share.filter(|it| it.applies(env.settings, name.entity()));
+        if let Some(advice) = share.and_then(|share| self.excess(share, env)) {
+            turn.warn(name.entity(), OVER_SHARE, advice);
+            return Ok(Err(WorkflowReply::OverShare));
+        }
+        if self.by_name.len() >= EXECUTIONS_MAX {
+            return Err(Cause::MailboxFull.into());
+        }
+        let mut execution = Box::new(start(turn, name, history, env)?);
+        if let Some(share) = share {
+            let bytes = name.entity().len() + name.id().len() + execution.history.bytes;
+            KeptShares::of(env.settings).add(share, bytes);
+            execution.share = Some(env.resources.running.enter(share));
+        }
+        Ok(Ok(execution))
+    }
+
+    /// The advice for the log, if the caller is above a share.
+    fn excess(&self, share: CallerShare, env: &ExecutionEnv<'_>) -> Option<&'static str> {
+        let is_half_used = self.by_name.len() >= EXECUTIONS_MAX / 2
+            || env.resources.calls.available_permits() <= env.workflows.options.calls_max / 2;
+        if is_half_used && env.resources.running.is_exceeded(share) {
+            return Some("if it needs so many running workflows, raise WorkflowOptions::calls_max");
+        }
+        KeptShares::of(env.settings).is_exceeded(share).then_some(KEPT_ADVICE)
+    }
+}
+
+fn start(
+    turn: &mut dyn ShardTurn,
+    name: &WorkflowName,
+    mut history: WorkflowHistory,
+    env: &ExecutionEnv<'_>,
+) -> Result<Execution, Unhandled> {
+    let run = &mut history.run;
+    run.generation = generation_of(turn, name, env)?;
+    run.is_observed |= run.generation.is_some();
+    run.has_verified_caller = env.workflows.takes_caller(&history.workflow);
+    if run.has_verified_caller && !run.is_observed {
+        turn.warn(name.entity(), "a workflow does not start", "its #[caller] needs `synod upgrade finish`");
+        return Err(Cause::Unsupported.into());
+    }
+    (history.fingerprint, history.bytes) = (fingerprint(&history.input), history.input.len());
+    history.trace = TraceContext::current().map(|parent| parent.to_string().into());
+    history.nonce = turn.draw();
+    if is_strict(env.settings, name.entity()) {
+        history.make_strict();
+    }
+    let is_known = env.workflows.definitions.lookup(history.workflow.as_str()).is_some();
+    Execution::start(name.clone(), history, env).map_err(|reason| {
+        turn.warn(name.entity(), "a workflow does not start", &reason);
+        Unhandled::from(if is_known { Cause::Decode } else { Cause::Unsupported })
+    })
+}
+
+/// The journal has the count: an id is free only after its result has expired there.
+fn generation_of(
+    turn: &dyn ShardTurn,
+    name: &WorkflowName,
+    env: &ExecutionEnv<'_>,
+) -> Result<Option<IdGeneration>, Unhandled> {
+    let uses = turn.record(&name.record(SideRecord::Uses))?.as_ref().map_or(0, count_in);
+    let erasure = turn.shard().journal.inspect(|it| ErasureTombstone::find(it.table(), name.entity()));
+    let erased_ms = erasure.map_or(0, |it| it.erased_ms);
+    // A count proves the format level to a host that has not learned it yet.
+    Ok((env.counts_uses || uses > 0).then_some(IdGeneration { uses, erased_ms }))
+}

@@ -1,0 +1,47 @@
+//! The row of the first map that lists the running members which are unfit for duties. Earlier versions store it and ignore it.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use synod_macros::Wire;
+use synod_protocols::raft::Restoration;
+use synod_protocols::{LogIndex, NodeId};
+
+use crate::services::kv::{Consistency, Kv, KvError, Read, VALUE_LIMIT};
+use crate::services::replicated::DEADLINE;
+use crate::services::row_requests::compare_and_set;
+use crate::wire::{decode, encode_body};
+
+const KEY: &str = "synod/names/cluster/fences";
+
+/// New fields go last and have defaults.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub(crate) struct FenceRow {
+    pub(crate) fenced: BTreeSet<NodeId>,
+    /// The members whose disks are full or hang.
+    pub(crate) bad_disks: BTreeSet<NodeId>,
+}
+
+/// The row as of an index of the first map.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, Wire)]
+pub(crate) struct KnownFences {
+    pub(crate) index: u64,
+    pub(crate) row: FenceRow,
+}
+
+impl FenceRow {
+    /// The row in this node's replica, and the index of its last write.
+    pub(crate) async fn read(map: &Kv) -> Result<(KnownFences, Option<LogIndex>), KvError> {
+        let Read { value: row, index } = map.get(KEY, Consistency::Stale).await?;
+        let written = row.as_ref().map(|row| row.index);
+        // A row from before a restore is about another cluster.
+        let row = row.filter(|row| !Restoration::parts(row.index, index));
+        let row = row.and_then(|row| decode(&row.value, VALUE_LIMIT).ok()).unwrap_or_default();
+        Ok((KnownFences { index: index.0, row }, written))
+    }
+
+    /// Writes the row if it was last written at `before`.
+    pub(crate) async fn write(&self, map: &Kv, before: Option<LogIndex>) -> Result<bool, KvError> {
+        compare_and_set(map, KEY, before, Some(encode_body(self)), DEADLINE).await
+    }
+}

@@ -1,0 +1,94 @@
+//! One node's knowledge of broken links and fences.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use synod_macros::Wire;
+use synod_protocols::{NodeId, Timestamp};
+use tokio::sync::Notify;
+
+use crate::actor::ActorSystem;
+use crate::cluster::Capability;
+use crate::services::members::fencing::link_history::LinkHistory;
+use crate::services::members::fencing::row::{FenceRow, KnownFences};
+
+/// After this time, a report that was not repeated no longer counts.
+const REPORT_LIFETIME: Duration = Duration::from_secs(10);
+
+/// What is wrong at one member.
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) struct FitnessReport {
+    pub(crate) node: NodeId,
+    pub(crate) broken_links: BTreeSet<NodeId>,
+    pub(crate) has_bad_disk: bool,
+}
+
+pub(crate) struct Fencing {
+    system: ActorSystem,
+    pub(crate) links: Mutex<LinkHistory>,
+    /// Told when the row has changed.
+    pub(crate) changed: Notify,
+    known: Mutex<KnownFences>,
+    reports: Mutex<Vec<(Timestamp, FitnessReport)>>,
+}
+
+impl FitnessReport {
+    pub(crate) fn is_well(&self) -> bool {
+        self.broken_links.is_empty() && !self.has_bad_disk
+    }
+}
+
+impl Fencing {
+    pub(crate) fn new(system: ActorSystem) -> Self {
+        let (links, changed, known, reports) = Default::default();
+        Self { system, links, changed, known, reports }
+    }
+
+    /// The row that is in force. It is empty beside a member of an earlier release, which would hand duties back and lift no fence.
+    pub(crate) fn row(&self) -> FenceRow {
+        let row = self.known().row;
+        if row == FenceRow::default() || self.is_supported() { row } else { FenceRow::default() }
+    }
+
+    /// The members that are fenced or cannot store.
+    pub(crate) fn unfit(&self) -> BTreeSet<NodeId> {
+        let row = self.row();
+        &row.fenced | &row.bad_disks
+    }
+
+    pub(crate) fn known(&self) -> KnownFences {
+        self.known.lock().clone()
+    }
+
+    /// Takes the row, unless a later one is known.
+    pub(crate) fn learn(&self, fences: KnownFences) {
+        let mut known = self.known.lock();
+        if fences.index > known.index && std::mem::replace(&mut *known, fences).row != known.row {
+            self.changed.notify_waiters();
+        }
+    }
+
+    /// Replaces the earlier report of the same member.
+    pub(crate) fn record(&self, report: FitnessReport) {
+        let (now, mut reports) = (self.system.core.now(), self.reports.lock());
+        reports.retain(|(at, it)| it.node != report.node && now.since(*at) < REPORT_LIFETIME);
+        reports.extend((!report.is_well()).then_some((now, report)));
+    }
+
+    pub(crate) fn reports(&self) -> Vec<FitnessReport> {
+        let (now, reports) = (self.system.core.now(), self.reports.lock());
+        reports.iter().filter(|(at, _)| now.since(*at) < REPORT_LIFETIME).map(|(_, it)| it.clone()).collect()
+    }
+
+    /// Whether this node and all linked members support fences.
+    pub(crate) fn is_supported(&self) -> bool {
+        let (core, bit) = (&self.system.core, Capability::Fences.bit());
+        let linked = core.links.member_peers();
+        core.greetings.with(|admission| {
+            let announces = |peer| admission.greeting_of(peer).is_some_and(|it| it.capabilities & bit != 0);
+            admission.origin().hidden_capabilities & bit == 0 && linked.iter().all(announces)
+        })
+    }
+}

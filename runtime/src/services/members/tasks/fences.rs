@@ -1,0 +1,100 @@
+//! Writes the fences at the leader of the first map, and hands leadership over at a fenced node.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join;
+use synod_protocols::NodeId;
+use synod_protocols::raft::Role;
+use synod_protocols::repair::BrokenLinks;
+use synod_transport::PeerName;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::address::node_id;
+use crate::node::{KV, Node};
+use crate::services::kv::{KvError, receives_entries};
+use crate::services::members::fencing::row::FenceRow;
+use crate::services::members::local_view::LocalView;
+use crate::services::replicated::Replicas;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a new leader collects reports before it decides.
+const COLLECTION_TIME: Duration = Duration::from_secs(2);
+/// The pause between two attempts to hand over. A group takes no writes during one.
+const HANDOVER_INTERVAL: Duration = Duration::from_secs(2);
+/// The same for a leader of the first map that has a broken link, and need not be fenced.
+const VOLUNTARY_HANDOVER_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Runs until the node ends.
+pub(crate) async fn keep_fences(local: Arc<LocalView>) {
+    let Some(replicas) = Node::around(&local.system).map(|node| node.replicas()) else { return };
+    join(maintain_row(&local, &replicas), obey(&local, &replicas)).await;
+}
+
+async fn maintain_row(local: &LocalView, replicas: &Replicas) {
+    let (mut followed, mut next_handover) = (Instant::now(), Instant::now());
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let status = local.map.status().await.ok().filter(receives_entries);
+        if status.as_ref().is_none_or(|it| it.role != Role::Leader) {
+            followed = Instant::now();
+        }
+        let Some(status) = status else { continue };
+        if followed.elapsed() >= COLLECTION_TIME {
+            match decide(local).await {
+                // At a voter with all its links, the first map serves the fenced members too.
+                Ok(ends) if ends.contains(&status.id) && Instant::now() >= next_handover => {
+                    next_handover = Instant::now() + VOLUNTARY_HANDOVER_INTERVAL;
+                    replicas.hand_over_avoiding(&[KV.to_owned()], &(&ends | &local.fencing.unfit())).await;
+                }
+                Ok(_) => {}
+                Err(error) => {
+                    tracing::debug!(node = %local.system.name(), %error, "the fences are as before")
+                }
+            }
+        }
+        if let Ok((fences, _)) = FenceRow::read(&local.map).await {
+            local.fencing.learn(fences);
+        }
+    }
+}
+
+/// Makes the row fit the reports. Gives the ends of the broken links.
+async fn decide(local: &LocalView) -> Result<BTreeSet<NodeId>, KvError> {
+    let (mut reports, mut row) = (local.fencing.reports(), FenceRow::default());
+    if reports.is_empty() && local.fencing.known().row == row {
+        return Ok(BTreeSet::new());
+    }
+    let (before, written) = FenceRow::read(&local.map).await?;
+    let present: BTreeSet<NodeId> = local.view().present().map(|(name, _)| node_id(name)).collect();
+    let (core, is_supported) = (local.core().founders(), local.fencing.is_supported());
+    reports.retain(|report| is_supported && present.contains(&report.node));
+    let ids = |names: &[PeerName]| names.iter().map(node_id).collect();
+    let mut links = BrokenLinks::new(node_id(local.system.name()), ids(&core.voters), &ids(&core.witnesses));
+    for report in reports {
+        report.broken_links.intersection(&present).for_each(|peer| links.add(report.node, *peer));
+        row.bad_disks.extend(report.has_bad_disk.then_some(report.node));
+    }
+    row.fenced = links.fences(&before.row.fenced);
+    if row != before.row {
+        row.write(&local.map, written).await?;
+    }
+    Ok(links.ends())
+}
+
+async fn obey(local: &LocalView, replicas: &Replicas) {
+    let node = local.system.name();
+    loop {
+        local.until_fenced().await;
+        let peers = local.broken_links().iter().map(PeerName::as_str).collect::<Vec<_>>().join(", ");
+        tracing::warn!(%node, peers, "this node is fenced because of broken links, and hands over its duties");
+        // It can still win an election, and leads on if no other member can.
+        while local.is_fenced() {
+            let (led, unfit) = (replicas.led(), local.fencing.unfit());
+            let _late = timeout(HANDOVER_INTERVAL, replicas.hand_over_avoiding(&led, &unfit)).await;
+            sleep(HANDOVER_INTERVAL).await;
+        }
+        tracing::info!(%node, "this node is no longer fenced");
+    }
+}

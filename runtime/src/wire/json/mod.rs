@@ -1,0 +1,8 @@
+//! Converts between JSON and the stored form of a type.
+//!
+//! JSON travels as MessagePack with the same structure, so a gateway needs no types, and a program no second copy of its serde code.
+
+pub(crate) mod answer;
+mod buffered;
+pub(crate) mod codec;
+pub(crate) mod untyped;
