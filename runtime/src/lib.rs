@@ -109,6 +109,7 @@
 pub mod actor;
 #[doc(hidden)]
 pub mod address;
+mod boxed_join;
 pub mod cache;
 #[doc(hidden)]
 pub mod cluster;
@@ -116,7 +117,6 @@ pub mod driver;
 pub mod env;
 pub mod error;
 mod inbound;
-mod join;
 pub mod node;
 pub mod prelude;
 #[doc(hidden)]

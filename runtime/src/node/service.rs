@@ -12,7 +12,7 @@ use synod_protocols::NodeId;
 use tokio::sync::SetOnce;
 use tokio::time::{Instant, timeout};
 
-use crate::join::join_all;
+use crate::boxed_join::join_all;
 use crate::node::backup_part::{BackupError, BackupPart};
 use crate::node::facts::CopySet;
 use crate::node::health::{Problem, ProblemKind};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use synod_macros::boxed;
 use tokio::time::timeout;
 
-use crate::join::join_all;
+use crate::boxed_join::join_all;
 use crate::node::handle::Node;
 use crate::node::service::Service;
 

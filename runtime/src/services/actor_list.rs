@@ -13,7 +13,7 @@ use synod_protocols::paxos::registers::Standing;
 use synod_protocols::raft::{Role, Status};
 use tokio::time::timeout;
 
-use crate::join::join_all;
+use crate::boxed_join::join_all;
 use crate::node::Node;
 use crate::services::caches::cache_names;
 use crate::services::registers::{Registers, register_stores};

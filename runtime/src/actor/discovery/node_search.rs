@@ -14,8 +14,8 @@ use super::messages::{LookupReply, LookupRequest, NODE, NodeLocation};
 use crate::actor::core::Core;
 use crate::actor::sending::route::request;
 use crate::address::node_id;
+use crate::boxed_join::join_all;
 use crate::cluster::Session;
-use crate::join::join_all;
 use crate::retry::{Backoff, Pauses};
 use crate::wire::{Head, decode, encode_body};
 

@@ -25,8 +25,8 @@ use crate::actor::reference::ActorRef;
 use crate::actor::sending::route::request;
 use crate::actor::system::ActorSystem;
 use crate::actor::terminated::Reason;
+use crate::boxed_join::join_all;
 use crate::cluster::Session;
-use crate::join::join_all;
 use crate::wire::{Head, decode, encode_body};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

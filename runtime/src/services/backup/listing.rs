@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::address::MachineId;
-use crate::join::join_all;
+use crate::boxed_join::join_all;
 use crate::node::{BackupError, KV, Node};
 use crate::services::backup_parts::messages::ListParts;
 use crate::services::backup_parts::pending::pending_parts;

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use crate::actor::{ActorSystem, NamedRef};
-use crate::join::join_all;
+use crate::boxed_join::join_all;
 use crate::node::Node;
 use crate::services::backup_parts::exports::{Exports, LEASE};
 use crate::services::backup_parts::messages::{ExportApi, ExportPiece, LeaseExports, ReadExport, server_on};

@@ -10,7 +10,7 @@ use synod_transport::PeerName;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
-use crate::join::join_all;
+use crate::boxed_join::join_all;
 use crate::node::{Problem, Service};
 use crate::services::groups::directory::Listed;
 use crate::services::kv::{Consistency, Kv};

@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 use crate::actor::{Accepts, Interface, RemoteMessage};
+use crate::boxed_join::join_all;
 use crate::error::{AskError, Cause};
-use crate::join::join_all;
 use crate::node::Node;
 use crate::services::members::handle::Cluster;
 use crate::services::members::view::MemberState;

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use crate::actor::SpawnError;
 use crate::actor::request_schemas::{ActorSchemaApi, AskActorSchemas, FACTS_ACTOR};
-use crate::join::join_all;
+use crate::boxed_join::join_all;
 use crate::node::{Node, Problem, ProblemKind};
 use crate::services::cluster_facts::NodeFacts;
 use crate::services::members::LocalView;

@@ -11,8 +11,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::actor::ActorSystem;
 use crate::address::MachineId;
+use crate::boxed_join::join_all;
 use crate::cluster::{ClusterIdentity, FormatLevel};
-use crate::join::join_all;
 use crate::node::{Founders, KV, Node};
 use crate::services::error::ServiceError;
 use crate::services::kv::Kv;

@@ -11,8 +11,8 @@ use synod_protocols::paxos::registers::Standing;
 use synod_protocols::vec_map::VecMap;
 use tokio::time::timeout;
 
+use crate::boxed_join::join_all;
 use crate::cluster::{Greetings, Links};
-use crate::join::join_all;
 use crate::node::{CopySet, CopyState, Drain, Node, Problem, Service};
 use crate::services::registers::founding::PROBE_KEY;
 use crate::services::registers::handle::Registers;

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use crate::actor::ActorSystem;
 use crate::address::node_id;
+use crate::boxed_join::join_all;
 use crate::error::{AskError, Cause};
-use crate::join::join_all;
 use crate::node::{CopySet, Node, Service};
 use crate::services::cluster_facts::{ClusterFacts, Contact, NodeFacts, SurveyedNode};
 use crate::services::entities::placed_shards;

@@ -11,8 +11,8 @@ use synod_transport::Role;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::actor::{Accepts, ActorRef, RemoteMessage, RemoteValue, number_of};
+use crate::boxed_join::join_all;
 use crate::error::Cause;
-use crate::join::join_all;
 use crate::services::entities::admin::reports::{
     CollectionReport, EntityReport, IdPage, InspectError, KindList, MessageContent, PendingMessage,
     RetryOutcome, ScheduledReminder,

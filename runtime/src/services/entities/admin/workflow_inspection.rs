@@ -5,8 +5,8 @@ use std::time::Duration;
 use synod_macros::boxed;
 use tokio::time::Instant;
 
+use crate::boxed_join::join_all;
 use crate::error::Cause;
-use crate::join::join_all;
 use crate::services::entities::admin::inspection::PAGE_MAX;
 use crate::services::entities::admin::reports::InspectError;
 use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;

@@ -19,8 +19,8 @@ use synod_protocols::shard::Placement;
 use tokio::time::sleep;
 
 use crate::actor::{ActorRef, ActorSystem};
+use crate::boxed_join::join_all;
 use crate::error::Cause;
-use crate::join::join_all;
 use crate::node::{BackupError, BackupPart, Node, Service};
 use crate::services::backup_parts::pending::pending_parts;
 use crate::services::backup_parts::remote_export::RemoteExports;

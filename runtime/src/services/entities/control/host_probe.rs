@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
 use crate::address::node_id;
-use crate::join::join_all;
+use crate::boxed_join::join_all;
 use crate::node::{Node, Problem, Service, Serving};
 use crate::services::backup_parts::pending::read_pending_row;
 use crate::services::entities::routing::locator::status_on;

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use crate::address::MachineId;
-use crate::join::join_all;
+use crate::boxed_join::join_all;
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::persistence::erasure::without_erased;
 use crate::services::entities::persistence::feed_segments::{FEEDS, split_segment};

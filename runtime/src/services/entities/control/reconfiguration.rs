@@ -9,7 +9,7 @@ use synod_protocols::raft::{Flaw, Role, Status};
 use synod_protocols::shard::{Placement, ShardPlace};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::join::join_all;
+use crate::boxed_join::join_all;
 use crate::services::entities::control::gauges::ShardGauges;
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::control::replica_health::is_impaired;

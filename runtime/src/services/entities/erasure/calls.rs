@@ -9,8 +9,8 @@ use synod_macros::boxed;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::actor::{ActorRef, ActorSystem, EntityTarget};
+use crate::boxed_join::join_all;
 use crate::error::Cause;
-use crate::join::join_all;
 use crate::services::entities::admin::reports::InspectError;
 use crate::services::entities::entity::millis;
 use crate::services::entities::erasure::handling::PAGE_MAX;

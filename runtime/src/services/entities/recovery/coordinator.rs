@@ -11,7 +11,7 @@ use synod_transport::PeerName;
 use tokio::time::timeout;
 
 use crate::address::node_id;
-use crate::join::join_all;
+use crate::boxed_join::join_all;
 use crate::services::entities::backup::cut::read_placements;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::messages::interfaces::{HostDiskApi, PLACEMENT_SERVER};

@@ -16,8 +16,8 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use crate::actor::{ActorSystem, CallRules, EntityEnvelope, EntityRouter};
+use crate::boxed_join::join_all;
 use crate::error::AskError;
-use crate::join::join_all;
 use crate::node::{Node, Service};
 use crate::services::entities::messages::placement::PoolListing;
 use crate::services::entities::name::kind_of;

@@ -10,8 +10,8 @@ use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use tokio::time::{Instant, sleep};
 
 use crate::address::node_id;
+use crate::boxed_join::join_all;
 use crate::driver::PlainHost;
-use crate::join::join_all;
 use crate::node::{Machine, Node};
 use crate::services::error::ServiceError;
 use crate::services::members::local_view::{LocalView, REPORT_LIFETIME};

@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::actor::ActorSystem;
 use crate::address::node_id;
+use crate::boxed_join::join_all;
 use crate::error::Cause;
-use crate::join::join_all;
 use crate::node::{Node, Problem, ProblemKind};
 use crate::services::replicated::hosting::progress_server::{
     LogProgress, PeerReplica, SERVICES_MAX, progress_on,

@@ -7,8 +7,8 @@ use synod_protocols::quorum::Tally;
 use synod_protocols::raft::Role;
 
 use crate::address::node_id;
+use crate::boxed_join::join_all;
 use crate::error::Cause;
-use crate::join::join_all;
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::hosting::progress_server::{SERVICES_MAX, progress_on};
 use crate::services::replicated::hosting::replicas::Replicas;

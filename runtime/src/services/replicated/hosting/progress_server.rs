@@ -16,8 +16,8 @@ use tokio::time::timeout;
 
 use crate::actor::ActorSystem;
 use crate::address::{MachineId, node_id};
+use crate::boxed_join::join_all;
 use crate::error::Cause;
-use crate::join::join_all;
 use crate::node::Node;
 use crate::services::replicated::hosting::server::OpenReplicas;
 

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::actor::{ActorSystem, SpawnError};
 use crate::address::{MachineId, node_id};
-use crate::join::join_all;
+use crate::boxed_join::join_all;
 use crate::node::{BackupError, BackupPart, CopySet, Drain, KV, Problem, Service};
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::error::ReplicaError;

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
 use crate::address::node_id;
-use crate::join::join_all;
+use crate::boxed_join::join_all;
 use crate::services::replicated::proof::Proof;
 use crate::services::replicated::request::LeaderRequest;
 use crate::services::replicated::routing::actor_forwarder::{ActorForwarder, ServerRefs};
