@@ -44,6 +44,8 @@ pub mod session;
 pub mod shard;
 #[cfg(feature = "sim")]
 pub mod sim;
+#[doc(hidden)]
+pub mod small_code;
 #[cfg(feature = "store")]
 pub mod store;
 pub mod timer;

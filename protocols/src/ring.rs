@@ -9,6 +9,8 @@ use std::fmt::Write;
 
 use xxhash_rust::xxh32::xxh32;
 
+use crate::small_code::SortCold;
+
 /// The size of the circle.
 const CIRCLE: f64 = 4_294_967_296.0;
 
@@ -74,7 +76,7 @@ impl Ring {
     /// [`RingError`].
     pub fn new(nodes: impl IntoIterator<Item = RingNode>, points: u32) -> Result<Self, RingError> {
         let mut nodes: Vec<RingNode> = nodes.into_iter().collect();
-        nodes.sort_by(|one, other| one.name.cmp(&other.name));
+        nodes.sort_cold_by(|one, other| one.name.cmp(&other.name));
         if let Some(pair) = nodes.windows(2).find(|pair| pair[0].name == pair[1].name) {
             return Err(RingError::SameName(pair[0].name.clone()));
         }

@@ -11,6 +11,7 @@ use super::message::{Hit, Life, Message, Mutation, Precondition, Request, Respon
 use super::removals::Removals;
 use super::roster::{Roster, RosterEpoch};
 use super::store::{Item, ItemStore};
+use crate::small_code::CollectMap;
 use crate::types::{NodeId, Timestamp};
 
 /// Maximum number of loads, and of reservations. Further loads run, and their values are not stored.
@@ -61,7 +62,7 @@ impl<S: ItemStore> OwnedEntries<S> {
         self.loads.retain(|key, (_, claim)| keeps(key) && roster.has_since(claim.node, self.readers.epoch));
         self.readers.epoch = roster.epoch;
         self.readers.sequences =
-            roster.hosts.keys().filter(|node| **node != own).map(|node| (*node, 0)).collect();
+            roster.hosts.keys().filter(|node| **node != own).map(|node| (*node, 0)).collect_map();
     }
 
     /// Carries out a request. `None` if it has to wait for another writer.

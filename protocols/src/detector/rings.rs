@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::prng::Prng;
+use crate::small_code::CollectMap;
 use crate::types::NodeId;
 
 /// Up to this many nodes, each probes all others. Above, each probes its successors on this many rings.
@@ -26,7 +27,7 @@ pub fn subjects(id: NodeId, members: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
 #[must_use]
 pub fn all_subjects(members: &BTreeSet<NodeId>) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
     if members.len() <= RINGS {
-        return members.iter().map(|&id| (id, subjects(id, members))).collect();
+        return members.iter().map(|&id| (id, subjects(id, members))).collect_map();
     }
     let mut all = BTreeMap::<NodeId, BTreeSet<NodeId>>::new();
     for ring in 0..RINGS as u64 {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::membership::accusations::Accusations;
+use crate::small_code::CollectMap;
 use crate::types::{NodeId, Timestamp};
 
 /// What is to be done about the accusations of this moment.
@@ -37,7 +38,7 @@ impl CutDetector {
         timeout: Duration,
     ) -> Self {
         let mut observers: BTreeMap<NodeId, BTreeSet<NodeId>> =
-            subjects.keys().map(|&member| (member, BTreeSet::new())).collect();
+            subjects.keys().map(|&member| (member, BTreeSet::new())).collect_map();
         for (&observer, subjects) in subjects {
             for subject in subjects {
                 observers.entry(*subject).or_default().insert(observer);

@@ -11,6 +11,7 @@ use crate::raft::message::Epoch;
 use crate::raft::tracker::lease_promises::Lease;
 use crate::raft::tracker::log_growth::Growth;
 use crate::raft::tracker::progress::Progress;
+use crate::small_code::CollectMap;
 use crate::types::{LogIndex, NodeId, StoreId, Timestamp, Token};
 use crate::vec_map::VecMap;
 
@@ -153,7 +154,7 @@ impl Leadership {
 
     /// What each peer holds durably.
     pub(crate) fn matched(&self) -> BTreeMap<NodeId, LogIndex> {
-        self.progress.iter().map(|(&peer, progress)| (peer, progress.matched)).collect()
+        self.progress.iter().map(|(&peer, progress)| (peer, progress.matched)).collect_map()
     }
 }
 

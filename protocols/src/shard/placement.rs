@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::ring::{Ring, RingNode};
+use crate::small_code::CollectMap;
 use crate::types::NodeId;
 
 /// How many nodes keep a shard, if there are so many.
@@ -128,7 +129,7 @@ impl Placement {
     /// So many shards on the nodes that found them. Every node computes the same.
     #[must_use]
     pub fn founding(founders: impl IntoIterator<Item = (NodeId, String)>, shards: u32) -> Self {
-        let hosts = founders.into_iter().map(|(node, name)| (node, ShardHost::new(name))).collect();
+        let hosts = founders.into_iter().map(|(node, name)| (node, ShardHost::new(name))).collect_map();
         let mut placement = Self { hosts, ..Self::default() };
         let place = |nodes: Vec<NodeId>| {
             let replicas = nodes.into_iter().map(|node| ShardReplica { node, since: 0, leaves: false });
@@ -199,7 +200,7 @@ impl Placement {
     /// The first `count` nodes that the ring gives each shard. Empty if no host is wanted.
     pub(super) fn ring_owners(&self, shards: usize, count: usize) -> Vec<Vec<NodeId>> {
         let wanted = || self.hosts.iter().filter(|(_, host)| host.is_wanted());
-        let nodes: BTreeMap<&str, NodeId> = wanted().map(|(node, host)| (&*host.name, *node)).collect();
+        let nodes: BTreeMap<&str, NodeId> = wanted().map(|(node, host)| (&*host.name, *node)).collect_map();
         let ring = wanted().map(|(_, host)| RingNode {
             name: host.name.clone(),
             weight: f64::from(host.weight) / f64::from(ShardHost::WEIGHT),

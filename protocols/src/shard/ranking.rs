@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::shard::placement::{Placement, REPLICAS, ShardPlace};
+use crate::small_code::SortCold;
 use crate::types::NodeId;
 
 impl Placement {
@@ -30,7 +31,7 @@ impl Placement {
     pub(super) fn order_replicas(&mut self, targets: &[Vec<NodeId>], unfit: &BTreeSet<NodeId>) {
         for (place, target) in self.shards.iter_mut().zip(targets) {
             let rank = |node| target.iter().position(|it| *it == node).unwrap_or(target.len());
-            place.replicas.sort_by_key(|it| (it.leaves, unfit.contains(&it.node), rank(it.node)));
+            place.replicas.sort_cold_by_key(|it| (it.leaves, unfit.contains(&it.node), rank(it.node)));
         }
     }
 

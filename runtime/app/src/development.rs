@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde_json::{Value, json};
 use synod::node::{NodeConfig, Override};
+use synod::protocols::small_code::{CollectMap, SortCold};
 use synod::transport::PeerName;
 
 use crate::app::App;
@@ -151,7 +152,7 @@ impl DevelopmentOptions {
         prepare(root, &places)?;
         let gateways = self.add_gateways(&app, &places)?;
         check_settings(&mut app, &places[0], set)?;
-        let options = places.iter().map(|place| (place.name.clone(), set_options(&app, set))).collect();
+        let options = places.iter().map(|place| (place.name.clone(), set_options(&app, set))).collect_map();
         Ok(ProcessPlan { places, options, gateways, ..ProcessPlan::default() })
     }
 
@@ -167,7 +168,7 @@ impl DevelopmentOptions {
             std::fs::write(place.config(), text)
                 .map_err(|error| Failure::at(&place.config(), "write it", error))?;
         }
-        Ok(places.iter().map(|place| place.name.clone()).zip(addresses).collect())
+        Ok(places.iter().map(|place| place.name.clone()).zip(addresses).collect_map())
     }
 
     fn plan_services(
@@ -371,7 +372,7 @@ fn set_options(app: &App, set: &[Override]) -> Vec<String> {
 fn voters(services: &[Microservice], places: &[Place]) -> Vec<Place> {
     let ranks = services.iter().flat_map(|it| (0..it.nodes).map(|number| (number, Reverse(it.nodes))));
     let mut ranked: Vec<_> = ranks.zip(places).collect();
-    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.sort_cold_by_key(|(rank, _)| *rank);
     ranked.into_iter().take(VOTERS).map(|(_, place)| place.clone()).collect()
 }
 

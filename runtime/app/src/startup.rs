@@ -12,6 +12,7 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use synod::node::{
     BackupError, Drain, Groups, HttpConfig, Node, NodeConfig, Problem, ProblemKind, Profile, Service,
 };
+use synod::protocols::small_code::CollectMap;
 use synod::services::ServiceError;
 use synod::services::entities::{EntityOptions, Kinds};
 use synod::services::kv::KvLimits;
@@ -186,5 +187,5 @@ async fn registers(node: &Node, cluster: &Cluster) -> Result<BTreeMap<String, Re
         store => store.map_err(Failure::of)?,
     };
     cluster.entrust(&store);
-    Ok(BTreeMap::from([(STORE.to_owned(), store)]))
+    Ok(std::iter::once((STORE.to_owned(), store)).collect_map())
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use synod_protocols::Timestamp;
+use synod_protocols::small_code::CollectMap;
 
 use super::terminated::Reason;
 
@@ -39,7 +40,7 @@ impl ActorFailures {
     pub(crate) fn by_name(&self, now: Timestamp) -> BTreeMap<Arc<str>, String> {
         let reports = self.0.lock();
         let current = reports.iter().filter(|(_, (_, until))| now < *until);
-        current.map(|(name, (what, _))| (name.clone(), what.clone())).collect()
+        current.map(|(name, (what, _))| (name.clone(), what.clone())).collect_map()
     }
 
     pub(super) fn paused(&self, actor: &DeclaredActor, now: Timestamp) {

@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_protocols::small_code::CollectMap;
 use synod_transport::{Address, PeerName, Role, Transport};
 
 use super::core::Core;
@@ -107,7 +108,7 @@ impl ActorSystem {
     #[must_use]
     pub fn round_trips(&self) -> BTreeMap<PeerName, Option<Duration>> {
         let links = &self.core.links;
-        let mut all: BTreeMap<_, _> = links.peers().into_keys().map(|name| (name, None)).collect();
+        let mut all = links.peers().into_keys().map(|name| (name, None)).collect_map();
         for session in links.members() {
             all.insert(session.peer().name.clone(), Some(session.link().round_trip()));
         }

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::RwLock;
+use synod_protocols::small_code::CollectMap;
 use synod_protocols::vec_map::VecMap;
 use synod_protocols::{NodeId, SessionId};
 use synod_transport::{Address, CloseReason, Peer, PeerName, Refusal, Role, Transport, TransportError};
@@ -280,7 +281,7 @@ impl Links {
         let state = self.state.read();
         let members = state.sessions.values().filter(|session| session.peer().role == Role::Member);
         let linked = members.map(|link| (link.peer().name.clone(), link.carrier().is_some()));
-        state.targets.named.keys().map(|name| (name.clone(), false)).chain(linked).collect()
+        state.targets.named.keys().map(|name| (name.clone(), false)).chain(linked).collect_map()
     }
 
     /// All links, by name.

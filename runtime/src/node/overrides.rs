@@ -2,8 +2,10 @@
 //!
 //! By key, before anything is checked; what a value may be is the file's to say, and how its text is read that of `kind`.
 
-use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
+
+use synod_protocols::small_code::SortCold;
+use synod_protocols::vec_map::VecMap;
 
 use crate::node::config::{ConfigError, Override};
 use crate::node::key_type::KeyType;
@@ -111,12 +113,12 @@ pub(super) fn from_environment(
     variables: impl Iterator<Item = (OsString, OsString)>,
     sections: &[&str],
 ) -> Result<Vec<Override>, ConfigError> {
-    let names: BTreeMap<String, &str> =
+    let names: VecMap<String, &str> =
         KEYS.iter().map(|key| (format!("SYNOD_{}", key.replace('.', "_").to_uppercase()), *key)).collect();
     let mut found = Vec::new();
     for (name, value) in variables {
         let Some(name) = name.to_str() else { continue };
-        let known = names.get(name).map(|key| (*key).to_owned());
+        let known = names.lookup(name).map(|key| (*key).to_owned());
         let Some(key) = known.or_else(|| in_section(name, &value, sections)).or_else(|| misnamed(name))
         else {
             continue;
@@ -128,7 +130,7 @@ pub(super) fn from_environment(
             Err(_) => return Err(ConfigError::Value { origin, key, reason: "is no UTF-8".into() }),
         }
     }
-    found.sort_by(|a, b| a.key.cmp(&b.key));
+    found.sort_cold_by(|a, b| a.key.cmp(&b.key));
     Ok(found)
 }
 

@@ -9,6 +9,7 @@ use futures_util::future::{BoxFuture, join, ready};
 use parking_lot::Mutex;
 use serde_json::Value;
 use synod_protocols::NodeId;
+use synod_protocols::small_code::CollectMap;
 use tokio::sync::SetOnce;
 use tokio::time::{Instant, timeout};
 
@@ -250,7 +251,7 @@ impl Services {
             Some((name.to_owned(), status))
         };
         // Of two services with one name, the first counts.
-        join_all(self.all().into_iter().rev().map(report)).await.into_iter().flatten().collect()
+        join_all(self.all().into_iter().rev().map(report)).await.into_iter().flatten().collect_map()
     }
 
     pub(super) fn announce_shutdown(&self) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use synod_protocols::small_code::SortCold;
 
 use crate::node::{CopySet, CopyState, Problem, ProblemKind};
 
@@ -85,7 +86,7 @@ impl ClusterFacts {
                 clocks.push((node.name.as_str(), least.midpoint(most), (least.abs_diff(most) / 2) as i64));
             }
         }
-        clocks.sort_by_key(|(_, offset, _)| *offset);
+        clocks.sort_cold_by_key(|(_, offset, _)| *offset);
         let (_, median, median_error) = clocks.get(clocks.len() / 2).copied().unwrap_or_default();
         for (_, offset, error) in &mut clocks {
             (*offset, *error) = (offset.saturating_sub(median), error.saturating_add(median_error));

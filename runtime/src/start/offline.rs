@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use synod_macros::boxed;
 use synod_protocols::NodeId;
+use synod_protocols::small_code::CollectMap;
 use synod_transport::PeerName;
 
 use crate::address::node_id;
@@ -183,7 +184,7 @@ impl NodeConfig {
         let disk = RealDisk::new(&self.directory).map_err(refused("use", &self.directory))?;
         let founders = self.founders.voters.iter().chain(&self.founders.witnesses);
         let told = self.peers.keys().chain(founders).chain([&self.node]).cloned();
-        Ok(told.chain(remembered_members(&disk)).map(|name| (node_id(&name), name)).collect())
+        Ok(told.chain(remembered_members(&disk)).map(|name| (node_id(&name), name)).collect_map())
     }
 
     /// What the node has in its directory, as long as it does not run. Refuses the directory of another node.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use synod_protocols::small_code::CollectMap;
 use tokio::sync::oneshot;
 
 use crate::address::MachineId;
@@ -39,7 +40,8 @@ pub(crate) struct Removal {
 impl RemovedMachines {
     /// The machines of which the log says that they were removed.
     pub(super) fn open(log: &Log) -> Self {
-        let machines = Self::named(log).into_iter().map(|machine| (machine, RemovalStage::Durable)).collect();
+        let machines =
+            Self::named(log).into_iter().map(|machine| (machine, RemovalStage::Durable)).collect_map();
         // Nobody else will ask for it.
         drop(log.recover(book()));
         Self { machines: Arc::new(Mutex::new(machines)) }

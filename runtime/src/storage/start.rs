@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use synod_protocols::LogIndex;
+use synod_protocols::small_code::CollectMap;
 
 use crate::address::MachineId;
 use crate::storage::backup::RestoredParts;
@@ -180,7 +181,7 @@ fn open_or_replace(
     // The new log drops the entries that they cover.
     let indexed = found.indexed.clone();
     found.verify(disk, &|machine| indexed.contains(&machine)).map_err(open_error)?;
-    let covered = found.whole.iter().map(|(&machine, meta)| (machine, meta.index)).collect();
+    let covered = found.whole.iter().map(|(&machine, meta)| (machine, meta.index)).collect_map();
     let replaced = opening.replace(&Beside { covered, lasting: book() }, reason)?;
     let (log, report) = opening.open()?;
     Ok((log, OpenReport { replaced: Some(replaced), ..report }))

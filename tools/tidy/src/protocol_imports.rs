@@ -8,10 +8,11 @@ use crate::workspace::{Member, Violation};
 const CRATE: &str = "synod-protocols";
 
 /// The modules that every protocol may import. A folder or file that is none of these, nor the simulator, is a protocol.
-const SHARED: [&str; 12] = [
+const SHARED: [&str; 13] = [
     "types",
     "prng",
     "exact_growth",
+    "small_code",
     "timer",
     "vec_map",
     "protocol",

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::paxos::ballot::Ballot;
 use crate::quorum::{Joint, Majority, Tally};
+use crate::small_code::CollectMap;
 use crate::types::{NodeId, StoreId};
 
 /// The bits of a ballot's round that count the rounds of one epoch. Those above are the epoch.
@@ -36,7 +37,7 @@ impl Members {
     /// The members with which a store begins.
     #[must_use]
     pub fn founders(nodes: &BTreeSet<NodeId>) -> Self {
-        Self { now: nodes.iter().map(|node| (*node, StoreId::ZERO)).collect(), ..Self::default() }
+        Self { now: nodes.iter().map(|node| (*node, StoreId::ZERO)).collect_map(), ..Self::default() }
     }
 
     /// The members of the next epoch: these nodes by these disks. Both sets decide if they differ.

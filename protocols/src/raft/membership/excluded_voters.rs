@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use crate::raft::state::{Raft, RoleState};
 use crate::raft::status::Flaw;
+use crate::small_code::CollectMap;
 use crate::types::{NodeId, StoreId};
 
 impl Raft {
@@ -13,7 +14,7 @@ impl Raft {
     pub(crate) fn flaws(&self) -> BTreeMap<NodeId, Flaw> {
         if let RoleState::Leader(lead) = &self.standing {
             let strangers = lead.strangers.iter();
-            return strangers.filter_map(|(&node, it)| self.flaw(node, it.store, it.rejoin)).collect();
+            return strangers.filter_map(|(&node, it)| self.flaw(node, it.store, it.rejoin)).collect_map();
         }
         let (own, voice) = (self.config.id, self.voice());
         let own = match self.membership().member(own) {
@@ -21,7 +22,7 @@ impl Raft {
             Some(_) if self.reverted == Some(true) => Some((own, Flaw::SetBack)),
             Some(_) | None => None,
         };
-        own.into_iter().collect()
+        own.into_iter().collect_map()
     }
 
     /// Why the word of a member from this disk does not count.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use synod::node::{HttpConfig, Node, NodeConfig, RedisConfig};
+use synod::protocols::small_code::CollectMap;
 use synod::transport::PeerName;
 use synod_gateway::{Config, Gateway, Member, RedisListener, RedisOptions, ReloadingTls, Route};
 use tokio::time::Instant;
@@ -219,7 +220,7 @@ fn member(node: &Node, config: &NodeConfig, http: &HttpConfig, services: Service
     Member {
         node: config.node.clone(),
         cluster: config.cluster.clone(),
-        peers: config.peers.keys().map(reached).collect(),
+        peers: config.peers.keys().map(reached).collect_map(),
         kv: members.map().clone(),
         members,
         registers,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use synod::protocols::small_code::CollectMap;
 use synod::protocols::vec_map::VecMap;
 use synod_gateway::{HttpError, HttpResult};
 
@@ -29,8 +30,7 @@ pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
         points.iter().for_each(|(step, point)| sum.entry(*step).or_default().add(point));
     }
     let first = reports.values().filter_map(|report| report.first).min().unwrap_or(until);
-    let series: BTreeMap<_, _> =
-        sums.iter().map(|(subject, sum)| (subject, series(steps, first, sum))).collect();
+    let series = sums.iter().map(|(subject, sum)| (subject, series(steps, first, sum))).collect_map();
     Ok(json!({ "from_ms": steps.from * 1000, "step_ms": seconds * 1000, "points": count, "series": series }))
 }
 

@@ -8,6 +8,7 @@ use futures_util::future::join3;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use synod::node::KV;
+use synod::protocols::small_code::CollectMap;
 use synod::protocols::vec_map::VecMap;
 use synod::services::entities::Entities;
 use synod_gateway::HttpResult;
@@ -134,11 +135,11 @@ fn group<'a>(
         Some((commit, lags)) => {
             // A leader counts the whole log for a member that has not answered it yet.
             let known = |node: &str, lag: u64| (lag < *commit || answers(node)).then_some(lag);
-            lags.iter().map(|(node, lag)| (node.as_str(), known(node, *lag))).collect()
+            lags.iter().map(|(node, lag)| (node.as_str(), known(node, *lag))).collect_map()
         }
         None => {
             let nodes = replicas.iter().map(|(node, _)| *node).chain(leader).chain(intended(best));
-            nodes.map(|node| (node, None)).collect()
+            nodes.map(|node| (node, None)).collect_map()
         }
     };
     GroupRow {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::join3;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use synod::protocols::small_code::CollectMap;
 use synod::services::entities::Pools;
 use synod_gateway::HttpResult;
 
@@ -34,7 +35,7 @@ pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
     let may_see = |kind: &str| request.may_see(Subject::Entities.right(kind).as_deref());
     let kinds: Value =
         figures.rows(Subject::Entities).iter().map(|(name, sum)| rate_row(name, sum, &[])).collect();
-    let mut sums: BTreeMap<_, _> = figures.rows(Subject::Pools).into_iter().collect();
+    let mut sums = figures.rows(Subject::Pools).into_iter().collect_map();
     let mut pools = Vec::new();
     for pool in &known {
         let mut kinds = request.node.service::<Pools>().map(|all| all.kinds(pool.name())).unwrap_or_default();

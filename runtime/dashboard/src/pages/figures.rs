@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use synod::protocols::small_code::SortCold;
 use synod::protocols::vec_map::VecMap;
 
 use super::request::PageRequest;
@@ -45,7 +46,7 @@ impl<'a> ClusterFigures<'a> {
         self.omitted += rows.len().saturating_sub(ROWS_MAX);
         rows.sort_by_cached_key(|(_, sum)| Reverse(sum.rank()));
         rows.truncate(ROWS_MAX);
-        rows.sort_by_key(|(_, sum)| Reverse(sum.recent.requests));
+        rows.sort_cold_by_key(|(_, sum)| Reverse(sum.recent.requests));
         rows
     }
 

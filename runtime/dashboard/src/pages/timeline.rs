@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use synod::protocols::small_code::SortCold;
 use synod::protocols::vec_map::VecMap;
 use synod_gateway::{HttpError, HttpResult};
 
@@ -51,7 +52,7 @@ fn merged(reports: &VecMap<String, Vec<ObservedEvent>>) -> Vec<(&ObservedEvent, 
         observed.extend(events.iter().enumerate().map(|(number, event)| (node.as_str(), number, event)));
     }
     // Of the events of one moment, a node with a longer memory has the complete order.
-    observed.sort_by_key(|(node, number, event)| {
+    observed.sort_cold_by_key(|(node, number, event)| {
         (event.at_ms, usize::MAX - reports.lookup(*node).map_or(0, Vec::len), *node, *number)
     });
     let mut merged: Vec<(&ObservedEvent, Vec<&str>)> = Vec::new();

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use synod::Node;
 use synod::node::KV;
 use synod::protocols::shard::{Placement, ShardPlace, ShardReplica};
+use synod::protocols::small_code::CollectMap;
 use synod::protocols::vec_map::VecMap;
 use synod::services::entities::Pools;
 use synod::services::members::{ClusterStatus, MemberState, View};
@@ -140,7 +141,7 @@ impl ChangeDetector {
             let noun = if shards.len() == 1 { "shard" } else { "shards" };
             self.events.push(event(format!("{own} now hosts {noun} {} of the pool {pool}", listed(&shards))));
         }
-        self.terms = terms.into_iter().collect();
+        self.terms = terms.into_iter().collect_map();
     }
 
     fn compare_placement(&mut self, pool: &str, placement: Arc<Placement>) {

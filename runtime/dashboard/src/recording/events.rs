@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
+use synod::protocols::small_code::SortCold;
 use synod::protocols::vec_map::VecMap;
 
 /// Maximum number of events of each kind.
@@ -75,7 +76,7 @@ impl EventRings {
     pub(crate) fn last(&self, kind: Option<EventKind>, count: usize) -> Vec<ObservedEvent> {
         let rings = self.0.iter().filter(|(own, _)| kind.is_none_or(|kind| kind == **own));
         let mut events: Vec<_> = rings.flat_map(|(_, ring)| ring).collect();
-        events.sort_by_key(|(number, event)| (event.at_ms, *number));
+        events.sort_cold_by_key(|(number, event)| (event.at_ms, *number));
         events[events.len().saturating_sub(count)..].iter().map(|(_, event)| event.clone()).collect()
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
+use synod::protocols::small_code::CollectMap;
 use tokio::time::Instant;
 
 use super::counts::{Counts, NamedFigures};
@@ -94,7 +95,7 @@ impl SampleRing {
 
     pub(crate) fn report(&self, steps: Steps) -> SampleReport {
         let mut series: BTreeMap<_, BTreeMap<u64, Point>> =
-            self.last.1.keys().map(|subject| (*subject, BTreeMap::new())).collect();
+            self.last.1.keys().map(|subject| (*subject, BTreeMap::new())).collect_map();
         for Sample { second, points } in &self.samples {
             let step = second.checked_sub(steps.from).and_then(|offset| offset.checked_div(steps.seconds));
             let Some(step) = step.filter(|step| *step < steps.count) else { continue };
@@ -120,7 +121,7 @@ impl SampleRing {
             };
             (name.clone(), figures)
         };
-        totals.get(&subject).into_iter().flatten().map(figures).collect()
+        totals.get(&subject).into_iter().flatten().map(figures).collect_map()
     }
 
     /// The requests of clients in each of the last seconds, on average.

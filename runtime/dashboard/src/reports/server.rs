@@ -10,6 +10,7 @@ use serde_json::{Value, to_string};
 use synod::actix::{Actor, Context, Handler, ResponseFuture};
 use synod::actor::SpawnError;
 use synod::node::KV;
+use synod::protocols::small_code::{CollectMap, SortCold};
 use synod::services::entities::Pools;
 use synod::services::members::Cluster;
 use synod::services::replicated::ReplicaSummary;
@@ -61,7 +62,7 @@ async fn report(node: &Node, recorder: &Recorder, question: Question) -> serde_j
         Question::Shards { pool } => to_string(&shards(node, &pool).await),
         Question::Figures { subjects, rows_max } => {
             let of = |subject| (subject, figures(node, recorder, subject, rows_max));
-            to_string(&subjects.into_iter().map(of).collect::<FigureReport>())
+            to_string(&subjects.into_iter().map(of).collect_map())
         }
         Question::Statuses { bytes_max } => to_string(&fitted(recorder.statuses.read().await, bytes_max)),
         Question::Events { kind, count } => to_string(&recorder.events.lock().last(kind, count)),
@@ -145,13 +146,13 @@ fn figures(
     }
     let mut rows: Vec<_> = rows.into_iter().collect();
     rows.sort_by_cached_key(|(_, figures)| Reverse(figures.rank()));
-    rows.into_iter().take(most).collect()
+    rows.into_iter().take(most).collect_map()
 }
 
 /// Replaces the largest statuses by a sentence, so that the others together have at most `bytes_max`.
 fn fitted(statuses: BTreeMap<String, Value>, bytes_max: usize) -> BTreeMap<String, Value> {
     let mut sized: Vec<_> = statuses.into_iter().map(|it| (it.1.to_string().len(), it)).collect();
-    sized.sort_by_key(|(bytes, _)| *bytes);
+    sized.sort_cold_by_key(|(bytes, _)| *bytes);
     let mut sum = 0;
     let fit = |(bytes, (name, status)): (usize, (String, Value))| {
         sum += bytes;
@@ -159,5 +160,5 @@ fn fitted(statuses: BTreeMap<String, Value>, bytes_max: usize) -> BTreeMap<Strin
             || format!("this status has {bytes} bytes, which is too much here: read /status of the node");
         (name, if sum <= bytes_max { status } else { Value::String(refusal()) })
     };
-    sized.into_iter().map(fit).collect()
+    sized.into_iter().map(fit).collect_map()
 }

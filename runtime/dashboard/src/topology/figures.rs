@@ -8,6 +8,7 @@ use petgraph::algo::{bridges, kosaraju_scc};
 use petgraph::graph::{NodeIndex, UnGraph};
 use petgraph::visit::EdgeRef;
 use serde::{Deserialize, Serialize};
+use synod::protocols::small_code::SortCold;
 
 use super::connectivity::minimum_cut;
 
@@ -43,7 +44,7 @@ impl Figures {
         let (graph, rows) = simple_graph(names.len(), links);
         let named = |nodes: &[usize]| nodes.iter().map(|&node| names[node].clone()).collect::<Vec<_>>();
         let mut parts: Vec<_> = kosaraju_scc(&graph).into_iter().map(sorted).collect();
-        parts.sort_by_key(|part| (Reverse(part.len()), part[0]));
+        parts.sort_cold_by_key(|part| (Reverse(part.len()), part[0]));
         let points = sorted(articulation_points(&graph));
         let mut weak: Vec<_> = bridges(&graph).map(|link| [link.source(), link.target()]).collect();
         weak.sort_unstable();

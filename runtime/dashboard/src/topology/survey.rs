@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use synod::actix::{Actor, Context, Handler, Message, ResponseFuture};
 use synod::actor::SpawnError;
 use synod::error::Cause;
+use synod::protocols::small_code::CollectMap;
 use synod::services::members::Cluster;
 use synod::{Node, Remote, Wire, interface};
 use tokio::time::Instant;
@@ -165,7 +166,7 @@ impl Handler<AskLinks> for TopologyServer {
             }
             let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
             let links = node.system().round_trips().into_iter();
-            Some(links.map(|(peer, time)| (peer.to_string(), time.map(micros))).collect())
+            Some(links.map(|(peer, time)| (peer.to_string(), time.map(micros))).collect_map())
         })
     }
 }

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use synod::Node;
 use synod::actor::ActorSystem;
 use synod::node::Problem;
+use synod::protocols::small_code::CollectMap;
 use synod::services::members::Cluster;
 use synod::services::{Service, ServiceError};
 use synod_macros::boxed;
@@ -140,7 +141,7 @@ impl ConfigCentre {
     #[boxed]
     pub async fn list(&self) -> Result<BTreeMap<String, Arc<DocumentState>>, DocumentError> {
         self.synced().await?;
-        Ok(self.mirror.borrow().documents().map(|(name, state)| (name.clone(), state.clone())).collect())
+        Ok(self.mirror.borrow().documents().map(|(name, state)| (name.clone(), state.clone())).collect_map())
     }
 
     /// The present versions of a document and its history. It has no versions if there is no such document.
@@ -268,7 +269,7 @@ impl Service for ConfigCentre {
     fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
         let documents = self.mirror.borrow().documents().count();
         let reports = self.reports.all.borrow();
-        let versions: BTreeMap<_, _> = reports.iter().map(|(name, report)| (name, report.version)).collect();
+        let versions = reports.iter().map(|(name, report)| (name, report.version)).collect_map();
         let is_used = documents > 0 || !versions.is_empty();
         Box::pin(ready(is_used.then(|| (SERVICE, json!({ "documents": documents, "in_force": versions })))))
     }

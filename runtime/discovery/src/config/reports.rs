@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use synod::actix::{Actor, Context, Handler, Message};
 use synod::actor::{ActorSystem, SpawnError};
 use synod::node::Problem;
+use synod::protocols::small_code::CollectMap;
 use synod::services::members::View;
 use synod::telemetry::{GaugeFamily, Metrics};
 use synod::{Remote, Wire, interface};
@@ -106,7 +107,7 @@ pub(super) async fn survey(
         Some((node, asked.deadline(TIMEOUT).repeatable().await.ok()?))
     };
     let answers: Vec<_> = view.present().map(|(node, _)| ask(node.to_string())).collect();
-    join_all(answers).await.into_iter().flatten().collect()
+    join_all(answers).await.into_iter().flatten().collect_map()
 }
 
 #[derive(Clone, Serialize, Deserialize, Wire)]

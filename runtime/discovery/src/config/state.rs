@@ -1,6 +1,7 @@
 //! [`DocumentState`]: the one row that holds a document's present versions and their rule, and its transitions. No I/O.
 
 use serde::{Deserialize, Serialize};
+use synod::protocols::small_code::SortCold;
 
 use crate::config::document::Document;
 use crate::config::error::DocumentError;
@@ -78,7 +79,7 @@ impl DocumentState {
     #[must_use]
     pub fn versions(&self) -> Vec<&VersionInfo> {
         let mut all: Vec<_> = self.present().map(|version| &version.info).chain(&self.history).collect();
-        all.sort_by_key(|info| std::cmp::Reverse(info.number));
+        all.sort_cold_by_key(|info| std::cmp::Reverse(info.number));
         all
     }
 
@@ -172,7 +173,7 @@ impl DocumentState {
     /// Drops the oldest versions beyond the limits, but keeps the target of a rollback however many releases were aborted since.
     fn retire(&mut self, version: Option<DocumentVersion>) {
         self.history.extend(version.map(|version| version.info));
-        self.history.sort_by_key(|info| std::cmp::Reverse(info.number));
+        self.history.sort_cold_by_key(|info| std::cmp::Reverse(info.number));
         let bytes = |history: &[VersionInfo]| history.iter().map(|info| info.bytes).sum::<usize>();
         while self.history.len() > HISTORY_VERSIONS_MAX || bytes(&self.history) > HISTORY_BYTES_MAX {
             let target = self.previous_release().map(|info| info.number);

@@ -1,9 +1,8 @@
 //! The routes below `/v1/agent` that register instances and report their health. Every member acts as the agent of all instances.
 
-use std::collections::BTreeMap;
-
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
+use synod::protocols::small_code::CollectMap;
 use synod_gateway::{HttpError, HttpResult, RouteRequest};
 
 use crate::consul::cluster::host;
@@ -72,14 +71,14 @@ pub(super) async fn services(request: RouteRequest) -> HttpResult<HttpResponse> 
     Parameters::of(&request)?;
     let lists = readable(&request, &*synced_registry(&request).await?);
     let services = lists.iter().flat_map(addressed).map(|it| (&it.id, ConsulService::of(it)));
-    Ok(HttpResponse::Ok().json(services.collect::<BTreeMap<_, _>>()))
+    Ok(HttpResponse::Ok().json(services.collect_map()))
 }
 
 pub(super) async fn checks(request: RouteRequest) -> HttpResult<HttpResponse> {
     Parameters::of(&request)?;
     let lists = readable(&request, &*synced_registry(&request).await?);
     let checks = lists.iter().flat_map(addressed).flat_map(ConsulCheck::all_of);
-    Ok(HttpResponse::Ok().json(checks.map(|it| (it.id.clone(), it)).collect::<BTreeMap<_, _>>()))
+    Ok(HttpResponse::Ok().json(checks.map(|it| (it.id.clone(), it)).collect_map()))
 }
 
 async fn heartbeat(request: &RouteRequest, health: Health, output: &str) -> HttpResult<HttpResponse> {

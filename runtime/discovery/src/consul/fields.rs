@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use synod::protocols::small_code::CollectMap;
 use synod_gateway::{HttpError, HttpResult};
 
 use crate::consul::duration;
@@ -89,7 +90,7 @@ impl Fields {
 
     fn new(path: String, object: BTreeMap<String, Value>) -> Self {
         let values = object.into_iter().filter(|(_, value)| !value.is_null());
-        Self { path, values: values.map(|(name, value)| (normalized(&name), (name, value))).collect() }
+        Self { path, values: values.map(|(name, value)| (normalized(&name), (name, value))).collect_map() }
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use actix_web::HttpResponse;
 use serde::Serialize;
+use synod::protocols::small_code::CollectMap;
 use synod_gateway::{HttpResult, RouteRequest};
 
 use crate::consul::parameters::Parameters;
@@ -45,5 +46,5 @@ fn target_group(instance: &RegisteredInstance) -> TargetGroup {
     let metadata = instance.metadata.iter();
     let metadata =
         metadata.map(|(key, value)| (format!("__meta_synod_metadata_{}", label(key)), value.clone()));
-    TargetGroup { targets: [target], labels: fixed.into_iter().chain(metadata).collect() }
+    TargetGroup { targets: [target], labels: fixed.into_iter().chain(metadata).collect_map() }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures_util::{FutureExt, StreamExt, stream};
 use synod::address::node_id;
 use synod::node::{Founders, GroupError, Groups, Listed, Node};
+use synod::protocols::small_code::CollectMap;
 use synod::protocols::vec_map::VecMap;
 use synod::protocols::{LogIndex, NodeId};
 use synod::services;
@@ -78,12 +79,12 @@ impl Member {
     /// The other nodes, and where clients reach the HTTP of each: as this node was told, or as they have told themselves.
     fn everybody(&self) -> BTreeMap<PeerName, Option<String>> {
         let view = self.members.view();
-        let mut everybody: BTreeMap<_, _> = view
+        let mut everybody = view
             .members
             .iter()
             .filter(|(name, member)| **name != self.node && member.state != MemberState::Removed)
             .map(|(name, member)| (name.clone(), Some(member.http.clone()).filter(|http| !http.is_empty())))
-            .collect();
+            .collect_map();
         for (peer, http) in &self.peers {
             let known = everybody.entry(peer.clone()).or_default();
             *known = http.clone().or_else(|| known.take());
@@ -103,7 +104,7 @@ impl Member {
             members: self.roster(membership.members()),
             leaving: sorted(leaving.map(|&node| self.name_of(node))),
             goal: membership.goal().map(|goal| self.roster(goal)),
-            disks: membership.members().iter().filter_map(disk).collect(),
+            disks: membership.members().iter().filter_map(disk).collect_map(),
             uncounted: self.uncounted(replica),
         }
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use actix_web::HttpRequest;
 use bytes::Bytes;
 use synod::protocols::LogIndex;
+use synod::protocols::small_code::CollectMap;
 use synod::services::kv::{Consistency, Expect, LeaseId, Range};
 
 use crate::config::Config;
@@ -46,7 +47,7 @@ impl<'a> Query<'a> {
     /// One parameter of a query whose others the handler reads itself.
     pub(crate) fn only(request: &'a HttpRequest, name: &str) -> Self {
         let pairs = request.query_string().split('&').map(|part| part.split_once('=').unwrap_or((part, "")));
-        Self { parameters: pairs.filter(|(other, _)| *other == name).collect() }
+        Self { parameters: pairs.filter(|(other, _)| *other == name).collect_map() }
     }
 
     /// Whether the query has the parameter.

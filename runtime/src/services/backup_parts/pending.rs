@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use synod_protocols::raft::Restoration;
+use synod_protocols::small_code::CollectMap;
 use tokio::time::sleep;
 
 use crate::services::kv::{Call, Consistency, Expect, Kv, KvCause, KvError, Operation, Read};
@@ -70,7 +71,7 @@ pub(crate) async fn pending_parts(map: &Kv) -> Result<BTreeMap<String, PendingPa
     let rows = rows.into_iter().filter(|row| row.key != PREFIX && !Restoration::parts(row.index, index));
     Ok(rows
         .filter_map(|row| Some((row.key[PREFIX.len()..].to_owned(), decode(&row.value, usize::MAX).ok()?)))
-        .collect())
+        .collect_map())
 }
 
 /// Deletes the row of a part whose service has its data.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use synod_protocols::coherence::{OwnerOfKey, Roster, RosterEpoch};
 use synod_protocols::shard::{Ring, RingNode};
+use synod_protocols::small_code::CollectMap;
 use synod_protocols::{Incarnation, NodeId};
 use tokio::time::sleep;
 
@@ -66,7 +67,7 @@ async fn renew(engine: &CacheEngine, cluster: &Cluster) -> Result<bool, KvError>
     };
     let (view, incarnation) = (cluster.view(), Incarnation(cluster.system().incarnation()));
     let members =
-        view.present().map(|(name, member)| (node_id(name), Incarnation(member.incarnation))).collect();
+        view.present().map(|(name, member)| (node_id(name), Incarnation(member.incarnation))).collect_map();
     let next = engine.step(|machine, now| {
         // Other nodes give an absent row another epoch, so it is never adopted.
         if before.is_some() {

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use synod_protocols::small_code::CollectMap;
 use tokio::time::{Instant, timeout};
 
 use crate::actor::{Accepts, Interface, RemoteMessage};
@@ -38,7 +39,7 @@ impl Node {
                 (member, answer)
             });
         }
-        join_all(asks).await.into_iter().collect()
+        join_all(asks).await.into_iter().collect_map()
     }
 
     /// The part of [`Node::broadcast`] for one member.

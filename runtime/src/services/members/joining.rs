@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_macros::boxed;
+use synod_protocols::small_code::CollectMap;
 use synod_transport::PeerName;
 use tokio::time::{Instant, sleep};
 
@@ -168,7 +169,7 @@ impl SavedMembers {
         Self {
             founders: founders.clone(),
             core: reply.core.clone(),
-            endpoints: reply.members.iter().map(reached).collect(),
+            endpoints: reply.members.iter().map(reached).collect_map(),
         }
     }
 

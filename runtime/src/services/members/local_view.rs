@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use synod_protocols::membership::Accusations;
 use synod_protocols::raft::{Duty, Status};
+use synod_protocols::small_code::CollectMap;
 use synod_protocols::{NodeId, Timestamp};
 use synod_transport::PeerName;
 use tokio::sync::{Notify, watch};
@@ -102,7 +103,7 @@ impl LocalView {
             }
             // First, so that who acts on the view finds those ended who are no members any more.
             let processes = view.present().map(|(name, member)| (name.clone(), member.incarnation));
-            self.system.set_members(processes.collect());
+            self.system.set_members(processes.collect_map());
             let members = view.members.iter().filter(|(_, member)| member.state != MemberState::Removed);
             let members = members.map(|(name, _)| name.clone()).collect();
             self.system.core.greetings.with(|admission| admission.members = members);
@@ -256,7 +257,7 @@ impl LocalView {
         let mut state = self.state.lock();
         state.forget_old_reports(self.system.core.now());
         let reports = state.reports.iter().filter(|(_, (_, unreachable))| !unreachable.is_empty());
-        reports.map(|(observer, (_, unreachable))| (observer.clone(), unreachable.clone())).collect()
+        reports.map(|(observer, (_, unreachable))| (observer.clone(), unreachable.clone())).collect_map()
     }
 
     /// Reports that have stood for some time, as the decision about who leaves needs them.
@@ -292,12 +293,16 @@ impl LocalView {
             PeerName::new(asker).and_then(|asker| self.system.core.links.location_of(node_id(&asker))?.1);
         MembersReply {
             number: view.number,
-            members: view.members.iter().map(|(name, member)| (name.to_string(), member.clone())).collect(),
+            members: view
+                .members
+                .iter()
+                .map(|(name, member)| (name.to_string(), member.clone()))
+                .collect_map(),
             founders: MapMembers::of(&self.founders),
             core,
             leader,
             seen_at,
-            unreachable: unreachable.map(|(name, others)| (name.to_string(), texts(others))).collect(),
+            unreachable: unreachable.map(|(name, others)| (name.to_string(), texts(others))).collect_map(),
         }
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use serde::{Deserialize, Serialize};
+use synod_protocols::small_code::CollectMap;
 use synod_transport::PeerName;
 use tokio::sync::oneshot;
 
@@ -57,7 +58,7 @@ pub(crate) async fn remember(local: Arc<LocalView>, worker: Arc<dyn Worker>) {
     while views.changed().await.is_ok() {
         let reply = local.reply("");
         let present = reply.members.into_iter().filter(|(_, member)| member.state != MemberState::Removed);
-        let endpoints = present.map(|(name, member)| (name, member.endpoint)).collect();
+        let endpoints = present.map(|(name, member)| (name, member.endpoint)).collect_map();
         let memory = SavedMembers { founders: reply.founders, core: reply.core, endpoints };
         if memory == kept {
             continue;

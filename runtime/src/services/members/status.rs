@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_macros::boxed;
+use synod_protocols::small_code::CollectMap;
 use synod_transport::PeerName;
 
 use crate::services::members::handle::Cluster;
@@ -62,7 +63,7 @@ impl ClusterStatus {
             witnesses: names(&reply.core.witnesses),
             unreachable: reports
                 .filter_map(|(name, others)| Some((PeerName::new(name)?, names(others))))
-                .collect(),
+                .collect_map(),
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use synod_protocols::small_code::CollectMap;
 use synod_transport::PeerName;
 
 use crate::services::members::messages::ViewChanges;
@@ -35,7 +36,7 @@ impl ViewHistory {
     pub(crate) fn changes(&self, after: u64) -> ViewChanges {
         let View { number, members } = &*self.latest;
         let changed = self.changed_in.iter().filter(|(_, number)| **number > after);
-        let changed = changed.map(|(name, _)| (name.to_string(), members[name].clone())).collect();
+        let changed = changed.map(|(name, _)| (name.to_string(), members[name].clone())).collect_map();
         ViewChanges { number: *number, count: members.len() as u64, changed, ..ViewChanges::default() }
     }
 }

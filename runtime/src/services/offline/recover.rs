@@ -11,6 +11,7 @@ use synod_protocols::quorum::Tally;
 use synod_protocols::raft::{Membership, Raft, Restoration, Voice};
 use synod_protocols::session::SessionLimits;
 use synod_protocols::shard::Placement;
+use synod_protocols::small_code::CollectMap;
 use synod_protocols::{LogTime, NodeId, Protocol};
 use synod_transport::PeerName;
 
@@ -94,7 +95,7 @@ pub(crate) async fn survey(
     let founders =
         groups.iter().flat_map(|group| group.founders.voters.iter().chain(&group.founders.witnesses));
     let names = members.chain(founders.cloned()).chain(told).chain([own.clone()]);
-    let names = names.map(|name| (node_id(&name), name.to_string())).collect();
+    let names = names.map(|name| (node_id(&name), name.to_string())).collect_map();
     let node = node_id(own);
     let others = || {
         let membership = Membership::decode(&first.meta.configuration);

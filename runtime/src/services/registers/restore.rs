@@ -8,6 +8,7 @@ use std::io;
 use std::time::Duration;
 
 use synod_protocols::paxos::registers::Standing;
+use synod_protocols::small_code::CollectMap;
 use synod_protocols::{LogIndex, NodeId, StoreId};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -131,7 +132,7 @@ impl StoreRestore<'_> {
             return Ok(());
         }
         let disk_of = |founder: &NodeId| (*founder, disks.get(founder).copied().unwrap_or(StoreId::ZERO));
-        let disks = self.founders.iter().map(disk_of).collect();
+        let disks = self.founders.iter().map(disk_of).collect_map();
         let standing = if votes { Standing::Voter } else { Standing::DiskLost };
         self.records.begin_restored(disks, floor, standing).await
     }

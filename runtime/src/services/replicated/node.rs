@@ -11,6 +11,7 @@ use synod_macros::boxed;
 use synod_protocols::prng::Prng;
 use synod_protocols::raft::{Config, Raft};
 use synod_protocols::session::SessionLimits;
+use synod_protocols::small_code::CollectMap;
 use synod_protocols::{NodeId, Protocol, StoreId};
 use synod_transport::PeerName;
 
@@ -187,7 +188,7 @@ impl Node {
         let (me, links, members) = (self.id(), core.links.clone(), members.clone());
         let strangers = move || -> BTreeMap<NodeId, String> {
             let unknown = members.iter().filter(|(id, _)| **id != me && links.name_of(**id).is_none());
-            unknown.map(|(id, name)| (*id, name.to_string())).collect()
+            unknown.map(|(id, name)| (*id, name.to_string())).collect_map()
         };
         if strangers().is_empty() {
             return;

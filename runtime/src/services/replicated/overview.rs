@@ -7,6 +7,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use synod_protocols::raft::{Duty, Role, Status};
+use synod_protocols::small_code::CollectMap;
 
 use crate::services::replicated::membership::names::Names;
 
@@ -55,7 +56,9 @@ impl Overview {
             commit_index: status.commit.0,
             applied_index: status.applied.0,
             disk_full: !status.space,
-            members: members.map(|(&node, member)| (names.of(node), duty(member.duty).to_owned())).collect(),
+            members: members
+                .map(|(&node, member)| (names.of(node), duty(member.duty).to_owned()))
+                .collect_map(),
         }
     }
 }

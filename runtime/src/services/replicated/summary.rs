@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use synod_macros::boxed;
 use synod_protocols::NodeId;
+use synod_protocols::small_code::CollectMap;
 use synod_transport::PeerName;
 
 use crate::node::Node;
@@ -73,7 +74,7 @@ impl Node {
         let lags = matched.map(|(id, index)| (name(*id), status.last_index.0.saturating_sub(index.0)));
         Some(ReplicaProgress {
             commit: status.commit.0,
-            lags: lags.collect(),
+            lags: lags.collect_map(),
             uncounted: status.flaws.keys().map(|id| name(*id)).collect(),
             is_disk_full: !status.space,
         })

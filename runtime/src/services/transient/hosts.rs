@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use synod_protocols::shard::{Ring, RingNode};
+use synod_protocols::small_code::SortCold;
 use tokio::time::Instant;
 
 use crate::actor::{ActorRef, ActorSystem};
@@ -64,7 +65,7 @@ impl Hosts {
         if kind_hosts.iter().any(|host| !fenced.contains(host.node())) {
             kind_hosts.retain(|host| !fenced.contains(host.node()));
         }
-        kind_hosts.sort_by(|one, other| one.node().cmp(other.node()));
+        kind_hosts.sort_cold_by(|one, other| one.node().cmp(other.node()));
         kind_hosts.dedup_by(|one, other| one.node() == other.node());
         if kind_hosts != self.kind_hosts {
             let nodes = kind_hosts.iter().map(|host| RingNode::new(host.node().as_str()));

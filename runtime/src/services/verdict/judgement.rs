@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::Serialize;
+use synod_protocols::small_code::SortCold;
 use synod_protocols::vec_map::VecMap;
 
 use crate::node::ProblemKind;
@@ -60,7 +61,7 @@ impl ClusterFacts {
         let is_lost_member = |it: &Finding| it.kind == ProblemKind::CopyLost && it.service == "replicas";
         of_nodes.retain(|own| !(is_lost_member(own) && findings.iter().any(is_lost_member)));
         findings.extend(of_nodes);
-        findings.sort_by_key(|it| {
+        findings.sort_cold_by_key(|it| {
             (!it.needs_operator, causal_rank(it), it.kind, it.service != "cluster", it.pool.is_none())
         });
         let spare = |pick: fn(&&MergedSet) -> bool| sets.iter().filter(pick).map(|it| it.spare(&[])).min()?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use synod_macros::boxed;
+use synod_protocols::small_code::CollectMap;
 use synod_transport::PeerName;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -70,7 +71,7 @@ async fn survey(node: &Node, limit: Duration) -> ClusterFacts {
     let asked = join_all(nodes_to_ask(node, &status).into_iter().map(|member| ask(node, member, limit)));
     let (mut nodes, shards) = join(asked, placed_shards(node, limit)).await;
     let names =
-        status.view.members.keys().map(|name| (node_id(name).to_string(), name.to_string())).collect();
+        status.view.members.keys().map(|name| (node_id(name).to_string(), name.to_string())).collect_map();
     nodes.iter_mut().flat_map(|it| &mut it.facts.sets).for_each(|set| resolve_numbers(set, &names));
     let mut first_map = CopySet::of_first_map();
     if !status.voters.is_empty() {
@@ -138,5 +139,5 @@ fn resolve_numbers(set: &mut CopySet, names: &BTreeMap<String, String>) {
     let name = |member: &String| names.get(member).unwrap_or(member).clone();
     set.quorums =
         set.quorums.iter().map(|(members, needed)| (members.iter().map(name).collect(), *needed)).collect();
-    set.others = set.others.iter().map(|(member, state)| (name(member), *state)).collect();
+    set.others = set.others.iter().map(|(member, state)| (name(member), *state)).collect_map();
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use synod_protocols::StoreId;
+use synod_protocols::small_code::CollectMap;
 
 /// The newest format this program reads, and the one it writes.
 pub(crate) const VERSION: u32 = 1;
@@ -72,7 +73,7 @@ impl KeysHeader {
         }
         let store = u64::from_le_bytes(bytes[16..24].try_into().expect("eight bytes"));
         let others = bytes[HEADER_BASE..].chunks(EACH).map(|each| (u32_at(each, 0), u32_at(each, 4)));
-        Ok(Self { store: StoreId(store), number: u32_at(bytes, 24), others: others.collect() })
+        Ok(Self { store: StoreId(store), number: u32_at(bytes, 24), others: others.collect_map() })
     }
 }
 

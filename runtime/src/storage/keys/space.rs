@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use synod_protocols::small_code::CollectMap;
 
 use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::keys::appender::{AppendKind, Appender, Newest, offset};
@@ -74,8 +75,13 @@ impl Appender {
         if number == 1 && !has_space(self.make_directory())? {
             return Ok(());
         }
-        let mut others: BTreeMap<u32, u32> =
-            view.lock().index.segments.iter().map(|(&number, segment)| (number, segment.length)).collect();
+        let mut others: BTreeMap<u32, u32> = view
+            .lock()
+            .index
+            .segments
+            .iter()
+            .map(|(&number, segment)| (number, segment.length))
+            .collect_map();
         if let Some(newest) = &self.newest {
             others.insert(newest.number, offset(newest.end));
         }

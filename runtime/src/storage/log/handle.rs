@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use synod_protocols::small_code::CollectMap;
 use synod_protocols::{LogIndex, StoreId};
 use tokio::sync::oneshot;
 
@@ -31,7 +32,7 @@ impl Log {
     pub(in crate::storage) fn compacted(&self) -> BTreeMap<MachineId, LogIndex> {
         let recovered = self.shared.recovered.lock();
         let relying = recovered.iter().filter(|(_, log)| log.relies_on_snapshot());
-        relying.map(|(&machine, log)| (machine, log.compacted)).collect()
+        relying.map(|(&machine, log)| (machine, log.compacted)).collect_map()
     }
 
     /// The keys of a machine's cells as the opening found them. It may be recovered afterwards.

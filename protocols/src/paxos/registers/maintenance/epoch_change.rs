@@ -16,6 +16,7 @@ use crate::paxos::registers::tracker::maintenance::{
 use crate::paxos::registers::tracker::pending_operations::KeyOperation;
 use crate::protocol::Outbox;
 use crate::quorum::Tally;
+use crate::small_code::CollectMap;
 use crate::types::{NodeId, Outcome, StoreId, Timestamp, Token};
 
 /// How often a node is asked before members that are known may change without its answer.
@@ -187,7 +188,7 @@ impl Registers {
             (None, Some(store)) => store,
             (Some(_) | None, _) => StoreId::ZERO,
         };
-        let disks: BTreeMap<_, _> = self.members.nodes().map(|node| (node, disk(node))).collect();
+        let disks = self.members.nodes().map(|node| (node, disk(node))).collect_map();
         let voting = disks.values().filter(|store| **store != StoreId::ZERO).count();
         (voting > disks.len() / 2).then_some(disks)
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use synod::protocols::small_code::CollectMap;
 
 /// What the value of a hash begins with. No string may.
 const MARK: &[u8] = b"\0synod-hash\x01";
@@ -61,7 +62,7 @@ impl Hash {
 
     /// How many bytes the value has once these fields are put.
     pub(crate) fn size_with<'a>(&self, fields: impl Iterator<Item = (&'a Bytes, &'a Bytes)>) -> usize {
-        let last: BTreeMap<_, _> = fields.collect();
+        let last = fields.collect_map();
         last.into_iter().fold(self.size(), |size, (field, value)| match self.fields.get(field) {
             Some(old) => size - old.len() + value.len(),
             None => size + FIELD_BYTES + field.len() + value.len(),

@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use actix::ResponseFuture;
 use bytes::Bytes;
 use serde_json::{Value, json};
+use synod_protocols::small_code::SortCold;
 
 use crate::services::entities::admin::workflow_reports::{StepReport, WorkflowReport};
 use crate::services::entities::messages::workflow_inspection::{
@@ -151,7 +152,7 @@ impl FoundWorkflow {
             history.steps.entry(call).or_default();
         }
         let mut records: Vec<_> = history.steps.iter().collect();
-        records.sort_by_key(|(_, step)| {
+        records.sort_cold_by_key(|(_, step)| {
             let rank = history.rank_taken(step);
             (rank.is_none(), rank)
         });

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use synod_macros::boxed;
 use synod_protocols::NodeId;
 use synod_protocols::shard::{Move, MoveReason, Placement, ShardHost};
+use synod_protocols::small_code::SortCold;
 use synod_transport::PeerName;
 
 use crate::address::node_id;
@@ -112,7 +113,7 @@ impl ShardPlan {
         let nodes = placement.hosts.iter().map(|host| (node(host), host.1.left));
         let mut nodes: Vec<_> =
             nodes.filter(|(it, left)| it.keeps > 0 || left.is_none()).map(|(it, _)| it).collect();
-        nodes.sort_by(|one, other| one.name.cmp(&other.name));
+        nodes.sort_cold_by(|one, other| one.name.cmp(&other.name));
         let moves = placement
             .moves()
             .into_iter()

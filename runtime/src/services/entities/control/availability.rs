@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use synod_protocols::LogIndex;
 use synod_protocols::raft::{Role, Status};
 use synod_protocols::shard::Placement;
+use synod_protocols::small_code::CollectMap;
 use tokio::time::{Instant, sleep};
 
 use crate::node::{Problem, ProblemKind, Service, Serving};
@@ -73,8 +74,10 @@ pub(crate) fn monitor(replicas: Arc<LocalReplicas>) -> impl Future<Output = ()> 
             let ((index, placement), now) = (replicas.host.placements.known(), Instant::now());
             if index != LogIndex::ZERO || replicas.host.placements.cluster.is_none() {
                 let missing = without_leader(&replicas, &placement);
-                since =
-                    missing.iter().map(|shard| (*shard, since.get(shard).copied().unwrap_or(now))).collect();
+                since = missing
+                    .iter()
+                    .map(|shard| (*shard, since.get(shard).copied().unwrap_or(now)))
+                    .collect_map();
                 let late: Vec<u32> =
                     missing.into_iter().filter(|shard| now >= since[shard] + grace).collect();
                 if late.is_empty() {
@@ -104,7 +107,7 @@ pub(crate) fn monitor(replicas: Arc<LocalReplicas>) -> impl Future<Output = ()> 
 
 /// The shards that this node is to keep, and that do not run here or know no leader. One that is moving here or away does not count.
 fn without_leader(replicas: &LocalReplicas, placement: &Placement) -> Vec<u32> {
-    let (own, journals) = (replicas.node.id(), replicas.journals().into_iter().collect::<BTreeMap<_, _>>());
+    let (own, journals) = (replicas.node.id(), replicas.journals().into_iter().collect_map());
     let has_leader =
         |shard| journals.get(&shard).is_some_and(|it| it.replica().shared.standing().get().leader.is_some());
     let kept = (0..).zip(&placement.shards).filter(|(_, place)| {

@@ -7,6 +7,7 @@ use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::{Value, json};
+use synod_protocols::small_code::CollectMap;
 use synod_protocols::vec_map::VecMap;
 
 use crate::actor::ActorSystem;
@@ -148,7 +149,7 @@ impl Projections {
 
     fn statuses(&self) -> BTreeMap<String, ProjectionStatus> {
         let now_ms = self.system.env().clock.wall().as_millis() as u64;
-        self.after(0).iter().map(|added| (added.name.clone(), added.status(now_ms))).collect()
+        self.after(0).iter().map(|added| (added.name.clone(), added.status(now_ms))).collect_map()
     }
 }
 

@@ -11,6 +11,7 @@ use actix::{MessageResult, ResponseFuture};
 use bytes::Bytes;
 use synod_protocols::LogTime;
 use synod_protocols::shard::transaction::OutboxTraffic;
+use synod_protocols::small_code::{CollectMap, SortCold};
 
 use crate::services::entities::admin::inspection::PAGE_MAX;
 use crate::services::entities::collections::inspection::stored_collections;
@@ -52,9 +53,9 @@ impl RegionHandler<AskKinds> for Region {
 
     fn handle(&mut self, _: AskKinds) -> Self::Result {
         let kinds = &self.host.kinds;
-        let mut counts: BTreeMap<Box<str>, usize> = self
-            .journal
-            .inspect(|it| it.table().counts().kinds().map(|(kind, count)| (kind.into(), count)).collect());
+        let mut counts: BTreeMap<Box<str>, usize> = self.journal.inspect(|it| {
+            it.table().counts().kinds().map(|(kind, count)| (kind.into(), count)).collect_map()
+        });
         for name in kinds.names() {
             counts.entry(name.into()).or_default();
         }
@@ -203,7 +204,7 @@ impl RegionHandler<AskFailedSends> for Region {
             .queues()
             .flat_map(|queue| queue.failed(self.settings.shard, LISTED_MAX, |_| true));
         let mut sends: Vec<_> = failed.take(LISTED_MAX).collect();
-        sends.sort_by_key(|send| send.number);
+        sends.sort_cold_by_key(|send| send.number);
         MessageResult(self.owner.tenure().map(|_| sends))
     }
 }
@@ -240,7 +241,7 @@ impl Region {
         let queues = self.outbox.sender.queues().take_while(|_| !numbers.is_empty());
         let failed = queues
             .flat_map(|queue| queue.failed(self.settings.shard, numbers.len(), |it| numbers.contains(&it)));
-        failed.map(|send| (send.number, (send.cause, send.attempts))).collect()
+        failed.map(|send| (send.number, (send.cause, send.attempts))).collect_map()
     }
 }
 

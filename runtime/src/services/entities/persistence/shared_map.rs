@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use serde::ser::{SerializeMap, SerializeSeq};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use synod_protocols::small_code::CollectMap;
 
 /// Maximum number of entries in a chunk.
 const CHUNK_MAX: usize = 256;
@@ -71,7 +72,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
 
     pub(super) fn insert(&mut self, key: K, value: V) {
         if self.chunks.is_empty() {
-            self.chunks.push(Arc::new([(key, value)].into()));
+            self.chunks.push(Arc::new(std::iter::once((key, value)).collect_map()));
             return;
         }
         let at = self.chunk_of(&key);

@@ -7,6 +7,7 @@ use futures_util::{StreamExt, stream};
 use synod_macros::boxed;
 use synod_protocols::NodeId;
 use synod_protocols::shard::Placement;
+use synod_protocols::small_code::CollectMap;
 use synod_transport::PeerName;
 use tokio::time::timeout;
 
@@ -96,7 +97,7 @@ impl Cluster {
                         .iter()
                         .filter(|it| it.enter(placement, since))
                         .map(|it| (it.shard, since))
-                        .collect();
+                        .collect_map();
                     // No move begins while a wanted host is down. One that returns enrols again.
                     gone.iter().for_each(|node| placement.dismiss(placement.view, *node));
                     Ok(())

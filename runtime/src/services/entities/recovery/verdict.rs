@@ -7,6 +7,7 @@ use synod_protocols::NodeId;
 use synod_protocols::quorum::Tally;
 use synod_protocols::raft::Membership;
 use synod_protocols::shard::Placement;
+use synod_protocols::small_code::SortCold;
 
 use crate::services::entities::messages::recovery::ReplicaReport;
 use crate::services::entities::recovery_epoch::{ShardRecovery, is_recovering};
@@ -106,8 +107,9 @@ impl PoolSurvey<'_> {
             return None;
         }
         let mut survivors: Vec<_> = reports.iter().filter(|(_, report)| has_data(report)).collect();
-        survivors
-            .sort_by_key(|(_, report)| (std::cmp::Reverse(report.end), report.is_impaired == Some(true)));
+        survivors.sort_cold_by_key(|(_, report)| {
+            (std::cmp::Reverse(report.end), report.is_impaired == Some(true))
+        });
         // The placement may be older than the shard's members, after a recovery of the first map.
         let voters = survivors.first().and_then(|(_, best)| Membership::decode(&best.membership));
         let is_down = |node: &NodeId| self.placement.hosts.contains_key(node) && !self.linked.contains(node);

@@ -3,9 +3,8 @@
 //! A short request is kept, and compared. Of a long one, and of those that release 0.2.0 handled, only the fingerprint is known. For them
 //! the host searches the other encodings of the repetition. Neither happens if the fingerprints are equal.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
+use synod_protocols::small_code::CollectMap;
 
 use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::wire::{
@@ -64,7 +63,7 @@ fn differ_in_ignored(one: &[u8], other: &[u8], written: &[u8]) -> bool {
     if !all.into_iter().all(is_map) {
         return false;
     }
-    let [one, other, written] = all.map(|map| entries(map).collect::<BTreeMap<_, _>>());
+    let [one, other, written] = all.map(|map| entries(map).collect_map());
     one.iter().any(|(key, value)| {
         other.get(key).is_some_and(|second| match written.get(key) {
             Some(written) => differ_in_ignored(value, second, written),

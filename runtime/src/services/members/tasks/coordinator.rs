@@ -9,6 +9,7 @@ use std::time::Duration;
 use synod_protocols::detector::all_subjects;
 use synod_protocols::membership::{Cut, CutDetector};
 use synod_protocols::raft::Role;
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{NodeId, Timestamp};
 use synod_transport::PeerName;
 use tokio::time::timeout;
@@ -77,7 +78,7 @@ async fn forget(local: &LocalView, view: &View) -> Result<(), KvError> {
 fn arrived(local: &LocalView, view: &View, arrivals: &mut JoiningSince) -> Vec<PeerName> {
     let (now, reports) = (local.system.core.now(), local.unreachable());
     let joining = view.members.iter().filter(|(_, member)| member.state == MemberState::Joining);
-    let joining: BTreeMap<_, _> =
+    let joining: VecMap<_, _> =
         joining.map(|(name, member)| ((name.clone(), member.incarnation), member)).collect();
     arrivals.retain(|process, _| joining.contains_key(process));
     let is_let_in = |(process, member): (&(PeerName, u64), &&ClusterMember)| {
@@ -95,7 +96,7 @@ fn unreachable(local: &LocalView, view: &View) -> Vec<PeerName> {
     if accusations.iter().next().is_none() {
         return Vec::new();
     }
-    let probed: BTreeMap<NodeId, &PeerName> = probed(view).map(|name| (node_id(name), name)).collect();
+    let probed: VecMap<NodeId, &PeerName> = probed(view).map(|name| (node_id(name), name)).collect();
     let by_observer = all_subjects(&probed.keys().copied().collect());
     let core = local.core();
     let holders = core.voters.iter().chain(&core.witnesses).filter_map(|name| PeerName::new(name));

@@ -9,6 +9,7 @@ use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, join, ready};
 use parking_lot::Mutex;
 use synod_protocols::raft::{Config, Restoration, Role, Status};
+use synod_protocols::small_code::SortCold;
 use synod_protocols::{LogIndex, NodeId};
 use synod_transport::PeerName;
 use tokio::time::timeout;
@@ -196,7 +197,7 @@ impl Replicas {
             }
         }
         // Members first: a former one knows no leader of a service that works.
-        suspects.sort_by_key(|(is_outside, ..)| *is_outside);
+        suspects.sort_cold_by_key(|(is_outside, ..)| *is_outside);
         suspects.truncate(LEADERLESS_MAX);
         let report = |(_, service): (bool, Arc<str>)| async move {
             (!self.has_leader(&service).await).then(|| problems::leaderless(&service))

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 use synod_protocols::raft::{Command, Duty, Membership};
+use synod_protocols::small_code::CollectMap;
 use synod_protocols::{LogIndex, NodeId};
 
 /// Every member that a group shall have.
@@ -53,7 +54,7 @@ impl Change {
     }
 
     pub(crate) fn command(&self) -> Command {
-        let members: BTreeMap<NodeId, Duty> = self.duties().collect();
+        let members: BTreeMap<NodeId, Duty> = self.duties().collect_map();
         Command::ChangeMembers { members, replace: self.replace.clone(), since: self.since }
     }
 

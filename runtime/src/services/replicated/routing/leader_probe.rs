@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_protocols::NodeId;
+use synod_protocols::small_code::CollectMap;
 use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
@@ -39,7 +40,7 @@ pub(crate) async fn finds_leader(
 /// Whether another node leads the service.
 pub(crate) async fn has_other_leader(system: &ActorSystem, refs: &ServerRefs, service: &str) -> bool {
     let linked: BTreeMap<NodeId, _> =
-        system.members().into_iter().map(|name| (node_id(&name), name)).collect();
+        system.members().into_iter().map(|name| (node_id(&name), name)).collect_map();
     let nodes: Vec<NodeId> = linked.keys().copied().collect();
     let forwarder = ActorForwarder::new(system.clone(), service, linked).sharing(refs.clone());
     let ask = |node| forwarder.ask(node, LeaderRequest::ReadIndex(Proof::Round), TIMEOUT);
