@@ -180,11 +180,7 @@ pub(crate) trait Encodable {
 impl<T: Serialize> Encodable for T {
     fn write_value(&self, form: Form, writer: &mut ValueWriter<'_>) -> Result<(), rmp_serde::encode::Error> {
         let written = (form, writer.json);
-        let mut serializer = rmp_serde::Serializer::new(writer);
-        match form {
-            Form::Compact => self.serialize(Exact::new(&mut serializer, written)),
-            Form::Named => self.serialize(Exact::new(&mut serializer.with_struct_map(), written)),
-        }
+        self.serialize(Exact::new(&mut rmp_serde::Serializer::new(writer).with_struct_map(), written))
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! An option that holds nothing is not written as `None`. A struct as an array does not leave out a field that others follow, for these
 //! would take its place.
+//!
+//! The inner serializer writes structs as maps, and gets those of the compact form as tuples. So a type is compiled once for both forms.
 
 use serde::ser::{
     Error, Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple,
@@ -34,7 +36,12 @@ pub(crate) struct Exact<S> {
 struct ExactValue<'a, T: ?Sized> {
     value: &'a T,
     form: WrittenForm,
-    options: usize,
+}
+
+/// The part of the inner serializer that takes the fields of a struct.
+pub(crate) enum StructWriter<A, M> {
+    Array(A),
+    Map(M),
 }
 
 impl<S> Exact<S> {
@@ -42,25 +49,12 @@ impl<S> Exact<S> {
     pub(crate) const fn new(inner: S, form: WrittenForm) -> Self {
         Self { inner, form, options: 0, has_gap: false }
     }
-
-    /// A part of the value.
-    #[inline]
-    const fn part<'a, T: ?Sized>(&self, value: &'a T) -> ExactValue<'a, T> {
-        ExactValue { value, form: self.form, options: 0 }
-    }
-
-    /// A field of a struct.
-    #[inline]
-    fn field<'a, T: ?Sized, E: Error>(&self, value: &'a T) -> Result<ExactValue<'a, T>, E> {
-        if self.has_gap { Err(E::custom(LEFT_OUT)) } else { Ok(self.part(value)) }
-    }
 }
 
 impl<T: Serialize + ?Sized> Serialize for ExactValue<'_, T> {
     #[inline]
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { form, options, .. } = *self;
-        self.value.serialize(Exact { inner: serializer, form, options, has_gap: false })
+        self.value.serialize(Exact::new(serializer, self.form))
     }
 }
 
@@ -92,8 +86,8 @@ impl<S: Serializer> Serializer for Exact<S> {
     type SerializeTupleStruct = Exact<S::SerializeTupleStruct>;
     type SerializeTupleVariant = Exact<S::SerializeTupleVariant>;
     type SerializeMap = Exact<S::SerializeMap>;
-    type SerializeStruct = Exact<S::SerializeStruct>;
-    type SerializeStructVariant = Exact<S::SerializeStructVariant>;
+    type SerializeStruct = Exact<StructWriter<S::SerializeTupleStruct, S::SerializeStruct>>;
+    type SerializeStructVariant = Exact<StructWriter<S::SerializeTupleVariant, S::SerializeStructVariant>>;
 
     writes! {
         serialize_bool(value: bool)
@@ -117,8 +111,33 @@ impl<S: Serializer> Serializer for Exact<S> {
         serialize_tuple(length: usize) -> SerializeTuple
         serialize_tuple_struct(name: &'static str, length: usize) -> SerializeTupleStruct
         serialize_tuple_variant(name: &'static str, index: u32, variant: &'static str, length: usize) -> SerializeTupleVariant
-        serialize_struct(name: &'static str, length: usize) -> SerializeStruct
-        serialize_struct_variant(name: &'static str, index: u32, variant: &'static str, length: usize) -> SerializeStructVariant
+    }
+
+    #[inline]
+    fn serialize_struct(self, name: &'static str, length: usize) -> Result<Self::SerializeStruct, S::Error> {
+        let writer = match self.form.0 {
+            Form::Compact => StructWriter::Array(self.inner.serialize_tuple_struct(name, length)?),
+            Form::Named => StructWriter::Map(self.inner.serialize_struct(name, length)?),
+        };
+        Ok(Exact::new(writer, self.form))
+    }
+
+    #[inline]
+    fn serialize_struct_variant(
+        self,
+        name: &'static str,
+        index: u32,
+        variant: &'static str,
+        length: usize,
+    ) -> Result<Self::SerializeStructVariant, S::Error> {
+        let Self { inner, form, .. } = self;
+        let writer = match form.0 {
+            Form::Compact => {
+                StructWriter::Array(inner.serialize_tuple_variant(name, index, variant, length)?)
+            }
+            Form::Named => StructWriter::Map(inner.serialize_struct_variant(name, index, variant, length)?),
+        };
+        Ok(Exact::new(writer, form))
     }
 
     #[inline]
@@ -177,8 +196,7 @@ impl<S: Serializer> Serializer for Exact<S> {
 
     #[inline]
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<S::Ok, S::Error> {
-        let options = self.options + 1;
-        self.inner.serialize_some(&ExactValue { value, form: self.form, options })
+        value.serialize(Self { options: self.options + 1, ..self })
     }
 
     #[inline]
@@ -191,8 +209,7 @@ impl<S: Serializer> Serializer for Exact<S> {
         if name == rmp_serde::MSGPACK_EXT_STRUCT_NAME {
             return self.inner.serialize_newtype_struct(name, value);
         }
-        self.inner
-            .serialize_newtype_struct(name, &ExactValue { value, form: self.form, options: self.options })
+        value.serialize(self)
     }
 
     #[inline]
@@ -203,7 +220,7 @@ impl<S: Serializer> Serializer for Exact<S> {
         variant: &'static str,
         value: &T,
     ) -> Result<S::Ok, S::Error> {
-        let part = self.part(value);
+        let part = ExactValue { value, form: self.form };
         self.inner.serialize_newtype_variant(name, index, variant, &part)
     }
 
@@ -222,7 +239,7 @@ macro_rules! parts {
 
             #[inline]
             fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), S::Error> {
-                let part = self.part(value);
+                let part = ExactValue { value, form: self.form };
                 self.inner.$method(&part)
             }
 
@@ -243,36 +260,46 @@ parts! {
 
 /// Writes what has fields with names.
 macro_rules! fields {
-    ($($trait:ident)*) => {
-        $(impl<S: $trait> $trait for Exact<S> {
-            type Ok = S::Ok;
-            type Error = S::Error;
+    ($($trait:ident or $tuple:ident)*) => {
+        $(impl<A: $tuple, M: $trait<Ok = A::Ok, Error = A::Error>> $trait for Exact<StructWriter<A, M>> {
+            type Ok = A::Ok;
+            type Error = A::Error;
 
             #[inline]
             fn serialize_field<T: Serialize + ?Sized>(
                 &mut self,
                 name: &'static str,
                 value: &T,
-            ) -> Result<(), S::Error> {
-                let field = self.field(value)?;
-                self.inner.serialize_field(name, &field)
+            ) -> Result<(), A::Error> {
+                let field = ExactValue { value, form: self.form };
+                match &mut self.inner {
+                    StructWriter::Array(_) if self.has_gap => Err(A::Error::custom(LEFT_OUT)),
+                    StructWriter::Array(array) => array.serialize_field(&field),
+                    StructWriter::Map(map) => map.serialize_field(name, &field),
+                }
             }
 
             #[inline]
-            fn skip_field(&mut self, name: &'static str) -> Result<(), S::Error> {
-                self.has_gap = self.form.0 == Form::Compact;
-                self.inner.skip_field(name)
+            fn skip_field(&mut self, _: &'static str) -> Result<(), A::Error> {
+                self.has_gap = true;
+                Ok(())
             }
 
             #[inline]
-            fn end(self) -> Result<S::Ok, S::Error> {
-                self.inner.end()
+            fn end(self) -> Result<A::Ok, A::Error> {
+                match self.inner {
+                    StructWriter::Array(array) => array.end(),
+                    StructWriter::Map(map) => map.end(),
+                }
             }
         })*
     };
 }
 
-fields! { SerializeStruct SerializeStructVariant }
+fields! {
+    SerializeStruct or SerializeTupleStruct
+    SerializeStructVariant or SerializeTupleVariant
+}
 
 impl<S: SerializeMap> SerializeMap for Exact<S> {
     type Ok = S::Ok;
@@ -280,13 +307,13 @@ impl<S: SerializeMap> SerializeMap for Exact<S> {
 
     #[inline]
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), S::Error> {
-        let part = self.part(key);
+        let part = ExactValue { value: key, form: self.form };
         self.inner.serialize_key(&part)
     }
 
     #[inline]
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), S::Error> {
-        let part = self.part(value);
+        let part = ExactValue { value, form: self.form };
         self.inner.serialize_value(&part)
     }
 
