@@ -2,6 +2,7 @@
 //!
 //! The generic functions here are compiled for each struct, variant and field name of each message. So they only call the visitor,
 //! and there is one type for each of serde's traits. With `rmp_serde`'s deserializer, decoding is a third of this crate's code.
+//! The most copied functions avoid `?`, which takes 300 bytes without optimisation.
 
 use serde::de::value::Error;
 use serde::de::{
@@ -28,22 +29,22 @@ struct VariantReader<'r, 'de> {
 
 impl<'de> ValueReader<'de> {
     fn visit<V: Visitor<'de>>(&mut self, hint: Hint, size: usize, visitor: V) -> Result<V::Value, Error> {
-        let token = self.begin(hint, size)?;
         let mut parts = PartsReader { reader: self, length: 0, read: 0 };
-        let value = match token {
-            Token::Scalar(scalar) => return scalar.visit(visitor),
-            Token::Text(text) => return visitor.visit_borrowed_str(text),
-            Token::Bytes(bytes) => return visitor.visit_borrowed_bytes(bytes),
-            Token::Array(length) => {
+        let value = match parts.reader.begin(hint, size) {
+            Err(error) => return Err(error),
+            Ok(Token::Scalar(scalar)) => return scalar.visit(visitor),
+            Ok(Token::Text(text)) => return visitor.visit_borrowed_str(text),
+            Ok(Token::Bytes(bytes)) => return visitor.visit_borrowed_bytes(bytes),
+            Ok(Token::Array(length)) => {
                 parts.length = length;
                 visitor.visit_seq(&mut parts)
             }
-            Token::Map(length) => {
+            Ok(Token::Map(length)) => {
                 parts.length = length;
                 visitor.visit_map(&mut parts)
             }
-            Token::Extension => visitor.visit_newtype_struct(&mut *parts.reader),
-            Token::Some => visitor.visit_some(&mut *parts.reader),
+            Ok(Token::Extension) => visitor.visit_newtype_struct(&mut *parts.reader),
+            Ok(Token::Some) => visitor.visit_some(&mut *parts.reader),
         };
         match (parts.end(), &value) {
             (false, Ok(_)) => Err(wrong_length(parts.read)),
@@ -187,7 +188,10 @@ impl<'de> SeqAccess<'de> for PartsReader<'_, 'de> {
             return Ok(None);
         }
         self.read += 1;
-        Ok(Some(seed.deserialize(&mut *self.reader)?))
+        match seed.deserialize(&mut *self.reader) {
+            Ok(value) => Ok(Some(value)),
+            Err(error) => Err(error),
+        }
     }
 
     #[inline]
@@ -233,7 +237,10 @@ impl<'de> EnumAccess<'de> for VariantReader<'_, 'de> {
 
     #[inline]
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self), Error> {
-        Ok((seed.deserialize(&mut *self.reader)?, self))
+        match seed.deserialize(&mut *self.reader) {
+            Ok(name) => Ok((name, self)),
+            Err(error) => Err(error),
+        }
     }
 }
 

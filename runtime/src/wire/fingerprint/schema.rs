@@ -191,7 +191,15 @@ impl Schema {
 
     /// A type that may contain itself; `members` tells the rest unless the type is already being described.
     pub fn composite<T: ?Sized>(&mut self, members: impl FnOnce(&mut Self)) {
-        let name = std::any::type_name::<T>();
+        if self.begin_composite(std::any::type_name::<T>()) {
+            members(self);
+            self.word("}");
+            self.open.pop();
+        }
+    }
+
+    /// Gives whether the members follow.
+    fn begin_composite(&mut self, name: &'static str) -> bool {
         if let Some(position) = self.open.iter().rposition(|open| *open == name) {
             let distance = self.open.len() - position;
             self.word(&format!("^{distance}"));
@@ -200,10 +208,9 @@ impl Schema {
         } else {
             self.open.push(name);
             self.word("{");
-            members(self);
-            self.word("}");
-            self.open.pop();
+            return true;
         }
+        false
     }
 }
 

@@ -243,9 +243,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Untraceable> {
-        self.0.note(&format!("struct {}", fields.join(" ")));
-        let steps: Vec<String> = fields.iter().map(|field| (*field).to_owned()).collect();
-        visitor.visit_seq(Parts { trace: self.0, steps: steps.into_iter() })
+        visitor.visit_seq(Parts::of_struct(self.0, fields))
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -264,6 +262,14 @@ impl<'de> Deserializer<'de> for Probe<'_> {
 struct Parts<'t> {
     trace: &'t mut ShapeTrace,
     steps: std::vec::IntoIter<String>,
+}
+
+impl<'t> Parts<'t> {
+    fn of_struct(trace: &'t mut ShapeTrace, fields: &[&str]) -> Self {
+        trace.note(&format!("struct {}", fields.join(" ")));
+        let steps: Vec<String> = fields.iter().map(|field| (*field).to_owned()).collect();
+        Self { trace, steps: steps.into_iter() }
+    }
 }
 
 impl<'de> SeqAccess<'de> for Parts<'_> {
