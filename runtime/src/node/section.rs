@@ -21,10 +21,8 @@ impl NodeConfig {
         path: &Path,
         overrides: &[Override],
     ) -> Result<T, ConfigError> {
-        let text = fs::read_to_string(path)
-            .map_err(|source| ConfigError::Read { path: path.to_path_buf(), source })?;
-        let overrides = with_environment(overrides, (!is_built_in(name)).then_some(name).as_slice())?;
-        Self::parse_section(name, &text, &path.display().to_string(), &overrides)
+        let (text, origin, overrides) = sources(name, path, overrides)?;
+        Self::parse_section(name, &text, &origin, &overrides)
     }
 
     /// Parses one section of a configuration. `origin` names it in errors.
@@ -39,6 +37,22 @@ impl NodeConfig {
         origin: &str,
         overrides: &[Override],
     ) -> Result<T, ConfigError> {
+        let mut section: Option<T> = None;
+        Self::offer_section(name, text, origin, overrides, &mut |value| {
+            section = Some(value.try_into::<T>()?);
+            Ok(())
+        })?;
+        Ok(section.expect("the section was accepted"))
+    }
+
+    /// Passes the section to `accept`, and again with a text for each override that it refuses. All types share this code.
+    fn offer_section(
+        name: &str,
+        text: &str,
+        origin: &str,
+        overrides: &[Override],
+        accept: &mut dyn FnMut(Value) -> Result<(), toml::de::Error>,
+    ) -> Result<(), ConfigError> {
         let mut file: Table = toml::from_str(text)
             .map_err(|error| ConfigError::Syntax { origin: origin.into(), reason: told(text, &error) })?;
         let errors = ValueErrors { origin };
@@ -52,8 +66,8 @@ impl NodeConfig {
         let mut retried: Option<(String, String)> = None;
         loop {
             let section = file.get(name).cloned().unwrap_or_else(|| Table::new().into());
-            let (key, reason) = match section.try_into() {
-                Ok(section) => return Ok(section),
+            let (key, reason) = match accept(section) {
+                Ok(()) => return Ok(()),
                 Err(error) => refused(name, &error),
             };
             if let Some((key, reason)) = retried.filter(|(before, _)| *before == key) {
@@ -67,6 +81,18 @@ impl NodeConfig {
             retried = Some((key, reason));
         }
     }
+}
+
+/// The text of a file, its name for errors, and the overrides with those of the environment.
+fn sources(
+    section: &str,
+    path: &Path,
+    overrides: &[Override],
+) -> Result<(String, String, Vec<Override>), ConfigError> {
+    let text =
+        fs::read_to_string(path).map_err(|source| ConfigError::Read { path: path.to_path_buf(), source })?;
+    let overrides = with_environment(overrides, (!is_built_in(section)).then_some(section).as_slice())?;
+    Ok((text, path.display().to_string(), overrides))
 }
 
 /// The key that an error is about, and its reason. `toml` gives the key only in the last line of its text.

@@ -43,6 +43,11 @@ impl Groups {
         peers: impl IntoIterator<Item = PeerName>,
         limits: KvLimits,
     ) -> Self {
+        Self::start_among(node, first, peers.into_iter().collect(), limits)
+    }
+
+    /// Not generic, so that callers do not compile the controller.
+    fn start_among(node: &Node, first: Kv, peers: Vec<PeerName>, limits: KvLimits) -> Self {
         let own = node.name().clone();
         let told = peers.into_iter().chain([own.clone()]).collect();
         let candidates = Candidates::new(told, node.cluster().ok());
