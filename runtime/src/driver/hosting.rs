@@ -48,7 +48,7 @@ impl<P: Protocol> Driver<P> {
         let coming = StartingMachine { name, config, recovered, host, done };
         let Some(thaw) = thaw else { return self.admit(now, machine, coming) };
         let (inputs, snapshots) = (Arc::clone(&self.inputs), self.store.snapshots().clone());
-        self.coming.insert(machine, coming);
+        self.coming.insert(machine, Box::new(coming));
         // Its records were handed over: it could not begin once more in the life of the process.
         spawn_boxed(async move {
             let result = Installation { snapshots, machine, received: None, thaw }.carry_out().await;
@@ -67,7 +67,7 @@ impl<P: Protocol> Driver<P> {
         let Some(coming) = self.coming.remove(&machine) else { return };
         let uncreated = match result {
             Ok((_, thawed)) => match self.put(&coming.name, thawed) {
-                Some(()) => return self.admit(now, machine, coming),
+                Some(()) => return self.admit(now, machine, *coming),
                 None => Uncreated::Panicked,
             },
             Err(fault) => Uncreated::Snapshot(fault),
@@ -136,7 +136,7 @@ impl<P: Protocol> Driver<P> {
     pub(crate) fn remove(&mut self, machine: MachineId) -> bool {
         self.deadlines.set(machine, None);
         self.watches.set(machine, BTreeSet::new());
-        let coming = self.coming.remove(&machine).map(StartingMachine::end).is_some();
+        let coming = self.coming.remove(&machine).map(|coming| coming.end()).is_some();
         let Some(hosted) = self.machines.remove(&machine) else { return coming };
         self.writes.forget(hosted.instance);
         hosted.end();
@@ -155,7 +155,7 @@ impl<P: Protocol> Driver<P> {
     pub(crate) fn farewell(&mut self, waiting: Vec<oneshot::Sender<()>>) {
         self.store.snapshots().leave();
         std::mem::take(&mut self.machines).into_values().for_each(|hosted| hosted.end());
-        std::mem::take(&mut self.coming).into_values().for_each(StartingMachine::end);
+        std::mem::take(&mut self.coming).into_iter().for_each(|(_, coming)| coming.end());
         for done in waiting {
             // Who asked may have lost interest.
             let _ = done.send(());

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::Actor;
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{Outbox, Protocol, Timestamp};
 
 use crate::cluster::{Courier, Spoken};
@@ -114,7 +115,7 @@ impl<P: Protocol> Driver<P> {
             inputs,
             queues,
             machines: BTreeMap::new(),
-            coming: BTreeMap::new(),
+            coming: VecMap::new(),
             newcomers: VecDeque::new(),
             writes: LogWrites::default(),
             keys: KeyWrites::new(keys),

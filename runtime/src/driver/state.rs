@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use synod_protocols::log::Entries;
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{Outbox, Protocol, Timestamp};
 use tokio::sync::oneshot;
 
@@ -37,7 +38,7 @@ pub struct Driver<P: Protocol> {
     /// Boxed, so that thousands of them take no more than they need.
     pub(crate) machines: BTreeMap<MachineId, Box<Hosted<P>>>,
     /// Machines whose snapshots are being read; they are hosted when that is done.
-    pub(crate) coming: BTreeMap<MachineId, StartingMachine<P>>,
+    pub(crate) coming: VecMap<MachineId, Box<StartingMachine<P>>>,
     /// Who waits to hear that their machine is hosted.
     pub(crate) newcomers: VecDeque<oneshot::Sender<Result<(), Uncreated>>>,
     pub(crate) links: DriverLinks<P>,

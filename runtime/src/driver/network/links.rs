@@ -30,6 +30,8 @@ pub(crate) const BULK_HELD: u8 = 3;
 /// A frame that is too large for a link; the header is this byte alone.
 pub(crate) const BULK_FRAME: u8 = 2;
 
+type PeerMessages<M> = Vec<(MachineId, M)>;
+
 /// The links of one driver.
 pub(crate) struct DriverLinks<P: Protocol> {
     protocol: ProtocolId,
@@ -38,7 +40,8 @@ pub(crate) struct DriverLinks<P: Protocol> {
     up: BTreeMap<NodeId, SessionId>,
     /// The peers whose messages were not understood, of which an operator has been told.
     complained: BTreeSet<NodeId>,
-    outgoing: BTreeMap<NodeId, Vec<(MachineId, P::Message)>>,
+    /// In the order of the peers. It keeps its capacity between turns.
+    outgoing: Vec<(NodeId, PeerMessages<P::Message>)>,
 }
 
 impl<P: Protocol> DriverLinks<P> {
@@ -50,7 +53,7 @@ impl<P: Protocol> DriverLinks<P> {
             meters,
             up: BTreeMap::new(),
             complained: BTreeSet::new(),
-            outgoing: BTreeMap::new(),
+            outgoing: Vec::new(),
         }
     }
 
@@ -66,7 +69,11 @@ impl<P: Protocol> DriverLinks<P> {
 
     /// Lets a message go with this turn's frame.
     pub(crate) fn send(&mut self, to: NodeId, machine: MachineId, message: P::Message) {
-        self.outgoing.entry(to).or_default().push((machine, message));
+        let at = self.outgoing.partition_point(|(peer, _)| *peer < to);
+        if self.outgoing.get(at).is_none_or(|(peer, _)| *peer != to) {
+            self.outgoing.insert(at, (to, Vec::new()));
+        }
+        self.outgoing[at].1.push((machine, message));
     }
 
     /// Sends a message at once in a datagram, which may be lost.
@@ -97,13 +104,15 @@ impl<P: Protocol> DriverLinks<P> {
     /// Sends what has gathered, one frame per peer unless it is large; says whether there was anything.
     pub(crate) fn flush(&mut self) -> bool {
         let some = !self.outgoing.is_empty();
-        for (to, messages) in std::mem::take(&mut self.outgoing) {
+        let mut outgoing = std::mem::take(&mut self.outgoing);
+        for (to, messages) in outgoing.drain(..) {
             let mut rest = &messages[..];
             while !rest.is_empty() {
                 let taken = self.send_some(to, rest);
                 rest = &rest[taken.max(1)..];
             }
         }
+        self.outgoing = outgoing;
         some
     }
 
