@@ -13,6 +13,7 @@ use actix_web::http::StatusCode;
 use actix_web::middleware::{Next, from_fn};
 use actix_web::web::{Data, FormConfig, JsonConfig, PathConfig, QueryConfig, ServiceConfig};
 use actix_web::{Error, HttpServer, ResponseError};
+use futures_util::FutureExt;
 use socket2::{Domain, Socket, Type};
 use synod::actor::CallRules;
 use synod::error::Cause;
@@ -79,7 +80,8 @@ impl Server {
             Self::Routes(routes) => routes,
             Self::Own(serve) => {
                 let served = serve(node.clone(), listener);
-                let task = actix_rt::spawn(async { served.await.map_err(|error| error.to_string()) });
+                let task =
+                    actix_rt::spawn(async { served.await.map_err(|error| error.to_string()) }.boxed_local());
                 return Ok(Serving { task: Some(task), handle: None });
             }
         };
@@ -99,7 +101,7 @@ impl Server {
         };
         let server = server.map_err(failed)?.run();
         let handle = server.handle();
-        let task = actix_rt::spawn(async { server.await.map_err(|error| error.to_string()) });
+        let task = actix_rt::spawn(async { server.await.map_err(|error| error.to_string()) }.boxed_local());
         Ok(Serving { task: Some(task), handle: Some(handle) })
     }
 }

@@ -19,6 +19,7 @@
 
 mod auth;
 mod backend;
+mod boxed_spawn;
 mod config;
 mod fault;
 mod overload;

@@ -18,6 +18,7 @@ use synod::node::{Problem, ProblemKind, Service};
 use synod::telemetry::Metrics;
 use synod::transport::{Certificate, pem};
 
+use crate::boxed_spawn::spawn_boxed;
 use crate::config::Credential;
 use crate::tls::{self, Https, TlsError};
 
@@ -91,7 +92,7 @@ impl ReloadingTls {
             }
         };
         report(self);
-        actix_rt::spawn(async move {
+        spawn_boxed(async move {
             loop {
                 tokio::time::sleep(POLL_INTERVAL).await;
                 let Some(tls) = weak.upgrade() else { return };

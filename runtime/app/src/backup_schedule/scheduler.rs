@@ -6,6 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use actix_web::web::Bytes;
+use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use synod::env::Clock;
 use synod::node::{Node, Problem, Service};
@@ -83,14 +84,15 @@ impl Feature for BackupSchedule {
             last_gauge,
             failures,
         };
-        actix_rt::spawn(async move {
+        let task = async move {
             tokio::select! {
                 biased;
                 () = service.stop.notified() => {}
                 () = scheduler.run() => {}
                 () = probe(&location, &service), if !location.is_local() => {}
             }
-        });
+        };
+        actix_rt::spawn(task.boxed_local());
         Ok(())
     }
 }
@@ -216,7 +218,9 @@ async fn on_thread<T: Send + 'static>(
     job: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
     let (sender, done) = oneshot::channel();
-    let started = thread::Builder::new().name("backup".to_owned()).spawn(move || drop(sender.send(job())));
+    // Boxed, so that all jobs share the code that starts a thread.
+    let body: Box<dyn FnOnce() + Send> = Box::new(move || drop(sender.send(job())));
+    let started = thread::Builder::new().name("backup".to_owned()).spawn(body);
     started.map_err(|error| Failure::new(format!("cannot start a thread: {error}")))?;
     done.await.map_err(|_| Failure::new("the thread that writes it has panicked"))?
 }

@@ -139,7 +139,7 @@ async fn run(mut app: App, config: Option<PathBuf>, caller: StartCaller) -> Resu
     let (plan, listeners) = NodePlan::read(&mut app, &NodeFile { path, set: Vec::new() })?;
     let identity = IdentityFiles::read(plan.config.tls.clone());
     let node = (app.configure)(plan.builder()?).start().await.map_err(Failure::of)?;
-    actix_rt::spawn(identity.follow(node.clone(), ReloadSignals::NONE));
+    actix_rt::spawn(identity.follow(node.clone(), ReloadSignals::NONE).boxed_local());
     serve(&node, plan, app.program, listeners, temporary, caller).await
 }
 

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use futures_util::FutureExt;
+
 use crate::app::App;
 use crate::built_in::BUILT_IN;
 use crate::cli::ends::{Ends, Input};
@@ -50,7 +52,7 @@ fn run_logged(mut app: App, file: NodeFile, input: Input, log: &Log) -> Result<(
             }
         };
         log.attach(&node);
-        actix_rt::spawn(identity.follow(node.clone(), reloads));
+        actix_rt::spawn(identity.follow(node.clone(), reloads).boxed_local());
         let served = tokio::select! {
             served = plan.serve(app.program, &node, &mut listeners, || ()) => served,
             reason = ends.next() => {

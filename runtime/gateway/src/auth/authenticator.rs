@@ -15,6 +15,7 @@ use synod::node::{Node, Problem, Service};
 use tokio::sync::watch;
 
 use crate::auth::clients::{Client, Clients, Need, Proof};
+use crate::boxed_spawn::spawn_boxed;
 use crate::fault::Fault;
 use crate::request::group_path;
 
@@ -65,7 +66,7 @@ impl Authenticator {
         let health = Arc::<FileHealth>::default();
         health.judge(&path, Ok(&clients));
         let (sender, receiver) = watch::channel(Arc::new(clients));
-        rt::spawn(follow(path, text, sender, health.clone(), interval));
+        spawn_boxed(follow(path, text, sender, health.clone(), interval));
         Ok(Self { clients: Some(receiver), health })
     }
 

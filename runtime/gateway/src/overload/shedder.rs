@@ -12,6 +12,7 @@ use synod::telemetry::{Counter, Gauge};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
+use crate::boxed_spawn::spawn_boxed;
 use crate::overload::call_delay::{CallDelay, SILENCE_MAX};
 use crate::overload::distances::MemberDistances;
 use crate::overload::queue::AdmissionQueue;
@@ -113,7 +114,7 @@ impl LoadShedder {
         let (has_timer, admitted) = (queue.needs_ticks(), queue.enqueue(ticket.number, now));
         drop(queue);
         if !has_timer {
-            actix_rt::spawn(self.clone().run_timer(node.clone(), TimerGuard(Some(self.clone()))));
+            spawn_boxed(self.clone().run_timer(node.clone(), TimerGuard(Some(self.clone()))));
         }
         Some(admitted)
     }

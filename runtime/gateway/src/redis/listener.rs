@@ -24,6 +24,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::auth::authenticator;
 use crate::auth::authenticator::{Authenticator, TokensError};
+use crate::boxed_spawn::spawn_boxed;
 use crate::redis::backend::Backend;
 use crate::redis::client::connection::serve;
 use crate::redis::client::handshake::Handshake;
@@ -169,7 +170,7 @@ impl RedisListener {
             stopping: stop.stopping(),
         };
         let handles = threads.iter().map(Arbiter::handle).collect();
-        let accepting = rt::spawn(async move {
+        let accepting = spawn_boxed(async move {
             tokio::join!(admission.accept(listener, handles), revoking);
         });
         tracing::info!(%address, "serving Redis clients");
@@ -222,7 +223,7 @@ impl Admission {
                 }
             };
             let Ok(place) = self.places.clone().try_acquire_owned() else {
-                rt::spawn(turn_away(stream));
+                spawn_boxed(turn_away(stream));
                 continue;
             };
             let Ok(stream) = stream.into_std() else { continue };

@@ -12,7 +12,7 @@ use std::time::Duration;
 use actix_web::body::SizedStream;
 use actix_web::http::header::CONTENT_TYPE;
 use actix_web::web::Data;
-use actix_web::{HttpRequest, HttpResponse, rt};
+use actix_web::{HttpRequest, HttpResponse};
 use bytes::Bytes;
 use futures_util::Stream;
 use futures_util::stream::LocalBoxStream;
@@ -20,6 +20,7 @@ use synod::services::kv::KvCause;
 use tokio::time::{Instant, sleep};
 
 use crate::backend::service::Backup;
+use crate::boxed_spawn::spawn_boxed;
 use crate::fault::Fault;
 use crate::request::deadline::Deadline;
 use crate::request::query::Query;
@@ -74,7 +75,7 @@ impl From<LocalBoxStream<'static, io::Result<Bytes>>> for BackupStream {
             last: Instant::now(),
             waits: false,
         }));
-        rt::spawn(end_when_idle(Rc::downgrade(&progress)));
+        spawn_boxed(end_when_idle(Rc::downgrade(&progress)));
         Self(progress)
     }
 }

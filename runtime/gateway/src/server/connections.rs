@@ -14,6 +14,7 @@ use actix_web::rt::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::boxed_spawn::spawn_boxed;
 use crate::state::shutdown::ShutdownSignal;
 
 /// Minimum time that a connection has for its first byte, and for each request after its first.
@@ -94,7 +95,7 @@ impl Connections {
         let _place = Registration(self.clone(), stream.as_raw_fd());
         self.open.borrow_mut().insert(stream.as_raw_fd(), connection.clone());
         if self.is_full() && !self.is_evicting.replace(true) {
-            rt::spawn(self.clone().make_room());
+            spawn_boxed(self.clone().make_room());
         }
         let mut stopping = self.stopping.clone();
         tokio::select! {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use crate::quic::platform::local_runtime::LocalRuntime;
 use crate::quic::platform::readiness::Readiness;
 use crate::quic::platform::socket::OsSocket;
-use crate::quic::platform::task::{Part, TaskOwner, Turn};
+use crate::quic::platform::task::{Part, TaskFuture, TaskOwner, Turn};
 use crate::quic::platform::thread_runtime::ThreadRuntime;
 use crate::resolver::{Resolver, SystemResolver};
 use quinn::{AsyncUdpSocket, ClientConfig, EndpointConfig, Runtime, ServerConfig};
@@ -100,7 +100,7 @@ impl Tasks {
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
         match self {
             Self::Thread(turn) => tokio::spawn(TaskOwner::new(turn, Part::Home, task)).abort_handle(),
-            Self::Local => spawn_local(task).abort_handle(),
+            Self::Local => spawn_local(Box::pin(task) as TaskFuture).abort_handle(),
         }
     }
 
@@ -113,7 +113,7 @@ impl Tasks {
     ) {
         match self {
             Self::Thread(turn) => set.spawn(TaskOwner::new(turn, part, task)),
-            Self::Local => set.spawn_local(task),
+            Self::Local => set.spawn_local(Box::pin(task) as TaskFuture),
         };
     }
 }

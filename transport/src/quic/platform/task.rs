@@ -26,7 +26,7 @@ const ROUNDS: (usize, usize) = (4, 12);
 /// How long another thread does more than a message needs.
 const LONG: Duration = Duration::from_micros(100);
 
-type TaskFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
+pub(super) type TaskFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Which tasks another thread carries on: each kind also those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

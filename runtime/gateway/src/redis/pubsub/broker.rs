@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use actix_web::rt;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -19,6 +18,7 @@ use synod::protocols::vec_map::VecMap;
 use synod::transport::PeerName;
 use tokio::time::{sleep, timeout};
 
+use crate::boxed_spawn::spawn_boxed;
 use crate::redis::cursors::{self, Cursors};
 use crate::redis::protocol::refusal::Refusal;
 use crate::redis::protocol::reply::Message;
@@ -100,7 +100,7 @@ impl Broker {
         let weak = Arc::downgrade(&broker);
         *shared.0.lock() = weak.clone();
         broker.discover().await;
-        rt::spawn(async move {
+        spawn_boxed(async move {
             loop {
                 sleep(POLL_INTERVAL).await;
                 let Some(broker) = weak.upgrade() else { return };

@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use actix_web::rt;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
@@ -16,6 +15,7 @@ use synod::services::kv::{
 };
 use tokio::time::Instant;
 
+use crate::boxed_spawn::spawn_boxed;
 use crate::redis::keyspace::expiry::Expiry;
 use crate::redis::keyspace::view::{Change, View};
 
@@ -150,7 +150,7 @@ fn abandon(kv: &Kv, leases: Vec<LeaseId>, outcome: Outcome) {
         return;
     }
     let (kv, until) = (kv.clone(), Instant::now() + Duration::from_secs(60));
-    rt::spawn(async move {
+    spawn_boxed(async move {
         let kv = &kv;
         let end = |lease: LeaseId| async move {
             let marker =

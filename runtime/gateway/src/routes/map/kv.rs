@@ -41,7 +41,7 @@ pub(crate) async fn put(
     check_write(&request, &query, plan.as_ref(), &key)?;
     let service = state.service(&request, deadline).await?;
     let value = body::read(&request, payload, state.config.body_limit, deadline).await?;
-    LeaseOwners::new(&request, service.map(), deadline).check_use(lease).await?;
+    LeaseOwners::new(&request, service.map(), deadline).check_use(lease.as_slice()).await?;
     let put = Put { key, value, expect, lease };
     if let Some(plan) = plan {
         let calls = Calls::new(deadline, retried);

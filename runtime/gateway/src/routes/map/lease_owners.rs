@@ -51,7 +51,7 @@ impl<'a> LeaseOwners<'a> {
     }
 
     /// Checks that the caller may keep these leases alive, and write keys with them.
-    pub(crate) async fn check_use(&self, leases: impl IntoIterator<Item = LeaseId>) -> Result<(), Fault> {
+    pub(crate) async fn check_use(&self, leases: &[LeaseId]) -> Result<(), Fault> {
         let check = async |lease| match (self.read(lease).await?.value, Caller::of(self.request)?) {
             (Some(LeaseOwner::Node(node)), _) => Err(of_node(lease, &node)),
             (Some(LeaseOwner::Client(owner)), Caller::Known(client)) if owner != client.name => {
@@ -62,7 +62,7 @@ impl<'a> LeaseOwners<'a> {
             }
             _ => Ok(()),
         };
-        try_join_all(leases.into_iter().map(check)).await.map(drop)
+        try_join_all(leases.iter().copied().map(check)).await.map(drop)
     }
 
     /// Checks that the caller may end a lease. `false` if the lease was never granted: a node may get its number at any moment.

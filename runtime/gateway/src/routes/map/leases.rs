@@ -39,7 +39,7 @@ pub(crate) async fn keep_alive(
 ) -> Result<HttpResponse, Fault> {
     let (lease, deadline, retried) = meant(&request, &state).await?;
     let service = state.service(&request, deadline).await?;
-    LeaseOwners::new(&request, service.map(), deadline).check_use([lease]).await?;
+    LeaseOwners::new(&request, service.map(), deadline).check_use(&[lease]).await?;
     done(service.map().keep_alive(lease, deadline.call(retried)).await)
 }
 

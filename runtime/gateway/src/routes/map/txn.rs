@@ -152,7 +152,7 @@ pub(crate) async fn post(
     let conditions = txn.compare.iter().map(|compare| Need::Read(&compare.key));
     authenticator::check(&request, conditions.chain(steps().map(need)))?;
     let leases: BTreeSet<LeaseId> = steps().filter_map(lease_of).collect();
-    LeaseOwners::new(&request, service.map(), deadline).check_use(leases).await?;
+    LeaseOwners::new(&request, service.map(), deadline).check_use(&Vec::from_iter(leases)).await?;
     let outcome = service.map().txn(txn, deadline.call(retried)).await?;
     Ok(HttpResponse::Ok().json(Transacted::from(outcome)))
 }
