@@ -62,7 +62,8 @@ async fn report(node: &Node, recorder: &Recorder, question: Question) -> serde_j
         Question::Shards { pool } => to_string(&shards(node, &pool).await),
         Question::Figures { subjects, rows_max } => {
             let of = |subject| (subject, figures(node, recorder, subject, rows_max));
-            to_string(&subjects.into_iter().map(of).collect_map())
+            let report: FigureReport = subjects.into_iter().map(of).collect_map();
+            to_string(&report)
         }
         Question::Statuses { bytes_max } => to_string(&fitted(recorder.statuses.read().await, bytes_max)),
         Question::Events { kind, count } => to_string(&recorder.events.lock().last(kind, count)),

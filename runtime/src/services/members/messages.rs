@@ -6,7 +6,6 @@ use actix::Message;
 use serde::{Deserialize, Serialize};
 use synod_macros::{Wire, interface};
 use synod_protocols::NodeId;
-use synod_protocols::small_code::CollectMap;
 use synod_transport::PeerName;
 
 use crate::node::Founders;
@@ -123,7 +122,7 @@ impl MembersReply {
     /// The view it tells of.
     pub(crate) fn view(&self) -> View {
         let member = |(name, member): (&String, &ClusterMember)| Some((PeerName::new(name)?, member.clone()));
-        View { number: self.number, members: self.members.iter().filter_map(member).collect_map() }
+        View { number: self.number, members: self.members.iter().filter_map(member).collect() }
     }
 }
 

@@ -3,7 +3,6 @@
 use bytes::{Bytes, BytesMut};
 use synod_protocols::LogIndex;
 use synod_protocols::raft::Restoration;
-use synod_protocols::small_code::CollectMap;
 use synod_transport::PeerName;
 
 use crate::services::kv::{
@@ -34,7 +33,7 @@ fn view(rows: &[KeyValue], index: LogIndex) -> View {
         let name = PeerName::new(row.key.strip_prefix(MEMBER_KEYS)?)?;
         Some((name, decode(&row.value, ROW_LIMIT).ok()?))
     };
-    View { number, members: rows.iter().filter_map(member).collect_map() }
+    View { number, members: rows.iter().filter_map(member).collect() }
 }
 
 /// One member as it is now, with the index of its row.
