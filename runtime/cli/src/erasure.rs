@@ -8,8 +8,9 @@ use serde_json::json;
 use synod::services::entities::{Erasure, ErasurePage, PurgeReport};
 use ureq::http::Method;
 
-use crate::client::Path;
+use crate::client::{Client, Path, Request, TimeLimit};
 use crate::failure::Failure;
+use crate::nodes::read;
 use crate::output::{Form, print, print_json};
 use crate::pools::{PoolClient, PoolTarget};
 use crate::table::printable;
@@ -84,20 +85,43 @@ fn erase_again(client: &PoolClient<'_>, file: &std::path::Path) -> Result<(), Fa
     let erasures: Result<Vec<Erasure>, _> = serde_json::Deserializer::from_str(&text).into_iter().collect();
     let erasures =
         erasures.map_err(|error| Failure::new(format!("{name} is no list of erasures: {error}")))?;
-    let mut erased = 0;
+    let (mut erased, mut left, mut reasons) = (0, 0, Vec::new());
     for (done, Erasure { kind, id, erased_ms, .. }) in erasures.iter().enumerate() {
         let failed = |failure| Failure::new(format!("stopped at erasure {} of {name}: {failure}", done + 1));
-        let answer: EraseAnswer =
-            client.change(Method::DELETE, path_of(kind, id).with("erased_ms", erased_ms)).map_err(failed)?;
-        erased += usize::from(answer.erased);
+        let request =
+            Request::change(Method::DELETE, path_of(kind, id).with("erased_ms", erased_ms), Vec::new());
+        let limit = TimeLimit::of(client.connection);
+        let answer = Client::new(client.connection)?
+            .call(&request, limit)
+            .map_err(|error| failed(error.to_string()))?;
+        match read::<EraseAnswer>(&answer) {
+            Ok(answer) => erased += usize::from(answer.erased),
+            // The program lacks this kind.
+            Err(failure) if answer.status == 404 => {
+                left += 1;
+                let reason = failure.to_string();
+                if !reasons.contains(&reason) {
+                    reasons.push(reason);
+                }
+            }
+            Err(failure) => return Err(failed(failure.to_string())),
+        }
     }
-    let skipped = erasures.len() - erased;
+    let skipped = erasures.len() - erased - left;
     match client.form {
         Form::People => {
-            print(format!("Erased {erased}, and skipped {skipped} that the cluster had erased already.\n"))
+            print(format!("Erased {erased}, and skipped {skipped} that the cluster had erased already.\n"))?;
         }
-        Form::Programs => print_json(&json!({ "erased": erased, "skipped": skipped })),
+        Form::Programs => print_json(&json!({ "erased": erased, "skipped": skipped, "left": left }))?,
     }
+    if left == 0 {
+        return Ok(());
+    }
+    let advice = "If the backup has such entities, repeat this with a program that has their kinds";
+    Err(Failure::new(format!(
+        "did not apply {left} of the erasures: {}. {advice}",
+        printable(&reasons.join("; "))
+    )))
 }
 
 fn purge(client: &PoolClient<'_>) -> Result<(), Failure> {

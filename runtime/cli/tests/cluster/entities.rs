@@ -41,6 +41,8 @@ fn an_operator_lists_shows_and_erases_entities_whose_ids_stay_text() {
     let all = page(&[]).unwrap()["ids"].as_array().unwrap().clone();
     let rest = page(&["--after", all[0].as_str().unwrap()]).unwrap();
     assert_eq!((all.len(), &rest["ids"].as_array().unwrap()[..]), (3, &all[1..]));
+    let erasures = ["gone", "cell"].map(|kind| format!(r#"{{"kind":"{kind}","id":"old","erased_ms":1}}"#));
+    std::fs::write(cluster.root.path().join("old.jsonl"), erasures.join("\n")).unwrap();
     for (arguments, succeeds, words) in [
         (&["erase", "cell", "-5"][..], true, "Erased cell/-5."),
         (&["erase", "cel", "one"], false, "there is no kind of entities called \"cel\""),
@@ -50,6 +52,8 @@ fn an_operator_lists_shows_and_erases_entities_whose_ids_stay_text() {
         (&["show", "cell", "-5"], true, "cell/-5 has nothing stored"),
         (&["erasures"], true, r#""id":"-5""#),
         (&["erase-again", "missing.jsonl"], false, "cannot read missing.jsonl"),
+        (&["erase-again", "old.jsonl"], false, "did not apply 1 of the erasures"),
+        (&["erasures"], true, r#""id":"old""#),
     ] {
         let (succeeded, text) = run(arguments);
         assert!(succeeded == succeeds && text.contains(words), "{arguments:?}: {text}");
