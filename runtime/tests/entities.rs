@@ -2,6 +2,7 @@
 
 mod backup;
 mod backup_advice;
+mod backup_moment;
 mod beyond_memory;
 mod caller_shares;
 mod collections;

@@ -13,6 +13,8 @@ pub struct BackupPart {
     pub(crate) section: u32,
     pub(crate) data: BoxStream<'static, io::Result<Bytes>>,
     pub(crate) silent: Vec<String>,
+    /// Whether it is a shard of a cut that is a moment.
+    pub(crate) is_moment: bool,
 }
 
 impl BackupPart {
@@ -21,7 +23,7 @@ impl BackupPart {
         name: impl Into<String>,
         data: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
     ) -> Self {
-        Self { name: name.into(), section: 0, data: data.boxed(), silent: Vec::new() }
+        Self { name: name.into(), section: 0, data: data.boxed(), silent: Vec::new(), is_moment: false }
     }
 
     /// Says that the part lacks what only these members have. The backup lists them as silent.

@@ -97,8 +97,16 @@ pub trait Service: Any + Send + Sync {
     }
 
     /// The names of the service's parts in a backup of the whole cluster. List those that other nodes hold too, so that none is missed.
+    ///
+    /// A member also asks once a second, to record what a backup would lack without it. So answer from what the service knows.
     fn backup_parts(&self) -> BoxFuture<'_, Result<Vec<String>, BackupError>> {
         Box::pin(ready(Ok(Vec::new())))
+    }
+
+    /// The parts to record for this node, if [`Service::backup_parts`] asks other nodes.
+    #[doc(hidden)]
+    fn local_backup_parts(&self) -> Option<Vec<String>> {
+        None
     }
 
     /// Prepares a listed part, with everything that was acknowledged before this call. The backup asks the nodes that list it until one does.

@@ -1,4 +1,4 @@
-//! Lets tests of upgrades imitate release 0.2.0.
+//! Lets tests of upgrades imitate earlier releases.
 
 use crate::cluster::Capability;
 use crate::start::builder::NodeBuilder;
@@ -8,6 +8,13 @@ impl NodeBuilder {
     #[doc(hidden)]
     pub fn found_unfinished(mut self) -> Self {
         self.origin.founds_unfinished = true;
+        self
+    }
+
+    /// The node takes part in backups as release 0.2.1 does.
+    #[doc(hidden)]
+    pub fn announce_no_write_pause(mut self) -> Self {
+        self.origin.hidden_capabilities |= Capability::WritePause.bit();
         self
     }
 

@@ -353,9 +353,11 @@ impl Service for Stores {
     }
 
     fn hand_over(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            self.pass_on_writes().await;
-        })
+        Box::pin(async move { _ = self.pass_on_writes().await })
+    }
+
+    fn local_backup_parts(&self) -> Option<Vec<String>> {
+        Some(self.0.rows().iter().filter(|it| it.1.has_machines()).map(|it| part_of(&it.0)).collect())
     }
 
     fn backup_parts(&self) -> BoxFuture<'_, Result<Vec<String>, BackupError>> {

@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep};
 use crate::entities::ledger::{Add, Count, Note};
 use crate::entities::sweep::{seeds, trouble_while_shards_move};
 use crate::entities::transfers::{Open, PURSES, Pay, Purses, check, open};
-use crate::entities::world::{HOSTS, NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster};
+use crate::entities::world::{HOSTS, NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster, run_without_pause};
 use crate::sim_nodes::named;
 
 /// For each purse, the number of coins that it was known to have sent.
@@ -49,7 +49,7 @@ fn within(seconds: u64) -> ClusterBackupOptions {
     options
 }
 
-fn contents(file: &[u8]) -> ArchiveContents {
+pub(super) fn contents(file: &[u8]) -> ArchiveContents {
     ArchiveReader::open(file, Path::new("backup")).and_then(ArchiveReader::verify).expect("it is whole")
 }
 
@@ -107,7 +107,7 @@ async fn check_all(world: &World, backups: Vec<(Acknowledged, Vec<u8>)>) {
 #[ignore = "slow"]
 fn a_backup_under_load_loses_and_doubles_no_coin_and_keeps_no_client_waiting() {
     for seed in seeds() {
-        run_cluster(&NAMES, seed, |world| async move {
+        run_without_pause(&NAMES, seed, |world| async move {
             world.rest().await;
             open(&world).await;
             let (payers, mut backups) = (Payers::start(&world, Duration::from_millis(20)), Vec::new());
@@ -131,7 +131,7 @@ fn a_backup_under_load_loses_and_doubles_no_coin_and_keeps_no_client_waiting() {
 #[test]
 #[ignore = "slow"]
 fn a_coin_that_arrives_between_the_freezes_of_receiver_and_sender_is_not_lost() {
-    run_cluster(&HOSTS, 6, |world| async move {
+    run_without_pause(&HOSTS, 6, |world| async move {
         world.rest().await;
         let shards = world.entities().shards().await;
         let mut pairs = shards.iter().flat_map(|from| shards.iter().map(move |to| (from, to)));
@@ -161,6 +161,7 @@ fn a_coin_that_arrives_between_the_freezes_of_receiver_and_sender_is_not_lost() 
             sleep(Duration::from_secs(2)).await;
         }
         for file in files {
+            assert!(!contents(&file).is_moment);
             let world = world.restore(TARGETS[0], TARGETS[0], &file, &RestoreOptions::default()).await;
             let open = async |id: &str| {
                 world.entity::<Purses>("writer", "purse", id).ask(Open).deadline(TIMEOUT).await.unwrap()
@@ -357,7 +358,7 @@ fn a_service_with_one_member_fails_the_backup_while_that_is_down_until_it_is_rem
 }
 
 /// A service with data of its own.
-struct Tickets(Mutex<Option<Vec<u8>>>);
+pub(super) struct Tickets(pub(super) Mutex<Option<Vec<u8>>>);
 
 impl Service for Tickets {
     fn backup_parts(&self) -> BoxFuture<'_, Result<Vec<String>, BackupError>> {

@@ -42,6 +42,8 @@ pub(crate) struct World {
     /// What a host has besides ledgers and purses when it starts.
     kinds: Rc<RefCell<Kinds>>,
     raft: RaftConfig,
+    /// Whether the hosts pause their writes for a backup.
+    can_pause: bool,
     nodes: SimNodes,
     disks: Rc<RefCell<BTreeMap<String, NodeDisk>>>,
 }
@@ -105,19 +107,29 @@ pub(crate) fn run_cluster<T, F: Future<Output = T>>(
     run_boxed(Layout::Cluster(hosts), seed, boxed(test))
 }
 
+/// The same with hosts that hold only their outboxes for a backup, as release 0.2.1 does.
+pub(crate) fn run_without_pause<T, F: Future<Output = T>>(
+    hosts: &'static [&'static str],
+    seed: u64,
+    test: impl FnOnce(World) -> F,
+) -> T {
+    run_boxed(Layout::ClusterWithoutPause(hosts), seed, boxed(test))
+}
+
 /// The arguments of the `run` functions.
 enum Layout {
     Hosts(&'static [&'static str], LogOptions),
     Shards(u32),
     Kinds { kinds: Kinds, entry_bytes_max: usize },
     Cluster(&'static [&'static str]),
+    ClusterWithoutPause(&'static [&'static str]),
 }
 
 fn run_boxed<T>(layout: Layout, seed: u64, test: BoxedTest<'_, World, T>) -> T {
     let names = match layout {
         Layout::Hosts(..) => ALL.to_vec(),
         Layout::Shards(_) | Layout::Kinds { .. } => [&ALL[..], &["app"]].concat(),
-        Layout::Cluster(_) => [&HOSTS[..], &["writer", "app"]].concat(),
+        Layout::Cluster(_) | Layout::ClusterWithoutPause(_) => [&HOSTS[..], &["writer", "app"]].concat(),
     };
     simulate(seed, &names, |simulation| async { test(World::new(simulation, layout).await).await }).value
 }
@@ -135,8 +147,18 @@ impl World {
     async fn new(simulation: Simulation, layout: Layout) -> Self {
         let raft = RaftConfig { snapshot_entries: 50, keep_entries: 10, ..RaftConfig::default() };
         let (log, kinds, nodes) = (LogOptions::sim(), Rc::default(), SimNodes::new(simulation));
-        let mut world =
-            Self { hosts: &NAMES, core: &[], log, shards: SHARDS, kinds, raft, nodes, disks: Rc::default() };
+        let can_pause = !matches!(layout, Layout::ClusterWithoutPause(_));
+        let mut world = Self {
+            hosts: &NAMES,
+            core: &[],
+            log,
+            shards: SHARDS,
+            kinds,
+            raft,
+            can_pause,
+            nodes,
+            disks: Rc::default(),
+        };
         let mut first = ALL.to_vec();
         match layout {
             Layout::Hosts(hosts, log) => {
@@ -149,8 +171,10 @@ impl World {
                 world.log.segment_bytes = 17 << 20;
                 world.raft.max_uncommitted_bytes = entry_bytes_max;
             }
-            Layout::Cluster(hosts) if hosts == NAMES => world.core = hosts,
-            Layout::Cluster(hosts) => {
+            Layout::Cluster(hosts) | Layout::ClusterWithoutPause(hosts) if hosts == NAMES => {
+                world.core = hosts
+            }
+            Layout::Cluster(hosts) | Layout::ClusterWithoutPause(hosts) => {
                 (world.core, world.hosts) = (&["writer"], hosts);
                 first = [world.core, hosts].concat();
             }
@@ -260,6 +284,7 @@ impl World {
         // Nodes of one cluster differ in this: 1 for `a`, 2 for `b`, and so on.
         let drivers = HOSTS.iter().position(|host| *host == name).unwrap_or_default();
         let builder = builder.raft_drivers(NonZeroUsize::MIN.saturating_add(drivers));
+        let builder = if self.can_pause { builder } else { builder.announce_no_write_pause() };
         builder.start().await.expect("the node starts")
     }
 

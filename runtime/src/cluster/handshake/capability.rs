@@ -15,6 +15,8 @@ pub(crate) enum Capability {
     FormatLevel3 = 4,
     /// Reports broken links, and keeps duties away from members that are fenced or cannot store.
     Fences = 6,
+    /// Pauses the writes of its shards for a backup.
+    WritePause = 7,
 }
 
 impl Capability {
@@ -24,7 +26,8 @@ impl Capability {
         | Self::FormatLevel1.bit()
         | Self::SortedRows.bit()
         | Self::FormatLevel3.bit()
-        | Self::Fences.bit();
+        | Self::Fences.bit()
+        | Self::WritePause.bit();
 
     pub(crate) const fn bit(self) -> u64 {
         1 << self as u32

@@ -54,7 +54,8 @@ pub struct ClusterBackup {
 impl Node {
     /// Begins a backup of the whole cluster. It contains everything that was acknowledged before this call. Any member can take one.
     ///
-    /// Entities and the messages between them are of one consistent cut. Each map, service and store of registers is consistent by itself.
+    /// Entities and the messages between them are of one consistent cut, and [usually of one moment](super::ArchiveContents::is_moment).
+    /// Each map, service and store of registers is consistent by itself.
     ///
     /// # Errors
     /// [`BackupError`] if the node is no member of a cluster, or the first map or all members of a service do not answer.
@@ -105,10 +106,11 @@ impl ClusterBackup {
                 continue;
             };
             let bytes = match pieces.next().await.transpose().map_err(|error| failed(part, &error))? {
-                Some(ExportPiece::Section { part: name, section: 0 }) if encoder.contains(&name) => {
+                Some(ExportPiece::Section { part: name, section: 0, .. }) if encoder.contains(&name) => {
                     return Err(failed(part, &format!("two services give a part called {name}")));
                 }
-                Some(ExportPiece::Section { part, section }) => {
+                Some(ExportPiece::Section { part, section, is_moment }) => {
+                    encoder.is_moment |= is_moment;
                     encoder.section(&SectionHeader { part, section })
                 }
                 Some(ExportPiece::Data { bytes }) => encoder.data(&bytes),

@@ -11,7 +11,7 @@ use crate::services::backup_parts::pending::pending_parts;
 use crate::services::backup_parts::remote_export::server;
 use crate::services::groups::listed_groups;
 use crate::services::kv::KvError;
-use crate::services::members::{Cluster, MemberState, holders_of_services};
+use crate::services::members::{Cluster, MemberState, holders_of_services, parts_of_overdue};
 use crate::services::replicated::{part_of_service, split_variant};
 
 /// How long a member may take to list its parts.
@@ -61,6 +61,14 @@ pub(super) async fn list(
         let name = sources[0].1.clone();
         sources.extend(silent.iter().map(|member| (member.clone(), name.clone())));
     }
+    // A store that misses the writes of such a member names it as silent again.
+    for (name, member) in &view.members {
+        let Some(place) = silent.iter().position(|it| it == name.as_str()) else { continue };
+        let kept = parts_of_overdue(map, name, member.incarnation).await.map_err(no_map)?;
+        if kept.is_some_and(|kept| kept.iter().all(|part| is_listed(&parts, part))) {
+            silent.remove(place);
+        }
+    }
     // Its nodes may not have begun a group yet.
     for group in listed_groups(map).await.map_err(no_map)? {
         let part = part_of_service(&group.service());
@@ -81,6 +89,10 @@ pub(super) async fn list(
     parts.retain(|name, _| !skip.contains(name));
     left_out.extend(skip.iter().cloned());
     Ok(PartListing { parts: std::iter::once(first).chain(parts).collect(), left_out, silent })
+}
+
+fn is_listed(parts: &SourcesByPart, name: &str) -> bool {
+    parts.values().any(|sources| sources.iter().any(|(_, listed)| listed == name))
 }
 
 /// Fails unless each recorded service is listed, and alone under its name.

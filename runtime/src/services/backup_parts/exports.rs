@@ -95,7 +95,11 @@ impl Export {
             }
             let Some(rest) = &mut self.rest else {
                 self.rest = Some(Bytes::new());
-                return Ok(ExportPiece::Section { part: part.name.clone(), section: part.section });
+                return Ok(ExportPiece::Section {
+                    part: part.name.clone(),
+                    section: part.section,
+                    is_moment: part.is_moment,
+                });
             };
             if !rest.is_empty() {
                 return Ok(ExportPiece::Data { bytes: rest.split_to(rest.len().min(bytes_max)) });

@@ -46,6 +46,9 @@ pub(crate) enum ExportPiece {
     Section {
         part: String,
         section: u32,
+        /// Whether it is a shard of a cut that is a moment.
+        #[serde(default)]
+        is_moment: bool,
     },
     Data {
         #[serde(with = "synod::wire::slice")]

@@ -21,6 +21,7 @@ use crate::services::members::founded_services::FoundedServices;
 use crate::services::members::founding::prepare_for;
 use crate::services::members::local_view::LocalView;
 use crate::services::members::problems::{foreign_members, readiness, remind};
+use crate::services::members::recorded_parts::record_parts;
 use crate::services::members::rows;
 use crate::services::members::saved_members::remember;
 use crate::services::members::server::{MembersServer, is_latest, name_on};
@@ -112,6 +113,7 @@ impl Cluster {
         cluster.spawn_task(announce(local.clone(), profile));
         cluster.spawn_task(coordinate(local.clone()));
         cluster.spawn_task(log_events(local.clone()));
+        cluster.spawn_task(record_parts(local.clone()));
         if let Some(replicas) = node.service::<Replicas>() {
             let records = FoundedServices { map: local.map.clone(), own: node.name().clone() };
             replicas.records.get_or_init(|| Arc::new(records));

@@ -70,7 +70,13 @@ pub(crate) async fn write_all(
 
 /// Deletes a member whose row was last written at `before`.
 pub(crate) async fn delete(map: &Kv, name: &PeerName, before: LogIndex) -> Result<(), KvError> {
+    map.delete(&parts_key(name), Expect::Any, Call::default()).await?;
     map.delete(&key(name), Expect::Index(before), Call::default()).await.map(drop)
+}
+
+/// The key of the row that lists a member's parts of a backup.
+pub(crate) fn parts_key(name: &PeerName) -> String {
+    format!("synod/names/cluster/parts/{name}")
 }
 
 fn key(name: &PeerName) -> String {

@@ -17,6 +17,13 @@ use crate::services::registers::stores::Stores;
 pub(crate) struct RegisterBackup(pub(crate) ActorSystem);
 
 impl Service for RegisterBackup {
+    fn local_backup_parts(&self) -> Option<Vec<String>> {
+        let stores = Node::around(&self.0).and_then(|node| node.service::<Stores>());
+        let mut names = stores.map(|stores| stores.names()).unwrap_or_default();
+        names.iter_mut().for_each(|name| name.insert_str(0, PART_PREFIX));
+        Some(names)
+    }
+
     fn backup_parts(&self) -> BoxFuture<'_, Result<Vec<String>, BackupError>> {
         Box::pin(async move {
             let Some((node, map)) = self.context() else { return Ok(Vec::new()) };

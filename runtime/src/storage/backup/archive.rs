@@ -51,7 +51,14 @@ pub struct ArchiveContents {
     /// The parts that it lacks on purpose: they were skipped, or an earlier restore has not started them yet.
     pub left_out: Vec<String>,
     /// The members that did not answer. A service that runs only on these may be missing, and so may writes that only they have.
+    ///
+    /// A member is not listed after its repair has begun, if other members gave all its parts.
     pub silent: Vec<String>,
+    /// Whether its entities are of one moment: with each write, it has all that were acknowledged before that write was sent.
+    ///
+    /// `false` without entities, and if their hosts ran an earlier release or answered too slowly.
+    #[serde(default)]
+    pub is_moment: bool,
 }
 
 /// One part of such a backup.
@@ -77,12 +84,14 @@ pub(crate) struct SectionHeader {
 pub(crate) struct ArchiveEncoder {
     checksum: u32,
     parts: Vec<ArchivePart>,
+    pub(crate) is_moment: bool,
 }
 
 impl ArchiveEncoder {
     /// Gives the first bytes too.
     pub(crate) fn begin(header: &ArchiveHeader) -> (Self, Bytes) {
-        let (mut encoder, mut out) = (Self { checksum: 0, parts: Vec::new() }, BytesMut::new());
+        let (mut encoder, mut out) =
+            (Self { checksum: 0, parts: Vec::new(), is_moment: false }, BytesMut::new());
         out.put_slice(MAGIC);
         out.put_u32_le(FORMAT);
         encoder.frame(kind::HEADER, &named(header), &mut out);
@@ -117,7 +126,8 @@ impl ArchiveEncoder {
 
     /// Gives the last bytes.
     pub(crate) fn finish(mut self, left_out: Vec<String>, silent: Vec<String>) -> Bytes {
-        let contents = ArchiveContents { parts: std::mem::take(&mut self.parts), left_out, silent };
+        let parts = std::mem::take(&mut self.parts);
+        let contents = ArchiveContents { parts, left_out, silent, is_moment: self.is_moment };
         let mut out = BytesMut::new();
         self.frame(kind::CONTENTS, &named(&contents), &mut out);
         out.freeze()

@@ -66,12 +66,15 @@ pub(super) fn report(
                 parts_table(&contents.parts).trim_end()
             )
         }
-        (Description::Cluster(header, ArchiveContents { parts, left_out, silent, .. }), Form::Programs) => {
+        (
+            Description::Cluster(header, ArchiveContents { parts, left_out, silent, is_moment, .. }),
+            Form::Programs,
+        ) => {
             let report = json!({
                 "file": file.display().to_string(), "bytes": bytes, "id": format!("{:016x}", header.id),
                 "cluster": header.cluster, "node": header.node, "program": header.program,
                 "taken_ms": header.taken_ms, "parts": parts, "left_out": left_out, "silent": silent,
-                "complete": is_complete,
+                "complete": is_complete, "moment": is_moment,
             });
             report.to_string()
         }
@@ -80,9 +83,13 @@ pub(super) fn report(
 
 /// Warns on standard error of what a backup of a whole cluster lacks, or may lack.
 pub(crate) fn warn_of_gaps(description: &Description) {
-    let Description::Cluster(_, ArchiveContents { parts, left_out, silent, .. }) = description else {
+    let Description::Cluster(_, ArchiveContents { parts, left_out, silent, is_moment, .. }) = description
+    else {
         return;
     };
+    if !is_moment && parts.iter().any(|part| part.name.starts_with("entities/")) {
+        warn("the entities are not of one moment: nodes ran an earlier release, or answered too slowly");
+    }
     if !left_out.is_empty() {
         let parts = left_out.join(", ");
         warn(&format!("the backup lacks {parts}: skipped, or not yet started after an earlier restore"));

@@ -1,4 +1,12 @@
-//! Takes a consistent cut of all shards of all pools, without stopping their entities.
+//! Takes a consistent cut of all shards of all pools. It is a *moment* if all owners can pause their writes together.
+//!
+//! 1. Each owner *pauses*: changes that it makes from now on stay out of the log. A lease ends the pause without the coordinator.
+//! 2. Once all pause, each *freezes* a copy of its journal, resumes, and proves that its tenure has lasted.
+//!
+//! Each change in a copy was made before step 2 began, and each copy has all that its owner had applied by then. So the copies have
+//! every cause of their changes, whether a client or an outbox carried it.
+//!
+//! With owners that are too old or too far away for that, the cut covers only the messages between shards:
 //!
 //! 1. Each owner *holds*: it sends no further message from its outbox, and records no further one as delivered.
 //! 2. Once all hold, each *freezes* a copy of its journal.
@@ -16,10 +24,11 @@ use futures_util::future::BoxFuture;
 use synod_protocols::LogIndex;
 use synod_protocols::raft::Restoration;
 use synod_protocols::shard::Placement;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::actor::{ActorRef, ActorSystem};
 use crate::boxed_join::join_all;
+use crate::cluster::Capability;
 use crate::error::Cause;
 use crate::node::{BackupError, BackupPart, Node, Service};
 use crate::services::backup_parts::pending::pending_parts;
@@ -35,9 +44,13 @@ use crate::wire::decode;
 
 /// The name under which nodes list all pools.
 const PART: &str = "entities";
-/// How long all owners may take to hold, or to freeze, in the first attempt. It doubles with each further one.
+/// How long all owners may take to hold, or to freeze, in the first attempt. It doubles after each slow one.
 const STEP_TIMEOUT: Duration = Duration::from_millis(100);
 const ATTEMPTS: u32 = 6;
+/// The lease of a pause. It leaves 50 ms of the promised 300 ms for late timers.
+const PAUSE_MAX: Duration = Duration::from_millis(250);
+/// After so many slow attempts, the cut does without a pause.
+const SLOW_PAUSES_MAX: u32 = 3;
 /// How long an owner may take for a step that holds no message back.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of shards that an error lists.
@@ -54,7 +67,19 @@ struct ShardOwner {
     region: ActorRef<ShardApi>,
 }
 
+/// How the owners keep their copies consistent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CutMethod {
+    PauseWrites,
+    HoldOutboxes,
+}
+
 impl Service for EntityBackup {
+    fn local_backup_parts(&self) -> Option<Vec<String>> {
+        // The first map lists all shards, and a cut needs each of them.
+        Some(Vec::new())
+    }
+
     fn backup_parts(&self) -> BoxFuture<'_, Result<Vec<String>, BackupError>> {
         Box::pin(async {
             let (_, map) = self.context()?;
@@ -68,16 +93,22 @@ impl Service for EntityBackup {
     fn backup<'a>(&'a self, part: &'a str) -> BoxFuture<'a, Result<Vec<BackupPart>, BackupError>> {
         Box::pin(async move {
             let (node, map) = self.context().ok().filter(|_| part == PART).ok_or(BackupError::Elsewhere)?;
-            let mut failure = BackupError::Elsewhere;
-            for attempt in 0..ATTEMPTS {
-                let limit = STEP_TIMEOUT * (1 << attempt);
+            let (mut failure, mut slow) = (BackupError::Elsewhere, 0);
+            for _ in 0..ATTEMPTS {
                 // A shard without a host is reported at once, before the time of the backup is over. The backup asks again.
                 let pools = started_pools(&map).await?;
                 let owners = find_owners(node.system(), &pools).await?;
-                match cut(&node, &map, &pools, &owners, limit).await {
+                let (method, limit) = if slow < SLOW_PAUSES_MAX && can_pause(node.system(), &owners) {
+                    (CutMethod::PauseWrites, PAUSE_MAX)
+                } else {
+                    (CutMethod::HoldOutboxes, STEP_TIMEOUT * (1_u32 << slow))
+                };
+                let begun = Instant::now();
+                match cut(&node, &map, &pools, &owners, method, limit).await {
                     Ok(parts) => return Ok(parts),
                     Err(error) => failure = error,
                 }
+                slow += u32::from(begun.elapsed() >= limit);
                 tracing::debug!(node = %node.name(), %failure, "a cut of the shards is void");
                 sleep(limit.min(Duration::from_millis(500))).await;
             }
@@ -138,12 +169,24 @@ async fn started_pools(map: &Kv) -> Result<BTreeMap<PoolName, Placement>, Backup
     Ok(pools)
 }
 
+/// Whether the nodes of all owners support a pause. An owner without a link fails the attempt anyway.
+fn can_pause(system: &ActorSystem, owners: &[ShardOwner]) -> bool {
+    let (linked, bit) = (system.core.links.member_peers(), Capability::WritePause.bit());
+    system.core.greetings.with(|admission| {
+        linked.iter().all(|peer| {
+            admission.greeting_of(peer).is_some_and(|it| it.capabilities & bit != 0)
+                || owners.iter().all(|owner| owner.node != peer.name.as_str())
+        })
+    })
+}
+
 /// One attempt. Gives a section for each shard.
 async fn cut(
     node: &Node,
     map: &Kv,
     pools: &BTreeMap<PoolName, Placement>,
     owners: &[ShardOwner],
+    method: CutMethod,
     limit: Duration,
 ) -> Result<Vec<BackupPart>, BackupError> {
     let exports = RemoteExports::new(node, owners.iter().map(|owner| owner.node.clone()).collect());
@@ -158,15 +201,26 @@ async fn cut(
         let answers = join_all((0..).zip(owners).map(ask));
         async { answers.await.into_iter().all(|answer| answer == Ok(true)) }
     };
-    let is_frozen = all(|_, limit| CutStep::Hold { lease_ms: 3 * limit.as_millis() as u64 }, limit).await
-        && all(|slot, _| CutStep::Freeze { slot }, limit).await;
-    let has_lasted = all(|_, _| CutStep::Release, TIMEOUT).await;
+    let is_moment = method == CutMethod::PauseWrites;
+    let has_begun = if is_moment {
+        all(|_, limit| CutStep::Pause { lease_ms: limit.as_millis() as u64 }, limit).await
+    } else {
+        all(|_, limit| CutStep::Hold { lease_ms: 3 * limit.as_millis() as u64 }, limit).await
+    };
+    let is_frozen =
+        has_begun && all(|slot, _| CutStep::Freeze { slot }, if is_moment { TIMEOUT } else { limit }).await;
+    // After a pause, the answer to the freeze is the proof.
+    let has_lasted = (is_moment && is_frozen) || all(|_, _| CutStep::Release, TIMEOUT).await;
     // A pool that began meanwhile may have received messages.
     if !is_frozen || !has_lasted || !placements(map).await?.keys().eq(pools.keys()) {
         return Err(BackupError::of("the hosts of the shards kept changing, or answered too slowly"));
     }
+    if !is_moment {
+        tracing::warn!(node = %node.name(), "this backup is not of one moment: hosts run an earlier release, or answer too slowly");
+    }
     let section = |(slot, ShardOwner { pool, shard, node, .. }): (u64, &ShardOwner)| BackupPart {
         section: *shard,
+        is_moment,
         ..BackupPart::new(pool.backup_part(), exports.data(node, slot))
     };
     Ok((0..).zip(owners).map(section).collect())

@@ -13,9 +13,19 @@ pub(crate) struct Backlog {
     pub(crate) bytes: usize,
     /// The last round with changes, also if it was written. Zero for none in this tenure.
     pub(crate) last: u64,
+    /// Rounds below this number take no more changes.
+    pub(crate) open_from: u64,
+    /// The cuts that pause writes, each with the first round that it keeps out of the log.
+    pub(crate) pauses: Vec<(u64, u64)>,
+    /// Whether the owner wanted to write such a round.
+    pub(crate) has_deferred: bool,
 }
 
 impl Backlog {
+    pub(crate) fn is_paused(&self, round: u64) -> bool {
+        self.pauses.iter().any(|(_, first)| *first <= round)
+    }
+
     /// A round was given to the log.
     pub(crate) fn written(&mut self, round: u64) {
         if let Some((_, bytes)) = self.rounds.pop_front_if(|(oldest, _)| *oldest == round) {

@@ -4,7 +4,7 @@ use std::future::ready;
 use std::time::Duration;
 
 use actix::ResponseFuture;
-use synod_protocols::shard::OwnerEpoch;
+use synod_protocols::shard::{Ended, OwnerEpoch};
 use tokio::time::sleep;
 
 use crate::node::{BackupPart, Node};
@@ -23,8 +23,23 @@ impl RegionHandler<TakeCutStep> for Region {
         let is_done = match (step, self.owner.tenure()) {
             (CutStep::Prepare, Some(tenure)) => return self.prepare(tenure),
             (CutStep::Hold { lease_ms }, Some(_)) => {
-                self.spawn(sleep(Duration::from_millis(lease_ms)), move |region, ()| region.release(id));
+                self.release_after(id, lease_ms);
                 self.outbox.holds.insert(id)
+            }
+            (CutStep::Pause { lease_ms }, Some(_)) => {
+                // Earlier changes go on, so overlapping pauses do not add up for a writer.
+                self.backlog.open_from = self.owner.begin_round();
+                self.backlog.pauses.push((id, self.backlog.open_from));
+                self.release_after(id, lease_ms);
+                true
+            }
+            (CutStep::Freeze { slot }, Some(tenure)) if self.backlog.pauses.iter().any(|it| it.0 == id) => {
+                let is_frozen = self.freeze(id, slot);
+                self.release(id);
+                if is_frozen {
+                    return self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Round));
+                }
+                false
             }
             (CutStep::Freeze { slot }, Some(_)) => self.outbox.holds.contains(&id) && self.freeze(id, slot),
             (CutStep::Release, tenure) => match tenure.filter(|_| self.outbox.holds.contains(&id)) {
@@ -37,7 +52,10 @@ impl RegionHandler<TakeCutStep> for Region {
                     false
                 }
             },
-            (CutStep::Prepare | CutStep::Hold { .. } | CutStep::Freeze { .. }, None) => {
+            (
+                CutStep::Prepare | CutStep::Hold { .. } | CutStep::Pause { .. } | CutStep::Freeze { .. },
+                None,
+            ) => {
                 // Wakes a group that sleeps.
                 self.host_elsewhere();
                 false
@@ -66,7 +84,16 @@ impl Region {
         true
     }
 
+    fn release_after(&self, id: u64, lease_ms: u64) {
+        self.spawn(sleep(Duration::from_millis(lease_ms)), move |region, ()| region.release(id));
+    }
+
     fn release(&mut self, id: u64) {
+        self.backlog.pauses.retain(|(cut, _)| *cut != id);
+        if std::mem::take(&mut self.backlog.has_deferred) {
+            // The owner asks for the round again.
+            self.ended(Ended::Write);
+        }
         if self.outbox.holds.remove(&id) {
             self.go_on(Vec::new());
         }

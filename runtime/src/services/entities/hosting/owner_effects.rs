@@ -123,6 +123,10 @@ impl Region {
                     let claim = ShardCommand::Claim { owner, shards: self.host.options.shards };
                     self.write(Ended::Claim, &claim);
                 }
+                Want::Write(round) if self.backlog.is_paused(round.number) => {
+                    self.backlog.written(round.number);
+                    self.backlog.has_deferred = true;
+                }
                 Want::Write(round) => {
                     self.backlog.written(round.number);
                     let (tenure, changes, round) = (round.tenure.0, &round.changes, round.number);
@@ -218,7 +222,7 @@ impl Region {
         });
     }
 
-    fn ended(&mut self, what: Ended) {
+    pub(super) fn ended(&mut self, what: Ended) {
         let Self { owner, journal, .. } = self;
         let verdicts = journal.inspect(|journal| owner.ended(what, journal.succession()));
         self.go_on(verdicts);

@@ -13,10 +13,12 @@ impl Region {
         self.reminders.note(changes.as_ref());
         self.indexes.iter().for_each(|indexes| indexes.note(changes.as_ref()));
         let size = size_of_all(changes.as_ref());
-        let Backlog { rounds, bytes, last } = &mut self.backlog;
+        let Backlog { rounds, bytes, last, open_from, .. } = &mut self.backlog;
         // The backlog's last round is the open one, because rounds go to the log in order.
         let round = match rounds.back_mut() {
-            Some((round, gathered)) if *gathered + size <= self.settings.round_bytes_max => {
+            Some((round, gathered))
+                if *round >= *open_from && *gathered + size <= self.settings.round_bytes_max =>
+            {
                 *gathered += size;
                 *round
             }

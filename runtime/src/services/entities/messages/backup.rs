@@ -13,7 +13,7 @@ pub(crate) struct TakeCutStep {
     pub(crate) step: CutStep,
 }
 
-/// The steps of a consistent cut, in order.
+/// The steps of a consistent cut.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, Wire)]
 pub(crate) enum CutStep {
     Prepare,
@@ -21,9 +21,14 @@ pub(crate) enum CutStep {
     Hold {
         lease_ms: u64,
     },
-    /// Keeps a copy of the journal as this export of the node.
+    /// Keeps a copy of the journal as this export of the node. After `Pause`, it also does the work of `Release`.
     Freeze {
         slot: u64,
     },
+    /// Ends a hold or a pause, and proves that the tenure has lasted.
     Release,
+    /// Keeps new changes out of the log, for so long at most. It replaces `Hold`, and needs `Capability::WritePause`.
+    Pause {
+        lease_ms: u64,
+    },
 }
