@@ -98,7 +98,7 @@ pub trait Service: Any + Send + Sync {
 
     /// The names of the service's parts in a backup of the whole cluster. List those that other nodes hold too, so that none is missed.
     ///
-    /// A member also asks once a second, to record what a backup would lack without it. So answer from what the service knows.
+    /// A member also asks after a service starts, and about once a minute, to record what a backup would lack without it.
     fn backup_parts(&self) -> BoxFuture<'_, Result<Vec<String>, BackupError>> {
         Box::pin(ready(Ok(Vec::new())))
     }

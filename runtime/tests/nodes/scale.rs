@@ -98,6 +98,8 @@ fn hosts_that_start_together_enrol_with_few_conflicts_and_read_no_unchanged_plac
         let founders = simulation.names()[..VOTERS].iter().map(|name| name.as_str());
         let options = EntityOptions { shards: 4, ..EntityOptions::default() };
         let entries = async || nodes[0].1.map().status().await.unwrap().commit.0;
+        // The members record their parts of a backup first.
+        sleep(Duration::from_secs(3)).await;
         let before = entries().await;
         let hosting = nodes.iter().map(|(node, _)| {
             let kinds = Kinds::default().with::<Ledger, Ledgers>("ledger");

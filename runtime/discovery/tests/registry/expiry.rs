@@ -11,6 +11,8 @@ use crate::world::{NODES, seconds, until};
 fn heartbeats_write_nothing_while_the_health_stays() {
     run(1, &NODES, async |world| {
         let (a, e) = (world.node("a").await, world.node("e").await);
+        // The members record their parts of a backup first.
+        world.sleep(seconds(3)).await;
         let ids = e.fleet(20, seconds(3)).await;
         world.sleep(millis(500)).await;
         let map = a.node.cluster().unwrap().map().clone();

@@ -18,18 +18,28 @@ use crate::services::members::rows::parts_key;
 use crate::services::replicated::service_of_part;
 use crate::wire::{decode, encode_body};
 
+/// How often the node checks for a new service or incarnation.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum number of polls between two listings. A program's service may read its database for one.
+const POLLS_MAX: u64 = 64;
 /// How long a service may take to list its parts.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Keeps this node's row current until the node ends. The row is a list of its parts, then its incarnation. It is empty if they are unknown.
 pub(crate) async fn record_parts(local: Arc<LocalView>) {
     let (own, mut written) = (local.system.name(), Some(Vec::<String>::new()));
+    let (mut seen, mut polls) = ((0, 0), 0_u64);
     loop {
         sleep(POLL_INTERVAL).await;
         let Some(services) = Node::around(&local.system).map(|node| node.services()) else { return };
         let incarnation = local.system.incarnation();
         if local.view().members.get(own).is_none_or(|member| member.incarnation != incarnation) {
+            continue;
+        }
+        // Parts mostly appear during a service's start, so the pause doubles from then on.
+        let now = (incarnation, services.len());
+        polls = if std::mem::replace(&mut seen, now) == now { polls + 1 } else { 1 };
+        if !polls.is_power_of_two() && !polls.is_multiple_of(POLLS_MAX) {
             continue;
         }
         let row = own_row(services, incarnation).await.unwrap_or_default();

@@ -14,9 +14,7 @@ use synod::services::entities::{
 use synod::services::kv::KvLimits;
 use synod::services::members::Cluster;
 use synod::transport::{Address, Authority, Identity, PeerName, Role, Validity};
-use synod_gateway::{
-    Config, Gateway, Member, Members, Route, Shards, SnapshotTaken, Status, StepResult, Transacted,
-};
+use synod_gateway::{Config, Gateway, Member, Route, Shards, SnapshotTaken, Status, StepResult, Transacted};
 use synod_testkit::eventually;
 use synod_testkit::silent_address;
 use tokio::time::Instant;
@@ -211,22 +209,16 @@ async fn a_transaction_is_all_or_nothing_and_takes_effect_once() {
 async fn values_and_keys_over_the_limits_are_refused_before_the_log() {
     let directory = tempfile::tempdir().unwrap();
     let served = Served::start(directory.path()).await;
-    // The leader's own entries come first: its first one, and the one that names its disk.
-    served.ask("PUT", "/kv/a", None, "zero").await;
-    // The second one is the leader's own affair: no request waits for it, so that one can only look.
-    eventually("the leader names its disk", async || {
-        let members = served.ask("GET", "/members", None, "").await.body_mut().read_to_string().unwrap();
-        // The node also records the founding of its registers.
-        let founded = served.ask("GET", "/kv/synod/names/founded/registers/only/default", None, "").await;
-        serde_json::from_str::<Members>(&members).unwrap().index > 0 && founded.status() == 200
+    // A node writes a few entries of its own after its start.
+    eventually("the refused requests add no entry", async || {
+        let created = served.ask("PUT", "/kv/a", None, "one").await;
+        for (path, status) in [("/kv/", 400), ("/kv/a%00", 400), ("/kv/a?limit=1", 400), ("/kv", 405)] {
+            assert_eq!(served.ask("PUT", path, None, "x").await.status(), status, "{path}");
+        }
+        let next = served.ask("PUT", "/kv/a", None, "two").await;
+        index(&next) == index(&created) + 1
     })
     .await;
-    let created = served.ask("PUT", "/kv/a", None, "one").await;
-    for (path, status) in [("/kv/", 400), ("/kv/a%00", 400), ("/kv/a?limit=1", 400), ("/kv", 405)] {
-        assert_eq!(served.ask("PUT", path, None, "x").await.status(), status, "{path}");
-    }
-    let next = served.ask("PUT", "/kv/a", None, "two").await;
-    assert_eq!(index(&next), index(&created) + 1);
     served.stop().await;
 }
 
