@@ -98,8 +98,16 @@ pub trait Service: Any + Send + Sync {
     }
 
     /// The names of the service's parts in a backup of the whole cluster. List those that other nodes hold too, so that none is missed.
+    ///
+    /// A member also asks after a service starts, and about once a minute, to record what a backup would lack without it.
     fn backup_parts(&self) -> BoxFuture<'_, Result<Vec<String>, BackupError>> {
         Box::pin(ready(Ok(Vec::new())))
+    }
+
+    /// The parts to record for this node, if [`Service::backup_parts`] asks other nodes.
+    #[doc(hidden)]
+    fn local_backup_parts(&self) -> Option<Vec<String>> {
+        None
     }
 
     /// Prepares a listed part, with everything that was acknowledged before this call. The backup asks the nodes that list it until one does.
