@@ -1,6 +1,6 @@
 //! A range of IP addresses, written as `10.0.0.0/8` or as one address.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 
 use serde::Deserialize;
 
@@ -36,13 +36,5 @@ impl TryFrom<String> for Network {
             Some(Self { address, host_bits })
         };
         parse().ok_or_else(|| format!("{text:?} is no IP address, and no network such as \"10.0.0.0/8\""))
-    }
-}
-
-/// The address under which limits count a client. One IPv6 client has a whole /64.
-pub(crate) fn counted_address(address: IpAddr) -> IpAddr {
-    match address.to_canonical() {
-        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
-        address @ IpAddr::V4(_) => address,
     }
 }

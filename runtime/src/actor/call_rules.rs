@@ -11,6 +11,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::actor::remote_message::RemoteMessage;
+use crate::actor::share_counter::CallerShare;
 use crate::error::{AskError, Cause};
 use crate::scope::with_rules_slot;
 use crate::wire::{AnswerType, FieldError, JsonCodec, JsonForm, decode, encode_body};
@@ -69,8 +70,8 @@ pub(crate) struct RuledMessage {
     pub(crate) is_reading: bool,
 }
 
-/// The rules in force, and the last refusal under them.
-type RequestState = (CallRules, Option<CallRefusal>);
+/// The rules in force, the last refusal under them, and the request's share.
+type RequestState = (CallRules, Option<CallRefusal>, Option<CallerShare>);
 
 /// Exchanges the thread's state with its own when it is made, and again when it is dropped.
 struct RulesGuard<'a>(&'a mut Option<Box<dyn Any + Send>>);
@@ -88,7 +89,7 @@ impl CallRules {
 
     /// Applies them to all calls of stored entities that `work` awaits. Also gives the last refusal.
     pub async fn around<F: Future + Unpin>(self, mut work: F) -> (F::Output, Option<CallRefusal>) {
-        let mut state: Option<Box<dyn Any + Send>> = Some(Box::<RequestState>::new((self, None)));
+        let mut state: Option<Box<dyn Any + Send>> = Some(Box::<RequestState>::new((self, None, None)));
         let polled = poll_fn(|task| {
             let _guard = RulesGuard::enter(&mut state);
             Pin::new(&mut work).poll(task)
@@ -98,11 +99,11 @@ impl CallRules {
 
     /// Lets the rest of the work in [`CallRules::around`] only read.
     pub fn forbid_writes() {
-        with_state(|(rules, _)| rules.effect = CallEffect::ReadOnly);
+        with_state(|(rules, ..)| rules.effect = CallEffect::ReadOnly);
     }
 
     pub(crate) fn current() -> Option<Self> {
-        with_state(|(rules, _)| *rules).filter(|rules| *rules != Self::default())
+        with_state(|(rules, ..)| *rules).filter(|rules| *rules != Self::default())
     }
 
     /// Fails in a request that may only read.
@@ -145,7 +146,7 @@ impl CallRefusal {
     /// Keeps it for [`CallRules::around`].
     pub(crate) fn reported(self) -> AskError {
         let error = self.error();
-        with_state(|(_, last)| *last = Some(self));
+        with_state(|(_, last, _)| *last = Some(self));
         error
     }
 
@@ -155,6 +156,17 @@ impl CallRefusal {
 
     pub(crate) fn in_answer(answer: Bytes) -> Result<Bytes, Self> {
         answer.strip_prefix(MARK).and_then(|it| decode(it, usize::MAX).ok()).map_or(Ok(answer), Err)
+    }
+}
+
+impl CallerShare {
+    /// Counts the idempotency keys and the starts of workflows in the rest of [`CallRules::around`].
+    pub fn make_current(self) {
+        with_state(|(.., share)| *share = Some(self));
+    }
+
+    pub(crate) fn current() -> Option<Self> {
+        with_state(|(.., share)| *share)?
     }
 }
 

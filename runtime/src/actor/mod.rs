@@ -40,6 +40,7 @@ pub(crate) mod request_schemas;
 mod restarts;
 mod sending;
 mod settings;
+pub(crate) mod share_counter;
 mod shutdown_state;
 mod system;
 mod target;
@@ -85,6 +86,8 @@ pub use remote_message::{RemoteMessage, RemoteValue};
 pub use restarts::{Beyond, Restarts, When};
 pub use sending::ask::Ask;
 pub use settings::{Limits, Settings};
+#[doc(hidden)]
+pub use share_counter::{CallerShare, ShareCharge, ShareCounter, counted_address};
 pub use system::ActorSystem;
 pub use terminated::{BondEnded, CutOff, Reason, Terminated};
 #[doc(hidden)]

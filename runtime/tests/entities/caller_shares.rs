@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod::actor::{CallRules, CallerShare};
 use synod::prelude::*;
-use synod::services::entities::{CallerShare, Entities, GatewayAccess, IdempotencyError, WorkflowOptions};
+use synod::services::entities::{Entities, IdempotencyError, WorkflowOptions};
 use synod::sim::SimCluster;
 use tokio::time::sleep;
 
@@ -43,12 +44,24 @@ fn run(test: impl AsyncFnOnce(Arc<Entities>)) {
     });
 }
 
+fn strict(caller: &str) -> CallerShare {
+    let mut share = CallerShare::of(caller);
+    share.is_of_strict_route = true;
+    share
+}
+
+async fn in_share<T>(share: CallerShare, call: impl Future<Output = T>) -> T {
+    let request = Box::pin(async {
+        share.make_current();
+        call.await
+    });
+    CallRules::default().around(request).await.0
+}
+
 async fn stall(entities: &Entities, caller: &str, id: u32) -> Result<(), WorkflowError> {
     sleep(Duration::from_millis(10)).await;
-    let workflow = entities
-        .workflow("printer", caller, &id.to_string())
-        .in_share(CallerShare::of(caller).of_strict_route());
-    workflow.start("printer.Stall", NO_FIELDS).await
+    let workflow = entities.workflow("printer", caller, &id.to_string());
+    in_share(strict(caller), workflow.start("printer.Stall", NO_FIELDS)).await
 }
 
 #[test]
@@ -56,11 +69,8 @@ fn kept_answers_have_shares() {
     run(async |entities| {
         let print = async |caller: &str, key: u32| {
             let (key, entity) = (key.to_string(), ("printer", caller));
-            let key = (key.as_str(), Some(CallerShare::of(caller).of_strict_route()));
-            entities
-                .call_once_in_share(GatewayAccess::Member, entity, key, "printer.Print", NO_FIELDS, TIMEOUT)
-                .await
-                .map(drop)
+            let call = entities.call_once(entity, &key, "printer.Print", NO_FIELDS, TIMEOUT);
+            in_share(strict(caller), call).await.map(drop)
         };
         for key in 0..10 {
             print("hog", key).await.unwrap();
@@ -82,9 +92,9 @@ fn running_workflows_have_shares() {
             }
             assert_eq!(stall(&entities, caller, count).await, Err(WorkflowError::OverShare));
         }
-        let lenient = entities.workflow("printer", "hog", "other").in_share(CallerShare::of("hog"));
+        let lenient = entities.workflow("printer", "hog", "other");
         assert_eq!(
-            lenient.start("printer.Stall", NO_FIELDS).await,
+            in_share(CallerShare::of("hog"), lenient.start("printer.Stall", NO_FIELDS)).await,
             Ok(()),
             "neither kind nor route is strict"
         );

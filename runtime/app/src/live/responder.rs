@@ -53,7 +53,7 @@ impl LiveEvents {
 impl Responder for LiveEvents {
     type Body = BoxBody;
 
-    fn respond_to(self, request: &HttpRequest) -> HttpResponse {
+    fn respond_to(mut self, request: &HttpRequest) -> HttpResponse {
         let names: Vec<&str> = self.reads.iter().map(|it| it.name.as_deref().unwrap_or("message")).collect();
         if let Err(rule) = check_names(&names) {
             return HttpResponse::from_error(HttpError::bad_request(rule));
@@ -69,15 +69,12 @@ impl Responder for LiveEvents {
         }
         let id = request.headers().get("last-event-id").map(HeaderValue::as_bytes);
         let extensions = request.extensions();
-        let counted = |it: EventRead| match request.peer_addr() {
-            Some(peer) => EventRead {
-                read: it.read.map(|read| read.for_client(peer.ip(), extensions.get::<Principal>())),
-                ..it
-            },
-            None => it,
-        };
-        let reads = self.reads.into_iter().map(counted).collect();
-        let mut events = EventStream::new(reads, id, request.query_string());
+        for it in &mut self.reads {
+            if let (Ok(read), Some(peer)) = (&mut it.read, request.peer_addr()) {
+                read.count_for(peer.ip(), extensions.get::<Principal>());
+            }
+        }
+        let mut events = EventStream::new(self.reads, id, request.query_string());
         if let Some(TokenEnd(end)) = extensions.get() {
             let error = "the token has expired or was withdrawn".into();
             let failure = ReadFailure { status: 401, cause: "invalid_token", error };

@@ -12,7 +12,7 @@ use hyper::header::{HOST, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Request, Response, Version};
 use synod::Node;
-use synod::actor::CallRules;
+use synod::actor::{CallRules, CallerShare};
 use synod::services::entities::Principal;
 use synod_app::http::TokenEnd;
 use synod_macros::boxed;
@@ -86,7 +86,8 @@ impl SignedIn {
             std::future::poll_fn(move |task| cutoff.poll_reached(task).map(drop)).boxed_local().shared(),
         );
         request.extensions_mut().insert(end.clone());
-        // Its live reads count towards this caller's share.
+        // Its keys, workflows and live reads count towards this caller's shares.
+        CallerShare::of(&identity.principal.id()).make_current();
         request.extensions_mut().insert(identity.principal.clone());
         Ok(Self { identity, end })
     }

@@ -1,17 +1,14 @@
 //! The limits of one client on a route: the route's own `rate_limit`, and the defaults of a strict document.
 
-use std::net::IpAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
-use parking_lot::Mutex;
+use synod::actor::{CallerShare, ShareCharge, ShareCounter, counted_address};
 
 use crate::auth::identity::Authentication;
 use crate::document::route::ProxyRoute;
 use crate::document::template::Variables;
 use crate::message::error::ProxyError;
-use crate::network::counted_address;
 use crate::rate_limit::buckets::Quota;
 use crate::rate_limit::limiter::ClientLimiter;
 
@@ -20,34 +17,14 @@ const WRITES_PER_SECOND: u32 = 20;
 /// Reads get this many times more. So do an address and a client of the token file, which may stand for many users.
 const FACTOR: u32 = 10;
 const BURST_SECONDS: u32 = 10;
-/// Into how many shares `max_concurrent` is divided.
-const CALLER_SHARES: usize = 64;
-const ADDRESS_SHARES: usize = 8;
-
-/// The requests of a strict route that are in progress on this node.
-#[derive(Clone, Default)]
-pub(super) struct OpenRequests(Arc<Mutex<RequestCounts>>);
-
-#[derive(Default)]
-struct RequestCounts {
-    total: usize,
-    /// Those that began while half of `max_concurrent` was used.
-    late: Vec<RequestSource>,
-}
-
-/// An address, and the name of its caller.
-type RequestSource = (IpAddr, Option<String>);
-
-/// Counts a request until it is dropped.
-pub(super) struct RequestPermit(OpenRequests, Option<RequestSource>);
 
 /// Counts a request towards its rates and shares.
 pub(super) async fn admit(
     route: &ProxyRoute,
     limiter: &ClientLimiter,
-    open: &OpenRequests,
+    open: &ShareCounter,
     variables: Variables<'_>,
-) -> Result<Option<RequestPermit>, ProxyError> {
+) -> Result<Option<ShareCharge>, ProxyError> {
     let (address, caller) = (counted_address(variables.address), variables.identity.map(|it| &it.name));
     let refusal = |limit: &str, wait| {
         let message = format_args!("this client has reached {limit} of the route {}", route.name);
@@ -68,7 +45,7 @@ pub(super) async fn admit(
             .map_err(|it| refusal("the default rate limit", it))?;
     }
     let Some(budget) = route.shared_concurrency else { return Ok(None) };
-    open.enter(budget, address, caller)
+    open.enter(CallerShare::at(address, caller.map(String::as_str)), budget)
         .map(Some)
         .ok_or_else(|| refusal("its share of max_concurrent", Duration::ZERO))
 }
@@ -87,33 +64,4 @@ const fn default_rates(route: &ProxyRoute) -> [u32; 2] {
         Authentication::None | Authentication::Token => WRITES_PER_SECOND * FACTOR,
     };
     [writes, writes * FACTOR]
-}
-
-impl OpenRequests {
-    /// A caller's first request passes also from an address that is above its share.
-    fn enter(&self, budget: usize, address: IpAddr, caller: Option<&String>) -> Option<RequestPermit> {
-        let RequestCounts { total, late } = &mut *self.0.lock();
-        let source = (*total >= budget / 2).then(|| (address, caller.cloned()));
-        if source.is_some() {
-            let of_caller = caller.map(|_| late.iter().filter(|it| it.1.as_ref() == caller).count());
-            let is_crowded =
-                late.iter().filter(|it| it.0 == address).count() >= budget.div_ceil(ADDRESS_SHARES);
-            if of_caller >= Some(budget.div_ceil(CALLER_SHARES)) || (is_crowded && of_caller != Some(0)) {
-                return None;
-            }
-        }
-        *total += 1;
-        late.extend(source.clone());
-        Some(RequestPermit(self.clone(), source))
-    }
-}
-
-impl Drop for RequestPermit {
-    fn drop(&mut self) {
-        let RequestCounts { total, late } = &mut *self.0.0.lock();
-        *total -= 1;
-        if let Some(position) = self.1.as_ref().and_then(|own| late.iter().position(|it| it == own)) {
-            late.swap_remove(position);
-        }
-    }
 }

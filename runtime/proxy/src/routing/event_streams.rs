@@ -10,6 +10,7 @@ use hyper::body::Frame;
 use hyper::header::{ACCEPT, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
+use synod::actor::CallerShare;
 use synod::services::entities::LiveReadError;
 use synod_app::live::{EVENT_HEADERS, EventRead, EventStream, LAST_EVENT_ID, check_names, query_pairs};
 
@@ -50,7 +51,8 @@ impl RouteHandler {
         cutoffs: Vec<Option<Cutoff>>,
     ) -> Response<Body> {
         let id = head.headers.get("last-event-id").map(HeaderValue::as_bytes);
-        let permit = self.routing.streams.admit_share(routed.facts.client, self.routing.connections_max);
+        let client = CallerShare::at(routed.facts.client, None);
+        let permit = self.routing.streams.enter(client, self.routing.connections_max);
         if permit.is_none() && routed.route.is_strict {
             reads.iter_mut().for_each(|it| it.read = Err(LiveReadError::AboveShare.into()));
         }

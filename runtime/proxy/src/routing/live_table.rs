@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use synod::actor::ShareCounter;
+
 use crate::document::route::ProxyRoute;
 use crate::document::table::RouteTable;
-use crate::routing::client_limits::OpenRequests;
 use crate::routing::metrics::{NO_ROUTE, RouteFamilies, RouteMetrics, TargetMetrics};
 use crate::targets::clients::TargetClients;
 
@@ -18,7 +19,8 @@ pub(super) struct LiveTable {
 
 pub(super) struct LiveRoute {
     pub(super) metrics: Arc<RouteMetrics>,
-    pub(super) open: OpenRequests,
+    /// The requests in progress, if the route has shares.
+    pub(super) open: ShareCounter,
     /// In the order of the route's targets.
     pub(super) clients: Vec<TargetClients>,
     /// In the same order. Empty if there is only one target.
@@ -61,7 +63,7 @@ impl LiveTable {
         let targets = families.of_targets(&table.routes);
         let live = |(route, target_metrics): (&ProxyRoute, _)| LiveRoute {
             target_metrics,
-            open: OpenRequests::default(),
+            open: ShareCounter::default(),
             metrics: families.of(&route.name),
             clients: route.targets.iter().map(|_| TargetClients::default()).collect(),
         };

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use synod::Node;
+use synod::actor::ShareCounter;
 use synod::node::{Problem, Service, Serving};
 use synod::services::members::Cluster;
 use synod_discovery::config::{ConfigCentre, Document, DocumentError, LiveConfig};
@@ -31,7 +32,6 @@ use crate::rate_limit::limiter::ClientLimiter;
 use crate::routing::live_table::{LiveTable, RouteSource};
 use crate::routing::metrics::RouteFamilies;
 use crate::routing::program_check::{self, CHECK_INTERVAL};
-use crate::server::address_limit::AddressLimit;
 
 /// How often a node without a version looks whether a document exists.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -42,7 +42,7 @@ pub(crate) struct Routing {
     pub(super) limiter: ClientLimiter,
     pub(super) tokens: Option<TokenFile>,
     /// The open streams of live reads. Each may hold one of `connections_max` for ever.
-    pub(super) streams: AddressLimit,
+    pub(super) streams: ShareCounter,
     pub(super) connections_max: usize,
     inputs: Mutex<TableInputs>,
     registry: Registry,
@@ -149,7 +149,7 @@ impl Routing {
             tables,
             limiter,
             tokens,
-            streams: AddressLimit::default(),
+            streams: ShareCounter::default(),
             connections_max,
             registry,
             inputs: Mutex::new(inputs),

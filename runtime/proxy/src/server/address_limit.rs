@@ -6,16 +6,16 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use synod::actor::counted_address;
 
-use crate::network::counted_address;
 use crate::settings::ProxySettings;
 
 /// It has at most one entry for each open connection. Clones are the same.
 #[derive(Clone, Default)]
-pub(crate) struct AddressLimit(Arc<Mutex<HashMap<IpAddr, usize>>>);
+pub(super) struct AddressLimit(Arc<Mutex<HashMap<IpAddr, usize>>>);
 
 /// Counts as one connection until it is dropped. `None` if the address has no limit.
-pub(crate) struct AddressPermit(Option<(AddressLimit, IpAddr)>);
+pub(super) struct AddressPermit(Option<(AddressLimit, IpAddr)>);
 
 impl AddressLimit {
     /// `None` at the limit. A trusted proxy has none, because it carries many clients.
@@ -24,17 +24,6 @@ impl AddressLimit {
         if most == 0 || settings.trusted_proxies.iter().any(|network| network.contains(peer)) {
             return Some(AddressPermit(None));
         }
-        self.take(peer, most)
-    }
-
-    /// Once half of `total_max` is used, an address gets a quarter of the rest.
-    pub(crate) fn admit_share(&self, client: IpAddr, total_max: usize) -> Option<AddressPermit> {
-        // Each permit has a clone.
-        let free = total_max.saturating_sub(Arc::strong_count(&self.0) - 1);
-        self.take(client, if free > total_max / 2 { total_max } else { (free / 4).max(1) })
-    }
-
-    fn take(&self, peer: IpAddr, most: usize) -> Option<AddressPermit> {
         let (address, mut counts) = (counted_address(peer), self.0.lock());
         let count = counts.entry(address).or_default();
         if *count >= most {

@@ -1,7 +1,7 @@
 //! The server side of the gateway: it accepts connections, checks and normalises requests, and calls a handler. It knows no routes.
 
 mod activity;
-pub(crate) mod address_limit;
+mod address_limit;
 mod admission;
 mod connection;
 mod exchange;

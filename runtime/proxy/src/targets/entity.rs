@@ -10,11 +10,11 @@ use bytes::Bytes;
 use futures_util::TryFutureExt;
 use hyper::{Method, Response, StatusCode};
 use serde_json::json;
-use synod::actor::{CallEffect, CallRules};
+use synod::actor::{CallEffect, CallRules, CallerShare};
 use synod::error::Outcome;
 use synod::services::entities::{
-    CallerShare, Entities, GatewayAccess, ID_BYTES_MAX, IdempotencyError, RawWorkflow, WorkflowError,
-    WorkflowStatus, json_of,
+    Entities, GatewayAccess, ID_BYTES_MAX, IdempotencyError, RawWorkflow, WorkflowError, WorkflowStatus,
+    json_of,
 };
 use synod_discovery::calls::Failure;
 use synod_gateway::{HttpError, token_hash, workflow_status_json};
@@ -27,7 +27,6 @@ use crate::document::target::{EntityTarget, WorkflowRule};
 use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
-use crate::network::counted_address;
 use crate::targets::access::{KindCall, with_caller};
 use crate::targets::clients::RouteCall;
 use crate::targets::{errors, json, schemas};
@@ -111,8 +110,8 @@ impl EntityRequest<'_> {
                 .await
                 .map_err(IdempotencyError::Ask),
             Some(key) => {
-                let key = (key.as_str(), Some(share_of(self.call.route, self.variables)));
-                Box::pin(pool.call_once_in_share(access, entity, key, &rule.id, body, self.left())).await
+                share_of(self.call.route, self.variables).make_current();
+                Box::pin(pool.call_once_with(access, entity, &key, &rule.id, body, self.left())).await
             }
         };
         match answer {
@@ -172,7 +171,7 @@ impl EntityRequest<'_> {
         if let EntityAction::Signal(signal) = action {
             return workflow.signal(signal, self.message.clone()).await.map(|()| accepted()).map_err(failed);
         }
-        let workflow = workflow.in_share(share_of(self.call.route, self.variables));
+        share_of(self.call.route, self.variables).make_current();
         workflow.start(start, with_caller(access, &self.message, self.variables)?).await.map_err(failed)?;
         if rule.wait.is_zero() {
             return Ok(accepted());
@@ -274,9 +273,10 @@ fn idempotency_key(route: &ProxyRoute, variables: Variables<'_>) -> Result<Optio
 }
 
 fn share_of(route: &ProxyRoute, variables: Variables<'_>) -> CallerShare {
-    let address = || counted_address(variables.address).to_string();
-    let share = CallerShare::of(&variables.identity.map_or_else(address, |identity| identity.principal.id()));
-    if route.is_strict { share.of_strict_route() } else { share }
+    let mut share =
+        CallerShare::at(variables.address, variables.identity.map(|it| it.principal.id()).as_deref());
+    share.is_of_strict_route = route.is_strict;
+    share
 }
 
 fn over_share(error: &HttpError) -> ProxyError {

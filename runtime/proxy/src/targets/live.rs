@@ -28,8 +28,6 @@ pub(crate) fn wants_events(head: &Parts) -> bool {
 /// A failure becomes an event, because a page cannot see the status or body of an `EventSource`.
 pub(crate) async fn open(call: RouteCall<'_>, target: &EntityTarget, variables: Variables<'_>) -> EventRead {
     let read = raw_read(call, target, variables).await.map_err(ReadFailure::from);
-    let read =
-        read.map(|read| read.for_client(variables.address, variables.identity.map(|it| &it.principal)));
     EventRead { name: None, read, error_status: target.message.error_status.as_u16() }
 }
 
@@ -43,7 +41,8 @@ async fn raw_read(
     let pool = &*pool_of(call, kind, Instant::now() + call.route.timeout).await?;
     let access = KindCall { call, pool, kind, message: Some(message) }.access().await?;
     let read = pool.live(kind, &id, message, with_caller(access, &body, variables)?);
-    let read = read.with_json(call.route.json_form());
+    let mut read = read.with_json(call.route.json_form());
+    read.count_for(variables.address, variables.identity.map(|it| &it.principal));
     let read = if access.is_outsider() { read.for_outsider() } else { read };
     Ok(if target.live == Some(LiveMode::Follow) { read.following() } else { read })
 }

@@ -186,7 +186,9 @@ fn the_streams_of_one_address_leave_connections_to_others() {
 }
 
 fn read_of(sheet: &SheetRef, tag: usize, address: u8) -> RawLiveRead {
-    RawLiveRead::from(sheet.text(tag.to_string()).live()).for_client([192, 0, 2, address].into(), None)
+    let mut read = RawLiveRead::from(sheet.text(tag.to_string()).live());
+    read.count_for([192, 0, 2, address].into(), None);
+    read
 }
 
 #[test]

@@ -20,6 +20,7 @@ use super::identity::{SECRET, with_secret};
 use super::json::program::Shelf;
 use super::origin::{Answer, request};
 use super::sign_in::{LOCAL, NAME, NOT_LOOPBACK, ROUTES, cookie_of};
+use super::sweep::program::Wallet;
 use crate::data_path::node::{Arguments, connect, write_certificate};
 
 struct Running {
@@ -37,6 +38,11 @@ async fn bump(node: Data<Node>, _user: SignedIn) -> HttpResult<Json<u32>> {
     Ok(Json(node.entities_of::<Shelf>()?.get("1").bump().await?))
 }
 
+async fn print(node: Data<Node>, user: SignedIn) -> HttpResult<Json<usize>> {
+    let (wallet, key) = (node.entities_of::<Wallet>()?.get("1"), user.claim("key").unwrap());
+    Ok(Json(wallet.print().idempotent(&key).await?.len()))
+}
+
 async fn wait(user: SignedIn) -> Json<(Option<String>, bool)> {
     user.ended().await;
     Json((user.claim("team").map(String::from), user.has_scope("read")))
@@ -49,6 +55,8 @@ fn process() {
     let app = App::new("test")
         .entity::<Lot>()
         .entity::<Shelf>()
+        .entity::<Wallet>()
+        .kinds(|kinds| kinds.with_kept_answers_budget(0))
         .entity_options(EntityOptions { shards: 1, ..EntityOptions::default() });
     let app = app.feature::<Login>().feature::<Proxy>().on_start(async |node| {
         let gateway = SocketAddr::from(([127, 0, 0, 1], node.service::<Proxy>().unwrap().address().port()));
@@ -63,6 +71,7 @@ fn process() {
     let app = app.files(embed_files!("tests/routes/page")).get("/page/{file:.*}", static_file);
     let app = app
         .post("/sign-in", trial_sign_in)
+        .get("/print", print)
         .get("/who", who)
         .post("/who", who)
         .get("/wait", wait)
@@ -212,6 +221,10 @@ async fn the_port_reloads_its_certificate_and_takes_both_sorts_of_tokens() {
     }
     assert_eq!(with_tls(node.own, &old, "GET /bump", "authorization: Bearer synod_1").await.status, 403);
     assert_eq!(with_tls(node.own, &old, "GET /bump", &cookie(json!({}))).await.json, 1);
+    for (user, key, status) in [("hog", "1", 200), ("hog", "2", 429), ("ann", "3", 200)] {
+        let cookie = cookie(json!({ "sub": user, "key": key }));
+        assert_eq!(with_tls(node.own, &old, "GET /print", &cookie).await.status, status, "{key}");
+    }
     let new = write_certificate(&place.directory);
     node.process.stderr.after("uses a new certificate");
     let now = || UNIX_EPOCH.elapsed().unwrap().as_secs();

@@ -121,7 +121,7 @@ fn a_hog_meets_the_default_limits_and_a_user_at_the_same_address_does_not() {
         assert_eq!(gateway.send("PUT /quick/", &[&modest]).await.status, 200);
         assert_eq!(gateway.send("GET /quick/", &[&hog]).await.status, 200);
         let mut open = Vec::new();
-        for _ in 0..3 {
+        for _ in 0..2 {
             open.push(begin(gateway.address, "GET /slow/", &[&hog, "x-one: hang"], 0).await);
         }
         eventually("they wait", async || origin.requests() == open.len()).await;

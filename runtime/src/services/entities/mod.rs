@@ -78,8 +78,6 @@ pub use admin::workflow_export::ExportedWorkflow;
 pub use admin::workflow_inspection::WorkflowQuery;
 pub use admin::workflow_reports::{StepReport, WorkflowPage, WorkflowReport};
 pub(crate) use backup::cut::EntityBackup;
-#[doc(hidden)]
-pub use caller_shares::CallerShare;
 pub use collections::collection::Collection;
 pub use collections::page::{ParseRowCursorError, RowCursor, RowPage};
 pub use collections::range::RowRange;

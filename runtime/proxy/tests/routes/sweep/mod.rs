@@ -2,5 +2,5 @@
 
 mod clients;
 mod hogs;
-mod program;
+pub(super) mod program;
 mod scenario;

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::actor::{Accepts, EntityTarget, Invocation, RemoteMessage, number_of};
+use crate::actor::{Accepts, CallerShare, EntityTarget, Invocation, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
-use crate::services::entities::caller_shares::CallerShare;
 use crate::services::entities::messages::gateway::GatewayAccess;
 use crate::services::entities::messages::idempotency::{KeyedMessage, KeyedReply};
 use crate::services::entities::name::{is_kind, name_of};
@@ -30,7 +29,7 @@ pub enum IdempotencyError {
     /// The message took effect before. Its answer had more than 64 KiB, and was not kept.
     #[error("the message took effect before, and its answer was too large to keep")]
     NotKept,
-    /// A caller of the API gateway is above its share of kept answers. The message had no effect.
+    /// The caller of an HTTP request is above its share of kept answers. The message had no effect.
     #[error("this caller has too many answers kept under idempotency keys: try again later")]
     OverShare,
 }
@@ -46,8 +45,7 @@ impl<I: Accepts<M>, M: RemoteMessage> Invocation<I, M> {
         let entity = self.to.entity_target().ok_or(AskError::not_executed(Cause::Unsupported))?;
         let (core, mut body) = (entity.core()?, BytesMut::new());
         encode(&self.message, Form::Named, &mut body).map_err(|_| AskError::not_executed(Cause::Encode))?;
-        let answer =
-            ask_once(entity, (key, None), M::ID, body.freeze(), core.settings.limits.ask_timeout).await?;
+        let answer = ask_once(entity, key, M::ID, body.freeze(), core.settings.limits.ask_timeout).await?;
         let answer = Decoder::new(core.clone()).decode(&answer, core.settings.limits.message_bytes_max);
         Ok(answer.map_err(|_| AskError::unknown(Cause::Decode))?)
     }
@@ -80,20 +78,6 @@ impl Entities {
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, IdempotencyError> {
-        self.call_once_in_share(access, (kind, id), (key, None), message, body, limit).await
-    }
-
-    /// The same, with the share against which the kept answer counts.
-    #[doc(hidden)]
-    pub async fn call_once_in_share(
-        &self,
-        access: GatewayAccess,
-        (kind, id): (&str, &str),
-        key: (&str, Option<CallerShare>),
-        message: &str,
-        body: Bytes,
-        limit: Duration,
-    ) -> Result<Bytes, IdempotencyError> {
         let cause = if is_kind(kind) { Cause::TooLarge } else { Cause::Denied };
         let name = name_of(kind, id).ok_or(AskError::not_executed(cause))?;
         let entity = EntityTarget::new(name.into(), Some(self.system().core.clone()));
@@ -104,7 +88,7 @@ impl Entities {
 
 async fn ask_once(
     entity: &EntityTarget,
-    (key, share): (&str, Option<CallerShare>),
+    key: &str,
     message: &str,
     body: Bytes,
     limit: Duration,
@@ -112,6 +96,7 @@ async fn ask_once(
     if !is_label(key) {
         return Err(IdempotencyError::Key);
     }
+    let share = CallerShare::current();
     let keyed = KeyedMessage { key: key.to_owned(), message: number_of(message), body, share };
     match entity.ask(keyed, limit).await? {
         KeyedReply::Answer(answer) => Ok(answer),

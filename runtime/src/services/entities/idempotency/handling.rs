@@ -32,7 +32,7 @@ pub(crate) struct IdempotencyKeys {
 }
 
 impl Kinds {
-    /// Bytes that callers of the API gateway may have this host keep under idempotency keys and ids of workflows. Default 2 GiB.
+    /// Bytes that callers of routes may have this host keep under idempotency keys and ids of workflows. Default 2 GiB.
     ///
     /// Once half of it is used, a caller with more than a 256th gets status 429 for new keys and starts. That needs a strict kind or route.
     #[must_use]
@@ -131,9 +131,7 @@ impl IdempotencyKeys {
         let Some(stored) = turn.record(record)? else { return Ok(None) };
         let (kept, mut request) = stored.read();
         let kept = kept.and_then(|bytes| decode(bytes, usize::MAX).ok()).ok_or(Cause::Decode)?;
-        Ok(Some((
-            0,
-            KeptAnswer { request: Bytes::copy_from_slice(request.next().unwrap_or_default()), ..kept },
-        )))
+        let request = Bytes::copy_from_slice(request.next().unwrap_or_default());
+        Ok(Some((0, KeptAnswer { request, ..kept })))
     }
 }

@@ -17,7 +17,7 @@ use crate::error::Cause;
 use crate::node::{Node, Service};
 use crate::services::entities::live::answer::{LiveAnswer, LiveMemory};
 use crate::services::entities::live::error::LiveReadError;
-use crate::services::entities::live::shares::{ClientShares, ReaderCharge};
+use crate::services::entities::live::shares::{ClientShares, HEAVY_BYTES, ReaderCharge};
 use crate::services::entities::live::update::ReadFreshness;
 use crate::services::entities::memory_budget::MemoryBudget;
 use crate::services::entities::messages::live::WatchId;
@@ -44,7 +44,7 @@ pub(crate) struct LiveQuestions {
     questions: Gauge,
     pub(super) retrying: Gauge,
     pub(crate) budget: Arc<MemoryBudget>,
-    pub(super) shares: Arc<ClientShares>,
+    pub(super) shares: ClientShares,
     pub(super) asks: Counter,
     /// Of the shards that this node hosts.
     pub(crate) watches: Gauge,
@@ -106,7 +106,7 @@ struct QuestionState {
 
 /// The question's task charges each answer to it, because a reader that has stalled would not.
 struct ReaderEntry {
-    charge: Arc<ReaderCharge>,
+    charge: Option<Arc<ReaderCharge>>,
     is_refused: AtomicBool,
 }
 
@@ -151,7 +151,7 @@ impl LiveQuestions {
                 "synod_live_retrying_questions",
                 "Questions of live reads whose entity does not answer",
             ),
-            shares: ClientShares::new(budget.clone()),
+            shares: ClientShares::default(),
             budget,
             asks: metrics.counter("synod_live_asks", "Messages that live reads have sent to entities"),
             watches: metrics
@@ -171,9 +171,9 @@ impl LiveQuestions {
         self: &Arc<Self>,
         key: &QuestionKey,
         since: u64,
-        charge: Arc<ReaderCharge>,
+        charge: Option<Arc<ReaderCharge>>,
     ) -> Result<(QuestionShare, bool), LiveReadError> {
-        if !charge.admits(key.charged_bytes(None)) {
+        if charge.as_ref().is_some_and(|it| !it.admits(key.charged_bytes(None))) {
             return Err(LiveReadError::AboveShare);
         }
         let (key_bytes, entry) = (key.bytes(), Arc::new(ReaderEntry { charge, is_refused: false.into() }));
@@ -237,8 +237,14 @@ impl QuestionKey {
     }
 
     /// The memory of a reader that has its question and this answer to itself.
-    fn charged_bytes(&self, answer: Option<&Arc<LiveAnswer>>) -> usize {
-        READER_BYTES + QUESTION_BYTES + 2 * self.bytes() + answer.map_or(0, |it| it.memory.bytes())
+    fn charged_bytes(&self, answer: Option<&Arc<LiveAnswer>>) -> u64 {
+        (READER_BYTES + QUESTION_BYTES + 2 * self.bytes() + answer.map_or(0, |it| it.memory.bytes())) as u64
+    }
+}
+
+impl ReaderEntry {
+    fn is_heavy(&self) -> bool {
+        self.charge.as_ref().is_some_and(|it| it.memory.is_above(HEAVY_BYTES))
     }
 }
 
@@ -254,7 +260,7 @@ impl LiveQuestion {
     /// Its number in the next watch.
     pub(super) fn watch_number(&self) -> u64 {
         let state = self.state.lock();
-        let is_heavy = state.readers.iter().filter_map(Weak::upgrade).all(|it| it.charge.is_heavy());
+        let is_heavy = state.readers.iter().filter_map(Weak::upgrade).all(|it| it.is_heavy());
         if is_heavy { self.id | WatchId::HEAVY } else { self.id }
     }
 
@@ -268,7 +274,7 @@ impl LiveQuestion {
         let bytes = self.key.charged_bytes(ask.result.as_ref().ok());
         state.readers.retain(|reader| {
             let Some(reader) = reader.upgrade() else { return false };
-            let is_refused = !reader.charge.admits(bytes);
+            let is_refused = reader.charge.as_ref().is_some_and(|it| !it.admits(bytes));
             reader.is_refused.store(is_refused, Ordering::Relaxed);
             has_news |= is_refused;
             !is_refused
@@ -310,10 +316,10 @@ impl LiveQuestion {
     pub(super) fn ask_permits(&self) -> Option<Arc<Semaphore>> {
         let state = self.state.lock();
         let readers = || state.readers.iter().rev().filter_map(Weak::upgrade).take(SAMPLED_READERS);
-        let permits = readers().next()?.charge.ask_permits()?;
-        let is_same =
-            |it: Arc<ReaderEntry>| it.charge.ask_permits().is_some_and(|it| Arc::ptr_eq(&it, &permits));
-        let is_limited = readers().all(is_same) || readers().all(|it| it.charge.is_heavy());
+        let permits = readers().next()?.charge.as_ref()?.ask_permits.clone();
+        let is_same = |it: &ReaderCharge| Arc::ptr_eq(&it.ask_permits, &permits);
+        let is_limited = readers().all(|it| it.charge.as_deref().is_some_and(is_same))
+            || readers().all(|it| it.is_heavy());
         is_limited.then_some(permits)
     }
 
@@ -342,7 +348,8 @@ impl QuestionShare {
                     }
                     Some(ask) if ask.result.as_ref().map_or(true, &is_wanted) => {
                         let answer = ask.result.clone()?;
-                        self.entry.charge.set(self.question.key.charged_bytes(Some(&answer)));
+                        let bytes = self.question.key.charged_bytes(Some(&answer));
+                        self.entry.charge.iter().for_each(|it| it.memory.set(bytes));
                         return Ok(QuestionNews::Answer(answer, ask.ended));
                     }
                     // Only an answer shows that a read is live again.

@@ -9,14 +9,14 @@ use bytes::Bytes;
 use futures_util::stream::{BoxStream, StreamExt, unfold};
 use tokio::time::{Instant, sleep};
 
-use crate::actor::{ActorSystem, EntityTarget, TRANSIENT, number_of};
+use crate::actor::{ActorSystem, CallerShare, EntityTarget, TRANSIENT, number_of};
 use crate::error::Cause;
 use crate::services::entities::collections::page::RowCursor;
 use crate::services::entities::live::answer::LiveAnswer;
 use crate::services::entities::live::asking::{ASK_INTERVAL, keep_current};
 use crate::services::entities::live::error::LiveReadError;
 use crate::services::entities::live::questions::{LiveQuestions, QuestionKey, QuestionNews, QuestionShare};
-use crate::services::entities::live::shares::{LiveClient, ReaderCharge};
+use crate::services::entities::live::shares::ReaderCharge;
 use crate::services::entities::live::update::{LiveUpdate, ReadFreshness};
 use crate::services::entities::name::{ID_BYTES_MAX, id_of, name_of};
 use crate::services::entities::principal::Principal;
@@ -37,7 +37,7 @@ pub struct RawLiveRead {
     pub(super) key: QuestionKey,
     /// That of the cursor in `key`, if it has one.
     pub(super) era: Option<u32>,
-    client: Option<LiveClient>,
+    client: Option<CallerShare>,
 }
 
 struct LiveReader {
@@ -92,9 +92,8 @@ impl RawLiveRead {
     }
 
     /// Counts its memory towards the shares of this address and caller.
-    pub fn for_client(mut self, address: IpAddr, caller: Option<&Principal>) -> Self {
-        self.client = Some(LiveClient::new(address, caller.map(Principal::id)));
-        self
+    pub fn count_for(&mut self, address: IpAddr, caller: Option<&Principal>) {
+        self.client = Some(CallerShare::at(address, caller.map(Principal::id).as_deref()));
     }
 
     /// It begins at its first poll, and ends after an error or an `Err` of the method.
@@ -190,8 +189,9 @@ impl LiveReader {
         let (system, unreachable) = (system.clone()?, LiveReadError::of(Cause::Unreachable));
         let pools = Pools::of(&system).ok_or(unreachable)?;
         let all = pools.feature::<LiveQuestions>().ok_or(unreachable)?;
-        let charge = self.charge.get_or_insert_with(|| all.shares.charge(client.clone())).clone();
-        let (share, is_new) = all.join(key, self.since.unwrap_or_else(|| all.tick()), charge)?;
+        self.charge =
+            self.charge.take().or_else(|| client.map(|it| all.shares.charge(it, all.budget.clone())));
+        let (share, is_new) = all.join(key, self.since.unwrap_or_else(|| all.tick()), self.charge.clone())?;
         if is_new {
             let task = keep_current(pools, all, share.question.clone());
             system.core.run(number_of(&key.entity) as usize, task);

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
-use crate::services::entities::caller_shares::CallerShare;
+use crate::actor::CallerShare;
 
 /// Wraps a message to an entity. Release dea9174 refuses it, so no host ignores a key.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
@@ -15,7 +15,7 @@ pub(crate) struct KeyedMessage {
     pub(crate) key: String,
     pub(crate) message: u32,
     pub(crate) body: Bytes,
-    /// Only the API gateway sets it. Requests travel with the names of their fields, so earlier releases ignore it.
+    /// Only routes set it. Requests travel with the names of their fields, so earlier releases ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) share: Option<CallerShare>,
 }

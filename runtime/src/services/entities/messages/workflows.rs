@@ -5,8 +5,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
-use crate::actor::number_of;
-use crate::services::entities::caller_shares::CallerShare;
+use crate::actor::{CallerShare, number_of};
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::workflow_steps::error::WorkflowError;
 use crate::services::entities::workflow_steps::history::{ParentStep, WorkflowEnd};
@@ -19,7 +18,7 @@ use crate::wire::{WireId, encode_body};
 pub(crate) struct WorkflowRequest {
     pub(crate) id: String,
     pub(crate) operation: WorkflowOperation,
-    /// Only the API gateway sets it. Requests travel with the names of their fields, so earlier releases ignore it.
+    /// Only routes set it. Requests travel with the names of their fields, so earlier releases ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) share: Option<CallerShare>,
 }

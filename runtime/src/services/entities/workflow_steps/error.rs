@@ -192,7 +192,7 @@ pub enum WorkflowError {
         "the program still contradicts the workflow's history: deploy one that fits, or resume with --force"
     )]
     NeedsForce,
-    /// A caller of the API gateway is above its share of running workflows or kept answers. Nothing was started.
+    /// The caller of an HTTP request is above its share of running workflows or kept answers. Nothing was started.
     #[error("this caller has started too many workflows: try again later")]
     OverShare,
 }

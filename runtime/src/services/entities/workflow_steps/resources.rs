@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use crate::actor::ShareCounter;
 use crate::node::{Problem, ProblemKind, Service};
-use crate::services::entities::caller_shares::RunningShares;
 use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::telemetry::Counter;
 
@@ -28,7 +28,8 @@ pub(crate) struct KindResources {
     pub(crate) calls: Arc<Semaphore>,
     /// A permit for each byte.
     pub(crate) cache: Arc<Semaphore>,
-    pub(crate) running: RunningShares,
+    /// The workflows that each caller has started, and that have stayed in memory since.
+    pub(crate) running: ShareCounter,
     failures: Counter,
     /// The second in which a failure was last logged.
     logged_at: AtomicU64,

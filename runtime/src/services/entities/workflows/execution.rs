@@ -9,8 +9,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_protocols::Outcome;
 
+use crate::actor::ShareCharge;
 use crate::scope::AnyNode;
-use crate::services::entities::caller_shares::{KeptShares, RunningPermit};
+use crate::services::entities::caller_shares::KeptShares;
 use crate::services::entities::entity::millis;
 use crate::services::entities::kinds::workflow_definition::{KindWorkflows, WorkflowFuture};
 use crate::services::entities::messages::workflows::{WorkflowOperation, request_to};
@@ -80,7 +81,7 @@ pub(crate) struct Execution {
     /// Whether it has stored the use of its id since it was loaded.
     is_counted: bool,
     /// Its place in the share of the caller that started it.
-    pub(super) share: Option<RunningPermit>,
+    pub(super) share: Option<ShareCharge>,
 }
 
 impl Execution {
@@ -217,7 +218,7 @@ impl Execution {
         let keep = if env.is_upgrade_finished { kept_for } else { kept_until_reminder };
         let result = self.history.state();
         if let Some(permit) = self.share.take() {
-            KeptShares::of(env.settings).add(permit.share(), result.len());
+            KeptShares::of(env.settings).add(permit.owner, result.len());
         }
         self.changes.extend(keep(&record, result, kept_ms));
     }

@@ -7,9 +7,8 @@ use bytes::Bytes;
 use synod_macros::boxed;
 use tokio::time::{Instant, sleep};
 
-use crate::actor::{ActorSystem, EntityTarget};
+use crate::actor::{ActorSystem, CallerShare, EntityTarget};
 use crate::error::{AskError, Cause};
-use crate::services::entities::caller_shares::CallerShare;
 use crate::services::entities::entity::millis;
 use crate::services::entities::messages::workflows::{
     AwaitReply, AwaitWorkflow, WorkflowOperation, WorkflowRequest,
@@ -54,7 +53,6 @@ pub struct RawWorkflow {
     pub(crate) entity: Option<EntityTarget>,
     id: String,
     deadline: Option<Duration>,
-    share: Option<CallerShare>,
 }
 
 impl Entities {
@@ -77,13 +75,6 @@ impl RawWorkflow {
     #[must_use]
     pub fn deadline(self, deadline: Duration) -> Self {
         Self { deadline: Some(deadline), ..self }
-    }
-
-    /// For the API gateway: a start counts against this share.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn in_share(self, share: CallerShare) -> Self {
-        Self { share: Some(share), ..self }
     }
 
     /// The id that its caller chose.
@@ -224,7 +215,7 @@ impl RawWorkflow {
     }
 
     pub(crate) fn new(entity: Option<EntityTarget>, id: &str) -> Self {
-        Self { entity, id: id.to_owned(), deadline: None, share: None }
+        Self { entity, id: id.to_owned(), deadline: None }
     }
 
     fn target(&self) -> Result<(&EntityTarget, Duration), WorkflowError> {
@@ -235,10 +226,8 @@ impl RawWorkflow {
 
     async fn request(&self, operation: WorkflowOperation) -> Result<(), WorkflowError> {
         let (entity, deadline) = self.target()?;
-        entity
-            .ask(WorkflowRequest { id: self.id.clone(), operation, share: self.share }, deadline)
-            .await?
-            .into_result()
+        let request = WorkflowRequest { id: self.id.clone(), operation, share: CallerShare::current() };
+        entity.ask(request, deadline).await?.into_result()
     }
 }
 

@@ -2,8 +2,9 @@
 
 use synod_protocols::Outcome;
 
+use crate::actor::CallerShare;
 use crate::error::Cause;
-use crate::services::entities::caller_shares::{CallerShare, KEPT_ADVICE, KeptShares, OVER_SHARE};
+use crate::services::entities::caller_shares::{KEPT_ADVICE, KeptShares, OVER_SHARE};
 use crate::services::entities::messages::workflows::{WorkflowOperation, WorkflowReply};
 use crate::services::entities::persistence::annotations::count_in;
 use crate::services::entities::persistence::erasure::ErasureTombstone;
@@ -21,6 +22,8 @@ use crate::telemetry::TraceContext;
 
 /// Maximum number of a shard's workflows in memory. A further start is refused.
 const EXECUTIONS_MAX: usize = 65_536;
+/// A caller's share of the running workflows of one kind.
+const RUNNING_SHARE: u64 = 32;
 
 impl Executions {
     /// The workflow that a request makes where there is none, or else the reply.
@@ -63,7 +66,7 @@ impl Executions {
         if let Some(share) = share {
             let bytes = name.entity().len() + name.id().len() + execution.history.bytes;
             KeptShares::of(env.settings).add(share, bytes);
-            execution.share = Some(env.resources.running.enter(share));
+            execution.share = Some(env.resources.running.charge(share, 1));
         }
         Ok(Ok(execution))
     }
@@ -72,7 +75,7 @@ impl Executions {
     fn excess(&self, share: CallerShare, env: &ExecutionEnv<'_>) -> Option<&'static str> {
         let is_half_used = self.by_name.len() >= EXECUTIONS_MAX / 2
             || env.resources.calls.available_permits() <= env.workflows.options.calls_max / 2;
-        if is_half_used && env.resources.running.is_exceeded(share) {
+        if is_half_used && env.resources.running.0.lock().of(share.caller) >= RUNNING_SHARE {
             return Some("if it needs so many running workflows, raise WorkflowOptions::calls_max");
         }
         KeptShares::of(env.settings).is_exceeded(share).then_some(KEPT_ADVICE)
