@@ -250,11 +250,14 @@ impl Stream for EventStream {
 }
 
 fn id_line(reads: &[ReadProgress]) -> String {
-    let id = match reads {
-        [ReadProgress { name: None, cursor, .. }] => cursor.clone().unwrap_or_default(),
-        _ => {
-            id_of(&Vec::from_iter(reads.iter().filter_map(|it| it.name.as_deref().zip(it.cursor.as_deref()))))
+    let mut cursors = Vec::new();
+    for read in reads {
+        match (read.name.as_deref(), read.cursor.as_deref()) {
+            (Some(name), Some(cursor)) => cursors.push((name, cursor)),
+            (None, Some(cursor)) if reads.len() == 1 => return format!("id: {cursor}\n"),
+            _ => {}
         }
-    };
+    }
+    let id = id_of(&cursors);
     if id.is_empty() { id } else { format!("id: {id}\n") }
 }

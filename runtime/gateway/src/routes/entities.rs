@@ -61,16 +61,17 @@ pub(crate) async fn post(
 /// Lets the host convert the JSON of a call. Fails if the host names a field or a limit.
 pub(crate) async fn converted<F: Future + Unpin>(message: &str, call: F) -> Result<F::Output, HttpError> {
     let (result, refusal) = CallRules::OF_HTTP_API.around(call).await;
-    refusal.and_then(|it| refused(message, &it)).map_or(Ok(result), Err)
+    check_refusal(message, refusal).and(Ok(result))
 }
 
-fn refused(message: &str, refusal: &CallRefusal) -> Option<HttpError> {
+fn check_refusal(message: &str, refusal: Option<CallRefusal>) -> Result<(), HttpError> {
+    let Some(refusal) = refusal else { return Ok(()) };
     let (status, verdict) = match refusal.error().cause {
         Cause::Decode => (StatusCode::BAD_REQUEST, "cannot be decoded"),
         Cause::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "meets a limit"),
-        _ => return None,
+        _ => return Ok(()),
     };
-    Some(HttpError::new(status, format_args!("the message {message} {verdict}: {}", refusal.reason)))
+    Err(HttpError::new(status, format_args!("the message {message} {verdict}: {}", refusal.reason)))
 }
 
 /// The error of a message. It names the field if the host could not read `body`.

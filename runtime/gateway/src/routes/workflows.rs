@@ -8,6 +8,7 @@ use actix_web::http::StatusCode;
 use actix_web::web::{Data, Payload};
 use actix_web::{HttpRequest, HttpResponse, Result};
 use bytes::Bytes;
+use futures_util::FutureExt;
 use serde_json::{Value, json};
 use synod::error::{AskError, Cause, Outcome, outcome_text};
 use synod::services::entities::{RawWorkflow, WorkflowError, WorkflowStatus};
@@ -34,9 +35,8 @@ pub(crate) async fn start(
     let (wait, _place) = admit_wait(&query, &state)?;
     let input = message_of(&request, payload, &state, deadline).await?;
     let _ticket = state.admit("start", deadline).await?;
-    match converted(&name, Box::pin(workflow.clone().deadline(deadline.left()).start(&name, input.clone())))
-        .await?
-    {
+    let starter = workflow.clone().deadline(deadline.left());
+    match converted(&name, starter.start(&name, input.clone()).boxed_local()).await? {
         Err(WorkflowError::Ask(error)) if error.cause == Cause::Decode => {
             return Err(explained(error, &state, (&parts(&request)?.0, &name), &input, deadline)
                 .await
@@ -78,9 +78,8 @@ pub(crate) async fn signal(
     let (workflow, name) = (named(&request, &state, deadline).await?, required(&query, "signal")?);
     let value = message_of(&request, payload, &state, deadline).await?;
     let _ticket = state.admit("signal", deadline).await?;
-    converted(&name, Box::pin(workflow.deadline(deadline.left()).signal(&name, value)))
-        .await?
-        .map_err(HttpError::from)?;
+    let workflow = workflow.deadline(deadline.left());
+    converted(&name, workflow.signal(&name, value).boxed_local()).await?.map_err(HttpError::from)?;
     Ok(accepted())
 }
 

@@ -79,7 +79,7 @@ impl Host<'_> {
             let is_reading = method.is_reading;
             quote! {
                 impl #entities::Receive<#message> for #ty {
-                    const IS_READING_METHOD: bool = #is_reading;
+                    const IS_READING_METHOD: ::core::option::Option<bool> = ::core::option::Option::Some(#is_reading);
 
                     #[allow(unused_variables)]
                     fn receive(
@@ -91,7 +91,7 @@ impl Host<'_> {
                 }
             }
         });
-        let (indexes, writing) = (self.declared_indexes(), self.writing_messages());
+        let indexes = self.declared_indexes();
         let is_strict = self.options.hosting.iter().any(|it| it.path().is_ident("strict"));
         Ok(quote! {
             #state
@@ -108,7 +108,6 @@ impl Host<'_> {
                 const IS_OPEN_TO_GATEWAY: bool = #is_for_gateway;
                 const IS_STRICT_KIND: bool = #is_strict;
                 #indexes
-                #writing
 
                 #[allow(unused_variables)]
                 fn workflows() -> ::std::vec::Vec<#entities::WorkflowDefinition> {
@@ -132,14 +131,6 @@ impl Host<'_> {
             )),
             (clients, gateway) => Ok((clients.is_some(), gateway.is_some())),
         }
-    }
-
-    fn writing_messages(&self) -> TokenStream {
-        let (synod, messages) = (
-            root(),
-            self.methods.iter().filter(|it| !it.is_reading && !it.is_workflow).map(|it| self.message(it)),
-        );
-        quote!(const WRITING_MESSAGES: &'static [&'static str] = &[#(<#messages as #synod::wire::WireId>::ID),*];)
     }
 
     fn declared_indexes(&self) -> Option<TokenStream> {

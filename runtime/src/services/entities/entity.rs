@@ -73,8 +73,9 @@ pub trait Entity: Default + Serialize + DeserializeOwned + Send + 'static {
     note = "implement `Receive<{M}>` for it"
 )]
 pub trait Receive<M: RemoteMessage>: Entity {
+    /// `None` without the attribute `#[entity]`.
     #[doc(hidden)]
-    const IS_READING_METHOD: bool = false;
+    const IS_READING_METHOD: Option<bool> = None;
 
     /// Answers a message. The events that it persists take effect together or not at all, and the answer leaves once they are in the log of a
     /// majority. After a panic none of them takes effect.

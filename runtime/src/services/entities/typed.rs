@@ -56,9 +56,6 @@ pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
     }
 
     #[doc(hidden)]
-    const WRITING_MESSAGES: &'static [&'static str] = &[];
-
-    #[doc(hidden)]
     #[must_use]
     fn declared_indexes() -> Vec<IndexDefinition> {
         Vec::new()
@@ -116,8 +113,7 @@ impl Kinds {
     #[must_use]
     pub fn entity<E: HostedEntity>(self) -> Self {
         let kinds = self.with::<E, E::Api>(E::KIND).with_workflows(E::KIND, <E as HostedEntity>::workflows());
-        let mut kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
-        kinds.exposures.entry(E::KIND).writing = E::WRITING_MESSAGES;
+        let kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
         let kinds = if E::IS_STRICT_KIND { kinds.strict(E::KIND) } else { kinds };
         let kinds = if E::IS_OPEN_TO_GATEWAY { kinds.open_to_gateway(E::KIND) } else { kinds };
         if E::IS_OPEN { kinds.open_to_clients(E::KIND) } else { kinds }

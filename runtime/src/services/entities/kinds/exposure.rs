@@ -12,8 +12,6 @@ pub(crate) struct Exposures(VecMap<String, Exposure>);
 pub(crate) struct Exposure {
     pub(crate) is_for_clients: bool,
     pub(crate) is_for_gateway: bool,
-    /// The ids of the methods that take `&mut Live`.
-    pub(crate) writing: &'static [&'static str],
     /// The id of each message and workflow, and whether it takes the caller.
     pub(crate) messages: Vec<(&'static str, bool)>,
     /// The messages by their numbers.

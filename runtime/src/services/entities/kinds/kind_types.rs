@@ -13,9 +13,11 @@ pub(crate) const SCHEMA_BYTES_MAX: usize = 512 << 10;
 /// A message, or the one that starts a workflow, with its answer.
 #[derive(Clone, Copy)]
 pub(crate) struct CallTypes {
-    id: &'static str,
-    request: JsonTypeFn,
-    answer: AnswerType,
+    pub(super) id: &'static str,
+    pub(super) request: JsonTypeFn,
+    pub(super) answer: AnswerType,
+    /// Whether it is a method that takes `&mut Live`.
+    pub(super) may_write: bool,
 }
 
 pub(crate) struct KindTypes {
@@ -31,7 +33,12 @@ pub(crate) struct KindTypes {
 
 impl CallTypes {
     pub(crate) fn of<M: RemoteMessage>() -> Self {
-        Self { id: M::ID, request: M::wire_json_type, answer: AnswerType::of::<M::Result>() }
+        Self {
+            id: M::ID,
+            request: M::wire_json_type,
+            answer: AnswerType::of::<M::Result>(),
+            may_write: false,
+        }
     }
 }
 
@@ -60,7 +67,8 @@ impl KindTypes {
     fn schemas(&self, form: JsonForm) -> Value {
         let mut requests = SchemaBuilder::new(JsonDirection::Request, form);
         let (mut answers, mut all) = (SchemaBuilder::new(JsonDirection::Answer, form), self.rules.clone());
-        for CallTypes { id, request, answer } in &self.calls {
+        for CallTypes { id, request, answer, may_write } in &self.calls {
+            all["calls"][id]["may_write"] = (*may_write).into();
             all["calls"][id]["request"] = requests.in_place(request());
             all["calls"][id]["answer"] = answers.schema((answer.json_type)());
             all["calls"][id]["is_result"] = answer.is_result(form).into();

@@ -56,8 +56,8 @@ impl<E: Entity> Receiver<E> {
         Self {
             id: M::ID,
             takes_caller: Schema::has_caller(M::describe),
-            types: CallTypes::of::<M>(),
-            ruled: RuledMessage { is_reading: E::IS_READING_METHOD, ..RuledMessage::of::<M>() },
+            types: CallTypes { may_write: E::IS_READING_METHOD == Some(false), ..CallTypes::of::<M>() },
+            ruled: RuledMessage { is_reading: E::IS_READING_METHOD == Some(true), ..RuledMessage::of::<M>() },
             rewriter: Rewriter::of::<M>(),
             receive: receive::<E, M>,
         }
@@ -213,14 +213,8 @@ impl Kinds {
         self.message_types.iter().filter(move |(kind, _)| is_routable(kind)).map(|(kind, messages)| {
             let workflows = self.workflows(kind).definitions.values().map(|it| it.types);
             let indexes = self.indexes(kind).iter().map(|it| (it.name, it.key_type)).collect();
-            (
-                kind.clone(),
-                KindTypes::new(
-                    messages.iter().copied().chain(workflows).collect(),
-                    indexes,
-                    self.rules_of_routes(kind),
-                ),
-            )
+            let calls = messages.iter().copied().chain(workflows).collect();
+            (kind.clone(), KindTypes::new(calls, indexes, self.rules_of_routes(kind)))
         })
     }
 
@@ -232,7 +226,6 @@ impl Kinds {
         for (id, takes_caller) in &exposure.messages {
             let (call, workflow) = (&mut rules["calls"][id], self.workflows(kind).definitions.get(id));
             call["takes_caller"] = (*takes_caller).into();
-            call["may_write"] = exposure.writing.contains(id).into();
             call["is_workflow"] = workflow.is_some().into();
             if let Some(names) = workflow.and_then(|it| it.signals.clone()) {
                 call["signals"] = names;

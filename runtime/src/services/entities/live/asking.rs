@@ -132,7 +132,8 @@ async fn ask(
     question: &LiveQuestion,
     watch: WatchId,
 ) -> Result<(Arc<Entities>, LiveReply), Cause> {
-    let QuestionKey { entity, message, body, is_foreign, follows, after, .. } = question.key.clone();
+    let QuestionKey { entity, message, body, is_foreign, follows, after, json, is_shown, .. } =
+        question.key.clone();
     let Some(pool) = pools.route(kind_of(&entity)).await else {
         let is_unknown = pools.is_listed(kind_of(&entity)) == Some(false);
         return Err(if is_unknown { Cause::Unsupported } else { Cause::Unreachable });
@@ -142,15 +143,7 @@ async fn ask(
     if question.is_unwanted() {
         return Err(Cause::Stopped);
     }
-    let ask = LiveAsk {
-        watch,
-        message,
-        body,
-        follows,
-        after,
-        json: question.key.json,
-        is_shown: question.key.is_shown,
-    };
+    let ask = LiveAsk { watch, message, body, follows, after, json, is_shown };
     let body = if ask.json.is_some() || ask.is_shown {
         encode_named(&ask, None).ok_or(Cause::Encode)?
     } else {

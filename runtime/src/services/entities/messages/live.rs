@@ -19,7 +19,7 @@ pub(crate) const POLL_WAIT: Duration = Duration::from_secs(1);
 pub(crate) const BATCH_MAX: usize = 16_384;
 
 /// Wraps a message to an entity. The host answers it only if it changes nothing, and sets a watch in the same turn.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(crate) struct LiveAsk {
     pub(crate) watch: WatchId,
     pub(crate) message: u32,
@@ -35,7 +35,7 @@ pub(crate) struct LiveAsk {
     pub(crate) is_shown: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct WatchId {
     /// The random name of the reader's process.
     pub(crate) process: u64,

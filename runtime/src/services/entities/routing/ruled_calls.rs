@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::actor::{CallRefusal, CallRules, EntityEnvelope, EntityRouter, RuledCall};
 use crate::error::{AskError, Cause};
 use crate::services::entities::messages::gateway::RULED;
-use crate::services::entities::messages::live::{LIVE_ASK, LiveAsk, LiveReply, WatchId};
+use crate::services::entities::messages::live::{LIVE_ASK, LiveAsk, LiveReply};
 use crate::wire::{decode, encode_body};
 
 const PAUSE: Duration = Duration::from_millis(5);
@@ -28,16 +28,7 @@ pub(super) async fn ask(
         return send(router, &call, message, body).await;
     }
     // The old host refuses a live read that writes. Each such ask replaces one watch, which expires.
-    let watch = WatchId { process: 0, question: 0 };
-    let ask = encode_body(&LiveAsk {
-        watch,
-        message,
-        body,
-        follows: false,
-        after: None,
-        json: None,
-        is_shown: false,
-    });
+    let ask = encode_body(&LiveAsk { message, body, ..LiveAsk::default() });
     match decode(&send(router, &call, LIVE_ASK, ask).await?, usize::MAX) {
         Ok(LiveReply::Answer { encoded, .. }) => Ok(encoded),
         Ok(LiveReply::NotReadOnly) => Err(CallRefusal::of_write().reported()),
