@@ -41,7 +41,21 @@ pub(crate) fn is_repetition(
             !differ_in_ignored(request, first, &own) && is_same_value(&own, &other, rewriter)
         });
     }
-    [&own[..], request].into_iter().any(|start| has_encoding(start, stored, rewriter))
+    [&own[..], request].into_iter().any(|start| !encodings(start, Some(stored), rewriter).is_empty())
+}
+
+/// The fingerprint of `request`, and those of the other encodings that [`is_repetition`] searches.
+pub(crate) fn equal_fingerprints(request: &[u8], rewriter: Option<Rewriter>) -> Vec<u64> {
+    let mut all = vec![fingerprint(request)];
+    let Some((own, rewriter)) = rewriter.and_then(|it| read(request, it)).zip(rewriter) else { return all };
+    for start in [&own[..], request] {
+        for found in encodings(start, None, rewriter) {
+            if !all.contains(&found) {
+                all.push(found);
+            }
+        }
+    }
+    all
 }
 
 /// The request as the type writes it, unless the type may misread it.
@@ -116,9 +130,9 @@ struct NameUse<'a> {
     places: Vec<(&'a [u8], &'a [u8])>,
 }
 
-/// Whether leaving defaults out of `request`, or using aliases, gives the fingerprint `stored`.
-fn has_encoding(request: &[u8], stored: u64, rewriter: Rewriter) -> bool {
-    let (Some(read), mut names) = (rewriter.rewrite(request), Vec::new()) else { return false };
+/// The fingerprints of `request` with defaults left out, or with aliases: all, or only the `wanted` one.
+fn encodings(request: &[u8], wanted: Option<u64>, rewriter: Rewriter) -> Vec<u64> {
+    let (Some(read), mut names) = (rewriter.rewrite(request), Vec::new()) else { return Vec::new() };
     collect_names(request, &read, &mut names);
     let value = fingerprint(&read.bytes);
     let is_equal = |copy: &[u8]| rewriter.rewrite(copy).is_some_and(|it| fingerprint(&it.bytes) == value);
@@ -144,7 +158,17 @@ fn has_encoding(request: &[u8], stored: u64, rewriter: Rewriter) -> bool {
     };
     let shortest = choices.iter().filter_map(|choice| choice.first()).flatten().cloned().collect();
     let candidates = (0..count.min(copies_of(request))).map(combination).chain([shortest]);
-    candidates.map(|edits| edited(request, edits)).any(|copy| fingerprint(&copy) == stored && is_equal(&copy))
+    let mut found = Vec::new();
+    for edits in candidates {
+        let copy = edited(request, edits);
+        if wanted.is_none_or(|it| it == fingerprint(&copy)) && is_equal(&copy) {
+            found.push(fingerprint(&copy));
+            if wanted.is_some() {
+                break;
+            }
+        }
+    }
+    found
 }
 
 fn collect_names<'a>(value: &'a [u8], read: &Rewritten, names: &mut Vec<NameUse<'a>>) {

@@ -9,7 +9,7 @@ use crate::services::entities::messages::transactions::{
     KeptCall, TransactionCall, TransactionChain, TransactionReply,
 };
 use crate::services::entities::name::kind_of;
-use crate::services::entities::repetition::equivalence::{is_repetition, kept_request};
+use crate::services::entities::repetition::equivalence::{equal_fingerprints, is_repetition, kept_request};
 use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::wire::{Rewriter, decode, encode_body};
 
@@ -17,6 +17,8 @@ use crate::wire::{Rewriter, decode, encode_body};
 const KEPT_BODIES_BYTES_MAX: usize = 1_536;
 /// Maximum number of messages whose orders are searched for a fingerprint.
 const SEARCHED_MAX: usize = 8;
+/// Maximum number of steps in one search. They suffice for all orders of one encoding.
+const STEPS_MAX: u32 = 1 << 17;
 
 pub(super) enum RetryMatch {
     /// It has other entities or other methods.
@@ -56,8 +58,9 @@ pub(super) fn hash_at(position: u8, call: &TransactionCall, fingerprint: u64) ->
 }
 
 pub(super) fn compare(calls: &[&TransactionCall], kept: &KeptAnswer, kinds: &Kinds) -> RetryMatch {
+    let rewriter_of = |call: &TransactionCall| kinds.find(kind_of(&call.entity))?.rewriter(call.message);
     let Ok(first) = decode::<Vec<KeptCall>>(&kept.request, usize::MAX) else {
-        return compare_fingerprint(calls, kept);
+        return compare_fingerprint(calls, kept, &rewriter_of);
     };
     let entities: Vec<u64> = calls.iter().map(|call| stable_hash(call.entity.as_bytes())).collect();
     let (mut order, mut unverified) = (Vec::new(), Vec::new());
@@ -73,7 +76,7 @@ pub(super) fn compare(calls: &[&TransactionCall], kept: &KeptAnswer, kinds: &Kin
             return RetryMatch::Different;
         }
         let call = calls[order[done]];
-        let rewriter = kinds.find(kind_of(&call.entity)).and_then(|kind| kind.rewriter(call.message));
+        let rewriter = rewriter_of(call);
         match rewriter {
             _ if earlier.is_repeated_by(&call.body, rewriter) => {}
             Some(_) => return RetryMatch::Different,
@@ -114,36 +117,96 @@ fn may_follow(calls: &[&TransactionCall], order: &[usize], next: usize) -> bool 
         && (0..next).all(|at| calls[at].entity != calls[next].entity || order.contains(&at))
 }
 
-/// Release 0.2.1 kept only the fingerprint, so this searches for an order that gives it.
-fn compare_fingerprint(calls: &[&TransactionCall], kept: &KeptAnswer) -> RetryMatch {
-    if !(1..=SEARCHED_MAX).contains(&calls.len()) {
-        // With as many answers it may be a retry, which must not run again.
-        let reply = decode(kept.answer.as_deref().unwrap_or_default(), usize::MAX);
-        let may_repeat = matches!(reply, Ok(TransactionReply::Done(answers)) if answers.len() == calls.len());
-        return if may_repeat { RetryMatch::Different } else { RetryMatch::Unrelated };
+/// Release 0.2.1 kept only the fingerprint, so this searches for an order that gives it, and then also for encodings.
+fn compare_fingerprint(
+    calls: &[&TransactionCall],
+    kept: &KeptAnswer,
+    rewriter_of: &dyn Fn(&TransactionCall) -> Option<Rewriter>,
+) -> RetryMatch {
+    let mut steps = 0;
+    for is_encoded_anew in [false, true] {
+        if !(1..=SEARCHED_MAX).contains(&calls.len()) {
+            break;
+        }
+        let (mut hashes, mut order) = (Vec::new(), Vec::new());
+        for call in calls {
+            let bodies = equal_fingerprints(&call.body, rewriter_of(call).filter(|_| is_encoded_anew));
+            for position in 0..calls.len() as u8 {
+                hashes.push(Vec::from_iter(bodies.iter().map(|body| hash_at(position, call, *body))));
+            }
+        }
+        steps = STEPS_MAX;
+        if complete_order(calls, &hashes, kept.fingerprint, &mut order, &mut steps) {
+            return RetryMatch::Same { order, unverified: Vec::new() };
+        }
     }
-    let (mut hashes, mut order) = (Vec::new(), Vec::new());
-    for call in calls {
-        let body = fingerprint(&call.body);
-        hashes.extend((0..calls.len()).map(|position| hash_at(position as u8, call, body)));
-    }
-    if complete_order(calls, &hashes, kept.fingerprint, &mut order) {
-        return RetryMatch::Same { order, unverified: Vec::new() };
-    }
-    RetryMatch::Unrelated
+    // If the search is incomplete, it may be a retry, which must not run again.
+    let is_complete = steps > 0 && calls.iter().all(|call| rewriter_of(call).is_some());
+    let reply = decode(kept.answer.as_deref().unwrap_or_default(), usize::MAX);
+    let may_repeat = matches!(reply, Ok(TransactionReply::Resolved))
+        || matches!(reply, Ok(TransactionReply::Done(answers)) if answers.len() == calls.len());
+    if may_repeat && !is_complete { RetryMatch::Different } else { RetryMatch::Unrelated }
 }
 
-/// Adds the other calls to `order`, so that their hashes have the sum `rest`. `hashes` has that of each call at each position.
-fn complete_order(calls: &[&TransactionCall], hashes: &[u64], rest: u64, order: &mut Vec<usize>) -> bool {
+/// Adds the other calls to `order`, so that their hashes have the sum `rest`. `hashes` has those of each call at each position.
+fn complete_order(
+    calls: &[&TransactionCall],
+    hashes: &[Vec<u64>],
+    rest: u64,
+    order: &mut Vec<usize>,
+    steps: &mut u32,
+) -> bool {
     for next in 0..calls.len() {
-        if may_follow(calls, order, next) {
-            let rest = rest.wrapping_sub(hashes[next * calls.len() + order.len()]);
+        if !may_follow(calls, order, next) {
+            continue;
+        }
+        for hash in &hashes[next * calls.len() + order.len()] {
+            let Some(left) = steps.checked_sub(1) else { return false };
+            *steps = left;
             order.push(next);
-            if complete_order(calls, hashes, rest, order) {
+            if complete_order(calls, hashes, rest.wrapping_sub(*hash), order, steps) {
                 return true;
             }
             order.pop();
         }
     }
     order.len() == calls.len() && rest == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::{Deserialize, Serialize};
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[derive(Serialize, Deserialize)]
+    struct DepositWithMemo {
+        cents: i64,
+        #[serde(default)]
+        memo: Option<String>,
+    }
+
+    fn call(position: u8, id: &str, body: &Value) -> TransactionCall {
+        let (entity, body) = (format!("account/{id}"), encode_body(body));
+        TransactionCall { position, entity, message: 1, body, is_fallible: false, ranks_last: false }
+    }
+
+    #[test]
+    fn a_fingerprint_alone_finds_a_retry_in_another_order_and_encoding() {
+        let first = [call(0, "ann", &json!({ "cents": -5 })), call(1, "bob", &json!({ "cents": 5 }))];
+        let [one, other] = first.map(|it| hash_at(it.position, &it, fingerprint(&it.body)));
+        let answer = Some(encode_body(&TransactionReply::Done(vec![Bytes::new(); 2])));
+        let kept =
+            KeptAnswer { message: 0, fingerprint: one.wrapping_add(other), answer, request: Bytes::new() };
+        let retry = |id: &str, rewriter: Option<Rewriter>| {
+            let to = call(0, id, &json!({ "cents": 5, "memo": null }));
+            let from = call(1, "ann", &json!({ "cents": -5, "memo": null }));
+            compare_fingerprint(&[&to, &from], &kept, &|_| rewriter)
+        };
+        let rewriter = Some(Rewriter::of::<DepositWithMemo>());
+        assert!(matches!(retry("bob", rewriter), RetryMatch::Same { order, .. } if order == [1, 0]));
+        assert!(matches!(retry("eve", rewriter), RetryMatch::Unrelated));
+        assert!(matches!(retry("bob", None), RetryMatch::Different), "the host lacks the types");
+    }
 }
