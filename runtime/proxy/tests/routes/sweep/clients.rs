@@ -1,8 +1,9 @@
-//! A careless client that repeats everything in other forms, and a modest one.
+//! A careless client that repeats everything in other forms, a modest one, and one that may only read.
 
 use std::time::Duration;
 
 use futures_util::future::join;
+use serde_json::json;
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
 use synod::services::entities::TransactionError;
@@ -43,10 +44,24 @@ pub(super) async fn careless(visitor: Visitor<'_>, others: &[&'static str], mut 
 }
 
 /// Gives whether each request was answered.
-pub(super) async fn modest(visitor: &Visitor<'_>, round: u32) -> [bool; 2] {
+pub(super) async fn modest(visitor: &Visitor<'_>, round: u32) -> [bool; 3] {
     let (label, body) = (round.to_string(), r#"{"cents": 1}"#);
     let deposited = visitor.send("POST", "deposit", &label, body).await.status == 200;
-    [deposited, visitor.send("PUT", "buy", &label, body).await.json["state"] == "done"]
+    let watched = visitor.watch("show", &label).await.take(1).await["message"].is_object();
+    [deposited, watched, visitor.send("PUT", "buy", &label, body).await.json["state"] == "done"]
+}
+
+/// Tries each method on the routes that write.
+pub(super) async fn read_only(visitor: Visitor<'_>, mut rng: Prng) {
+    for method in METHODS {
+        let body = body(rng.between(1, 999) as i64, &mut rng);
+        assert_eq!(visitor.send(method, "deposit", method, &body).await.status, 403, "{method}");
+        // A safe method reads the status of the run.
+        let answer = visitor.send(method, "buy", method, &body).await;
+        assert!(matches!(answer.status, 403 | 404), "{method}: {answer:?}");
+    }
+    let wallet = visitor.send("GET", "show", "last", "").await.json;
+    assert_eq!(wallet, json!({ "cents": 0, "shipped": 0 }));
 }
 
 /// A negative amount may be refused, after its event.

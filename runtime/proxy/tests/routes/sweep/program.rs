@@ -10,10 +10,13 @@ use synod::services::entities::WorkflowOptions;
 use synod_testkit::eventually;
 
 use crate::routes::gateway::Gateway;
+use crate::routes::live::Source;
 use crate::routes::origin::{Answer, request};
 
 /// Each route exists below `/token` and `/none`, and takes every method.
-const TARGETS: [(&str, &str); 4] = [
+const TARGETS: [(&str, &str); 6] = [
+    ("show", "message = 'wallet.Show', live = true"),
+    ("statement", "message = 'wallet.Statement', arguments.tag = '{query.run}', live = true"),
     ("deposit", "message = 'wallet.Deposit'"),
     ("print", "message = 'wallet.Print'"),
     ("buy", "workflow = 'wallet.Buy', run = '{query.run}', per_caller = false, wait = '10s'"),
@@ -38,6 +41,10 @@ impl Wallet {
 
     pub(crate) fn show(&self) -> Wallet {
         self.clone()
+    }
+
+    pub(crate) fn statement(&self, tag: String) -> String {
+        format!("{tag:20000}")
     }
 
     pub(crate) fn deposit(
@@ -90,7 +97,8 @@ pub(super) async fn deploy(gateway: &Gateway) -> Arc<Provider> {
     let (provider, mut options) = (Arc::<Provider>::default(), WorkflowOptions::default());
     (options.results_kept, options.calls_max) = (Duration::from_secs(1), 128);
     let kinds = Kinds::default().entity::<Wallet>().with_workflow_options("wallet", options);
-    let kinds = kinds.with_settings(provider.clone()).with_kept_answers_budget(8 << 20);
+    let kinds =
+        kinds.with_settings(provider.clone()).with_kept_answers_budget(8 << 20).with_memory_budget(16 << 20);
     let options = EntityOptions { shards: 3, ..EntityOptions::default() };
     gateway.node.host_entities(["a"], kinds, options).await.unwrap();
     eventually("a wallet answers", async || gateway.post("/none/1/print", &[], "{}").await.status == 200)
@@ -101,20 +109,24 @@ pub(super) async fn deploy(gateway: &Gateway) -> Arc<Provider> {
 impl Visitor<'_> {
     /// `label` is the idempotency key of a message, and the id of a run.
     pub(super) async fn send(&self, method: &str, route: &str, label: &str, body: &str) -> Answer {
-        let Self { gateway, name } = self;
+        let ((path, who), key) = (self.address(route, label), format!("idempotency-key: {label}"));
+        request(self.gateway.address, &format!("{method} {path}"), &[&who, &key], body).await
+    }
+
+    pub(super) async fn watch(&self, route: &str, label: &str) -> Source {
+        let (path, who) = self.address(route, label);
+        Source::open(self.gateway, &path, &who).await
+    }
+
+    /// The path, and the header that names the client.
+    fn address(&self, route: &str, label: &str) -> (String, String) {
+        let name = self.name;
         let (auth, who) = if name.contains('.') {
             ("none", "x-forwarded-for:")
         } else {
             ("token", "authorization: Bearer")
         };
-        let line = format!("{method} /{auth}/{name}/{route}?run={label}");
-        request(
-            gateway.address,
-            &line,
-            &[&format!("{who} {name}"), &format!("idempotency-key: {label}")],
-            body,
-        )
-        .await
+        (format!("/{auth}/{name}/{route}?run={label}"), format!("{who} {name}"))
     }
 
     pub(super) async fn wallet(&self) -> Wallet {
