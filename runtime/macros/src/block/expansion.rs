@@ -13,7 +13,6 @@ use crate::block::index::{IndexMethod, is_index};
 use crate::block::method::Method;
 use crate::block::options::{BlockOptions, Target};
 use crate::block::rejected::RejectedMethod;
-use crate::block::signals;
 use crate::root::root;
 
 pub(crate) fn expand(target: Target, options: TokenStream, item: TokenStream) -> TokenStream {
@@ -52,7 +51,7 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
             }
             ImplItem::Fn(mut it) if declaration.is_some() || !matches!(it.vis, Visibility::Inherited) => {
                 match Method::take(options.target, it.vis.clone(), &mut it.attrs, &mut it.sig) {
-                    Ok(method) => methods.push(Method { signals: signals::of_workflow(&it), ..method }),
+                    Ok(method) => methods.push(method),
                     Err(error) => rejected.push(RejectedMethod::take(error, &mut it.attrs, &mut it.sig)),
                 }
                 rest.push(ImplItem::Fn(it));

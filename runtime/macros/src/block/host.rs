@@ -71,8 +71,7 @@ impl Host<'_> {
             let (message, call) = (self.message(method), self.call(method, &quote!(workflow)));
             let call =
                 if method.has_own_error { quote!(workflow.clone().with_own_error(#call)) } else { call };
-            let signals = method.signals.as_ref().map(|names| quote!(.with_signals(&[#(#names),*])));
-            quote!(#entities::WorkflowDefinition::of::<Self, #message, _>(|workflow, message| #call) #signals)
+            quote!(#entities::WorkflowDefinition::of::<Self, #message, _>(|workflow, message| #call))
         });
         let receivers = self.methods.iter().filter(|method| !method.is_workflow).map(|method| {
             let (message, call) = (self.message(method), self.call(method, &quote!(entity)));

@@ -38,8 +38,6 @@ pub(super) struct Method {
     pub(super) is_reading: bool,
     /// Whether its return type names an error other than `StepError`, or none.
     pub(super) has_own_error: bool,
-    /// The names of all signals of a workflow, if its body shows them.
-    pub(super) signals: Option<Vec<TokenStream>>,
 }
 
 pub(super) enum Parameter {
@@ -123,7 +121,6 @@ impl Method {
             is_async,
             is_reading,
             has_own_error,
-            signals: None,
         })
     }
 

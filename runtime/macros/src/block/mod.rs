@@ -10,7 +10,6 @@ mod index;
 mod method;
 mod options;
 mod rejected;
-mod signals;
 #[cfg(test)]
 mod tests;
 

@@ -112,9 +112,6 @@ impl EntityTarget {
         if call["is_workflow"] == !is_workflow {
             return Err(format!("to.{key}: {id} is a {other}: write {other} = {id:?}"));
         }
-        if let Some((signal, all)) = self.signal().zip(call.get("signals")) {
-            named(all, "signal", id, signal)?;
-        }
         // Only the running workflow knows the type of a signal.
         let request = if self.signal().is_some() { &Value::Null } else { &call["request"] };
         self.message.signature(call, request, &kind[REQUEST_TYPES])

@@ -69,12 +69,7 @@ impl Note {
     }
 
     pub(crate) async fn review(flow: Workflow<Self>) -> Result<(), StepError> {
-        flow.signal::<(u8, u8)>("marks", HOUR).await?;
-        flow.without_cancel().wait_for(SEEN, HOUR).await.map(drop)
-    }
-
-    pub(crate) async fn delegate(flow: Workflow<Self>) -> Result<(), StepError> {
-        Self::review(flow).await
+        flow.wait_for(SEEN, HOUR).await.map(drop)
     }
 
     #[index]
@@ -95,7 +90,7 @@ impl Clerk {
 /// A method, a target of the kind, and the words of its mismatch.
 const TARGETS: &str = r#"
 PUT message = 'note.Write', arguments.author = 'a' =>
-PUT message = 'note.Wirte' => to.message: note has no message note.Wirte: write note.Delegate or
+PUT message = 'note.Wirte' => to.message: note has no message note.Wirte: write note.Deployed or
 PUT message = 'note.Review' => write workflow = "note.Review"
 PUT message = 'note.Write', arguments.user = 'a' => to.arguments.user: note.Write has no such parameter: write owner
 PUT message = 'note.Write', arguments.owner = '{query.a?}' => remove the ?
@@ -105,8 +100,6 @@ GET message = 'note.Line' => add number = "{query.number}"
 PUT workflow = 'note.Review', run = '1' => set per_caller
 PUT workflow = 'note.Review', run = '1', per_caller = true, arguments.a = 1 => to.arguments.a
 PUT workflow = 'note.Review', run = '1', per_caller = true, signal = 'seen' =>
-PUT workflow = 'note.Review', run = '1', per_caller = true, signal = 'mark' => no signal mark: write marks or seen
-PUT workflow = 'note.Delegate', run = '1', per_caller = true, signal = 'marks' =>
 GET index = 'by_user' => to.index: note has no index by_user: write by_owner
 GET index = 'by_owner', prefix = ['a', 'b'] => to.prefix"#;
 

@@ -234,9 +234,6 @@ impl Kinds {
             call["takes_caller"] = (*takes_caller).into();
             call["may_write"] = exposure.writing.contains(id).into();
             call["is_workflow"] = workflow.is_some().into();
-            if let Some(names) = workflow.and_then(|it| it.signals.clone()) {
-                call["signals"] = names;
-            }
         }
         rules
     }

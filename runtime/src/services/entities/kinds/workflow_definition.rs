@@ -5,7 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use serde_json::Value;
 use synod_protocols::vec_map::VecMap;
 
 use crate::actor::RemoteMessage;
@@ -32,8 +31,6 @@ pub struct WorkflowDefinition {
     pub(crate) takes_caller: bool,
     rewriter: Rewriter,
     pub(crate) types: CallTypes,
-    /// An object with the name of each signal as a key, if all are known.
-    pub(crate) signals: Option<Value>,
     pub(crate) json_input: Arc<JsonCodec>,
     pub(crate) json_result: Arc<JsonCodec>,
     /// Reads the arguments, and runs none of the function's code yet.
@@ -63,21 +60,11 @@ impl WorkflowDefinition {
             id: M::ID,
             takes_caller: Schema::has_caller(M::describe),
             types: CallTypes::of::<M>(),
-            signals: None,
             json_input: Arc::new(JsonCodec::of::<M>()),
             json_result: Arc::new(JsonCodec::of::<M::Result>()),
             rewriter: Rewriter::of::<M>(),
             begin: Arc::new(begin),
         }
-    }
-
-    /// It waits for no other signals.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_signals(self, names: &[&str]) -> Self {
-        let mut signals = Value::Null;
-        names.iter().for_each(|name| signals[name] = true.into());
-        Self { signals: Some(signals), ..self }
     }
 }
 
