@@ -37,7 +37,7 @@ pub fn derive_wire(input: TokenStream) -> TokenStream {
 /// `clients` without a list lets clients call all of its interfaces. The derive also implements actix's `Supervised`, by which a
 /// panicked actor is replaced by what its factory makes. With `supervised` you implement it, and your `restarting` repairs the same instance.
 ///
-/// `reads(Get, List)` names the messages that change nothing. The API gateway sends only those for a request that may only read.
+/// `reads(Get, List)` names the messages that change nothing. A request that may only read then reaches no others.
 ///
 /// With `futures = 64`, further messages wait in the mailbox while 64 futures of its handlers run.
 #[proc_macro_derive(Remote, attributes(remote))]

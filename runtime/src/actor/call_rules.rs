@@ -39,6 +39,10 @@ pub enum CallEffect {
     Read,
     /// It is refused if it would change something.
     ReadOnly,
+    /// As `ReadOnly`, but an actor runs a message whose effect it does not declare. Released programs declare none.
+    LenientRead,
+    /// As `ReadOnly`, but an entity also refuses a method that could write in another state.
+    DeclaredRead,
 }
 
 /// Why a host has refused a call with rules. It had no effect.
@@ -67,6 +71,8 @@ pub(crate) struct RuledMessage {
     pub(crate) answer: AnswerType,
     /// Whether its method is declared so that it cannot write.
     pub(crate) is_reading: bool,
+    /// Whether its actor declares it neither as a read nor as a write.
+    pub(crate) is_undeclared: bool,
 }
 
 /// The rules in force, and the last refusal under them.
@@ -86,7 +92,7 @@ impl CallRules {
         Self { message: Some(form), answer: Some(form), effect }
     }
 
-    /// Applies them to all calls of stored entities that `work` awaits. Also gives the last refusal.
+    /// Applies them to all calls that `work` awaits. Also gives the last refusal.
     pub async fn around<F: Future + Unpin>(self, mut work: F) -> (F::Output, Option<CallRefusal>) {
         let mut state: Option<Box<dyn Any + Send>> = Some(Box::<RequestState>::new((self, None)));
         let polled = poll_fn(|task| {
@@ -98,27 +104,40 @@ impl CallRules {
 
     /// Lets the rest of the work in [`CallRules::around`] only read.
     pub fn forbid_writes() {
-        with_state(|(rules, _)| rules.effect = CallEffect::ReadOnly);
+        with_state(|(rules, _)| rules.effect = CallEffect::LenientRead);
     }
 
     pub(crate) fn current() -> Option<Self> {
         with_state(|(rules, _)| *rules).filter(|rules| *rules != Self::default())
     }
 
-    /// Fails in a request that may only read.
-    pub(crate) fn check_write() -> Result<(), AskError> {
-        let is_refused = Self::current().is_some_and(Self::is_read_only);
-        if is_refused { Err(CallRefusal::of_write().reported()) } else { Ok(()) }
+    /// The current ones, if the request may only read.
+    pub(crate) fn of_reader() -> Option<Self> {
+        Self::current().filter(|rules| rules.is_read_only())
+    }
+
+    /// Call it before a write.
+    ///
+    /// # Errors
+    /// `Denied` in a request that may only read.
+    pub fn check_write() -> Result<(), AskError> {
+        if Self::of_reader().is_some() { Err(CallRefusal::of_write().reported()) } else { Ok(()) }
     }
 
     /// A safe request without a body must not write defaults, as a followed link would.
     pub(crate) fn after_conversion(self, json: &[u8], stored: &[u8]) -> Self {
-        let is_filled_in = self.effect == CallEffect::Read && json == NIL && stored != NIL;
+        let is_filled_in = self.effect != CallEffect::Write && json == NIL && stored != NIL;
         if is_filled_in { Self { effect: CallEffect::ReadOnly, ..self } } else { self }
     }
 
     pub(crate) fn is_read_only(self) -> bool {
-        self.effect == CallEffect::ReadOnly
+        !matches!(self.effect, CallEffect::Write | CallEffect::Read)
+    }
+
+    /// Whether they refuse a message by its declaration.
+    pub(crate) fn refuses(self, message: Option<&RuledMessage>) -> bool {
+        let is_lenient = self.effect == CallEffect::LenientRead;
+        self.is_read_only() && !message.is_some_and(|it| it.is_reading || (is_lenient && it.is_undeclared))
     }
 }
 
@@ -174,6 +193,7 @@ impl RuledMessage {
             codec: Arc::new(JsonCodec::of::<M>()),
             answer: AnswerType::of::<M::Result>(),
             is_reading: false,
+            is_undeclared: false,
         }
     }
 }

@@ -65,8 +65,13 @@ pub trait Remote: Actor<Context = Context<Self>> + Supervised {
     const HAS_DERIVED_SUPERVISED: bool = false;
     #[doc(hidden)]
     const HAS_ASYNC_METHODS: bool = false;
+    /// Those in `reads(…)`. The next two follow from the signatures of methods.
     #[doc(hidden)]
     const READING_MESSAGE_IDS: &'static [&'static str] = &[];
+    #[doc(hidden)]
+    const READING_METHOD_IDS: &'static [&'static str] = &[];
+    #[doc(hidden)]
+    const MUTATING_METHOD_IDS: &'static [&'static str] = &[];
 
     /// The interfaces it serves.
     fn serves() -> Vec<Served<Self>>;

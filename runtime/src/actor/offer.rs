@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use synod_transport::{Peer, Role};
 
-use super::call_rules::RuledMessage;
+use super::call_rules::{CallRefusal, CallRules, RuledMessage};
 use super::policy::Callers;
 use crate::cluster::Quarantine;
 use crate::error::AskError;
@@ -78,6 +78,15 @@ impl Offer {
         Self { type_name: "", interfaces, limits, is_of_the_program }
     }
 
+    /// Fails if the rules of a request refuse the message with this id.
+    pub(crate) fn check_rules(&self, rules: CallRules, id: &str) -> Result<(), AskError> {
+        let is_refused = |it: &UntypedEntry| it.id == id && rules.refuses(it.ruled.as_ref());
+        if self.interfaces.iter().any(|it| it.named_asks.iter().any(is_refused)) {
+            return Err(CallRefusal::of_write().reported());
+        }
+        Ok(())
+    }
+
     /// The position of an interface among those of the actor.
     pub(crate) fn position(&self, key: TypeId) -> Option<u16> {
         self.interfaces.iter().position(|offered| offered.key == key).map(|position| position as u16)
@@ -102,9 +111,11 @@ impl Offer {
 }
 
 impl UntypedEntry {
-    /// For an actor whose messages with these ids only read.
-    pub(crate) fn with_reads(&self, reads: &[&str]) -> Self {
-        let ruled = self.ruled.clone().map(|it| RuledMessage { is_reading: reads.contains(&self.id), ..it });
+    /// Notes what the actor declares about the message. If it lists any reads, all other messages write.
+    pub(crate) fn with_effect(&self, [listed, reading, mutating]: [&[&str]; 3]) -> Self {
+        let is_reading = listed.contains(&self.id) || reading.contains(&self.id);
+        let is_undeclared = !is_reading && listed.is_empty() && !mutating.contains(&self.id);
+        let ruled = self.ruled.clone().map(|it| RuledMessage { is_reading, is_undeclared, ..it });
         Self { ruled, ..*self }
     }
 }

@@ -12,9 +12,11 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use synod_transport::PeerName;
 
+use super::call_rules::CallRules;
 use super::core::Core;
 use super::interface::{Accepts, Interface, key};
 use super::mailbox::queue::Mailbox;
+use super::offer::is_of_the_node;
 use super::remote_message::RemoteMessage;
 use super::sending::ask::Ask;
 use super::sending::entity_target::EntityTarget;
@@ -104,6 +106,9 @@ impl<I: Interface> ActorRef<I> {
         M: RemoteMessage,
         I: Accepts<M>,
     {
+        if const { !is_of_the_node(M::ID) } {
+            CallRules::check_write()?;
+        }
         match Self::outgoing(message).tell(&self.destination)? {
             None => Ok(()),
             Some(deferred) => deferred.await,
@@ -117,6 +122,17 @@ impl<I: Interface> ActorRef<I> {
     pub fn try_tell<M>(&self, message: M) -> Result<(), AskError>
     where
         M: RemoteMessage,
+        I: Accepts<M>,
+    {
+        if const { !is_of_the_node(M::ID) } {
+            CallRules::check_write()?;
+        }
+        self.tell_unchecked(message)
+    }
+
+    /// The same whatever the current request may do, so that all subscribers of a topic get the same publications.
+    pub(crate) fn tell_unchecked<M: RemoteMessage>(&self, message: M) -> Result<(), AskError>
+    where
         I: Accepts<M>,
     {
         Self::outgoing(message).tell_now(&self.destination)

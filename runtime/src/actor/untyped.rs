@@ -12,7 +12,7 @@ use synod_macros::boxed;
 use synod_transport::PeerName;
 use tokio::time::Instant;
 
-use super::call_rules::{CallRefusal, CallRules, RuledCall};
+use super::call_rules::{CallEffect, CallRefusal, CallRules, RuledCall};
 use super::core::Core;
 use super::offer::is_of_the_node;
 use super::remote_message::ErasedMessage;
@@ -57,7 +57,11 @@ impl UntypedRef {
     /// # Errors
     /// [`AskError`] says whether the message may have taken effect.
     pub async fn ask(&self, message: &str, body: Value, limit: Duration) -> Result<Bytes, AskError> {
-        self.send(CallRules::default(), message, &encode_body(&body), limit).await
+        let body = encode_body(&body);
+        match CallRules::of_reader() {
+            Some(rules) => self.ask_by(rules, message, &body, limit).await?.map_err(CallRefusal::reported),
+            None => self.send(CallRules::default(), message, &body, limit).await,
+        }
     }
 
     /// The same for an encoded message, under the rules of a request.
@@ -78,7 +82,7 @@ impl UntypedRef {
             answer => return answer.map(CallRefusal::in_answer),
         }
         // Release 20efa77 cannot decode the rules.
-        if rules.is_read_only() {
+        if rules.effect == CallEffect::ReadOnly {
             let reason = "the actor's node cannot tell whether the method only reads: upgrade it";
             return Ok(Err(CallRefusal::new(Cause::Unreachable, reason)));
         }

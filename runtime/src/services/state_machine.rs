@@ -115,6 +115,12 @@ pub trait StateMachine: Sized + Send + 'static {
         None
     }
 
+    /// Whether a request that may only read may still execute this command.
+    #[doc(hidden)]
+    fn is_open_to_readers(_command: &Self::Command) -> bool {
+        false
+    }
+
     /// Lets a command take effect from its encoding; `None`, and no change, when it cannot be read.
     ///
     /// By default the command is decoded and handed to [`StateMachine::apply`]. A state that keeps parts of its commands may spare

@@ -159,12 +159,15 @@ impl Host<'_> {
         let Self { ty, hooks, options, .. } = self;
         let (synod, api, hosting) = (root(), self.api(), &options.hosting);
         let has_async = self.methods.iter().any(|method| method.is_async);
-        let constants = quote!(const HAS_ASYNC_METHODS: bool = #has_async;);
-        let reads = self.methods.iter().filter(|it| it.is_reading).map(|it| self.message(it));
-        let remote = remote::derive(
-            &parse_quote!(#[remote(#api, reads(#(#reads),*), #(#hosting),*)] struct #ty;),
-            Some(constants),
-        );
+        let reading = self.methods.iter().filter(|it| it.is_reading).map(|it| self.message(it));
+        let mutating = self.methods.iter().filter(|it| it.is_mutating).map(|it| self.message(it));
+        let constants = quote! {
+            const HAS_ASYNC_METHODS: bool = #has_async;
+            const READING_METHOD_IDS: &'static [&'static str] = &[#(<#reading as #synod::wire::WireId>::ID),*];
+            const MUTATING_METHOD_IDS: &'static [&'static str] = &[#(<#mutating as #synod::wire::WireId>::ID),*];
+        };
+        let remote =
+            remote::derive(&parse_quote!(#[remote(#api, #(#hosting),*)] struct #ty;), Some(constants));
         let handlers = self.methods.iter().map(|method| {
             let (message, call) = (self.message(method), self.call(method, &quote!(self)));
             let (result, body) = match &method.deferred {

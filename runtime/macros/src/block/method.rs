@@ -34,7 +34,9 @@ pub(super) struct Method {
     /// Whether it is an `async fn` of an entity. Its message starts it, and is not in the interface.
     pub(super) is_workflow: bool,
     pub(super) is_async: bool,
-    /// Whether it gets nothing by which it could change its actor or entity, and awaits no other.
+    /// Whether it gets its actor, entity or context by `&mut`.
+    pub(super) is_mutating: bool,
+    /// Whether it is not mutating, and awaits nothing.
     pub(super) is_reading: bool,
     /// Whether its return type names an error other than `StepError`, or none.
     pub(super) has_own_error: bool,
@@ -105,7 +107,8 @@ impl Method {
             (Some(_), Target::Entity) => return Err(Error::new_spanned(returned, ENTITY_CANNOT_WAIT)),
         };
         check_owned(&answer)?;
-        let is_reading = is_reading(signature, deferred.as_ref());
+        let is_mutating = signature.inputs.iter().any(is_mutable);
+        let is_reading = !is_mutating && signature.asyncness.is_none() && deferred.is_none();
         let (ident, id) = (signature.ident.clone(), Form::of(&ours)?.id);
         let description = Form::of(&ours)?.doc.unwrap_or_else(|| doc_comment(attributes));
         Ok(Self {
@@ -119,6 +122,7 @@ impl Method {
             deferred,
             is_workflow,
             is_async,
+            is_mutating,
             is_reading,
             has_own_error,
         })
@@ -201,12 +205,11 @@ fn check_signature(target: Target, signature: &Signature) -> syn::Result<()> {
     Err(Error::new_spanned(signature, cure))
 }
 
-fn is_reading(signature: &Signature, deferred: Option<&Type>) -> bool {
-    let is_shared = |input: &FnArg| match input {
-        FnArg::Receiver(receiver) => receiver.mutability.is_none(),
-        FnArg::Typed(typed) => !matches!(&*typed.ty, Type::Reference(it) if it.mutability.is_some()),
-    };
-    signature.inputs.iter().all(is_shared) && signature.asyncness.is_none() && deferred.is_none()
+fn is_mutable(input: &FnArg) -> bool {
+    match input {
+        FnArg::Receiver(receiver) => receiver.mutability.is_some(),
+        FnArg::Typed(typed) => matches!(&*typed.ty, Type::Reference(it) if it.mutability.is_some()),
+    }
 }
 
 fn parameter(target: Target, typed: &mut PatType) -> syn::Result<Parameter> {

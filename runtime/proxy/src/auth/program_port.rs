@@ -58,7 +58,9 @@ impl SignedIn {
         self.identity.claims.text(name)
     }
 
-    /// `false` for a token of the file that may only read. Stored entities then refuse the handler's writes. Check it before other effects.
+    /// `false` for a token of the file that may only read. Entities, actors, maps and stores then refuse the handler's writes.
+    ///
+    /// Check it before other effects, and before you spawn a task.
     #[must_use]
     pub fn may_write(&self) -> bool {
         self.identity.may_write(ROUTE)

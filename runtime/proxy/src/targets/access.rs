@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::StatusCode;
+use hyper::{Method, StatusCode};
 use synod::actor::CallEffect;
 use synod::services::entities::{Entities, GatewayAccess};
 use synod::wire::JsonForm;
@@ -90,6 +90,13 @@ impl ProxyRoute {
             true if self.is_strict || self.is_reader(variables) => CallEffect::ReadOnly,
             true => CallEffect::Read,
         }
+    }
+
+    /// The same at an actor. Without `strict`, a route that lists only safe methods declares its message as a read.
+    pub(super) fn effect_at_actor(&self, variables: Variables<'_>) -> CallEffect {
+        let (effect, methods) = (self.effect(variables), &self.matcher.methods);
+        let is_for_reads = !self.is_strict && !methods.is_empty() && methods.iter().all(Method::is_safe);
+        if effect == CallEffect::ReadOnly && is_for_reads { CallEffect::LenientRead } else { effect }
     }
 
     /// Whether the request's token may only read.

@@ -28,7 +28,7 @@ pub(crate) async fn ask(
     let mut message = json::message(&target.message, variables, body).await?;
     schemas::guard(call, &target.message, &mut message).await?;
     let message = &json::encoded(&message, &target.message, &call.route.access)?;
-    let rules = CallRules::of_route(call.route.json_form(), call.route.effect(variables));
+    let rules = CallRules::of_route(call.route.json_form(), call.route.effect_at_actor(variables));
     let answer = if registered_actors(call.node, &target.name) {
         let attempt = |to: CallTarget| async move {
             let actor = to.instance().untyped_actor().ok_or(AskError::not_executed(Cause::NoSuchActor));

@@ -15,9 +15,11 @@ use tokio::time::timeout;
 
 use super::outgoing::Outgoing;
 use super::route::Destination;
+use crate::actor::call_rules::CallRules;
 use crate::actor::mailbox::ask_table::{AskEvent, AskId};
 use crate::actor::mailbox::item::LocalItem;
 use crate::actor::mailbox::local_message::{LocalCall, known};
+use crate::actor::offer::is_of_the_node;
 use crate::actor::remote_message::RemoteMessage;
 use crate::error::{AskError, Cause};
 
@@ -78,6 +80,11 @@ impl<M: RemoteMessage> Ask<M> {
             }));
             return self.go_on(task);
         };
+        if const { !is_of_the_node(M::ID) }
+            && let Some(rules) = CallRules::of_reader()
+        {
+            local.mailbox.offer.check_rules(rules, M::ID)?;
+        }
         let item = outgoing.item(local.interface);
         match local.mailbox.push_ask(item, core.deadline_nearly(limit), task.waker()) {
             Ok(entered) => {

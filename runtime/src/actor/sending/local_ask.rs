@@ -38,7 +38,7 @@ pub(crate) fn ask_ruled(
             Err(refusal) => return refuse(CallRefusal::of_field(refusal.error)),
         }
     }
-    if rules.is_read_only() && !ruled.as_ref().is_some_and(|it| it.is_reading) {
+    if rules.refuses(ruled.as_ref()) {
         let reason = "this request may only read, and the method may write: see `reads(…)`";
         return refuse(CallRefusal::new(Cause::Denied, reason));
     }

@@ -13,15 +13,17 @@ use tokio::time::timeout;
 
 use super::remote_send::{LOST, RemoteSend};
 use super::route::{Destination, Local};
+use crate::actor::call_rules::{CallRefusal, CallRules, RuledCall};
 use crate::actor::catalogue::InterfaceKey;
 use crate::actor::core::Core;
 use crate::actor::mailbox::item::LocalItem;
 use crate::actor::mailbox::local_message::LocalCall;
 use crate::actor::mailbox::queue::Mailbox;
+use crate::actor::offer::is_of_the_node;
 use crate::actor::remote_message::{ErasedMessage, RemoteMessage, RemoteValue};
 use crate::cluster::{Agreement, Flow, ReplyBody, ReplyResult, Session};
 use crate::error::{AskError, Cause};
-use crate::wire::Decoder;
+use crate::wire::{Decoder, Verbatim, encode_named};
 
 /// A message that is sent as soon as it can be. In a box, for the sake of those that need not wait.
 pub(crate) type DeferredSend<'a> = Pin<Box<dyn Future<Output = Result<(), AskError>> + Send + 'a>>;
@@ -139,6 +141,11 @@ impl Outgoing<dyn ErasedMessage> {
     async fn ask_remote(&mut self, to: &Destination, limit: Duration) -> ReplyResult {
         let core = to.core()?;
         let deadline = core.deadline(limit);
+        if let Some(rules) = CallRules::of_reader()
+            && !is_of_the_node(self.message.message_id())
+        {
+            return self.ask_by(rules, to, deadline).await;
+        }
         let asking = match to.linked().as_deref().and_then(Option::as_ref) {
             Some((session, agreement, flow)) => {
                 self.passage(core, to, session, agreement, flow)?.ask_now(deadline, limit)
@@ -152,6 +159,20 @@ impl Outgoing<dyn ErasedMessage> {
             }
         }
         self.ask_or_wait(core, to, deadline).await
+    }
+
+    /// Lets the actor's node apply the rules. Release 20efa77 cannot decode them, and gets the plain message.
+    #[boxed]
+    async fn ask_by(&mut self, rules: CallRules, to: &Destination, deadline: Timestamp) -> ReplyResult {
+        let core = to.core()?;
+        let body = encode_named(&self.message, None).ok_or(AskError::not_executed(Cause::Encode))?;
+        let message = Verbatim(RuledCall { rules, message: 0, body }.to_body());
+        let mut ruled = Outgoing { key: self.key, position: self.position, message };
+        let answer = Self::ask_or_wait(&mut ruled, core, to, deadline).await;
+        if matches!(answer, Err(error) if error == AskError::not_executed(Cause::Decode)) {
+            return self.ask_or_wait(core, to, deadline).await;
+        }
+        CallRefusal::in_answer(answer?.into_bytes()).map(ReplyBody::of).map_err(CallRefusal::reported)
     }
 
     #[boxed]

@@ -57,6 +57,12 @@ impl StateMachine for Map {
         Some(Command::KeepAlive(LeaseId(0)))
     }
 
+    /// A reader may need a lock or a cache, and those write leases and keys of the system.
+    fn is_open_to_readers(command: &Command) -> bool {
+        !matches!(command, Command::Revoke(_))
+            && command.written().iter().all(|key| system_prefix(key).is_some())
+    }
+
     /// A plain put is copied once, into its row.
     fn apply_encoded(&mut self, at: Applied, command: &[u8]) -> Option<Reply> {
         let Some(PlainPut { key, value }) = PlainPut::read(command) else {

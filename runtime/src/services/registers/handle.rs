@@ -13,7 +13,7 @@ use synod_protocols::{NodeId, Outcome};
 use synod_transport::PeerName;
 use tokio::time::sleep;
 
-use crate::actor::{ActorSystem, NamedRef};
+use crate::actor::{ActorSystem, CallRules, NamedRef};
 use crate::address::node_id;
 use crate::node::Machine;
 use crate::services::registers::error::{RegisterCause, RegisterError};
@@ -223,6 +223,7 @@ impl Registers {
         condition: Condition,
         value: Option<Bytes>,
     ) -> Result<Written, RegisterError> {
+        CallRules::check_write()?;
         let key = checked(&self.prefix, key)?;
         let compared = if let Condition::Value(value) = &condition { value.len() } else { 0 };
         let size = value.as_ref().map_or(0, Bytes::len).max(compared);

@@ -190,8 +190,7 @@ impl<S: StateMachine> Caller<S> {
 
     /// As `Replicated::change_members`. The change says what shall be, so repeating it does no harm.
     pub(crate) async fn change(&self, change: Change, deadline: Duration) -> Result<LogIndex, ReplicaError> {
-        let mut search = self.search(Instant::now() + deadline);
-        self.ask(&mut search, LeaderRequest::Change(change)).await?.0.index()
+        self.ask(&mut self.search(Instant::now() + deadline), LeaderRequest::Change(change)).await?.0.index()
     }
 
     /// As `Replicated::transfer`.
@@ -246,6 +245,7 @@ impl<S: StateMachine> Caller<S> {
 
     /// A command as it is to stand in the log, where every member has to read it.
     fn encode_command(&self, command: &S::Command) -> Result<Bytes, ReplicaError> {
+        ReplicaError::check_write(&|| S::is_open_to_readers(command))?;
         let payload = encode(command)?;
         if S::VERIFIES
             && let Err(error) = decode::<S::Command>(body(&payload).unwrap_or_default(), usize::MAX)

@@ -8,7 +8,7 @@ use synod_macros::Wire;
 use synod_protocols::raft::Refusal;
 use synod_protocols::{NodeId, Outcome};
 
-use crate::actor::LookupError;
+use crate::actor::{CallRules, LookupError};
 use crate::driver::CommandError;
 use crate::error::{AskError, Cause};
 use crate::services::replicated::membership::no_successor::NoSuccessor;
@@ -100,6 +100,15 @@ impl ReplicaError {
     #[must_use]
     pub const fn unknown(cause: ReplicaCause) -> Self {
         Self { cause, outcome: Outcome::Unknown }
+    }
+
+    /// Fails for a write in a request that may only read.
+    pub(crate) fn check_write(is_open_to_readers: &dyn Fn() -> bool) -> Result<(), Self> {
+        if CallRules::of_reader().is_none() || is_open_to_readers() {
+            return Ok(());
+        }
+        let cause = ReplicaCause::Forbidden("the client may only read".to_owned());
+        CallRules::check_write().or(Err(Self::not_executed(cause)))
     }
 
     /// Whether the same request may fare better a moment later, or elsewhere.

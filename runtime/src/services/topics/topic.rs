@@ -153,7 +153,7 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
         let (leaves, left) = oneshot::channel::<()>();
         let (listener, end) = (actor.clone(), registry.system.bind(actor));
         // Who is taken out takes the sender along, which ends the watch.
-        let callback = move |message: M| !leaves.is_closed() && listener.try_tell(message).is_ok();
+        let callback = move |message: M| !leaves.is_closed() && listener.tell_unchecked(message).is_ok();
         if !fanout.enter(who, Arc::new(callback)) {
             return Err(SubscribeError::Twice);
         }

@@ -17,7 +17,7 @@ use synod_protocols::vec_map::VecMap;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-use crate::actor::{ActorRef, ActorSystem, DeadLetter, Interface, Remote, Served, SpawnError};
+use crate::actor::{ActorRef, ActorSystem, DeadLetter, Interface, Remote, RuledCall, Served, SpawnError};
 use crate::error::{AskError, Cause, outcome_code};
 use crate::services::transient::backlog::{Backlogs, PendingCall, Pushed};
 use crate::services::transient::hosts::Hosts;
@@ -136,7 +136,14 @@ impl<I: Interface> KindHost<I> {
         if deadline == Some(Duration::ZERO) {
             return Err(AskError::not_executed(Cause::Timeout));
         }
-        let mut relayed = (relay.send)(&self.kind.system, (*actor).clone(), &call.body, deadline);
+        let ruled = RuledCall::in_body(&call.body);
+        if let Some(ruled) = &ruled
+            && let Some(mailbox) = self.kind.system.mailbox_of(&*actor)
+        {
+            mailbox.offer.check_rules(ruled.rules, relay.id)?;
+        }
+        let body = ruled.as_ref().map_or(&call.body, |it| &it.body);
+        let mut relayed = (relay.send)(&self.kind.system, (*actor).clone(), body, deadline);
         // A message is sent when it is first polled.
         let sender = trace.map(TraceSpan::passing);
         let first_poll = poll_fn(|task| Poll::Ready(relayed.poll_unpin(task)));

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod::Node;
+use synod::actor::CallRules;
 use synod::address::stable_hash;
 use synod::env::Clock;
 use synod::protocols::prng::Prng;
@@ -130,6 +131,7 @@ impl HostedStore {
         request: KeyRequest<'_>,
         value: Option<Bytes>,
     ) -> Result<StoreContext, StoreError> {
+        CallRules::check_write().map_err(StoreError::unavailable)?;
         let write = async {
             let scope = self.check(&request)?;
             if let Some(size) = value.as_ref().map(Bytes::len).filter(|size| *size > VALUE_BYTES_MAX) {

@@ -59,6 +59,10 @@ impl Region {
         let Some(ruled) = host.kinds.exposures.ruled(kind_of(entity), message) else {
             return Ok(body.clone());
         };
+        if self.ruled.rules.effect == CallEffect::DeclaredRead && !ruled.is_reading {
+            self.ruled.refusal = Some(CallRefusal::of_write());
+            return Err(Cause::Denied.into());
+        }
         self.ruled.json_answer = self.ruled.rules.answer.map(|form| (ruled.answer, form));
         if ruled.is_reading && self.ruled.rules.effect == CallEffect::Write {
             self.ruled.rules.effect = CallEffect::Read;

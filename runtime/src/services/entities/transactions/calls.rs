@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use synod_macros::boxed;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::actor::{ActorSystem, CallRules, Core, EntityEnvelope};
+use crate::actor::{ActorSystem, CallEffect, CallRules, Core, EntityEnvelope, EntityRouter};
 use crate::error::{AskError, Cause};
 use crate::node::Node;
 use crate::scope::AnyNode;
@@ -157,13 +158,17 @@ impl TransactionOptions {
 async fn send(
     system: &ActorSystem,
     list: TransactionCalls,
-    key: Option<String>,
+    mut key: Option<String>,
     limit: Duration,
 ) -> Result<TransactionReply, TransactionError> {
-    CallRules::check_write()?;
     let (until, is_foreign) = (Instant::now() + limit, list.is_foreign);
     let pools = timeout_at(until, pools_of(system, &list.calls)).await;
     let pools = pools.map_err(|_late| AskError::not_executed(Cause::Timeout))??;
+    if CallRules::of_reader().is_some() {
+        check_reads(system, &list.calls, until).await?;
+        // A read stores no answer.
+        key = None;
+    }
     let pool_of = |call: &TransactionCall| &pools[usize::from(call.position)];
     let place = |call: &TransactionCall| {
         (pool_of(call).name(), shard_of(call.entity.as_bytes(), pool_of(call).placements().shards))
@@ -194,6 +199,32 @@ async fn send(
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// Fails unless each method is declared so that it cannot write. Only its host knows that, so each runs once alone.
+#[boxed]
+async fn check_reads(
+    system: &ActorSystem,
+    calls: &[TransactionCall],
+    until: Instant,
+) -> Result<(), AskError> {
+    let rules = CallRules { effect: CallEffect::DeclaredRead, ..CallRules::default() };
+    for call in calls {
+        let (entity, message, body) = (call.entity.as_str().into(), call.message, call.body.clone());
+        let call = EntityEnvelope {
+            entity,
+            message,
+            id: "",
+            body,
+            until,
+            is_foreign: false,
+            answer: None,
+            trace: None,
+        };
+        let asking = Pools::of(system).and_then(|pools| pools.ask_by(rules, &call));
+        asking.ok_or(AskError::not_executed(Cause::Unreachable))?.await?;
+    }
+    Ok(())
 }
 
 /// The pool of each call.
