@@ -100,6 +100,10 @@ impl Authenticator {
         self.clients.as_ref()?.borrow().find(Proof::Token(token)).cloned().map(Arc::new)
     }
 
+    pub(crate) fn has_name(&self, test: &dyn Fn(&str) -> bool) -> bool {
+        self.clients.as_ref().is_some_and(|all| all.borrow().clients.iter().any(|it| test(&it.name)))
+    }
+
     /// The same caller with its present rights; `None` if the file does not name it any more.
     pub(crate) fn renew(&mut self, caller: Caller) -> Option<Caller> {
         let (Some(clients), Caller::Known(client)) = (&mut self.clients, &caller) else {

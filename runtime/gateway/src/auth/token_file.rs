@@ -28,4 +28,11 @@ impl TokenFile {
     pub fn find(&self, token: &str) -> Option<Arc<Client>> {
         self.0.find(token)
     }
+
+    /// Whether the name of a client passes the test.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_name(&self, test: &dyn Fn(&str) -> bool) -> bool {
+        self.0.has_name(test)
+    }
 }

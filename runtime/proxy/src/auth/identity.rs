@@ -86,6 +86,11 @@ impl Authentication {
 }
 
 impl ClientIdentity {
+    /// The file that lists all clients of its issuer.
+    pub(crate) const fn token_file(&self) -> Option<&TokenFile> {
+        if let TokenSource::File { tokens, .. } = &self.source { Some(tokens) } else { None }
+    }
+
     /// Only a token of the file can lack this right.
     pub(crate) fn may_write(&self, route: &str) -> bool {
         let TokenSource::File { token, tokens } = &self.source else { return true };

@@ -1,8 +1,10 @@
 //! Keeps users apart in a template such as `{claim.org}:{id}`, where `a` with `b:c` would reach what `a:b` has as `c`.
 //!
 //! One variable is free: the last that the client chooses. The verified ones must be readable from the text, each from its end.
+//! A token file lists all its clients. So their names may contain a separator, and a text belongs to the longest name that fits.
 
 use hyper::StatusCode;
+use synod_gateway::TokenFile;
 
 use crate::document::template::{Piece, Template, Variable, Variables};
 use crate::message::error::ProxyError;
@@ -28,6 +30,7 @@ impl SeparatedValue {
         let Self { name, variable, separator } = self;
         let value = variable.value(name, variables)?;
         let is_plain = !value.contains(separator.as_str())
+            || token_file(variable, variables).is_some()
             || (value.len() == UUID.len() && has_form(value.as_bytes(), UUID));
         if is_plain { Ok(()) } else { Err(refusal(name, separator)) }
     }
@@ -60,12 +63,32 @@ impl Template {
             else {
                 continue;
             };
+            if !is_checked(separator) {
+                continue;
+            }
             let text = Piece::joined(if next > at { &self.0[at..] } else { &self.0[..=at] }, variables)?;
+            let length = variable.value(name, variables)?.len();
+            if let Some(file) = token_file(variable, variables) {
+                let is_boundary = |it: char| !it.is_alphanumeric() || separator.contains(it);
+                let fits = |other: &str| {
+                    if next > at {
+                        text.strip_prefix(other)
+                            .is_some_and(|rest| rest.chars().next().is_none_or(is_boundary))
+                    } else {
+                        text.strip_suffix(other)
+                            .is_some_and(|rest| rest.chars().next_back().is_none_or(is_boundary))
+                    }
+                };
+                if file.has_name(&|other| other.len() > length && fits(other)) {
+                    let message =
+                        "the request's values and the client's name spell the name of another client";
+                    return Err(ProxyError::new(StatusCode::FORBIDDEN, "forbidden", message));
+                }
+                continue;
+            }
             let mut parts = [text.as_bytes(), separator.as_bytes(), UUID].map(<[u8]>::to_vec);
             parts.iter_mut().filter(|_| next < at).for_each(|it| it.reverse());
-            if is_checked(separator)
-                && first_value_length(&parts) != Some(variable.value(name, variables)?.len())
-            {
+            if first_value_length(&parts) != Some(length) {
                 return Err(refusal(name, separator));
             }
         }
@@ -82,6 +105,11 @@ impl Template {
         let needed = varying().filter(|at| *at > free || (*at..free).any(|it| has(it, is_verified)));
         needed.map(|at| (at, if at < free { at + 1 } else { at - 1 })).collect()
     }
+}
+
+/// The file that lists all values of the variable.
+fn token_file<'a>(variable: &Variable, variables: Variables<'a>) -> Option<&'a TokenFile> {
+    variables.identity.filter(|_| *variable == Variable::Client)?.token_file()
 }
 
 fn first_value_length([text, separator, uuid]: &[Vec<u8>; 3]) -> Option<usize> {

@@ -27,7 +27,7 @@ pub(crate) async fn ask(
 ) -> Result<Response<Body>, ProxyError> {
     let mut message = json::message(&target.message, variables, body).await?;
     schemas::guard(call, &target.message, &mut message).await?;
-    let message = &json::encoded(&message, &target.message, &call.route.access)?;
+    let message = &json::encoded(&message, &target.message, call)?;
     let rules = CallRules::of_route(call.route.json_form(), call.route.effect_at_actor(variables));
     let answer = if registered_actors(call.node, &target.name) {
         let attempt = |to: CallTarget| async move {

@@ -235,7 +235,7 @@ pub(super) async fn addressed<'a>(
     if !matches!(target.action(&variables.head.method), EntityAction::ReadStatus | EntityAction::Cancel) {
         schemas::guard(call, &target.message, &mut value).await?;
     }
-    Ok((id, json::encoded(&value, &target.message, &call.route.access)?))
+    Ok((id, json::encoded(&value, &target.message, call)?))
 }
 
 /// How an error counts for the route's breaker.

@@ -8,11 +8,12 @@ use synod::error::Outcome;
 use synod::services::entities::json_of;
 use synod::wire::{Form, encode, with_literal_text};
 
-use crate::document::access::AccessRules;
+use crate::document::signature::{REQUEST_TYPES, alternatives, resolved};
 use crate::document::target::{Argument, MessageRule};
 use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
+use crate::targets::clients::RouteCall;
 
 /// Maximum size of the JSON of a message.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -43,15 +44,19 @@ pub(super) async fn message(
     Ok(Value::Object(fields))
 }
 
-/// A verified or constant text keeps its letters. As hexadecimal bytes, the user `0x61` would be the user `a`.
-pub(super) fn encoded(value: &Value, rule: &MessageRule, access: &AccessRules) -> Result<Bytes, ProxyError> {
+/// The text of an argument keeps its letters, unless the client chooses it for a type that has no other text.
+///
+/// As hexadecimal bytes, the user `0x61` would be the user `a`.
+pub(super) fn encoded(value: &Value, rule: &MessageRule, call: RouteCall<'_>) -> Result<Bytes, ProxyError> {
     let mut out = BytesMut::new();
     encode(value, Form::Named, &mut out).map_err(|error| bad_json(&format!("is no message: {error}")))?;
     let mut message = out.freeze();
     for (name, argument) in &rule.arguments {
         if let Argument::Text(template) = argument
             && value[name].as_str().is_some_and(|text| text.starts_with("0x"))
-            && (template.constant().is_some() || template.variables().any(|it| access.verifies(it)))
+            && (template.constant().is_some()
+                || template.variables().any(|it| call.route.access.verifies(it))
+                || !needs_hexadecimal(call, rule, name))
         {
             message = with_literal_text(&message, name);
         }
@@ -78,6 +83,15 @@ pub(super) fn response(status: StatusCode, value: &Value) -> Response<Body> {
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response
+}
+
+/// Whether a parameter is a UUID or a number of 128 bits, which answers without `strict` show as `0x…`.
+fn needs_hexadecimal(call: RouteCall<'_>, rule: &MessageRule, name: &str) -> bool {
+    let Some(schemas) = call.clients[call.position].schemas.lock().clone() else { return false };
+    let (field, types) =
+        (&schemas["calls"][&rule.id]["request"]["properties"][name], &schemas[REQUEST_TYPES]);
+    let mut forms = alternatives(field, types).into_iter().map(|it| resolved(it, types));
+    forms.any(|it| it["type"] == "string" && it["x-checked"] == true)
 }
 
 fn value(name: &str, argument: &Argument, variables: Variables<'_>) -> Result<Value, ProxyError> {

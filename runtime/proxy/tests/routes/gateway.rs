@@ -58,6 +58,7 @@ impl Gateway {
         };
         let tokens = client("ann", "read = ['proxy/']\nwrite = ['proxy/']")
             + &client("bob", "read = ['proxy/']\nwrite = ['proxy/']")
+            + &client("ann-bob", "read = ['proxy/']")
             + &client("reader", "read = ['proxy/private/']");
         std::fs::write(directory.path().join("tokens.toml"), tokens).unwrap();
         let settings = format!(

@@ -106,6 +106,35 @@ fn no_two_tenants_get_the_same_key() {
 }
 
 #[test]
+fn a_key_belongs_to_the_longest_name_in_the_token_file() {
+    run(async |gateway| {
+        gateway.node.add_service(Arc::new(StaticFiles::new(&[])));
+        let routes = [
+            ("first", "auth = 'token'\nto.file = '{client}-{id}'"),
+            ("last", "auth = 'token'\nto.file = '{id}-{client}'"),
+        ];
+        gateway.apply(&document("", &routes)).await;
+        for (client, path, status) in [
+            ("ann-bob", "first/a-b", 404),
+            ("ann-bob", "last/a-b", 404),
+            ("ann", "first/bobby-a", 404),
+            ("ann", "first/bob-a", 403),
+            ("ann", "first/bob", 403),
+            ("ann", "first/bob:settings", 403),
+            ("bob", "last/a-ann", 403),
+            ("bob", "last/joann", 404),
+        ] {
+            let token = format!("authorization: Bearer {client}");
+            assert_eq!(
+                gateway.send(&format!("GET /{path}"), &[&token]).await.status,
+                status,
+                "{client} {path}"
+            );
+        }
+    });
+}
+
+#[test]
 fn a_hog_meets_the_default_limits_and_a_user_at_the_same_address_does_not() {
     run(async |gateway| {
         let origin = gateway.origin("api", "one").await;

@@ -66,6 +66,10 @@ impl Shelf {
         item
     }
 
+    pub(crate) fn wide(&self, number: u128) -> u128 {
+        number
+    }
+
     pub(crate) fn secret(&self, _id: Id, #[serde(skip_serializing)] word: Option<String>) -> Option<String> {
         word
     }

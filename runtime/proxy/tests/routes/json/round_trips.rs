@@ -80,7 +80,7 @@ fn a_retry_is_recognised_after_its_route_has_become_strict() {
 }
 
 #[test]
-fn a_verified_or_constant_text_is_never_hexadecimal() {
+fn an_argument_keeps_its_letters_where_its_type_takes_them() {
     serve(LOOSE, async |gateway| {
         let token = with_secret(SECRET.as_bytes(), &json!({ "sub": "0x61" }));
         let routes = issuer("a", &format!("secret = '{SECRET}'"));
@@ -89,8 +89,12 @@ fn a_verified_or_constant_text_is_never_hexadecimal() {
             let to = format!("to = {{ {}, {arguments} }}", target_of(target, "Whose"));
             gateway.apply(&routes.replace("to.service = 'api'", &to)).await;
             let answer = gateway.send("GET /a?data=0x63", &[&format!("authorization: Bearer {token}")]).await;
-            assert_eq!(answer.json, json!(["0x30783631", "0x30783632", "0x63"]), "{target}");
+            assert_eq!(answer.json, json!(["0x30783631", "0x30783632", "0x30783633"]), "{target}");
         }
+        let to = format!("{}, arguments.number = '{{id}}'", target_of("shelf", "Wide"));
+        gateway.apply(&format!("route = [{{ name = 'b', path = '/{{id}}', to = {{ {to} }} }}]")).await;
+        let number = format!("0x{:032x}", 255);
+        assert_eq!(gateway.send(&format!("GET /{number}"), &[]).await.json, number);
     });
 }
 
