@@ -1,5 +1,6 @@
 //! The tests that need further features of tokio and synod: `cargo test -p guest --features full`.
 
+mod foreign_json;
 mod foreign_types;
 #[path = "../../../runtime/app/tests/app/guest/mod.rs"]
 mod guest;
