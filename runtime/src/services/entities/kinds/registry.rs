@@ -227,9 +227,6 @@ impl Kinds {
             let (call, workflow) = (&mut rules["calls"][id], self.workflows(kind).definitions.get(id));
             call["takes_caller"] = (*takes_caller).into();
             call["is_workflow"] = workflow.is_some().into();
-            if let Some(names) = workflow.and_then(|it| it.signals.clone()) {
-                call["signals"] = names;
-            }
         }
         rules
     }
