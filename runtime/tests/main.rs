@@ -16,6 +16,7 @@ mod repair;
 mod replicated;
 
 // What the tests share.
+mod captured_log;
 #[path = "services/counter.rs"]
 mod counter;
 mod seeds;

@@ -38,11 +38,17 @@ impl BrokenLinks {
     /// The members to fence. A quorum of the first map stays unfenced, even if that leaves a broken link.
     ///
     /// The member with most broken links goes first. Of equals, it is one without a vote, then one that was fenced `before`, then a follower.
+    /// While the earlier fences cover all links, no other member is fenced. So a member that stops moves no fence.
     #[must_use]
     pub fn fences(&self, before: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
         let (ends, mut fenced) = (self.ends(), BTreeSet::new());
+        let covers =
+            |fenced: &BTreeSet<NodeId>| ends.difference(fenced).all(|it| self.peers[it].is_subset(fenced));
+        if covers(before) && before.iter().all(|node| self.may_fence(*node, before)) {
+            fenced = before & &ends;
+        }
         self.cover(&ends, before, &mut fenced);
-        if !ends.difference(&fenced).all(|node| self.peers[node].is_subset(&fenced)) {
+        if !covers(&fenced) {
             // Few electors may be fenced, and the links among them have no other end.
             fenced.clear();
             self.cover(&(&ends & &self.electors), before, &mut fenced);

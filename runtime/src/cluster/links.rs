@@ -175,6 +175,11 @@ impl Links {
         self.state.read().targets.named.contains_key(name)
     }
 
+    /// Whether this process has ever had a link to a member.
+    pub(crate) fn has_met(&self, name: &PeerName) -> bool {
+        self.state.read().incarnations.contains_key(name)
+    }
+
     /// Dials a peer no longer by the address that it has here.
     pub(crate) fn forget(&self, name: &PeerName) {
         let endpoint = self.state.write().targets.named.remove(name);
@@ -397,6 +402,11 @@ mod tests {
 
     /// A link to the first incarnation of a peer, as another node has it.
     async fn link_to(peer: &str, role: Role) -> Arc<Session> {
+        open_link_to(peer, role).await.0
+    }
+
+    /// The same with both ends, which keep it open.
+    async fn open_link_to(peer: &str, role: Role) -> (Arc<Session>, [Arc<MemoryTransport>; 2]) {
         let network = Network::new(Calm(std::time::Duration::from_millis(1)));
         let (here, heard) = start(&network, Peer { name: name("a"), role: Role::Member, incarnation: 1 });
         let (there, _) = start(&network, Peer { name: name(peer), role, incarnation: 1 });
@@ -404,7 +414,7 @@ mod tests {
         while heard.links().is_empty() {
             tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         }
-        Arc::new(Session::new(heard.links().remove(0)))
+        (Arc::new(Session::new(heard.links().remove(0))), [here, there])
     }
 
     async fn run(test: impl Future<Output = ()>) {
@@ -421,6 +431,28 @@ mod tests {
             links.learn(&name(peer), reported);
             assert_eq!(links.state.read().targets.named[&name(peer)], dialled, "after {reported:?}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_peer_that_moved_is_located_by_its_link_unless_it_has_a_host_name_or_a_configured_address() {
+        run(async {
+            let (session, _ends) = open_link_to("b", Role::Member).await;
+            let met = session.link().remote_address().expect("the link is up").to_string();
+            for (dialled, is_configured, expected) in [
+                ("192.0.2.1:1", false, met.as_str()),
+                ("192.0.2.1:1", true, "192.0.2.1:1"),
+                ("b:1", false, "b:1"),
+            ] {
+                let links = Links::default();
+                if is_configured {
+                    links.connect(Address { endpoint: dialled.into(), name: Some(name("b")) });
+                }
+                links.learn(&name("b"), dialled);
+                links.up(&session);
+                assert_eq!(links.location_of(session.node()).and_then(|it| it.1).as_deref(), Some(expected));
+            }
+        })
+        .await;
     }
 
     #[test]

@@ -22,7 +22,7 @@ use crate::sim_nodes::named;
 const VOTERS: [&str; 3] = ["a", "b", "c"];
 const SECOND: Duration = Duration::from_secs(1);
 
-/// With `x`, that node alone hosts the only shard.
+/// With `x`, that node alone hosts the only shard. `y` has neither a shard nor a vote.
 async fn member(boot: Boot) -> Result<Node, Box<dyn Error>> {
     let raft = RaftConfig { heartbeat: SECOND / 4, election_timeout: SECOND, ..RaftConfig::default() };
     let node = boot.builder().log(LogOptions::sim()).raft(raft).start().await?;
@@ -30,6 +30,9 @@ async fn member(boot: Boot) -> Result<Node, Box<dyn Error>> {
     if boot.name() == "x" {
         Cluster::join(&node).await?;
         node.host_entities(["x"], declare(&node)?, options).await?;
+    } else if boot.name() == "y" {
+        Cluster::join(&node).await?;
+        node.reach_entities(["x"], &options)?;
     } else {
         Cluster::found(&node, VOTERS).await?;
         if boot.names().len() > VOTERS.len() {
@@ -139,7 +142,7 @@ fn a_node_whose_network_flaps_stays_closed_between_the_breaks() {
             cluster.partition(&["c"]);
             sleep(12 * SECOND).await;
             cluster.heal();
-            sleep(10 * SECOND).await;
+            sleep(13 * SECOND).await;
             assert_eq!(cluster.node("c").await.serving().await.is_ok(), serves);
             assert!(cluster.node("a").await.serving().await.is_ok());
         }
@@ -159,6 +162,54 @@ fn short_one_way_breaks_of_all_its_links_close_a_node() {
         }
         for name in VOTERS {
             assert_eq!(cluster.node(name).await.serving().await.is_ok(), name != "b", "{name}");
+        }
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_node_whose_links_return_for_a_second_is_fenced() {
+    SimCluster::run(1, &VOTERS, member, async |cluster| {
+        sleep(5 * SECOND).await;
+        for _ in 0..7 {
+            cluster.simulation().cut_path(&named("a"), &named("b"));
+            cluster.simulation().cut_path(&named("b"), &named("c"));
+            sleep(4 * SECOND).await;
+            cluster.heal();
+            sleep(SECOND).await;
+        }
+        assert_eq!(cluster.node("a").await.cluster().unwrap().fenced(), [named("b")]);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_firewall_between_two_members_fences_one_only_once_it_stops_a_call() {
+    SimCluster::run(1, &["a", "b", "c", "x", "y"], member, async |cluster| {
+        cluster.simulation().cut_path(&named("x"), &named("y"));
+        cluster.simulation().cut_path(&named("y"), &named("x"));
+        sleep(20 * SECOND).await;
+        let voter = cluster.node("a").await.cluster().unwrap();
+        assert!(voter.fenced().is_empty());
+        let purse = cluster.node("y").await.entities_of::<Purse>().unwrap().get("1");
+        assert!(purse.book(1).await.is_err());
+        sleep(10 * SECOND).await;
+        assert_eq!(voter.fenced().len(), 1);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_shard_behind_a_broken_link_closes_the_other_end_until_the_link_is_stable() {
+    SimCluster::run(1, &["a", "b", "c", "x"], member, async |cluster| {
+        sleep(8 * SECOND).await;
+        cluster.simulation().cut_path(&named("a"), &named("x"));
+        sleep(16 * SECOND).await;
+        cluster.heal();
+        for (seconds, serves) in [(8, false), (30, true)] {
+            sleep(seconds * SECOND).await;
+            assert_eq!(cluster.node("a").await.serving().await.is_ok(), serves);
+            assert!(cluster.node("b").await.serving().await.is_ok());
         }
     });
 }
@@ -192,6 +243,13 @@ fn a_dead_node_is_not_replaced_while_it_has_a_copy_that_only_the_program_moves()
         sleep(20 * SECOND).await;
         let left = cluster.node("a").await.replace_member("c", "b").await.unwrap().concat();
         assert!(left.contains("the service counter") && left.contains("`synod nodes remove c`"), "{left}");
+        let (node, lack) = (cluster.node("a").await, "the service counter has 2 of 3 votes");
+        node.cluster().unwrap().remove("c").await.unwrap();
+        sleep(4 * SECOND).await;
+        assert!(status(&node).await.contains(lack), "{}", status(&node).await);
+        node.cluster().unwrap().accept_fewer_voters().await.unwrap();
+        sleep(3 * SECOND).await;
+        assert!(!status(&node).await.contains("service counter"), "{}", status(&node).await);
     });
 }
 

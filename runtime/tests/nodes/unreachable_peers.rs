@@ -1,7 +1,6 @@
 //! Peers out of reach, as an operator reads of them; and nodes that come back although their clock was set back.
 
-use std::fmt::{Debug, Write};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -13,57 +12,11 @@ use synod::services::members::{Cluster, MemberState};
 use synod::sim::simulate;
 use synod::transport::PeerName;
 use tokio::time::sleep;
-use tracing::field::{Field, Visit};
-use tracing::span::{Attributes, Id, Record};
-use tracing::{Dispatch, Event, Level, Metadata, Subscriber};
 
+use crate::captured_log::Log;
 use crate::nodes::cluster::{bare, sees};
 use crate::setup::{builder, start};
 use crate::sim_nodes::PORT;
-
-/// What nodes log at the default level: a line for each event, with its fields.
-#[derive(Clone, Default)]
-struct Log(Arc<Mutex<Vec<String>>>);
-
-struct Line(String);
-
-impl Visit for Line {
-    fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
-        write!(self.0, " {}={value:?}", field.name()).expect("a text takes everything");
-    }
-}
-
-impl Subscriber for Log {
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        *metadata.level() <= Level::INFO
-    }
-
-    fn new_span(&self, _: &Attributes<'_>) -> Id {
-        Id::from_u64(1)
-    }
-
-    fn record(&self, _: &Id, _: &Record<'_>) {}
-
-    fn record_follows_from(&self, _: &Id, _: &Id) {}
-
-    fn event(&self, event: &Event<'_>) {
-        let mut line = Line(event.metadata().level().to_string());
-        event.record(&mut line);
-        self.0.lock().expect("no test panics here").push(line.0);
-    }
-
-    fn enter(&self, _: &Id) {}
-
-    fn exit(&self, _: &Id) {}
-}
-
-impl Log {
-    /// The lines that hold all of these.
-    fn lines(&self, parts: &[&str]) -> Vec<String> {
-        let lines = self.0.lock().expect("no test panics here");
-        lines.iter().filter(|line| parts.iter().all(|part| line.contains(part))).cloned().collect()
-    }
-}
 
 #[test]
 fn a_peer_out_of_reach_is_named_once_with_its_address_and_cause_and_again_when_it_is_there() {
@@ -79,11 +32,7 @@ fn a_peer_out_of_reach_is_named_once_with_its_address_and_cause_and_again_when_i
         })
         .value
     };
-    let dispatch = Dispatch::new(log.clone());
-    // With a single dispatcher in the process, a test on another thread that reaches a line first turns it off
-    // for all threads.
-    let _second = Dispatch::new(log.clone());
-    let address = tracing::dispatcher::with_default(&dispatch, run);
+    let address = log.capture(run);
     let named = ["node=a", "peer=\"b\"", &address];
     let missed = log.lines(&[&["WARN", "cannot reach the peer", "cause="], &named[..]].concat());
     assert_eq!(missed.len(), 1, "{missed:#?}");
@@ -114,8 +63,7 @@ fn a_wrong_name_among_the_members_causes_a_warning_and_a_drained_founder_does_no
             sleep(Duration::from_secs(6)).await;
         })
     };
-    let (dispatch, _second) = (Dispatch::new(log.clone()), Dispatch::new(log.clone()));
-    tracing::dispatcher::with_default(&dispatch, run);
+    log.capture(run);
     let warnings = log.lines(&["check their names"]);
     assert!(warnings.len() == 1 && warnings[0].contains("typo"), "{warnings:#?}");
 }

@@ -23,6 +23,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const TEMPTATION: Duration = Duration::from_secs(6);
 /// How long shards get to fill a new disk. Nothing tells when they have.
 const REFILL: Duration = Duration::from_secs(3);
+/// The rightful problem of a pool that has lost one of three hosts.
+const MISSING_HOST: &str = "shards have 2 of 3 replicas";
 
 /// The sets of nodes of which each kind needs a majority: one for each shard, and one otherwise.
 pub(super) struct Quorums(pub(super) BTreeMap<Kind, Vec<Vec<Name>>>);
@@ -88,6 +90,7 @@ impl Fleet {
         let complaints = async || {
             let mut complaints = self.complaints().await;
             complaints.retain(|problem| dead.iter().all(|kind| problem.service != service_of(*kind)));
+            complaints.retain(|problem| !(self.lacks_host() && problem.text.contains(MISSING_HOST)));
             complaints
         };
         self.eventually("`status` succeeds", async || complaints().await.is_empty()).await;
@@ -112,6 +115,10 @@ impl Fleet {
         assert_eq!(complaints().await, [], "nothing is wrong");
         let identities: BTreeSet<_> = self.running().values().map(|it| it.cluster.identity()).collect();
         assert!(identities.len() == 1 && !identities.contains(&None), "{identities:?}");
+    }
+
+    fn lacks_host(&self) -> bool {
+        self.names().into_iter().filter(|name| self.layout.hosts(name)).count() < 3
     }
 
     pub(super) async fn is_well(&self) {

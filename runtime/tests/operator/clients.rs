@@ -1,6 +1,7 @@
 //! Clients that write and read at any node, and panic if a read misses an acknowledged write.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -81,17 +82,21 @@ impl Fleet {
 
     /// Says whether a write was acknowledged.
     pub(super) async fn write(&self, member: &Member, kind: Kind) -> bool {
+        self.try_write(member, kind).await.is_ok()
+    }
+
+    pub(super) async fn try_write(&self, member: &Member, kind: Kind) -> Result<(), Box<dyn Error>> {
         let (number, losses) = {
             let mut history = self.history.borrow_mut();
             history.sent += 1;
             (history.sent, history.losses)
         };
-        let is_acknowledged = timeout(REQUEST_TIMEOUT, member.write(kind, number)).await == Ok(Some(()));
+        timeout(REQUEST_TIMEOUT, member.write(kind, number)).await??;
         let mut history = self.history.borrow_mut();
-        if is_acknowledged && history.losses == losses {
+        if history.losses == losses {
             history.acknowledged.entry(kind).or_default().insert(number);
         }
-        is_acknowledged
+        Ok(())
     }
 
     /// Reads all data of a kind, but only the latest `registers`. Says whether there was an answer.
@@ -136,15 +141,17 @@ impl Member {
         Some((rows.collect(), read.index.0))
     }
 
-    async fn write(&self, kind: Kind, number: u32) -> Option<()> {
+    async fn write(&self, kind: Kind, number: u32) -> Result<(), Box<dyn Error>> {
         let key = format!("w{number}");
         match kind {
             Kind::Map | Kind::Group | Kind::Service => {
-                self.map(kind).await?.put(Put::new(key, "x"), Call::default()).await.ok().map(drop)
+                let map = self.map(kind).await.ok_or("the map was not found")?;
+                map.put(Put::new(key, "x"), Call::default()).await.map(drop)?;
             }
-            Kind::Registers => self.registers.put(&key, "x").await.ok().map(drop),
-            Kind::Entities => self.ledger(number).ask(Add(Note { writer: 0, number })).await.ok().map(drop),
+            Kind::Registers => self.registers.put(&key, "x").await.map(drop)?,
+            Kind::Entities => self.ledger(number).ask(Add(Note { writer: 0, number })).await.map(drop)?,
         }
+        Ok(())
     }
 
     async fn read(&self, kind: Kind, registers: &BTreeSet<u32>) -> Option<BTreeSet<u32>> {

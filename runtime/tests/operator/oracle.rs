@@ -54,6 +54,7 @@ impl Faults {
 impl Oracle {
     /// Runs traffic for `grace` and `seconds`, of which only the latter count.
     pub(super) async fn observe(&self, grace: u64, seconds: u64) -> Observation {
+        tracing::info!("second 0 of an observation, which counts from second {grace}");
         let verdicts = async {
             sleep(Duration::from_secs(grace + seconds - 1)).await;
             let running = self.fleet.running().into_iter();
@@ -70,6 +71,12 @@ impl Oracle {
         able.retain(|name, _| !self.faults.borrow().full.contains(name));
         let Some((_, map)) = self.fleet.leader(Kind::Map).await else { return false };
         let shards = self.fleet.pick(able.values()).node.entities().unwrap().shards().await;
+        let replicas: Vec<_> = shards.iter().map(|it| &it.nodes).collect();
+        tracing::info!(
+            "{:?} can store, {} nodes vote, shards are on {replicas:?}",
+            able.keys(),
+            map.voters.len()
+        );
         able.keys().filter(|name| map.voters.contains(&id(name))).count() >= self.voters
             && shards
                 .iter()

@@ -10,7 +10,9 @@ use synod::protocols::sim::NetworkConfig;
 use synod::services::verdict::{Absence, Finding, Verdict};
 use synod::sim::{Simulation, seeds, simulate};
 use tokio::time::{Instant, sleep};
+use tracing::info;
 
+use crate::captured_log::Log;
 use crate::operator::clients::Kind;
 use crate::operator::fleet::{Disk, File, Fleet, Layout, Name, TIMEOUT};
 use crate::operator::oracle::{GRACE, LASTING, Observation, Oracle};
@@ -41,8 +43,18 @@ enum MachineEvent {
 #[test]
 #[ignore = "slow"]
 fn no_seed_has_lights_that_differ_from_what_users_get() {
-    let failed = Vec::from_iter(seeds(0..2).filter(|seed| catch_unwind(|| run(*seed)).is_err()));
+    let failed = Vec::from_iter(seeds(0..2).filter(|seed| !passes(*seed)));
     assert!(failed.is_empty(), "the seeds {failed:?} failed: SYNOD_SEEDS={} repeats the first", failed[0]);
+}
+
+/// Prints the timeline of a seed that fails: the faults, the failed requests and the logs of all nodes.
+fn passes(seed: u64) -> bool {
+    let log = Log::default();
+    let has_passed = log.capture(|| catch_unwind(|| run(seed))).is_ok();
+    if !has_passed {
+        println!("the timeline of seed {seed}:\n{}", log.lines(&[]).join("\n"));
+    }
+    has_passed
 }
 
 /// Any 40 seeds in a row have each story with each size.
@@ -69,7 +81,7 @@ impl Oracle {
         let voters = if size >= 5 { fleet.pick([3, 3, 5]) } else { 3 };
         let founders = &MACHINES[..voters];
         fleet.repair_delay.set(fleet.pick([15, 600]) * SECOND);
-        println!("  {voters} voters, repair after {:?}", fleet.repair_delay.get());
+        info!("{voters} voters, repair after {:?}", fleet.repair_delay.get());
         for name in &MACHINES[..size] {
             let file = if founders.contains(name) { File::founding(founders) } else { File::default() };
             fleet.files.borrow_mut().insert(name, file);
@@ -87,8 +99,8 @@ impl Oracle {
     /// Without any help, all lights turn green, all copies are there, and all requests succeed.
     async fn heals(&self) {
         let (fleet, until) = (&self.fleet, Instant::now() + 2 * TIMEOUT);
-        while let [finding, ..] = &self.verdict().await.findings[..] {
-            assert!(Instant::now() < until, "broken rule: a cluster heals by itself\n{finding}");
+        while let findings @ [_, ..] = &self.verdict().await.findings[..] {
+            assert!(Instant::now() < until, "broken rule: a cluster heals by itself\n{findings:#?}");
             sleep(3 * SECOND).await;
         }
         assert!(self.is_redundant().await, "broken rule: a green cluster has all its copies");
@@ -129,15 +141,18 @@ impl Oracle {
             () = operator => {}
         }
         fleet.simulation.weather(NetworkConfig::calm());
+        info!("all paths work");
         self.faults.take();
     }
 
     async fn keep_paths_cut(&self) {
         let (simulation, faults) = (&self.fleet.simulation, self.faults.borrow().clone());
         loop {
+            info!("{:?} are cut", faults.cuts);
             faults.cuts.iter().for_each(|(from, to)| simulation.cut_path(&named(from), &named(to)));
             let Some((cut, whole)) = faults.flapping else { return std::future::pending().await };
             sleep(Duration::from_secs(cut)).await;
+            info!("all paths work for {whole} s");
             simulation.weather(NetworkConfig::calm());
             sleep(Duration::from_secs(whole)).await;
         }
@@ -155,13 +170,14 @@ impl Oracle {
         if stopped.is_empty() {
             return;
         }
-        println!("  {stopped:?} may stop");
+        info!("{stopped:?} may stop");
         for name in &stopped {
             if fleet.pick([true, false]) { fleet.stop(name).await } else { fleet.kill(&[name]) }
         }
         self.faults.borrow_mut().dead.extend(&stopped);
         self.observe(GRACE, 10).await.check_as_served_as(before);
         self.faults.borrow_mut().dead.retain(|name| !stopped.contains(name));
+        info!("{stopped:?} start again");
         fleet.restart(&stopped, Disk::Own);
     }
 
@@ -171,7 +187,7 @@ impl Oracle {
         for name in fleet.draw(fleet.pick(2..=3), fleet.names()) {
             let may_stop = async || self.verdict().await.may_stop(&[name], Absence::Temporary).is_ok();
             fleet.eventually(&format!("{name} may stop"), may_stop).await;
-            println!("  {name} moves");
+            info!("{name} moves");
             if fleet.pick([true, false]) {
                 fleet.stop(name).await;
             }
@@ -197,7 +213,7 @@ impl Oracle {
     }
 
     fn fill(&self, name: Name) {
-        println!("  the disk of {name} fills");
+        info!("the disk of {name} fills");
         self.fleet.volumes.borrow()[name].set_capacity(Some(0));
         self.faults.borrow_mut().full.push(name);
     }
@@ -241,7 +257,7 @@ impl Oracle {
         let mut names = fleet.draw(usize::MAX, fleet.running().into_keys()).into_iter();
         if let Some(name) = names.find(|name| verdict.may_stop(&[name], Absence::Permanent).is_ok()) {
             self.faults.borrow_mut().full.retain(|it| *it != name);
-            println!("  {name} is lost");
+            info!("{name} is lost");
             fleet.kill(&[name]);
             fleet.files.borrow_mut().remove(name);
             self.faults.borrow_mut().dead.push(name);
@@ -252,7 +268,7 @@ impl Oracle {
         let is_removed =
             self.fleet.pick(self.fleet.running().into_values()).cluster.remove(name).await.is_ok();
         if is_removed {
-            println!("  {name} is removed");
+            info!("{name} is removed");
             self.faults.borrow_mut().dead.retain(|it| *it != name);
         }
         is_removed
@@ -261,7 +277,7 @@ impl Oracle {
     async fn add(&self) -> Name {
         let fleet = &self.fleet;
         let name = MACHINES.get(fleet.volumes.borrow().len()).expect("broken rule: new machines help");
-        println!("  {name} is added");
+        info!("{name} is added");
         fleet.files.borrow_mut().insert(name, File::default());
         fleet.start(name, Disk::Own, &fleet.draw(1, fleet.running().into_keys()));
         fleet.member(name).await;
@@ -275,6 +291,7 @@ impl Oracle {
             assert!(Instant::now() < until, "broken rule: the advice mends the cluster\n{findings:?}");
             for finding in findings.iter().filter(|it| it.needs_operator) {
                 if self.follow(finding).await {
+                    info!("the operator has followed: {finding}");
                     sleep(7 * SECOND).await;
                     break;
                 }

@@ -1,5 +1,6 @@
 //! Requests of users at every node, and what became of them.
 
+use std::error::Error;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -42,31 +43,42 @@ impl Fleet {
                 let delay = Duration::from_millis(1_000 * second + 100 * self.pick(0..10));
                 requests.push(async move {
                     sleep(delay).await;
-                    let was_serving = member.node.serving().await.is_ok();
-                    let has_failed = !self.request(member, work).boxed_local().await;
-                    Sample { node, work, second, was_serving, has_failed }
+                    let closure = member.node.serving().await.err().map(|it| it.text);
+                    let error = self.request(member, work, second).boxed_local().await.err();
+                    if closure.is_some() || error.is_some() {
+                        let (fenced, broken) = (member.cluster.fenced(), member.cluster.broken_links());
+                        let mut led = member.node.replica_summaries();
+                        led.retain(|it| it.leader.as_ref() == Some(member.node.name()));
+                        let led: Vec<_> = led.iter().map(|it| &it.service).collect();
+                        tracing::info!(node, second, ?work, ?error, ?closure, ?fenced, ?broken, ?led);
+                    }
+                    Sample { node, work, second, was_serving: closure.is_none(), has_failed: error.is_some() }
                 });
             }
         }
         join_all(requests).await
     }
 
-    async fn request(&self, member: &Member, work: Work) -> bool {
+    async fn request(&self, member: &Member, work: Work, second: u64) -> Result<(), Box<dyn Error>> {
         let node = &member.node;
         match work {
-            Work::Entity => self.write(member, Kind::Entities).await,
-            Work::Map => self.write(member, Kind::Map).await,
+            Work::Entity => self.try_write(member, Kind::Entities).await?,
+            Work::Map => self.try_write(member, Kind::Map).await?,
             Work::Transaction => {
-                let (purses, ids) = (node.entities_of::<Purse>().unwrap(), self.draw(2, 0..24));
-                let book = |at: usize, cents| purses.get(ids[at].to_string()).book(cents);
-                node.transact((book(0, -1), book(1, 1))).deadline(REQUEST_TIMEOUT).await.is_ok()
+                // Every other one has all shards, so that no node misses a fault by luck.
+                let ids = self.draw(if second.is_multiple_of(2) { 2 } else { 10 }, 0..96);
+                let purses = node.entities_of::<Purse>().unwrap();
+                let bookings: Vec<_> =
+                    ids.iter().map(|id: &u32| purses.get(id.to_string()).book(1)).collect();
+                node.transact(bookings).deadline(REQUEST_TIMEOUT).await?;
             }
             Work::Singleton => {
-                node.named::<Pings>("ponger").ask(Ping).repeatable().deadline(REQUEST_TIMEOUT).await.is_ok()
+                node.named::<Pings>("ponger").ask(Ping).repeatable().deadline(REQUEST_TIMEOUT).await?;
             }
             Work::StateMachine => {
-                node.state_machine::<Counter>("counter").unwrap().execute(&1, REQUEST_TIMEOUT).await.is_ok()
+                node.state_machine::<Counter>("counter").unwrap().execute(&1, REQUEST_TIMEOUT).await?;
             }
         }
+        Ok(())
     }
 }

@@ -36,6 +36,8 @@ pub(crate) struct LocalView {
     pub(crate) repair: Arc<SelfRepair>,
     pub(crate) fencing: Fencing,
     pub(crate) detector: FailureDetector,
+    /// That of this process before it was ever taken for dead.
+    pub(super) first_incarnation: u64,
     founders: Founders,
     view: Mutex<ViewHistory>,
     /// One channel for each subscriber. A shared one wakes its receivers in random order, and a simulation would not repeat.
@@ -68,6 +70,7 @@ impl LocalView {
             repair: Arc::new(SelfRepair::new(&system)),
             fencing: Fencing::new(system.clone()),
             detector: FailureDetector::new(),
+            first_incarnation: system.incarnation(),
             system,
             map,
             founders,

@@ -45,7 +45,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Makes the present number of votes the wanted one, in the first map and all named groups.
+    /// Makes the present number of votes the wanted one, in the first map, all named groups and the program's services.
     #[doc(hidden)]
     #[boxed]
     pub async fn accept_fewer_voters(&self) -> Result<(), KvError> {

@@ -2,19 +2,14 @@
 
 use crate::node::{Problem, ProblemKind};
 use crate::services::members::local_view::LocalView;
-use crate::services::members::view::{ClusterMember, MemberState};
+use crate::services::members::view::MemberState;
 
 impl LocalView {
     /// Why the cluster works around this node, if it does.
     pub(crate) fn exclusion(&self) -> Option<Problem> {
-        let has_fallen = |own: ClusterMember| {
-            own.state == MemberState::Down || own.state == MemberState::Joining && own.falls > 0
-        };
         let text = if self.is_fenced() {
             "this node is fenced, because of a broken link: `synod status` names it"
-        } else if self.has_lost_most_links()
-            || self.own_row().is_some_and(has_fallen) && !self.reaches_all_members()
-        {
+        } else if self.has_lost_most_links() || self.has_fallen() || self.has_unfenced_break() {
             "other members cannot reach this node: `synod status` names the links"
         } else {
             return None;
@@ -24,7 +19,9 @@ impl LocalView {
 
     /// Whether this process has joined, and has a link to every member that is not down.
     pub(crate) fn reaches_all_members(&self) -> bool {
-        self.own_row().is_some() && self.view().present().all(|(name, _)| self.is_linked(name))
+        let view = self.view();
+        view.members.get(self.system.name()).is_some_and(|own| own.incarnation == self.system.incarnation())
+            && view.present().all(|(name, _)| self.is_linked(name))
     }
 
     /// Whether its links to most members are broken, and no fence covers them. Such a node may not learn of its own fence.
@@ -34,8 +31,19 @@ impl LocalView {
         broken > 1 && 2 * broken >= self.view().present().count()
     }
 
-    fn own_row(&self) -> Option<ClusterMember> {
-        let own = self.view().members.get(self.system.name()).cloned();
-        own.filter(|own| own.incarnation == self.system.incarnation())
+    /// Whether this process was taken for dead, and is not admitted again. Its links may be back only for a moment.
+    fn has_fallen(&self) -> bool {
+        self.view().members.get(self.system.name()).is_some_and(|own| {
+            (self.first_incarnation..=self.system.incarnation()).contains(&own.incarnation)
+                && (own.state == MemberState::Down || own.state == MemberState::Joining && own.falls > 0)
+        })
+    }
+
+    /// Whether the fences leave one of its broken links, for the sake of a quorum, and another member may do better.
+    fn has_unfenced_break(&self) -> bool {
+        let (fenced, broken) = (self.fenced(), self.broken_links());
+        !fenced.is_empty()
+            && broken.iter().any(|it| !fenced.contains(it))
+            && self.system.members().iter().any(|it| !fenced.contains(it) && !broken.contains(it))
     }
 }

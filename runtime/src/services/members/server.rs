@@ -34,7 +34,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// How long a member may take to answer about links, and the same if it has to ask others.
-const DIRECT_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const DIRECT_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) const RELAYED_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The actor.
@@ -110,10 +110,15 @@ pub(crate) async fn find_steady(
     server_on(system, asked).ask(FindSteady { nodes }).deadline(deadline).await.unwrap_or_default()
 }
 
-/// Sends a report to the linked voters, and through a `relay` to the others. Learns the fences from their answers.
-pub(crate) async fn report_fitness(local: &LocalView, report: FitnessReport, relay: Option<PeerName>) {
+/// Sends a report to `voters`, and through a `relay` to those that it reaches. Learns the fences from their answers.
+pub(crate) async fn report_fitness(
+    local: &LocalView,
+    report: FitnessReport,
+    voters: Vec<PeerName>,
+    relay: Option<PeerName>,
+) {
     local.fencing.record(report.clone());
-    let direct = local.linked_voters().into_iter().map(|voter| (voter, false));
+    let direct = voters.into_iter().map(|voter| (voter, false));
     let send = |(node, is_relayed): (PeerName, bool)| {
         let message = ReportFitness { report: report.clone(), is_relayed };
         async move {
@@ -211,7 +216,7 @@ impl Handler<ReportFitness> for MembersServer {
         let local = self.0.clone();
         Box::pin(async move {
             if message.is_relayed {
-                report_fitness(&local, message.report, None).await;
+                report_fitness(&local, message.report, local.linked_voters(), None).await;
             } else {
                 local.fencing.record(message.report);
             }

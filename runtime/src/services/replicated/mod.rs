@@ -41,7 +41,7 @@ pub(crate) use hosting::backup_parts::{part_of_service, service_of_part, split_v
 pub(crate) use hosting::catch_up::{CatchUp, QUORUM_GRACE};
 pub(crate) use hosting::founding_records::FoundingRecords;
 pub(crate) use hosting::replicas::Replicas;
-pub(crate) use hosting::vote_repair::{Vacancies, VoteDemand};
+pub(crate) use hosting::vote_repair::{Vacancies, VoteDemand, is_map};
 #[doc(hidden)]
 pub use legacy::lobby::Lobby;
 #[doc(hidden)]

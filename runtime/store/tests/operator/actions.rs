@@ -298,6 +298,11 @@ impl Operator {
             self.replace(Kind::Group, name).await;
         } else if text.contains(&format!("{name} lost its disk and has no vote in the service")) {
             self.replace(Kind::Service, name).await;
+        } else if text.contains("its disk failed twice") && finding.nodes.iter().any(|it| it == name) {
+            if self.may_stop(name, Absence::Temporary).await.is_some() {
+                self.fleet.kill(name);
+                self.fleet.start(name);
+            }
         } else if text.contains("Make a new key") && finding.nodes.iter().any(|it| it == name) {
             println!("  {name} gets a new key");
             *machine.key_number.lock() += 1;

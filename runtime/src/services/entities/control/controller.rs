@@ -133,6 +133,7 @@ impl Controller<'_> {
 
     fn decide(&mut self, placement: &mut Placement, view: &View) -> Result<(), PlacementError> {
         let LocalReplicas { node, host, .. } = self.replicas;
+        self.cluster.local.fencing.needed_peers.lock().extend(placement.hosts.keys().copied());
         let unfit = host.placements.unfit();
         if unfit != self.unfit {
             (self.unfit, self.settled) = (unfit, None);

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use synod_protocols::LogIndex;
 use synod_protocols::shard::ShardPlace;
 use synod_protocols::vec_map::VecMap;
+use synod_transport::PeerName;
 use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
@@ -40,6 +41,8 @@ struct Findings {
     is_new: bool,
     /// Whether the pool has ever let `/servingz` pass.
     has_served_callers: bool,
+    /// A shard that has no host on this side of a broken link, and since when.
+    severed: Option<(u32, Instant)>,
 }
 
 impl Service for HostProbe {
@@ -71,6 +74,10 @@ impl Service for HostProbe {
 
 impl HostProbe {
     fn check_serving(&self) -> Result<(), Problem> {
+        if self.0.lock().severed.is_some_and(|(_, since)| since.elapsed() >= GRACE) {
+            let text = "a broken link separates this node from a shard: `synod status` names it";
+            return Err(Problem::new("shards", self.1.pool.label(text)));
+        }
         // Shards without a host then fail at all nodes alike, and callers need the rest of the program.
         if self.reaches_all_hosts() && self.0.lock().has_served_callers {
             return Ok(());
@@ -125,7 +132,10 @@ pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl 
     };
     async move {
         let (mut turn, started) = (0, Instant::now());
+        let (mut severed, mut round) = (None, 0);
         while placements.cluster.is_some() {
+            round += 1;
+            severed = find_severed(&system, &placements, severed, round).await;
             let (index, placement) = placements.known();
             let others: Vec<u32> =
                 (0..).zip(&placement.shards).filter(|(_, it)| !keeps(it)).map(|(shard, _)| shard).collect();
@@ -135,7 +145,7 @@ pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl 
             if index != LogIndex::ZERO && !others.is_empty() {
                 turn = (turn + 1) % others.len();
                 hostless.entry(others[turn], Instant::now);
-                let probes = hostless.keys().map(|&shard| has_host(&system, &placements, shard));
+                let probes = hostless.keys().map(|&shard| has_host(&system, &placements, shard, &[]));
                 let found = join_all(probes).await;
                 is_served |= found.contains(&true);
                 let missing = hostless.into_iter().zip(found).filter(|(_, has_host)| !has_host);
@@ -151,17 +161,43 @@ pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl 
             let was_new = probe.0.lock().is_new;
             let is_new = may_be_new && (was_new || is_pool_new(&placements).await);
             let has_served_callers = probe.0.lock().has_served_callers;
-            *probe.0.lock() = Findings { served, hostless, is_new, has_served_callers };
+            *probe.0.lock() = Findings { served, hostless, is_new, has_served_callers, severed };
             sleep(if served.is_none() && !may_be_new { INTERVALS.0 } else { INTERVALS.1 }).await;
         }
     }
 }
 
-async fn has_host(system: &ActorSystem, placements: &PlacementStore, shard: u32) -> bool {
+/// Probes the shard that was severed `before`, or the next one with a replica behind a broken link. Fenced nodes may have its majority.
+async fn find_severed(
+    system: &ActorSystem,
+    placements: &PlacementStore,
+    before: Option<(u32, Instant)>,
+    round: usize,
+) -> Option<(u32, Instant)> {
+    let (broken, placement) = (placements.cluster.as_ref()?.broken_links(), placements.known().1);
+    let mut exposed = Vec::new();
+    for (shard, place) in (0_u32..).zip(&placement.shards) {
+        if broken.iter().any(|peer| place.on(node_id(peer)).is_some()) {
+            exposed.push(shard);
+        }
+    }
+    let next = (exposed[round.checked_rem(exposed.len())?], Instant::now());
+    let (shard, since) = before.filter(|(shard, _)| exposed.contains(shard)).unwrap_or(next);
+    (!has_host(system, placements, shard, &broken).await).then_some((shard, since))
+}
+
+async fn has_host(
+    system: &ActorSystem,
+    placements: &PlacementStore,
+    shard: u32,
+    ignored: &[PeerName],
+) -> bool {
     for node in placements.nodes(shard) {
-        if status_on(system, &placements.pool, &node, shard)
-            .await
-            .is_some_and(|status| status.host.as_ref() == Some(&node))
+        let is_ignored = ignored.iter().any(|it| it.as_str() == node);
+        if !is_ignored
+            && status_on(system, &placements.pool, &node, shard)
+                .await
+                .is_some_and(|status| status.host.as_ref() == Some(&node))
         {
             return true;
         }

@@ -94,6 +94,8 @@ async fn hand_over(
 ) -> bool {
     let (now, linked, mut attempts) = (Instant::now(), replicas.node.system().members(), Vec::new());
     let unfit = replicas.host.placements.unfit();
+    // A member that was down has lost its fence, and gets it again while it waits for admission.
+    let admitted = replicas.host.placements.reachable().ok();
     for led in led {
         let (place, Some(pace)) = (&placement.shards[led.shard as usize], paces.get_mut(&led.shard)) else {
             continue;
@@ -104,7 +106,8 @@ async fn hand_over(
         if now > pace.tried + RESET_AFTER {
             pace.wait = HANDOVER_DELAYS.0;
         }
-        let is_linked = linked.iter().any(|name| name.as_str() == placement.name_of(to));
+        let is_linked = linked.iter().any(|name| name.as_str() == placement.name_of(to))
+            && admitted.as_ref().is_none_or(|admitted| admitted.contains(&to));
         if is_linked && now >= pace.since + pace.wait && attempts.len() < replicas.host.options.moves_max {
             *pace = HandoverTiming { since: now, tried: now, wait: HANDOVER_DELAYS.1.min(pace.wait * 2) };
             attempts.push(led.hand_to(replicas, placement, to));

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use synod_protocols::vec_map::VecMap;
-use synod_transport::Role;
+use synod_transport::{PeerName, Role};
 use tokio::time::{sleep, timeout};
 
 use crate::actor::{ActorRef, ActorSystem, EntityTarget};
+use crate::address::node_id;
 use crate::error::AskError;
 use crate::retry::{Backoff, Pauses};
 use crate::services::entities::messages::delivery::{
@@ -86,6 +87,13 @@ impl ShardLocator {
     /// The node that is asked now, and its region if that was found.
     pub(crate) fn current(&self) -> Option<(&str, &RegionRef)> {
         Some((&self.node, self.region.as_ref()?))
+    }
+
+    /// Calls wait for the node that is asked now, so a missing link to it is a fault.
+    pub(crate) fn expect_link(&self) {
+        if let (Some(cluster), Some(name)) = (&self.placements.cluster, PeerName::new(&self.node)) {
+            cluster.local.fencing.needed_peers.lock().insert(node_id(&name));
+        }
     }
 
     /// The node that was asked owns the shard.

@@ -82,6 +82,7 @@ impl ShardQueue {
         until: Instant,
     ) -> BundleResult {
         let Some(region) = locator.region().await else {
+            locator.expect_link();
             self.put_back(bundle.envelopes);
             return BundleResult::Back(None);
         };

@@ -98,7 +98,7 @@ impl LinkHistory {
         self.last.missing.iter().filter(is_open).cloned().collect()
     }
 
-    /// A third member has found this peer steady, and the link is still missing.
+    /// This peer was steady while the link was missing.
     pub(crate) fn confirm(&mut self, now: Timestamp, view: &View, peer: PeerName) {
         let Some(incarnation) = process(view, &peer).filter(|_| self.is_steady(now)) else { return };
         match self.suspects.iter_mut().find(|link| link.peer == peer) {
@@ -143,7 +143,7 @@ impl LinkHistory {
         ended
     }
 
-    /// If all links end together for a second time, this node's own network flaps. No third member can confirm that.
+    /// If most links end together for a second time, this node's own network flaps. No third member can confirm that.
     fn count_losses(&mut self, now: Timestamp, view: &View, ended: &[PeerName]) {
         let was_paused = now.since(self.observed) > OBSERVATION_GAP_MAX;
         self.losses.retain(|it| {
@@ -161,7 +161,7 @@ impl LinkHistory {
         }
         let flaps = |it: &&LinkLosses| it.count > 1 && now.since(it.last_missing) <= SAME_CAUSE_WITHIN;
         let flapping = self.losses.iter().filter(flaps).count();
-        if flapping > 1 && flapping + 1 >= view.present().count() {
+        if flapping > 1 && 2 * flapping > view.present().count() {
             let broken = |it: &LinkLosses| SuspectLink {
                 peer: it.peer.clone(),
                 incarnation: it.incarnation,
@@ -169,7 +169,8 @@ impl LinkHistory {
                 last_missing: it.last_missing,
                 is_broken: true,
             };
-            self.suspects = self.losses.iter().map(broken).collect();
+            self.suspects.retain(|link| self.losses.iter().filter(flaps).all(|it| it.peer != link.peer));
+            self.suspects.extend(self.losses.iter().filter(flaps).map(broken));
         }
     }
 }

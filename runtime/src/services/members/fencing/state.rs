@@ -14,8 +14,8 @@ use crate::cluster::Capability;
 use crate::services::members::fencing::link_history::LinkHistory;
 use crate::services::members::fencing::row::{FenceRow, KnownFences};
 
-/// After this time, a report that was not repeated no longer counts.
-const REPORT_LIFETIME: Duration = Duration::from_secs(10);
+/// After this time, a report that was not repeated no longer counts. Few get through a network that flaps.
+const REPORT_LIFETIME: Duration = Duration::from_secs(30);
 
 /// What is wrong at one member.
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]
@@ -28,6 +28,8 @@ pub(crate) struct FitnessReport {
 pub(crate) struct Fencing {
     system: ActorSystem,
     pub(crate) links: Mutex<LinkHistory>,
+    /// The hosts of this node's pools, and those that its calls to entities have missed.
+    pub(crate) needed_peers: Mutex<BTreeSet<NodeId>>,
     /// Told when the row has changed.
     pub(crate) changed: Notify,
     known: Mutex<KnownFences>,
@@ -42,8 +44,8 @@ impl FitnessReport {
 
 impl Fencing {
     pub(crate) fn new(system: ActorSystem) -> Self {
-        let (links, changed, known, reports) = Default::default();
-        Self { system, links, changed, known, reports }
+        let (links, needed_peers, changed, known, reports) = Default::default();
+        Self { system, links, needed_peers, changed, known, reports }
     }
 
     /// The row that is in force. It is empty beside a member of an earlier release, which would hand duties back and lift no fence.

@@ -8,6 +8,7 @@ use synod_protocols::raft::Restoration;
 use synod_protocols::{LogIndex, NodeId};
 
 use crate::address::node_id;
+use crate::node::KV;
 use crate::services::kv::{Consistency, Kv, KvError, Read, VALUE_LIMIT};
 use crate::services::members::view::View;
 use crate::services::replicated::{DEADLINE, Vacancies};
@@ -28,7 +29,7 @@ pub(crate) struct RepairRow {
     pub(crate) overdue: BTreeSet<NodeId>,
     /// The votes that went into a worse zone, by service.
     stand_ins: Vec<(String, NodeId)>,
-    /// Ordered by service. Version 0.2 drops this and the next field when it writes the row.
+    /// The first map comes first. Version 0.2 drops this and the next field when it writes the row.
     pub(crate) vacancies: Vec<(String, Vacancies)>,
     pub(crate) replacements: Vec<MemberReplacement>,
 }
@@ -95,7 +96,7 @@ impl RepairRow {
     pub(crate) fn set_vacancies(&mut self, service: &str, vacancies: Option<Vacancies>) {
         self.vacancies.retain(|(of, _)| of != service);
         if let Some(vacancies) = vacancies {
-            let place = self.vacancies.partition_point(|(of, _)| of.as_str() < service);
+            let place = if service == KV { 0 } else { self.vacancies.len() };
             self.vacancies.insert(place, (service.to_owned(), vacancies));
             self.vacancies.truncate(VACANCIES_MAX);
         }

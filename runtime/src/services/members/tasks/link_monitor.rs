@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join3;
+use futures_util::future::join4;
 use synod_transport::PeerName;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::address::node_id;
 use crate::node::Node;
@@ -13,14 +13,14 @@ use crate::services::disk_monitor::DiskMonitor;
 use crate::services::members::fencing::link_history::LinkObservation;
 use crate::services::members::fencing::state::FitnessReport;
 use crate::services::members::local_view::LocalView;
-use crate::services::members::server::{RELAYED_TIMEOUT, find_steady, report_fitness};
+use crate::services::members::server::{DIRECT_TIMEOUT, RELAYED_TIMEOUT, find_steady, report_fitness};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the node ends.
 pub(crate) async fn monitor_links(local: Arc<LocalView>) {
-    join3(observe(&local), confirm(&local), report(&local)).await;
+    join4(observe(&local), confirm(&local), confirm_ended(&local), report(&local)).await;
 }
 
 /// It waits for no other node, so it is late only if this node is.
@@ -57,7 +57,7 @@ async fn confirm(local: &LocalView) {
         }
         // The failure detector has asked other members about these already.
         let silent = local.unreachable().remove(system.name()).unwrap_or_default();
-        peers.retain(|peer| !silent.contains(peer));
+        peers.retain(|peer| !silent.contains(peer) && is_link_expected(local, peer));
         let Some(helper) = helper(local, turn).filter(|_| !peers.is_empty()) else { continue };
         let steady = find_steady(system, &helper, peers.iter().map(node_id).collect(), RELAYED_TIMEOUT).await;
         turn += u64::from(steady.len() < peers.len());
@@ -68,22 +68,53 @@ async fn confirm(local: &LocalView) {
     }
 }
 
+/// Asks a peer itself, as soon as its link returns. A short break can end before a third member answers.
+async fn confirm_ended(local: &LocalView) {
+    let system = &local.system;
+    loop {
+        let changed = system.core.links.changed.notified();
+        let peers = local.fencing.links.lock().in_doubt(system.core.now());
+        for peer in peers {
+            if local.is_linked(&peer)
+                && !find_steady(system, &peer, [node_id(&peer)].into(), DIRECT_TIMEOUT).await.is_empty()
+            {
+                let view = local.view();
+                local.fencing.links.lock().confirm(system.core.now(), &view, peer);
+            }
+        }
+        changed.await;
+    }
+}
+
 async fn report(local: &LocalView) {
     let disk = Node::around(&local.system).and_then(|node| node.service::<DiskMonitor>());
-    let mut was_well = true;
+    let (mut was_well, mut began) = (true, Instant::now());
     for turn in 0..u64::MAX {
-        sleep(REPORT_INTERVAL).await;
+        // Without a pause after a timeout, one report is always waiting for a link that returns only briefly.
+        sleep_until(began + REPORT_INTERVAL).await;
+        began = Instant::now();
         let report = FitnessReport {
             node: node_id(local.system.name()),
             broken_links: local.broken_links().iter().map(node_id).collect(),
             has_bad_disk: disk.as_ref().is_some_and(|disk| disk.problem().is_some()),
         };
-        // The answers also tell a fenced node when its fence is lifted.
-        if !(std::mem::replace(&mut was_well, report.is_well()) && was_well) || local.is_fenced() {
-            let lacks_voter = local.core().founders().voters.iter().any(|voter| !local.is_linked(voter));
-            report_fitness(local, report, helper(local, turn).filter(|_| lacks_voter)).await;
+        // That also withdraws the report of an earlier process. The answers tell the node when its fence is lifted.
+        let is_unfit = local.fencing.unfit().contains(&report.node);
+        if !(std::mem::replace(&mut was_well, report.is_well()) && was_well) || is_unfit {
+            let mut voters = local.core().founders().voters;
+            voters.retain(|voter| voter != local.system.name());
+            let relay = helper(local, turn).filter(|_| voters.iter().any(|voter| !local.is_linked(voter)));
+            report_fitness(local, report, voters, relay).await;
         }
     }
+}
+
+/// A firewall may separate members on purpose. Then their link has never worked, neither votes, and neither uses the other's shards.
+fn is_link_expected(local: &LocalView, peer: &PeerName) -> bool {
+    let ends = [peer.as_str(), local.system.name().as_str()];
+    local.system.core.links.has_met(peer)
+        || local.core().voters.iter().any(|voter| ends.contains(&voter.as_str()))
+        || local.fencing.needed_peers.lock().contains(&node_id(peer))
 }
 
 /// One of the linked members. Each node begins with another one.

@@ -18,13 +18,13 @@ use crate::services::members::local_view::LocalView;
 use crate::services::members::repair::row::RepairRow;
 use crate::services::members::repair::state::{PROBLEMS_MAX, RepairFindings, RepairProgress};
 use crate::services::members::view::{ClusterMember, MemberState, View};
-use crate::services::replicated::{Replicas, Vacancies, VoteDemand};
+use crate::services::replicated::{Replicas, Vacancies, VoteDemand, is_map};
 
 /// The pause between two rounds, for each hundred members.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a node without the first map's data reads the row while nothing is due.
 const IDLE_READ_INTERVAL: Duration = Duration::from_secs(60);
-/// The same for a node that leads a named group.
+/// The same for a node that leads a named group, or a service of the program.
 const LEADER_READ_INTERVAL: Duration = Duration::from_secs(5);
 /// How long the vote of a member that leaves waits for a spare to start the group.
 const SPARE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -103,7 +103,7 @@ impl RepairController {
 
     async fn step(&mut self) -> Result<(), KvError> {
         // Before the row is read, which then names the successors of the members that leave.
-        let (view, led) = (self.local.view(), self.replicas.led_maps());
+        let (view, led) = (self.local.view(), self.replicas.led_for_repair());
         let leaving = members_in(&view, &LEAVING);
         if leaving != self.leaving.0 {
             self.leaving = (leaving, Instant::now());
@@ -286,19 +286,18 @@ impl RepairController {
 }
 
 fn shortage(service: &str, nodes: &str, vacancies: Option<Vacancies>) -> Option<String> {
-    let group = service
-        .split('/')
-        .nth(1)
-        .map_or_else(|| "the first map".to_owned(), |name| format!("the group {name}"));
+    let (group, remedy) = match service.split('/').nth(1) {
+        _ if !is_map(service) => (format!("the service {service}"), "let the program call `change_members`"),
+        Some(name) => (format!("the group {name}"), "add a node"),
+        None => ("the first map".to_owned(), "add a node"),
+    };
     if !nodes.is_empty() {
         return Some(format!(
             "no spare member can take the vote of {nodes} in {group}: start or mend {nodes}, or add a node in the same zone"
         ));
     }
     let Vacancies { wanted, left, .. } = vacancies.filter(|it| it.is_problem)?;
-    Some(format!(
-        "{group} has {left} of {wanted} votes: add a node, or accept that with `synod repair shrink`"
-    ))
+    Some(format!("{group} has {left} of {wanted} votes: {remedy}, or accept that with `synod repair shrink`"))
 }
 
 fn members_in(view: &View, states: &[MemberState]) -> BTreeSet<NodeId> {

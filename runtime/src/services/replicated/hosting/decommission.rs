@@ -1,29 +1,18 @@
-//! Takes nodes that leave the cluster out of the replicated groups that this node leads.
+//! Finds the replicated groups in which a node that leaves the cluster still has a place. Self-repair takes it out of them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use synod_protocols::NodeId;
-use synod_protocols::raft::{Member, Role, Status};
+use synod_protocols::raft::{Member, Status};
 use synod_protocols::vec_map::VecMap;
-use tokio::time::timeout;
 
-use crate::node::KV;
-use crate::services::replicated::audience::Audience;
 use crate::services::replicated::hosting::replicas::Replicas;
-use crate::services::replicated::membership::change::Change;
-use crate::services::replicated::membership::names::{SHARD_GROUPS, VOTER_MACHINES};
-use crate::services::replicated::request::LeaderRequest;
+use crate::services::replicated::membership::names::SHARD_GROUPS;
 use crate::services::replicated::routing::leader_probe::has_other_leader;
 
-/// How long a change of members is waited for. It goes on afterwards, and a later one may have to replace it.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
-
 impl Replicas {
-    /// Takes nodes that go out of the program's own services that this node leads. Self-repair moves their votes in maps.
-    ///
-    /// Gives the number of groups in which this node has a place itself.
-    pub(crate) async fn remove_leavers(&self, going: &BTreeSet<NodeId>) -> usize {
+    /// The number of groups in which this node has a place itself.
+    pub(crate) async fn own_places(&self, going: &BTreeSet<NodeId>) -> usize {
         let mut places = 0;
         for service in self.services() {
             // Their placement moves shards, and ends a replica when its group can do without it.
@@ -40,21 +29,6 @@ impl Replicas {
                     && has_other_leader(&self.system, &self.refs, &service).await)
             {
                 places += 1;
-            }
-            if status.role == Role::Leader
- && service.split('/').next() != Some(KV)
-                && !service.starts_with(VOTER_MACHINES)
-                // A change that waits for a node that goes would never end.
-                && status.membership.goal().is_none_or(|goal| goal.keys().any(|node| going.contains(node)))
-                && let Some(change) =
-                    Change::without((&status.membership, status.membership_index), going)
-            {
-                tracing::info!(node = %self.system.name(), service, "the service goes on without members that leave");
-                let changed =
-                    timeout(CHANGE_TIMEOUT, replica.answer(Audience::Members, LeaderRequest::Change(change)));
-                if let Ok(Err(error)) = changed.await {
-                    tracing::warn!(node = %self.system.name(), service, %error, "the members stay as they are");
-                }
             }
         }
         places

@@ -277,7 +277,7 @@ impl Service for Replicas {
     }
 
     fn drain<'a>(&'a self, drain: &'a Drain) -> BoxFuture<'a, bool> {
-        Box::pin(async move { self.remove_leavers(&drain.leaving).await == 0 })
+        Box::pin(async move { self.own_places(&drain.leaving).await == 0 })
     }
 
     fn backup_parts(&self) -> BoxFuture<'_, Result<Vec<String>, BackupError>> {

@@ -16,6 +16,7 @@ use crate::services::replicated::audience::Audience;
 use crate::services::replicated::error::ReplicaCause;
 use crate::services::replicated::hosting::replicas::Replicas;
 use crate::services::replicated::membership::change::Change;
+use crate::services::replicated::membership::names::{SHARD_GROUPS, VOTER_MACHINES};
 use crate::services::replicated::proof::Proof;
 use crate::services::replicated::request::LeaderRequest;
 use crate::services::replicated::routing::actor_forwarder::ActorForwarder;
@@ -43,11 +44,12 @@ pub(crate) struct Vacancies {
     pub(crate) wanted: usize,
     /// The votes that were left. If the group has fewer, an operator has made it smaller.
     pub(crate) left: usize,
-    /// False if the members were only drained, which an operator does on purpose.
+    /// False if the members of a map were only drained. An operator does that on purpose, and the votes return by themselves.
     pub(crate) is_problem: bool,
 }
 
 /// The next step for one group.
+#[derive(Default)]
 pub(crate) struct VoteRepair {
     pub(crate) change: Option<Change>,
     /// The stand-ins before and after the change.
@@ -62,9 +64,18 @@ pub(crate) struct VoteRepair {
 }
 
 impl Replicas {
-    /// The first map and the named groups that this node leads, in that order. A program chooses the members of its own services.
-    pub(crate) fn led_maps(&self) -> Vec<String> {
-        self.led().into_iter().filter(|it| it.split('/').next() == Some(KV)).collect()
+    /// The first map, the named groups and the program's own services that this node leads, in that order.
+    pub(crate) fn led_for_repair(&self) -> Vec<String> {
+        let (mut maps, mut own) = (Vec::new(), Vec::new());
+        for service in self.led() {
+            if is_map(&service) {
+                maps.push(service);
+            } else if !service.starts_with(SHARD_GROUPS) && !service.starts_with(VOTER_MACHINES) {
+                own.push(service);
+            }
+        }
+        maps.append(&mut own);
+        maps
     }
 
     /// Decides the next step for a group. `None` unless this node leads it.
@@ -76,8 +87,11 @@ impl Replicas {
         vacancies: Option<Vacancies>,
     ) -> Option<VoteRepair> {
         let status = timeout(REQUEST_TIMEOUT, self.replica(service)?.status()).await.ok()?.ok();
-        let Status { membership, membership_index, voters, flaws, .. } =
-            status.filter(|it| it.role == Role::Leader)?;
+        let status = status.filter(|it| it.role == Role::Leader)?;
+        if !is_map(service) {
+            return Some(demand.drop_leavers(&status, vacancies));
+        }
+        let Status { membership, membership_index, voters, flaws, .. } = status;
         let with = |duty: Duty| -> BTreeSet<NodeId> {
             let wanted = membership.goal().unwrap_or(membership.members());
             wanted.iter().filter(|(_, member)| member.duty == duty).map(|(node, _)| *node).collect()
@@ -165,6 +179,24 @@ impl Replicas {
 }
 
 impl VoteDemand {
+    /// The step for a service of the program. Only the program chooses successors, so a drain leaves a problem too.
+    fn drop_leavers(&self, status: &Status, vacancies: Option<Vacancies>) -> VoteRepair {
+        let (membership, leaves) = (&status.membership, |node: &NodeId| self.leaving.contains(node));
+        let voting = || membership.members().iter().filter(|(_, member)| member.votes());
+        let (votes, left) = (voting().count(), voting().filter(|(node, _)| !leaves(node)).count());
+        let recorded = vacancies.filter(|it| votes >= it.left).map_or(0, |it| it.wanted);
+        // A fourth vote tolerates no more failures, but a second one is a second copy.
+        let wanted = recorded.max(if votes > 2 { (votes - 1) | 1 } else { votes });
+        // A change that waits for a node that goes would never end.
+        let may_change = membership.goal().is_none_or(|goal| goal.keys().any(leaves));
+        VoteRepair {
+            change: Change::without((membership, status.membership_index), &self.leaving)
+                .filter(|_| may_change),
+            vacancies: (1..wanted).contains(&left).then_some(Vacancies { wanted, left, is_problem: true }),
+            ..VoteRepair::default()
+        }
+    }
+
     fn plan(
         &self,
         present: &VotePlan,
@@ -205,4 +237,9 @@ impl VoteDemand {
         }
         &learners - &self.leaving
     }
+}
+
+/// Whether a service is the first map or a named group.
+pub(crate) fn is_map(service: &str) -> bool {
+    service.split('/').next() == Some(KV)
 }
