@@ -62,6 +62,10 @@ async fn confirm(local: &LocalView) {
         let steady = find_steady(system, &helper, peers.iter().map(node_id).collect(), RELAYED_TIMEOUT).await;
         turn += u64::from(steady.len() < peers.len());
         let view = local.view();
+        if steady.is_empty() {
+            // All members ask about a dead one. Only in a small cluster is the next helper likely to know better.
+            sleep(POLL_INTERVAL * (view.members.len() / 8).min(4) as u32).await;
+        }
         for peer in peers.into_iter().filter(|it| steady.contains(&node_id(it)) && !local.is_linked(it)) {
             local.fencing.links.lock().confirm(system.core.now(), &view, peer);
         }
