@@ -171,8 +171,11 @@ fn replace(connection: &Connection, old: &str, new: &str, form: Form) -> Result<
     let (client, time_limit) = (Client::new(connection)?, connection.timeout.unwrap_or(REPLACE_TIMEOUT));
     let request = change(Method::PUT, Path::of_node(old).below("successor").with("name", new));
     let (begun, mut shown) = (std::time::Instant::now(), String::new());
+    let mut step_limit = TimeLimit::of(connection);
     loop {
-        let progress: ReplacementProgress = read(&client.call(&request, TimeLimit::of(connection))?)?;
+        let progress: ReplacementProgress = read(&client.call(&request, step_limit)?)?;
+        // The address is right, and nodes that copy data can be slow to answer.
+        step_limit = TimeLimit(connection.timeout.unwrap_or(Duration::from_secs(120)));
         let left = printable(&progress.left.join("; ")).to_string();
         match form {
             Form::People if progress.done => return print(format!("{new} has taken over\n")),
