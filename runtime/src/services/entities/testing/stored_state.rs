@@ -12,11 +12,13 @@ use crate::services::entities::persistence::record::EntityRecord;
 pub struct StoredStateError(pub(super) String);
 
 /// The entity, its record, and the number of events that its state replaced.
+type LoadedEntity = (Box<dyn ErasedEntity>, Option<EntityRecord>, u64);
+
 pub(super) fn load(
     kinds: &Kinds,
     journal: &Journal,
     name: &EntityName,
-) -> Result<(Box<dyn ErasedEntity>, Option<EntityRecord>, u64), StoredStateError> {
+) -> Result<LoadedEntity, StoredStateError> {
     let find = |name: &str| journal.records().read(name).expect("nothing is on a disk");
     let (kind, record) = (kinds.find(kind_of(name)).expect("it is the one kind"), find(name));
     let entity = kind.wake(record.as_ref());
