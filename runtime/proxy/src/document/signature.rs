@@ -244,7 +244,7 @@ fn choices(table: &Value) -> String {
 }
 
 /// The name and schema of a field, also by its alias or in a flattened enum.
-fn parameter<'a>(request: &'a Value, name: &'a str) -> Option<(&'a str, &'a Value)> {
+pub(crate) fn parameter<'a>(request: &'a Value, name: &'a str) -> Option<(&'a str, &'a Value)> {
     let own = request["x-aliases"][name].as_str().unwrap_or(name);
     let field = request["properties"].get(own).map(|it| (own, it));
     field.or_else(|| variants(request).find_map(|it| parameter(it, name)))

@@ -8,7 +8,7 @@ use synod::error::Outcome;
 use synod::services::entities::json_of;
 use synod::wire::{Form, encode, with_literal_text};
 
-use crate::document::signature::{REQUEST_TYPES, alternatives, resolved};
+use crate::document::signature::{REQUEST_TYPES, alternatives, parameter, resolved};
 use crate::document::target::{Argument, MessageRule};
 use crate::document::template::Variables;
 use crate::message::body::Body;
@@ -88,8 +88,8 @@ pub(super) fn response(status: StatusCode, value: &Value) -> Response<Body> {
 /// Whether a parameter is a UUID or a number of 128 bits, which answers without `strict` show as `0x…`.
 fn needs_hexadecimal(call: RouteCall<'_>, rule: &MessageRule, name: &str) -> bool {
     let Some(schemas) = call.clients[call.position].schemas.lock().clone() else { return false };
-    let (field, types) =
-        (&schemas["calls"][&rule.id]["request"]["properties"][name], &schemas[REQUEST_TYPES]);
+    let (request, types) = (&schemas["calls"][&rule.id]["request"], &schemas[REQUEST_TYPES]);
+    let Some((_, field)) = parameter(request, name) else { return false };
     let mut forms = alternatives(field, types).into_iter().map(|it| resolved(it, types));
     forms.any(|it| it["type"] == "string" && it["x-checked"] == true)
 }

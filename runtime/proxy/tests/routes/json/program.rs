@@ -66,7 +66,7 @@ impl Shelf {
         item
     }
 
-    pub(crate) fn wide(&self, number: u128) -> u128 {
+    pub(crate) fn wide(&self, #[serde(alias = "n")] number: u128) -> u128 {
         number
     }
 

@@ -91,7 +91,7 @@ fn an_argument_keeps_its_letters_where_its_type_takes_them() {
             let answer = gateway.send("GET /a?data=0x63", &[&format!("authorization: Bearer {token}")]).await;
             assert_eq!(answer.json, json!(["0x30783631", "0x30783632", "0x30783633"]), "{target}");
         }
-        let to = format!("{}, arguments.number = '{{id}}'", target_of("shelf", "Wide"));
+        let to = format!("{}, arguments.n = '{{id}}'", target_of("shelf", "Wide"));
         gateway.apply(&format!("route = [{{ name = 'b', path = '/{{id}}', to = {{ {to} }} }}]")).await;
         let number = format!("0x{:032x}", 255);
         assert_eq!(gateway.send(&format!("GET /{number}"), &[]).await.json, number);
