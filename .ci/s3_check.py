@@ -40,6 +40,8 @@ def refusals(box: Sandbox, store: Store, backup: str) -> None:
         ("s3://backups/a/", "names no object", {}),
         ("s3://backups/../a", "between two slashes", {}),
         ("s3:///a", "no name of a bucket", {}),
+        ("s3:/backups/a", "begin with s3://", {}),
+        ("s3://backups/a", "5 to 1024", {"SYNOD_BACKUP_S3__PART_MIB": "4"}),
         ("S3://backups/a", "begin with s3://", {}),
     ]:
         box.refuses(f"{backup} {url}", cause, **env)
@@ -57,18 +59,18 @@ def encryption(box: Sandbox, store: Store, backup: str) -> None:
 def broken_uploads(box: Sandbox, store: Store, backup: str) -> None:
     for pattern, faults, cause in [
         ("partNumber=2", ["503"] * 3, "503"),
-        ("partNumber=1", ["damaged"], "BadDigest"),
+        ("partNumber=1", ["damaged"] * 3, "BadDigest"),
         (COMPLETION, ["200"] * 3, "Injected"),
     ]:
         Proxy.faults = {pattern: faults}
         box.refuses(f"{backup} --all s3://backups/all", cause)
         assert store.keys("all") == store.keys("all", "uploads=") == []
-    Proxy.faults = {"partNumber=2": ["503", "answer lost"], COMPLETION: ["answer lost", "501"]}
+    Proxy.faults = {"partNumber=2": ["400 RequestTimeout", "answer lost"], COMPLETION: ["answer lost", "400 NotImplemented"]}
     taken = json.loads(box.run(f"{backup} --all --json s3://backups/all"))
     assert taken["complete"] and not any(Proxy.faults.values())
     box.refuses(f"{backup} s3://backups/all", "it is there already")
     # As if the object appeared during the upload.
-    Proxy.faults = {"^HEAD": ["404"], "^GET": ["cut"] * 2}
+    Proxy.faults = {"^HEAD": ["404"] * 2, "^GET": ["cut"] * 2}
     box.refuses(f"{backup} s3://backups/all", "412")
     assert json.loads(box.run(f"{backup} --check --json s3://backups/all")) == taken
 
@@ -84,7 +86,13 @@ def commands(box: Sandbox, store: Store) -> None:
     box.kill("a")
     box.run("synod backup s3://backups/stopped --config a.toml")
     store.ask("PUT", "half", body=store.ask("GET", "all")[1][:100_000])
-    for name in ("all", "stopped"):
+    (box.folder / "keys").write_text(f"[role]\naws_access_key_id = {KEY_ID}\naws_secret_access_key = {SECRET}\n")
+    listed = box.run("synod backup s3://backups --list --json", AWS_ACCESS_KEY_ID="", AWS_SHARED_CREDENTIALS_FILE="keys", AWS_PROFILE="role")
+    assert [json.loads(it)["file"] for it in listed.splitlines()] == [f"s3://backups/{it}" for it in ("stopped", "all", "half")]
+    # A founder that cannot read a backup takes no other one.
+    Proxy.faults = {"^GET /backups/half": ["403", ""]}
+    box.refuses("synod restore --newest s3://backups --config a.toml", "Injected")
+    for name in ("all", "stopped", " --newest"):
         shutil.rmtree(box.folder / "a")
         box.refuses("synod restore s3://backups/half --config a.toml", "s3://backups/half: the backup is cut off")
         box.run(f"synod restore s3://backups/{name} --config a.toml")
@@ -115,6 +123,11 @@ def schedule(box: Sandbox, store: Store) -> None:
 
     first = box.until("a backup", lambda: kept()[0])[0]
     box.until("the pruning", lambda: first not in kept()[0])
+    Proxy.faults = {"^DELETE": ["403"] * 1000}
+    box.until("backups without the right to delete", lambda: len(kept()[0]) > 4)
+    assert "the scheduled backup failed" not in box.log("b").split("old backups stay", 1)[1]
+    Proxy.faults = {}
+    box.until("the late pruning", lambda: len(kept()[0]) == 2)
     Proxy.faults = {COMPLETION: ["403"] * 1000}
     box.until("a failure", lambda: reports("Injected"))
     complete, success = kept()[0], last()
@@ -131,7 +144,8 @@ def schedule(box: Sandbox, store: Store) -> None:
     box.until("its pruning", lambda: marker not in kept()[1] and reports("c did not answer"))
     box.kill("b")
     assert kept()[0] == complete
-    box.run(f"synod restore s3://backups/{complete[1]} --config b.toml", SYNOD_DIRECTORY="restored")
+    restored = box.run("synod restore --newest s3://backups/kept --json --config b.toml", SYNOD_DIRECTORY="restored")
+    assert json.loads(restored)["file"] == f"s3://backups/{complete[1]}"
 
     # These names fill the first page of the node's listing.
     with ThreadPoolExecutor(4) as pool:
@@ -152,7 +166,7 @@ def main() -> None:
     with sandbox() as box:
         store, plain = Store(box), box.env
         box.run("synod ca init --dir ca --cluster shop")
-        box.env = plain | store.env
+        box.env = plain | store.env | {"SYNOD_BACKUP_S3__PART_MIB": "8"}
         commands(box, store)
         print("the commands passed", flush=True)
         box.env = plain

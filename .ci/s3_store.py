@@ -66,8 +66,8 @@ class Proxy(http.server.BaseHTTPRequestHandler):
         if fault == "damaged":
             body = body[::-1]
         headers: dict[str, str] = {}
-        if fault.isdigit():
-            status, answer = int(fault), b"<Error><Code>Injected</Code></Error>"
+        if fault[:3].isdigit():
+            status, answer = int(fault[:3]), f"<Error><Code>{fault[4:] or 'Injected'}</Code></Error>".encode()
         else:
             status, answer, headers = request(self.target, f"{self.command} {self.path}", body, dict(self.headers))
         if fault != "answer lost" and status:

@@ -1,4 +1,4 @@
-//! The files of one node's schedule, named `NODE.IDENTITY.TIME.backup`. All calls block.
+//! The files of a cluster's schedule, named `NODE.IDENTITY.TIME.backup`. All calls block.
 //!
 //! The cluster's identity is in the name. So a node that was restored or lost its disk never deletes the backups of the earlier cluster.
 //!
@@ -8,19 +8,15 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufReader, Read};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use actix_web::web::Bytes;
 use synod::storage::BackupFault;
-use time::OffsetDateTime;
-use time::format_description::well_known::Iso8601;
 use tokio::sync::mpsc::Receiver;
 
-use super::location::BackupLocation;
-use crate::cli::backup::{Description, utc};
+use crate::cli::backup::{BackupLocation, Description, ListedState, MARKER, list, name_suffix, parse_name};
 use crate::cli::failure::Failure;
-
-const MARKER: &str = ".incomplete";
 
 /// A directory, which other nodes and programs may use too. Times are seconds since 1970.
 #[derive(Clone)]
@@ -28,20 +24,21 @@ pub(super) struct BackupDirectory {
     location: BackupLocation,
     /// The beginning of the names of this node's files.
     prefix: String,
+    identity: String,
     /// The parts that a complete backup may lack.
     skip: BTreeSet<String>,
 }
 
-/// The times of a schedule's files, each list from the oldest on.
-pub(super) struct BackupTimes {
+/// The times of this node's files, each list from the oldest on.
+struct BackupTimes {
     complete: Vec<u64>,
-    pub(super) incomplete: Vec<u64>,
+    incomplete: Vec<u64>,
     markers: Vec<u64>,
 }
 
 impl BackupDirectory {
     pub(super) fn new(location: BackupLocation, node: &str, identity: &str, skip: BTreeSet<String>) -> Self {
-        Self { location, prefix: format!("{node}.{identity}."), skip }
+        Self { location, prefix: format!("{node}.{identity}."), identity: identity.to_owned(), skip }
     }
 
     /// The path of the backup that began at `time`.
@@ -49,9 +46,8 @@ impl BackupDirectory {
         self.location.path.join(self.name(time))
     }
 
-    pub(super) fn times(&self) -> Result<BackupTimes, Failure> {
-        let mut names = self.location.names(&self.prefix)?;
-        names.sort_unstable();
+    fn times(&self) -> Result<BackupTimes, Failure> {
+        let names = self.location.names(&self.prefix)?;
         let markers: Vec<u64> =
             names.iter().filter_map(|name| self.time_of(name.strip_suffix(MARKER)?)).collect();
         let (incomplete, complete) = names
@@ -61,25 +57,35 @@ impl BackupDirectory {
         Ok(BackupTimes { complete, incomplete, markers })
     }
 
-    /// The newest complete backup up to `now`. Earlier releases wrote no markers, so it reads local files and adds the missing ones.
-    pub(super) fn last_complete(&self, now: u64) -> Result<Option<u64>, Failure> {
-        for time in self.times()?.complete.into_iter().rev().filter(|time| *time <= now) {
-            if !self.location.is_local() {
-                return Ok(Some(time));
+    /// The newest complete backup of any node within `times`, and the incomplete ones after it, from the newest on.
+    ///
+    /// Earlier releases wrote no markers, so it reads local files and adds the missing ones.
+    pub(super) fn latest(&self, times: RangeInclusive<u64>) -> Result<(Option<u64>, Vec<u64>), Failure> {
+        let mut incomplete = Vec::new();
+        for backup in list(&self.location, Some(&self.identity))?.iter().rev() {
+            let (time, path) = (backup.taken_ms / 1000, self.location.path.join(&backup.name));
+            if !times.contains(&time) {
+                continue;
             }
-            let path = self.file(time);
-            match File::open(&path).map(|mut file| verify(&mut file, &path)) {
-                Ok(Ok(description)) if description.gaps(&self.skip).is_none() => return Ok(Some(time)),
-                // It may be complete, so it stays unmarked.
-                Err(_) | Ok(Err(BackupFault::Read { .. } | BackupFault::Version { .. })) => {}
-                Ok(_) => self.location.create_empty(&self.marker(time))?,
+            if backup.state == ListedState::Complete {
+                if !self.location.is_local() {
+                    return Ok((Some(time), incomplete));
+                }
+                match File::open(&path).map(|mut file| verify(&mut file, &path)) {
+                    Ok(Ok(it)) if it.gaps(&self.skip).is_none() => return Ok((Some(time), incomplete)),
+                    // It may be complete, so it stays unmarked.
+                    Err(_) | Ok(Err(BackupFault::Read { .. } | BackupFault::Version { .. })) => continue,
+                    Ok(_) => self.location.create_empty(&format!("{}{MARKER}", backup.name))?,
+                }
             }
+            incomplete.push(time);
         }
-        Ok(None)
+        Ok((None, incomplete))
     }
 
-    /// Deletes the partial files that an earlier process left.
+    /// Creates the directory, and deletes the partial files that an earlier process left.
     pub(super) fn prepare(&self) -> Result<(), Failure> {
+        self.location.create()?;
         let is_partial = |name: &&String| {
             let whole = name.strip_suffix(".part").and_then(|name| name.rsplit_once('.'));
             whole.is_some_and(|(whole, _random)| self.time_of(whole).is_some())
@@ -113,7 +119,7 @@ impl BackupDirectory {
         Ok(gaps)
     }
 
-    /// Deletes the backups that the new one at `last` replaces. An incomplete one replaces no complete one.
+    /// Deletes this node's backups that the new one at `last` replaces. An incomplete one replaces no complete one.
     pub(super) fn prune(&self, last: u64, keep: usize) -> Result<(), Failure> {
         let BackupTimes { complete, incomplete, markers } = self.times()?;
         let mut replaced = [surplus(&complete, last, keep), surplus(&incomplete, last, keep)].concat();
@@ -126,8 +132,29 @@ impl BackupDirectory {
         unused.try_for_each(|time| self.location.remove(&self.marker(*time)))
     }
 
+    /// Deletes the backups of any node that have `keep` successors, and are `keep` intervals older than `last`.
+    ///
+    /// Nodes of earlier releases each write their own backups. By the count alone, those would shorten the history.
+    pub(super) fn prune_shared(&self, last: u64, keep: usize, interval_ms: u64) -> Result<(), Failure> {
+        let (mut complete, mut incomplete) = (0, 0);
+        for backup in list(&self.location, Some(&self.identity))?.iter().rev() {
+            let Some(age_ms) = (last * 1000).checked_sub(backup.taken_ms) else { continue };
+            let is_marked = backup.state == ListedState::Incomplete;
+            let is_replaced = complete >= keep || (is_marked && incomplete >= keep);
+            if is_replaced && age_ms >= interval_ms.saturating_mul(keep as u64) {
+                self.location.remove(&backup.name)?;
+                if is_marked {
+                    self.location.remove(&format!("{}{MARKER}", backup.name))?;
+                }
+            }
+            complete += usize::from(!is_marked);
+            incomplete += usize::from(is_marked);
+        }
+        Ok(())
+    }
+
     fn name(&self, time: u64) -> String {
-        format!("{}{}.backup", self.prefix, utc(time).replace(['-', ':'], ""))
+        format!("{}{}", self.prefix, name_suffix(time))
     }
 
     fn marker(&self, time: u64) -> String {
@@ -136,9 +163,7 @@ impl BackupDirectory {
 
     /// `None` unless this schedule gives a file exactly this name.
     fn time_of(&self, name: &str) -> Option<u64> {
-        let time = name.strip_prefix(&self.prefix)?.strip_suffix(".backup")?;
-        let time =
-            u64::try_from(OffsetDateTime::parse(time, &Iso8601::DEFAULT).ok()?.unix_timestamp()).ok()?;
+        let (_, time) = parse_name(name)?;
         (self.name(time) == name).then_some(time)
     }
 }
@@ -221,6 +246,49 @@ mod tests {
                 assert!(left.incomplete.len() <= 2 && directory.file(time).exists());
                 assert!(complete.len() < 2 || left.incomplete.iter().all(|it| *it > left.complete[0]));
             }
+        }
+    }
+
+    #[test]
+    fn backups_of_other_nodes_go_when_they_are_both_replaced_and_old() {
+        // The beginning of each name, its time, whether it has a marker, and whether it stays.
+        let lost = [
+            ("b.2", 1, false, true),
+            ("b.1", 70, true, false),
+            ("b.1", 80, false, false),
+            ("c.1", 90, false, true),
+        ];
+        let doubled = [
+            ("b.1", 80, false, false),
+            ("b.1", 90, false, true),
+            ("c.1", 90, false, true),
+            ("b.1", 100, false, true),
+        ];
+        let marked = [
+            ("b.1", 1, false, true),
+            ("b.1", 2, true, false),
+            ("c.1", 3, true, true),
+            ("b.1", 4, true, true),
+        ];
+        let ahead = [
+            ("b.1", 1, false, false),
+            ("b.1", 2, false, true),
+            ("c.1", 900, false, true),
+            ("c.1", 910, false, true),
+        ];
+        for files in [lost, doubled, marked, ahead] {
+            let root = tempfile::tempdir().unwrap();
+            let (directory, mut expected) = (directory(root.path()), Vec::new());
+            for (writer, time, is_marked, stays) in files.into_iter().chain([("a.1", 100, false, true)]) {
+                for end in ["", MARKER].into_iter().take(1 + usize::from(is_marked)) {
+                    let name = format!("{writer}.{}{end}", name_suffix(time));
+                    fs::write(root.path().join(&name), "").unwrap();
+                    expected.extend(stays.then_some(name));
+                }
+            }
+            directory.prune_shared(100, 2, 10_000).unwrap();
+            expected.sort_unstable();
+            assert_eq!(directory.location.names("").unwrap(), expected);
         }
     }
 

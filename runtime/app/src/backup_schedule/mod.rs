@@ -1,9 +1,9 @@
 //! The built-in feature that writes backups of the whole cluster into a directory or a bucket, as the section `[backup]` asks.
 //!
-//! Each node with that section follows its own schedule. The names of its files are its only stored state.
+//! The names of the files are the only stored state. When a backup is due, a node takes a lock of the cluster, and lists the place again.
+//! So nodes that share a place write each backup once, and a node with a directory of its own still fills it.
 
 mod directory;
-mod location;
 mod scheduler;
 mod settings;
 mod start;

@@ -1,6 +1,7 @@
 //! The task that takes a backup when one is due, and the service and metrics that report on it.
 
 use std::error::Error;
+use std::pin::pin;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -12,12 +13,12 @@ use synod::node::{Node, Problem, Service};
 use synod::services::backup::{BackupError, ClusterBackup, ClusterBackupOptions};
 use synod::telemetry::{Counter, Gauge};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::directory::BackupDirectory;
-use super::location::BackupLocation;
 use super::settings::{SECTION, ScheduleSettings};
 use super::status::ScheduleStatus;
+use crate::cli::backup::BackupLocation;
 use crate::cli::failure::Failure;
 use crate::feature::Feature;
 
@@ -28,6 +29,13 @@ const RETRY_FIRST: Duration = Duration::from_secs(5);
 const RETRY_MAX: Duration = Duration::from_secs(300);
 /// The same after an incomplete backup.
 const REPEAT_FIRST: Duration = Duration::from_secs(60);
+/// A node whose backup was incomplete waits so much longer than the others, which may reach more members.
+const REPEAT_DELAY: Duration = Duration::from_secs(2);
+const LOCK: &str = "synod/backup";
+/// A node that hangs in a backup releases the lock after one interval, but not before this time.
+const LOCK_TIME_MIN: Duration = Duration::from_secs(30);
+/// How far another node's clock may be ahead, unless the interval is shorter.
+const CLOCK_OFFSET_MAX: Duration = Duration::from_secs(60);
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the task reads the clock, which may be set or suspended.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -48,10 +56,12 @@ struct Scheduler {
     settings: ScheduleSettings,
     location: BackupLocation,
     service: Arc<BackupSchedule>,
-    /// When the last backup began, in seconds since 1970. 0 if there is none, and `None` before the directory was read.
+    /// When the last backup of any node began, in seconds since 1970. 0 if there is none, and `None` before the directory was read.
     last: Option<u64>,
     /// The time until the next backup, if the last one is incomplete.
     repeat_after: Option<Duration>,
+    /// `REPEAT_DELAY` from an incomplete backup of this node to the next complete one of any node.
+    delay: Duration,
     last_gauge: Gauge,
     failures: Counter,
 }
@@ -70,7 +80,8 @@ impl Feature for BackupSchedule {
         node.add_service(service.clone());
         let help = "Time between two scheduled backups";
         metrics.gauge("synod_backup_interval_seconds", help).set((settings.interval_ms / 1000).cast_signed());
-        let help = "When the last good scheduled backup of this node began; 0 if there is none";
+        let help =
+            "When the last good scheduled backup in the directory of this node began; 0 if there is none";
         let last_gauge = metrics.gauge("synod_backup_last_success_timestamp_seconds", help);
         let failures = metrics.counter("synod_backup_failures", "Failed attempts of the schedule of backups");
         let scheduler = Scheduler {
@@ -80,6 +91,7 @@ impl Feature for BackupSchedule {
             service: service.clone(),
             last: None,
             repeat_after: None,
+            delay: Duration::ZERO,
             last_gauge,
             failures,
         };
@@ -137,39 +149,92 @@ impl Scheduler {
         let Some(identity) = self.node.cluster().map_err(Failure::of)?.identity() else { return Ok(()) };
         let (location, skip) = (self.location.clone(), self.settings.skip.clone());
         let directory = BackupDirectory::new(location, self.node.name().as_str(), &identity, skip);
-        let now = self.service.clock.wall().as_secs();
-        let Some(last) = self.last else { return self.resume(directory, now).await };
-        if self.node.uptime() < earliest || !is_due(now, last, self.repeat_after.unwrap_or(interval)) {
+        if self.last.is_none() {
+            return self.catch_up(directory).await;
+        }
+        if self.node.uptime() < earliest || !self.is_due() {
             return Ok(());
         }
+        // The lock only saves work. A cluster that cannot grant it, as with full disks, still gets its backup.
+        let lock = self.node.try_lock(LOCK).await;
+        if matches!(lock, Ok(None)) {
+            return Ok(());
+        }
+        let mut backup = pin!(self.back_up(directory));
+        let in_time = timeout(interval.max(LOCK_TIME_MIN), &mut backup).await;
+        drop(lock);
+        match in_time {
+            Ok(outcome) => outcome,
+            Err(_) => backup.await,
+        }
+    }
+
+    fn is_due(&self) -> bool {
+        let pause = self.repeat_after.unwrap_or(self.service.interval) + self.delay;
+        is_due(self.service.clock.wall().as_secs(), self.last.unwrap_or(0), pause)
+    }
+
+    /// Takes the backup that is due, unless another node has written it. Then deletes old ones.
+    async fn back_up(&mut self, directory: BackupDirectory) -> Result<(), Failure> {
+        self.catch_up(directory.clone()).await?;
+        if !self.is_due() {
+            return Ok(());
+        }
+        let now = self.service.clock.wall().as_secs();
         let gaps = self.take(directory.clone(), now).await?;
-        self.last = Some(now);
         tracing::info!(node = %self.node.name(), file = %directory.file(now).display(), "a backup is written");
         if let Some(gaps) = &gaps {
             tracing::warn!(%gaps, "the backup may lack parts");
-            self.repeat_after = Some(self.repeat_after.map_or(REPEAT_FIRST, |it| it * 2).min(interval));
-        } else {
-            self.repeat_after = None;
-            self.last_gauge.set(now.cast_signed());
-            self.service.status.send_modify(|status| status.since = now);
+            self.delay = REPEAT_DELAY;
         }
-        self.service.status.send_modify(|status| (status.failure, status.gaps) = (None, gaps));
-        let keep = self.settings.keep;
-        on_thread(move || directory.prune(now, keep)).await
+        self.record(now, gaps);
+        let (keep, interval_ms) = (self.settings.keep, self.settings.interval_ms);
+        let prune =
+            move || directory.prune(now, keep).and_then(|()| directory.prune_shared(now, keep, interval_ms));
+        if let Err(failure) = on_thread(prune).await {
+            tracing::warn!(%failure, "old backups stay");
+            // A bucket may forbid deletes on purpose, and does not fill up.
+            if self.location.is_local() {
+                self.service.status.send_modify(|status| status.unpruned = Some(failure.to_string()));
+            }
+        }
+        Ok(())
     }
 
-    /// Continues from the last complete backup of an earlier process.
-    async fn resume(&mut self, directory: BackupDirectory, now: u64) -> Result<(), Failure> {
-        let read = on_thread(move || {
-            directory.prepare()?;
-            Ok((directory.last_complete(now)?, directory.times()?.incomplete.first().copied()))
-        });
-        let (last, first_incomplete) = read.await?;
-        self.last = Some(last.unwrap_or(0));
-        self.last_gauge.set(last.unwrap_or(0).cast_signed());
-        let since = last.or(first_incomplete).unwrap_or(now).min(now);
-        self.service.status.send_modify(|status| (status.failure, status.since) = (None, since));
+    /// Continues from the backups that other nodes or an earlier process have written.
+    async fn catch_up(&mut self, directory: BackupDirectory) -> Result<(), Failure> {
+        let now = self.service.clock.wall().as_secs();
+        let times = self.last.unwrap_or(0) + 1..=latest_plausible(now, self.service.interval);
+        let read = on_thread(move || directory.prepare().and_then(|()| directory.latest(times)));
+        let (complete, incomplete) = read.await?;
+        if self.last.is_none() {
+            self.last = Some(0);
+            let since = incomplete.last().copied().unwrap_or(now);
+            self.service.status.send_modify(|status| (status.failure, status.since) = (None, since));
+        }
+        if let Some(time) = complete {
+            self.record(time, None);
+        }
+        if let Some(time) = incomplete.first() {
+            self.record(*time, Some("`backup --check` shows what the last one lacks".to_owned()));
+        }
         Ok(())
+    }
+
+    /// Notes the last backup, and why it is incomplete.
+    fn record(&mut self, time: u64, gaps: Option<String>) {
+        self.last = Some(time);
+        if gaps.is_some() {
+            let pause = self.repeat_after.map_or(REPEAT_FIRST, |it| it * 2);
+            self.repeat_after = Some(pause.min(self.service.interval));
+        } else {
+            (self.repeat_after, self.delay) = (None, Duration::ZERO);
+            self.last_gauge.set(time.cast_signed());
+        }
+        self.service.status.send_modify(|status| {
+            status.since = if gaps.is_some() { status.since } else { time };
+            (status.failure, status.unpruned, status.gaps) = (None, None, gaps);
+        });
     }
 
     /// Returns why the backup is incomplete, if it is.
@@ -195,9 +260,15 @@ async fn probe(location: &BackupLocation, service: &BackupSchedule) {
     }
 }
 
-/// A last backup in the future means that the clock was set back. Waiting for it could take years.
 fn is_due(now: u64, last: u64, interval: Duration) -> bool {
-    last == 0 || now.checked_sub(last).is_none_or(|age| Duration::from_secs(age) >= interval)
+    last == 0
+        || last > latest_plausible(now, interval)
+        || Duration::from_secs(now.saturating_sub(last)) >= interval
+}
+
+/// A backup after this time means that a clock was wrong. Waiting for it could take years.
+fn latest_plausible(now: u64, interval: Duration) -> u64 {
+    now + interval.min(CLOCK_OFFSET_MAX).as_secs()
 }
 
 /// Sends the pieces, then `None`. It ends early if the writer has failed, which has its own error.
@@ -216,7 +287,9 @@ async fn on_thread<T: Send + 'static>(
     job: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
     let (sender, done) = oneshot::channel();
-    let started = thread::Builder::new().name("backup".to_owned()).spawn(move || drop(sender.send(job())));
+    // Boxed, so that the code that starts a thread is compiled once.
+    let run: Box<dyn FnOnce() + Send> = Box::new(move || drop(sender.send(job())));
+    let started = thread::Builder::new().name("backup".to_owned()).spawn(run);
     started.map_err(|error| Failure::new(format!("cannot start a thread: {error}")))?;
     done.await.map_err(|_| Failure::new("the thread that writes it has panicked"))?
 }
@@ -227,9 +300,14 @@ mod tests {
 
     #[test]
     fn a_backup_is_due_one_interval_after_the_last() {
-        for (now, last, expected) in
-            [(5, 0, true), (100, 100, false), (159, 100, false), (160, 100, true), (99, 100, true)]
-        {
+        for (now, last, expected) in [
+            (5, 0, true),
+            (100, 100, false),
+            (159, 100, false),
+            (160, 100, true),
+            (99, 100, false),
+            (39, 100, true),
+        ] {
             assert_eq!(is_due(now, last, Duration::from_secs(60)), expected, "{now} after {last}");
         }
     }

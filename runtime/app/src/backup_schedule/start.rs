@@ -1,12 +1,12 @@
 //! Reads and checks the section `[backup]` before the node starts.
 
-use std::path::Path;
+use std::path::{Component, Path};
 
 use synod::node::{ConfigError, NodeConfig};
 
-use super::location::BackupLocation;
 use super::scheduler::BackupSchedule;
 use super::settings::{SECTION, ScheduleSettings};
+use crate::cli::backup::BackupLocation;
 use crate::cli::s3::is_url;
 use crate::feature;
 use crate::settings::Source;
@@ -26,7 +26,12 @@ pub(crate) fn prepare(source: Source<'_>) -> Result<Option<Step>, ConfigError> {
             let folder = path.parent().unwrap_or(Path::new("."));
             settings.s3.resolve_paths(folder);
             if !is_url(&settings.directory) {
+                let is_bare = matches!(settings.directory.components().next(), Some(Component::Normal(_)));
                 settings.directory = folder.join(&settings.directory);
+                if is_bare && settings.s3.is_set() && !settings.directory.exists() {
+                    let reason = "backup.s3 is set, so begin it with s3://, or with ./ for a local directory";
+                    return Err(source.refusal("backup.directory", reason));
+                }
             }
             BackupLocation::new(settings.directory.clone(), &settings.s3)
                 .map_err(|reason| source.refusal("backup.directory", &reason))?;

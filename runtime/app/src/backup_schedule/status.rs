@@ -16,6 +16,8 @@ pub(super) struct ScheduleStatus {
     pub(super) failure: Option<String>,
     /// Why the last probe of the bucket failed.
     pub(super) outage: Option<String>,
+    /// Why old files were not deleted after the last backup.
+    pub(super) unpruned: Option<String>,
     /// Why the last backup is incomplete.
     pub(super) gaps: Option<String>,
     /// When the last complete backup began, or the schedule if it has none. Seconds since 1970.
@@ -44,7 +46,10 @@ impl ScheduleStatus {
             };
             format!("there is no complete backup since {}: {advice}", utc(self.since))
         });
+        let unpruned =
+            self.unpruned.as_ref().map(|cause| format!("the backup is written, but old ones stay: {cause}"));
         failure
+            .or(unpruned)
             .into_iter()
             .chain(old)
             .map(|what| Problem::new(SECTION, what).of_kind(ProblemKind::Backup))

@@ -10,7 +10,8 @@ use serde_json::json;
 use synod::node::{KV, NodeConfig, RestoreOptions};
 
 use crate::cli::backup::{
-    Description, STANDARD_STREAM, StoredBackup, described, left_out, parts_table, utc, warn_of_gaps,
+    Description, STANDARD_STREAM, StoredBackup, described, left_out, newest_complete, parts_table, utc,
+    warn_of_gaps,
 };
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json, warn};
@@ -32,6 +33,10 @@ const SMALL_BYTES: u64 = 16 << 20;
 pub struct RestoreCommand {
     /// Backup file, or `s3://BUCKET/NAME`, which is downloaded to TMPDIR first.
     file: PathBuf,
+    /// Take the newest complete backup in FILE, which is a directory or `s3://BUCKET/PREFIX`. Stop the old cluster first, so that
+    /// all machines find the same one.
+    #[arg(long)]
+    newest: bool,
     /// Configuration file of a node. Repeat this option for each member.
     #[arg(long, value_name = "FILE", required = true)]
     config: Vec<PathBuf>,
@@ -61,13 +66,23 @@ impl RestoreCommand {
     ///
     /// # Errors
     /// One sentence on what is wrong with the backup, a node file or a directory; every directory is as it was then, or whole.
-    pub fn run(self, form: Form) -> Result<(), Failure> {
+    pub fn run(mut self, form: Form) -> Result<(), Failure> {
         let is_pipe = fs::metadata(&self.file).is_ok_and(|file| file.file_type().is_fifo());
         if is_pipe || (self.file == Path::new(STANDARD_STREAM) && !self.file.exists()) {
             let rule = "a restore verifies the whole backup before it writes, so save it to a file first";
             return Err(Failure::new(format!("{}: {rule}", self.file.display())));
         }
-        let stored = StoredBackup::new(&self.file, self.config.first().map(PathBuf::as_path));
+        let stored = match self.config.first().map(PathBuf::as_path) {
+            Some(config) if self.newest => {
+                let node =
+                    NodeConfig::from_file_skipping(&self.sections, config, &[]).map_err(Failure::of)?;
+                let stored = newest_complete(&self.file, config, &node.cluster)?;
+                warn(&format!("the newest complete backup is {}", stored.place.display()));
+                self.file.clone_from(&stored.place);
+                stored
+            }
+            config => StoredBackup::new(&self.file, config),
+        };
         let nodes = self.nodes(&stored)?;
         if let Some(fault) = nodes.iter().find_map(|node| node.has_room_for_restore().err()) {
             // What is wrong with the backup is told first where it takes no time to find out.
@@ -90,7 +105,7 @@ impl RestoreCommand {
         for directory in restored {
             directory.keep().map_err(|fault| Failure::new(fault.to_string()))?;
         }
-        tell(form, &description, &options, &nodes)?;
+        tell(form, &self.file, &description, &options, &nodes)?;
         warn_of_gaps(&description);
         warn_of_small_rings(&rings.unwrap_or_default(), &nodes);
         Ok(())
@@ -202,6 +217,7 @@ fn warn_of_small_rings(rings: &[(String, usize)], nodes: &[NodeConfig]) {
 
 fn tell(
     form: Form,
+    file: &Path,
     description: &Description,
     options: &RestoreOptions,
     nodes: &[NodeConfig],
@@ -242,6 +258,7 @@ fn tell(
     }
     (object["nodes"], object["left_out"], object["floor"]) =
         (json!(names), json!(absent), json!(options.floor));
+    object["file"] = json!(file.display().to_string());
     match form {
         Form::People => print(text),
         Form::Programs => print_json(&object),

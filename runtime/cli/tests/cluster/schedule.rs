@@ -1,9 +1,11 @@
-//! Scheduled backups while a member is down.
+//! Scheduled backups of several nodes, and while a member is down.
 
 use std::collections::BTreeSet;
 use std::fs;
 
-use super::{Cluster, until};
+use serde_json::Value;
+
+use super::{Cluster, NAMES, until};
 
 #[test]
 #[ignore = "slow"]
@@ -34,4 +36,28 @@ fn backups_that_may_lack_parts_replace_only_each_other() {
     });
     let left = until("it is replaced", || Some(names()).filter(|names| !names.contains(&first)));
     assert_eq!(is_complete(&cluster, left.first().unwrap()), Some(true), "{left:?}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn nodes_that_share_a_folder_write_each_backup_once_and_outlast_its_writer() {
+    let mut cluster =
+        Cluster::start_with("", &["--set", "backup.directory=kept", "--set", "backup.interval_ms=2000"]);
+    let written = |cluster: &Cluster| -> Vec<Value> {
+        cluster
+            .run("backup kept --list --json")
+            .1
+            .lines()
+            .filter_map(|it| serde_json::from_str(it).ok())
+            .collect()
+    };
+    let first = until("backups follow each other at the interval", || {
+        let backups = written(&cluster);
+        let times: Vec<u64> = backups.iter().filter_map(|it| it["taken_ms"].as_u64()).collect();
+        times.last_chunk::<4>()?.windows(2).all(|pair| pair[1] - pair[0] >= 2000).then_some(backups)
+    });
+    let writer = |backup: &Value| NAMES.iter().position(|it| backup["file"].as_str().unwrap().contains(*it));
+    let lost = writer(first.last().unwrap());
+    cluster.kill(lost.unwrap());
+    until("another node goes on", || written(&cluster).pop().filter(|it| writer(it) != lost));
 }

@@ -30,9 +30,9 @@ const NO_ROOM: &str =
     "this node's disk has no room for the snapshot that a backup is made of: free some, or ask another node";
 /// A node may be given so long to write a large map's snapshot.
 pub(super) const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
-/// For how long a backup is kept for somebody who takes nothing of it. While it is read, a snapshot that another one has replaced keeps its room on
-/// the disk.
-const IDLE: Duration = Duration::from_secs(60);
+/// How long an unread backup is kept. A client reads nothing while it sends a part to a bucket, with retries. A replaced snapshot
+/// keeps its room on the disk meanwhile.
+const IDLE: Duration = Duration::from_secs(600);
 
 /// How much is handed over at once, in bytes: somebody on a slow line takes a part a minute.
 const SLICE: usize = 16 << 10;

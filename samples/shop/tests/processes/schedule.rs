@@ -1,6 +1,7 @@
 //! The section `[backup]`.
 
 use std::fs;
+use std::process::Stdio;
 
 use synod_testkit::until;
 
@@ -87,4 +88,36 @@ fn a_restart_continues_from_the_last_complete_backup_although_the_others_have_no
     assert_eq!([1, 2, 3].map(|it| site.path(&(file(it) + ".incomplete")).exists()), [false, true, true]);
     let is_old = |status: &String| status.contains("no complete backup since 1970-01-01T00:00:01Z");
     until("its age is a problem", || shop.text("/status").filter(is_old));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_restore_takes_the_newest_complete_backup_of_a_folder() {
+    let site = Site::new();
+    let restore = "restore --newest kept --config east.toml";
+    site.refuses("backup kept --list", "kept: cannot read it");
+    site.refuses("--config east.toml --set backup.directory=s3:/kept", "has to begin with s3://");
+    site.refuses(
+        "--config east.toml --set backup.directory=kept --set backup.s3.access_key_id=a",
+        "begin it with s3://",
+    );
+    fs::create_dir(site.path("kept")).unwrap();
+    site.refuses(restore, "no complete backup");
+    let shop = site.start("east", &[]);
+    for rest in ["z.1.20200101T000000Z.backup --all", "c --all", "b --all", "a --all --skip entities", "map"]
+    {
+        site.json(&format!("backup kept/{rest} --addr {}", shop.addresses()));
+    }
+    drop(shop);
+    for name in ["d.backup.abcdef.part", "a.1.29990101T000000Z.backup"] {
+        fs::copy(site.path("kept/b"), site.path("kept").join(name)).unwrap();
+    }
+    for name in ["notes", "a.1.29990101T000000Z.backup.incomplete", "a.1.29990102T000000Z.backup"] {
+        fs::write(site.path("kept").join(name), "").unwrap();
+    }
+    let list = String::from_utf8(site.run("backup kept --list", Stdio::null()).stdout).unwrap();
+    let states: Vec<_> = list.lines().filter_map(|line| line.split_whitespace().nth(1)).collect();
+    assert_eq!(states.join(" "), "state map complete unchecked unchecked unchecked incomplete complete");
+    fs::remove_dir_all(site.path("east")).unwrap();
+    assert_eq!(site.json(restore)["file"], "kept/b");
 }

@@ -9,6 +9,8 @@ use synod::services::kv::Map;
 use super::cluster;
 use super::description::{Description, STANDARD_STREAM, verify, verify_input};
 use super::destination::Destination;
+use super::listing::print_list;
+use super::location::BackupLocation;
 use super::online;
 use super::report::{report, warn_of_gaps};
 use super::stored::StoredBackup;
@@ -17,7 +19,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print};
 use crate::cli::s3::{Bucket, S3Settings, is_url};
 
-/// Saves a whole cluster or one map to a file, or checks such a file.
+/// Saves a whole cluster or one map to a file, or checks or lists such files.
 ///
 /// The cluster serves requests meanwhile. The backup contains every write that was acknowledged before it began. If a node
 /// fails, the command begins again at the next one in --addr.
@@ -25,6 +27,7 @@ use crate::cli::s3::{Bucket, S3Settings, is_url};
 #[command(after_help = "Examples:
   synod backup shop.backup --all
   synod backup shop.backup --check
+  synod backup s3://backups/shop --list
 
 A bucket needs AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.")]
 pub struct BackupCommand {
@@ -40,6 +43,10 @@ pub struct BackupCommand {
     /// Check an existing backup, and show what it contains. With --all, a backup of one map fails the check.
     #[arg(long)]
     check: bool,
+    /// List the backups in FILE, which is a directory or `s3://BUCKET/PREFIX`, from the oldest on. --config then only gives the
+    /// settings of the bucket.
+    #[arg(long, conflicts_with_all = ["all", "skip", "check"])]
+    list: bool,
     /// Take the backup from the directory of a stopped node with this configuration file. If all nodes are stopped, back up a
     /// majority, and keep the file with the highest term, then index.
     #[arg(long, value_name = "FILE", conflicts_with = "check")]
@@ -59,11 +66,14 @@ impl BackupCommand {
         Self { sections, ..self }
     }
 
-    /// Checks or takes a backup.
+    /// Checks or takes a backup, or lists backups.
     ///
     /// # Errors
     /// One sentence on what was refused, is damaged, or did not answer.
     pub fn run(self, form: Form) -> Result<(), Failure> {
+        if self.list {
+            return print_list(&BackupLocation::of_command(&self.file, self.config.as_deref())?, form);
+        }
         if let Some(conflict) = self.conflict() {
             return Err(Failure::new(conflict));
         }

@@ -66,7 +66,7 @@ impl Destination {
                 &mut move |bytes| file.write_all(bytes)
             }
             DestinationWriter::Object(upload) => {
-                upload.rewind();
+                upload.rewind().map_err(|error| Failure::at(&self.name, "write it", error))?;
                 &mut |bytes| upload.append(bytes)
             }
             DestinationWriter::Output(file) => &mut |bytes| file.write_all(bytes),

@@ -3,7 +3,7 @@
 use std::cell::OnceCell;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use indicatif::ProgressBar;
 use synod::services::backup::is_archive;
@@ -15,7 +15,7 @@ use crate::cli::s3::{Bucket, Download, S3Settings, is_url};
 
 /// A backup that can be read several times. An object is downloaded once, so a schedule may prune it meanwhile.
 pub(crate) struct StoredBackup<'a> {
-    place: &'a Path,
+    pub(crate) place: PathBuf,
     /// The node's file that may have `[backup.s3]`.
     config: Option<&'a Path>,
     /// It has no name, so it ends with the process.
@@ -23,23 +23,23 @@ pub(crate) struct StoredBackup<'a> {
 }
 
 impl<'a> StoredBackup<'a> {
-    pub(crate) fn new(place: &'a Path, config: Option<&'a Path>) -> Self {
-        Self { place, config, downloaded: OnceCell::new() }
+    pub(crate) fn new(place: &Path, config: Option<&'a Path>) -> Self {
+        Self { place: place.to_owned(), config, downloaded: OnceCell::new() }
     }
 
     /// Reads it to its end. Gives its length too.
     pub(crate) fn verify(&self) -> Result<(Description, u64), Failure> {
         let (mut source, bar) = self.open("verifying")?;
-        verify(&mut source, self.place, &bar)
+        verify(&mut source, &self.place, &bar)
     }
 
     /// The same without a local copy of an object.
     pub(super) fn verify_once(self) -> Result<(Description, u64), Failure> {
-        if !is_url(self.place) {
+        if !is_url(&self.place) {
             return self.verify();
         }
         let (mut source, bar) = self.download("verifying")?;
-        verify(&mut source, self.place, &bar)
+        verify(&mut source, &self.place, &bar)
     }
 
     /// Whether it begins like a backup of a whole cluster.
@@ -56,8 +56,8 @@ impl<'a> StoredBackup<'a> {
     }
 
     fn file(&self) -> Result<File, Failure> {
-        if !is_url(self.place) {
-            return File::open(self.place).map_err(|error| self.unread(error));
+        if !is_url(&self.place) {
+            return File::open(&self.place).map_err(|error| self.unread(error));
         }
         let mut file = match self.downloaded.get() {
             Some(file) => file,
@@ -66,7 +66,7 @@ impl<'a> StoredBackup<'a> {
                 let file = tempfile::tempfile().and_then(|mut it| io::copy(&mut source, &mut it).map(|_| it));
                 bar.finish_and_clear();
                 let action = format!("download it to {} (TMPDIR)", std::env::temp_dir().display());
-                let file = file.map_err(|error| Failure::at(self.place, &action, error))?;
+                let file = file.map_err(|error| Failure::at(&self.place, &action, error))?;
                 self.downloaded.get_or_init(|| file)
             }
         };
@@ -74,13 +74,13 @@ impl<'a> StoredBackup<'a> {
     }
 
     fn download(&self, verb: &'static str) -> Result<(impl Read + use<>, ProgressBar), Failure> {
-        let (bucket, key) = Bucket::of_object(self.place, &S3Settings::read(self.config)?)?;
+        let (bucket, key) = Bucket::of_object(&self.place, &S3Settings::read(self.config)?)?;
         let download = Download::new(bucket, key).map_err(|error| self.unread(error))?;
         let bar = bar(download.length, verb);
         Ok((reading(BufReader::new(download), &bar), bar))
     }
 
     fn unread(&self, error: io::Error) -> Failure {
-        Failure::at(self.place, "read it", error)
+        Failure::at(&self.place, "read it", error)
     }
 }

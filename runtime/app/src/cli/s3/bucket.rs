@@ -3,14 +3,15 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::thread;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use md5::{Digest, Md5};
-use rusty_s3::{Credentials, Method, UrlStyle, signing};
+use rusty_s3::{Method, UrlStyle, signing};
 use ureq::http::{Request, Response};
 use ureq::{Agent, Body};
 
+use super::credentials::CredentialSource;
 use super::settings::S3Settings;
 use crate::cli::connection::trusting;
 use crate::cli::failure::Failure;
@@ -21,23 +22,29 @@ const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum time to send one part.
-const SEND_TIMEOUT: Duration = Duration::from_secs(300);
+const SEND_TIMEOUT: Duration = Duration::from_secs(240);
+/// A request is not retried after this time. So its last attempt ends within the 10 minutes for which a node keeps an unread backup.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(280);
 const SIGNATURE_SECONDS: u64 = 900;
 /// Maximum number of pages of a listing, each with up to 1,000 names.
 const PAGES_MAX: usize = 1_000;
 const LISTING_BYTES_MAX: usize = 64 << 20;
 const ERROR_CHARS_MAX: usize = 300;
 
-/// Whether a backup's place is a URL, and so no path on this machine.
+/// Whether a backup's place is meant as a URL, even a mistyped one. It is no path on this machine then.
 pub(crate) fn is_url(place: &Path) -> bool {
-    let scheme = place.to_str().and_then(|text| text.split_once("://"));
-    scheme.is_some_and(|(scheme, _)| scheme.bytes().all(|byte| byte.is_ascii_alphanumeric()))
+    let text = place.to_string_lossy().trim().to_ascii_lowercase();
+    let (first, rest) = text.split_once('/').unwrap_or((text.as_str(), ""));
+    first.trim().ends_with(':')
+        || (first == "s3" && (rest.starts_with('/') || rest.starts_with(':')))
+        || ["s3:", "s3;", "arn:"].iter().any(|scheme| first.starts_with(*scheme))
 }
 
 #[derive(Clone)]
 pub(crate) struct Bucket {
     address: rusty_s3::Bucket,
-    credentials: Credentials,
+    credentials: CredentialSource,
+    pub(super) part_bytes: usize,
     encryption: Vec<(&'static str, String)>,
     agent: Agent,
 }
@@ -65,8 +72,10 @@ impl Bucket {
 
     /// The same for a key that may be empty or end with a slash.
     pub(crate) fn parse(url: &Path, settings: &S3Settings) -> Result<(Self, String), String> {
-        let rest =
-            url.to_str().and_then(|it| it.strip_prefix("s3://")).ok_or("a URL has to begin with s3://")?;
+        let rest = url
+            .to_str()
+            .and_then(|it| it.strip_prefix("s3://"))
+            .ok_or("a URL has to begin with s3://, and a local path that resembles one with ./")?;
         let (name, key) = rest.split_once('/').unwrap_or((rest, ""));
         let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
         if !is_plain || !name.starts_with(char::is_alphanumeric) {
@@ -95,6 +104,7 @@ impl Bucket {
         let bucket = Self {
             address: address.ok_or("the endpoint has to be a URL such as https://HOST:PORT")?,
             credentials: settings.credentials()?,
+            part_bytes: settings.part_bytes()?,
             encryption: settings.encryption()?,
             agent: config.build().new_agent(),
         };
@@ -151,7 +161,10 @@ impl Bucket {
             if text.contains(&format!("</{root}>")) {
                 return Ok(text);
             }
-            Err(io::Error::other(format!("{} sent no {root}{}", self.origin(), cause(&text))))
+            Err(io::Error::new(
+                error_kind(200, &text),
+                format!("{} sent no {root}{}", self.origin(), cause(&text)),
+            ))
         })
     }
 
@@ -168,13 +181,14 @@ impl Bucket {
         headers.extend((method == Method::Put).then_some(("content-md5", digest.as_str())));
         query.sort_unstable();
         headers.sort_unstable();
+        let credentials = self.credentials.current()?;
         let url = signing::sign(
             &SystemTime::now().try_into().map_err(|_| io::Error::other("the clock is out of range"))?,
             method,
             self.address.object_url(request.key),
-            self.credentials.key(),
-            self.credentials.secret(),
-            self.credentials.token(),
+            credentials.key(),
+            credentials.secret(),
+            credentials.token(),
             self.address.region(),
             SIGNATURE_SECONDS,
             query.iter().copied(),
@@ -190,15 +204,19 @@ impl Bucket {
             self.agent.run(bodiless.timeout_global(request.timeout).build())
         };
         let mut answer = answer.map_err(|error| io::Error::other(format!("{}: {error}", self.origin())))?;
-        let kind = match answer.status().as_u16() {
-            200..300 => return Ok(answer),
-            404 => ErrorKind::NotFound,
-            501 => ErrorKind::Unsupported,
-            408 | 429 | 500.. => ErrorKind::Other,
-            _ => ErrorKind::InvalidInput,
-        };
-        let cause = cause(&answer.body_mut().read_to_string().unwrap_or_default());
-        Err(io::Error::new(kind, format!("{} answered {}{cause}", self.origin(), answer.status())))
+        let status = answer.status();
+        if status.is_success() {
+            return Ok(answer);
+        }
+        let xml = answer.body_mut().read_to_string().unwrap_or_default();
+        let mut text = format!("{} answered {status}{}", self.origin(), cause(&xml));
+        // Stores report a signature's wrong time with different codes, some with that of an expired token.
+        if ["Expired", "expired", "Skewed", "yet valid", "valid yet"].iter().any(|word| xml.contains(*word)) {
+            let token = if credentials.token().is_some() { "renew the session token, or " } else { "" };
+            let date = header(&answer, "date").unwrap_or("unknown");
+            text = format!("{text}; {token}check this machine's clock (the store's time is {date})");
+        }
+        Err(io::Error::new(error_kind(status.as_u16(), &xml), text))
     }
 
     fn origin(&self) -> String {
@@ -227,13 +245,41 @@ pub(super) fn elements(xml: &str, name: &str) -> Vec<String> {
 }
 
 fn retried<T>(attempt: impl Fn() -> io::Result<T>) -> io::Result<T> {
+    let began = Instant::now();
     for pause in RETRY_PAUSES {
         match attempt() {
-            Err(error) if error.kind() == ErrorKind::Other => thread::sleep(pause),
+            Err(error) if error.kind() == ErrorKind::Other && began.elapsed() < RETRY_TIMEOUT => {
+                thread::sleep(pause)
+            }
             outcome => return outcome,
         }
     }
     attempt()
+}
+
+/// The code decides before the status, because stores send passing errors with 400 and 409 too.
+pub(super) fn error_kind(status: u16, xml: &str) -> ErrorKind {
+    const PASSING: [&str; 12] = [
+        "BadDigest",
+        "ClientDisconnect",
+        "ConditionalRequestConflict",
+        "ExpiredToken",
+        "IncompleteBody",
+        "InternalError",
+        "OperationAborted",
+        "PriorRequestNotComplete",
+        "RequestTimeout",
+        "RequestTimeoutException",
+        "SlowDown",
+        "TokenRefreshRequired",
+    ];
+    match (status, elements(xml, "Code").pop().unwrap_or_default().as_str()) {
+        (501, _) | (_, "NotImplemented") => ErrorKind::Unsupported,
+        (_, code) if PASSING.contains(&code) || code.contains("Throttl") => ErrorKind::Other,
+        (200 | 408 | 429 | 500.., _) => ErrorKind::Other,
+        (404, _) => ErrorKind::NotFound,
+        _ => ErrorKind::InvalidInput,
+    }
 }
 
 /// The code and the message of a store's error, each after a colon.

@@ -1,8 +1,11 @@
 //! A blocking client for S3 and compatible stores, with the few requests that backups need.
 
 mod bucket;
+mod credentials;
 mod download;
 mod settings;
+#[cfg(test)]
+mod tests;
 mod upload;
 
 pub(crate) use bucket::{Bucket, is_url};

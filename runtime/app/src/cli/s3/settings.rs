@@ -4,11 +4,14 @@
 
 use std::path::{Path, PathBuf};
 
-use rusty_s3::Credentials;
 use serde::Deserialize;
 use synod::node::NodeConfig;
 
+use super::credentials::{CredentialSource, of_parts};
 use crate::cli::failure::Failure;
+
+/// The 10,000 parts that S3 allows then hold 429 GiB.
+const PART_MIB: usize = 44;
 
 /// The keys, which `docs/operations/s3.md` describes. It has no `Debug`, because it holds a secret.
 #[derive(Default, Deserialize)]
@@ -18,6 +21,8 @@ pub(crate) struct S3Settings {
     region: Option<String>,
     access_key_id: Option<String>,
     secret_access_key: Option<String>,
+    credentials_file: Option<PathBuf>,
+    part_mib: Option<usize>,
     authority: Option<PathBuf>,
     encryption: Option<String>,
     kms_key: Option<String>,
@@ -40,6 +45,19 @@ impl S3Settings {
     /// Lets relative paths begin at `folder`.
     pub(crate) fn resolve_paths(&mut self, folder: &Path) {
         self.authority = self.authority.as_ref().map(|file| folder.join(file));
+        self.credentials_file = self.credentials_file.as_ref().map(|file| folder.join(file));
+    }
+
+    /// Whether the table itself names a store or a key.
+    pub(crate) fn is_set(&self) -> bool {
+        self.endpoint.is_some() || self.access_key_id.is_some() || self.credentials_file.is_some()
+    }
+
+    pub(super) fn part_bytes(&self) -> Result<usize, &'static str> {
+        match self.part_mib.unwrap_or(PART_MIB) {
+            size @ 5..=1024 => Ok(size << 20),
+            _ => Err("backup.s3.part_mib has to be 5 to 1024"),
+        }
     }
 
     pub(super) fn endpoint(&self) -> Result<String, &'static str> {
@@ -56,18 +74,20 @@ impl S3Settings {
     }
 
     /// All parts come from one source, because parts of different keys never fit.
-    pub(super) fn credentials(&self) -> Result<Credentials, &'static str> {
-        let parts = match (self.access_key_id.clone(), self.secret_access_key.clone()) {
-            (None, None) => {
-                ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"].map(|it| variable(&[it]))
-            }
-            (id, secret) => [id, secret, None],
+    pub(super) fn credentials(&self) -> Result<CredentialSource, &'static str> {
+        let (parts, file) = match (self.access_key_id.clone(), self.secret_access_key.clone()) {
+            (None, None) if self.credentials_file.is_none() => (
+                ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"].map(|it| variable(&[it])),
+                variable(&["AWS_SHARED_CREDENTIALS_FILE"]).map(PathBuf::from),
+            ),
+            (id, secret) => ([id, secret, None], self.credentials_file.clone()),
         };
-        match parts {
-            [Some(id), Some(secret), Some(token)] => Ok(Credentials::new_with_token(id, secret, token)),
-            [Some(id), Some(secret), None] => Ok(Credentials::new(id, secret)),
-            _ => Err("there is no key: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, \
-                      or access_key_id and secret_access_key in backup.s3"),
+        let profile = variable(&["AWS_PROFILE"]).unwrap_or_else(|| "default".to_owned());
+        match (of_parts(parts), file) {
+            (Some(credentials), _) => Ok(CredentialSource::Fixed(credentials)),
+            (None, Some(path)) => Ok(CredentialSource::File { path, profile }),
+            (None, None) => Err("there is no key: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, \
+                                 AWS_SHARED_CREDENTIALS_FILE, or access_key_id and secret_access_key in backup.s3"),
         }
     }
 

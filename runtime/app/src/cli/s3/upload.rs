@@ -1,4 +1,4 @@
-//! A multipart upload, which holds one part in memory.
+//! A multipart upload, which holds one part in memory. All parts but the last have one size, as R2 requires.
 
 use std::io::{self, ErrorKind};
 use std::time::Duration;
@@ -7,8 +7,8 @@ use rusty_s3::Method;
 
 use super::bucket::{Bucket, S3Request, elements, header};
 
-/// The size of the first 1,000 parts. Each further 1,000 are larger by as much, so the 10,000 that S3 allows hold 429 GiB.
-const PART_BYTES: usize = 8 << 20;
+const PARTS_MAX: usize = 10_000;
+const EXISTS: &str = "it is there already, and a backup replaces nothing";
 /// The metadata by which an upload recognises its own object.
 const NONCE: &str = "x-amz-meta-synod-upload";
 const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,31 +29,30 @@ impl Upload {
     pub(crate) fn new(bucket: Bucket, key: String) -> io::Result<Self> {
         let object = S3Request { key: &key, ..Default::default() };
         match bucket.send(Method::Head, object) {
-            Ok(_) => return Err(io::Error::other("it is there already, and a backup replaces nothing")),
+            Ok(_) => return Err(io::Error::other(EXISTS)),
             Err(error) if error.kind() == ErrorKind::Other => return Err(error),
             // A key that may only write gets 403. Any other cause fails the next request too, with a message.
             Err(_) => {}
         }
         let nonce = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?.to_string();
-        let mut headers = bucket.encryption();
-        headers.push((NONCE, &nonce));
-        let request = S3Request { query: &[("uploads", "")], headers: &headers, ..object };
-        let answer = bucket.document(Method::Post, request, "InitiateMultipartUploadResult")?;
-        let id = elements(&answer, "UploadId")
-            .pop()
-            .ok_or_else(|| io::Error::other("the store sent no UploadId"))?;
+        let id = initiate(&bucket, &key, &nonce)?;
         Ok(Self { bucket, key, id, nonce, buffer: Vec::new(), tags: Vec::new(), is_complete: false })
     }
 
-    /// Begins again. New parts replace the old ones, and the store drops the rest at the end.
-    pub(crate) fn rewind(&mut self) {
+    /// Begins again. Sent parts need a new upload, because Ceph completes none with fewer parts than it has received.
+    pub(crate) fn rewind(&mut self) -> io::Result<()> {
         self.buffer.clear();
-        self.tags.clear();
+        if !self.tags.is_empty() {
+            self.abort();
+            self.id = initiate(&self.bucket, &self.key, &self.nonce)?;
+            self.tags.clear();
+        }
+        Ok(())
     }
 
     pub(crate) fn append(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() {
-            let room = PART_BYTES * (1 + self.tags.len() / 1_000) - self.buffer.len();
+            let room = self.bucket.part_bytes - self.buffer.len();
             if room == 0 {
                 self.send_part()?;
             }
@@ -71,6 +70,10 @@ impl Upload {
         let parts: Vec<String> = (1..).zip(&self.tags).map(part).collect();
         let body = format!("<CompleteMultipartUpload>{}</CompleteMultipartUpload>", parts.concat());
         let object = S3Request { key: &self.key, ..Default::default() };
+        // Some stores refuse or ignore the condition.
+        if self.bucket.send(Method::Head, object).is_ok() {
+            return Err(io::Error::other(EXISTS));
+        }
         let post = |headers: &[(&str, &str)]| {
             let request =
                 S3Request { query: &[("uploadId", &self.id)], headers, body: body.as_bytes(), ..object };
@@ -91,6 +94,9 @@ impl Upload {
     }
 
     fn send_part(&mut self) -> io::Result<()> {
+        if self.tags.len() == PARTS_MAX {
+            return Err(io::Error::other("it needs more than 10,000 parts: raise backup.s3.part_mib"));
+        }
         let number = (self.tags.len() + 1).to_string();
         let query = &[("partNumber", number.as_str()), ("uploadId", &self.id)];
         let request = S3Request { key: &self.key, query, body: &self.buffer, ..Default::default() };
@@ -100,16 +106,28 @@ impl Upload {
         self.buffer.clear();
         Ok(())
     }
+
+    fn abort(&self) {
+        let query = &[("uploadId", self.id.as_str())];
+        let request = S3Request { key: &self.key, query, timeout: Some(ABORT_TIMEOUT), ..Default::default() };
+        // Parts that stay are no object, and the bucket's lifecycle rule removes them.
+        let _ = self.bucket.send(Method::Delete, request);
+    }
 }
 
 impl Drop for Upload {
     fn drop(&mut self) {
         if !self.is_complete {
-            let query = &[("uploadId", self.id.as_str())];
-            let request =
-                S3Request { key: &self.key, query, timeout: Some(ABORT_TIMEOUT), ..Default::default() };
-            // Parts that stay are no object, and the bucket's lifecycle rule removes them.
-            let _ = self.bucket.send(Method::Delete, request);
+            self.abort();
         }
     }
+}
+
+/// Returns the id of a new upload.
+fn initiate(bucket: &Bucket, key: &str, nonce: &str) -> io::Result<String> {
+    let mut headers = bucket.encryption();
+    headers.push((NONCE, nonce));
+    let request = S3Request { key, query: &[("uploads", "")], headers: &headers, ..Default::default() };
+    let answer = bucket.document(Method::Post, request, "InitiateMultipartUploadResult")?;
+    elements(&answer, "UploadId").pop().ok_or_else(|| io::Error::other("the store sent no UploadId"))
 }

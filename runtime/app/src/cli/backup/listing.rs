@@ -1,0 +1,126 @@
+//! Lists the backups in a directory or a bucket.
+//!
+//! The name and the marker describe a scheduled backup. Of any other file, only the header is read.
+
+use std::io::Read;
+
+use serde_json::{Value, json};
+use synod::services::backup::{ArchiveHeader, ArchiveReader, is_archive};
+use synod::storage::{BackupFault, BackupReader};
+use time::OffsetDateTime;
+use time::format_description::well_known::Iso8601;
+
+use super::description::beginning_of;
+use super::location::BackupLocation;
+use super::report::utc;
+use crate::cli::failure::Failure;
+use crate::cli::output::{Form, print, print_json, warn};
+use crate::cli::table::{Align, Table};
+
+/// The end of the name of the empty file that marks a scheduled backup as incomplete.
+pub(crate) const MARKER: &str = ".incomplete";
+
+pub(crate) struct ListedBackup {
+    pub(crate) name: String,
+    /// When it began, in milliseconds since 1970. 0 for a backup of one map.
+    pub(crate) taken_ms: u64,
+    pub(crate) state: ListedState,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ListedState {
+    Complete,
+    Incomplete,
+    /// A command took it, so only its end shows whether it is complete.
+    Unchecked,
+    OneMap,
+}
+
+pub(super) enum ListedHeader {
+    Cluster(ArchiveHeader),
+    Map,
+}
+
+/// The end of the name of a scheduled backup that began at `time`, in seconds since 1970.
+pub(crate) fn name_suffix(time: u64) -> String {
+    format!("{}.backup", utc(time).replace(['-', ':'], ""))
+}
+
+/// The identity and the time, if the name is exactly `NODE.IDENTITY.TIME.backup`.
+pub(crate) fn parse_name(name: &str) -> Option<(&str, u64)> {
+    let (rest, time) = name.strip_suffix(".backup")?.rsplit_once('.')?;
+    let (_node, identity) = rest.rsplit_once('.')?;
+    let time = u64::try_from(OffsetDateTime::parse(time, &Iso8601::DEFAULT).ok()?.unix_timestamp()).ok()?;
+    let is_exact = name[rest.len() + 1..] == name_suffix(time);
+    (is_exact && u64::from_str_radix(identity, 16).is_ok()).then_some((identity, time))
+}
+
+/// The scheduled backups of one identity, or without one all backups. They are ordered by time, then by name.
+pub(crate) fn list(location: &BackupLocation, identity: Option<&str>) -> Result<Vec<ListedBackup>, Failure> {
+    let (names, mut backups) = (location.names("")?, Vec::<ListedBackup>::new());
+    for name in &names {
+        let (taken_ms, state) = match parse_name(name) {
+            Some((found, time)) if identity.unwrap_or(found) == found => {
+                let is_marked = names.binary_search(&format!("{name}{MARKER}")).is_ok();
+                (time * 1000, if is_marked { ListedState::Incomplete } else { ListedState::Complete })
+            }
+            _ if identity.is_some() || name.ends_with(MARKER) || name.ends_with(".part") => continue,
+            _ => match header_of(location, name)? {
+                Some(ListedHeader::Cluster(header)) => (header.taken_ms, ListedState::Unchecked),
+                Some(ListedHeader::Map) => (0, ListedState::OneMap),
+                None => continue,
+            },
+        };
+        let at = backups.partition_point(|it| it.taken_ms <= taken_ms);
+        backups.insert(at, ListedBackup { name: name.clone(), taken_ms, state });
+    }
+    Ok(backups)
+}
+
+/// Prints a table, or one JSON object for each backup.
+pub(super) fn print_list(location: &BackupLocation, form: Form) -> Result<(), Failure> {
+    let mut table = Table::new(&[("taken", Align::Left), ("state", Align::Left), ("file", Align::Left)]);
+    for ListedBackup { name, taken_ms, state } in &list(location, None)? {
+        let (file, time) = (location.path.join(name).display().to_string(), utc(taken_ms / 1000));
+        let (time, taken_ms, state) = match state {
+            ListedState::Complete => (time, json!(taken_ms), "complete"),
+            ListedState::Incomplete => (time, json!(taken_ms), "incomplete"),
+            ListedState::Unchecked => (time, json!(taken_ms), "unchecked"),
+            ListedState::OneMap => ("-".to_owned(), Value::Null, "map"),
+        };
+        match form {
+            Form::People => table.row(vec![time, state.to_owned(), file]),
+            Form::Programs => print_json(&json!({ "file": file, "taken_ms": taken_ms, "state": state }))?,
+        }
+    }
+    if form == Form::People { print(table.render()) } else { Ok(()) }
+}
+
+/// `None` if it is no backup, or its beginning is damaged.
+pub(super) fn header_of(location: &BackupLocation, name: &str) -> Result<Option<ListedHeader>, Failure> {
+    let path = location.path.join(name);
+    let unread = |error: std::io::Error| Failure::at(&path, "read it", error);
+    let Some(mut file) = location.open(name).map_err(unread)? else { return Ok(None) };
+    let file: &mut dyn Read = &mut *file;
+    let beginning = beginning_of(&mut *file).map_err(unread)?;
+    let source: &mut dyn Read = &mut beginning.as_slice().chain(file);
+    let header = if is_archive(&beginning) {
+        ArchiveReader::open(source, &path).map(|it| ListedHeader::Cluster(it.header().clone()))
+    } else {
+        BackupReader::open(source, &path).map(|_| ListedHeader::Map)
+    };
+    match header {
+        Ok(header) => Ok(Some(header)),
+        Err(BackupFault::Foreign { .. }) => Ok(None),
+        Err(fault) => skip_damaged(fault).map(|()| None),
+    }
+}
+
+/// Warns of a fault in the file's bytes. Any other fault is a failure, because another machine might read that file.
+pub(super) fn skip_damaged(fault: BackupFault) -> Result<(), Failure> {
+    if matches!(fault, BackupFault::Read { .. } | BackupFault::Version { .. }) {
+        return Err(Failure::of(fault));
+    }
+    warn(&format!("skipping {fault}"));
+    Ok(())
+}

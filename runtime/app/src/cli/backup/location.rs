@@ -1,0 +1,112 @@
+//! A place with backups: a local directory, or a prefix in a bucket. All calls block.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Read};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use super::destination::Destination;
+use crate::cli::failure::Failure;
+use crate::cli::s3::{Bucket, Download, S3Settings, is_url};
+
+#[derive(Clone)]
+pub(crate) struct BackupLocation {
+    /// The directory, or the URL.
+    pub(crate) path: PathBuf,
+    /// With the beginning of the keys, which is empty or ends with a slash.
+    bucket: Option<(Bucket, String)>,
+}
+
+impl BackupLocation {
+    pub(crate) fn new(path: PathBuf, settings: &S3Settings) -> Result<Self, String> {
+        let bucket = is_url(&path).then(|| Bucket::parse(&path.join(""), settings)).transpose()?;
+        Ok(Self { path, bucket })
+    }
+
+    /// `config` is the node's file that may have `[backup.s3]`.
+    pub(super) fn of_command(path: &Path, config: Option<&Path>) -> Result<Self, Failure> {
+        let settings = if is_url(path) { S3Settings::read(config)? } else { S3Settings::default() };
+        Self::new(path.to_owned(), &settings).map_err(|reason| Failure::at(path, "read it", reason))
+    }
+
+    pub(crate) fn is_local(&self) -> bool {
+        self.bucket.is_none()
+    }
+
+    /// Checks that a bucket answers.
+    pub(crate) fn probe(&self) -> Result<(), Failure> {
+        let Some((bucket, folder)) = &self.bucket else { return Ok(()) };
+        bucket.probe(folder).map_err(|error| Failure::at(&self.path, "read it", error))
+    }
+
+    /// Creates a missing directory.
+    pub(crate) fn create(&self) -> Result<(), Failure> {
+        if !self.is_local() {
+            return Ok(());
+        }
+        let created = DirBuilder::new().recursive(true).mode(0o700).create(&self.path);
+        created.map_err(|error| Failure::at(&self.path, "create it", error))
+    }
+
+    /// The sorted names, in a bucket only those that begin with `prefix`.
+    pub(crate) fn names(&self, prefix: &str) -> Result<Vec<String>, Failure> {
+        let unread = |error| Failure::at(&self.path, "read it", error);
+        let mut names = if let Some((bucket, folder)) = &self.bucket {
+            bucket.list(&format!("{folder}{prefix}")).map_err(unread)?
+        } else {
+            let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+            entries.map_err(unread)?.into_iter().filter_map(|it| it.file_name().into_string().ok()).collect()
+        };
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    /// `None` for a directory or a special file.
+    pub(super) fn open(&self, name: &str) -> io::Result<Option<Box<dyn Read>>> {
+        let path = self.path.join(name);
+        let file: Box<dyn Read> = match &self.bucket {
+            Some((bucket, folder)) if !name.is_empty() => {
+                Box::new(Download::new(bucket.clone(), format!("{folder}{name}"))?)
+            }
+            None if path.is_file() => Box::new(File::open(&path)?),
+            _ => return Ok(None),
+        };
+        Ok(Some(file))
+    }
+
+    pub(crate) fn destination(&self, name: &str) -> Result<Destination, Failure> {
+        let path = self.path.join(name);
+        match &self.bucket {
+            Some((bucket, folder)) => Destination::object(&path, bucket.clone(), format!("{folder}{name}")),
+            None => Destination::file(&path),
+        }
+    }
+
+    /// Creates an empty file durably.
+    pub(crate) fn create_empty(&self, name: &str) -> Result<(), Failure> {
+        let path = self.path.join(name);
+        let created = match &self.bucket {
+            Some((bucket, folder)) => bucket.put_empty(&format!("{folder}{name}")),
+            None => File::options()
+                .create(true)
+                .append(true)
+                .open(&path)
+                .and_then(|_| File::open(&self.path)?.sync_all()),
+        };
+        created.map_err(|error| Failure::at(&path, "write it", error))
+    }
+
+    pub(crate) fn remove(&self, name: &str) -> Result<(), Failure> {
+        let path = self.path.join(name);
+        let removed = match &self.bucket {
+            Some((bucket, folder)) => bucket.delete(&format!("{folder}{name}")),
+            None => fs::remove_file(&path),
+        };
+        match removed {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(Failure::at(&path, "delete it", error))
+            }
+            _ => Ok(()),
+        }
+    }
+}
