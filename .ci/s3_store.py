@@ -1,6 +1,7 @@
 """MinIO with the bucket `backups`, behind a proxy that adds TLS and faults."""
 
 import base64
+import contextlib
 import hashlib
 import hmac
 import http.server
@@ -76,7 +77,9 @@ class Proxy(http.server.BaseHTTPRequestHandler):
             for name, value in ({"content-length": str(len(answer)), "connection": "close"} | headers).items():
                 self.send_header(name, value)
             self.end_headers()
-            self.wfile.write(answer[: len(answer) // 2] if fault == "cut" else answer)
+            # A listing reads only the header of a backup.
+            with contextlib.suppress(OSError):
+                self.wfile.write(answer[: len(answer) // 2] if fault == "cut" else answer)
 
     do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = forward
 
