@@ -1,6 +1,7 @@
 """MinIO with the bucket `backups`, behind a proxy that adds TLS and faults."""
 
 import base64
+import contextlib
 import hashlib
 import hmac
 import http.server
@@ -66,8 +67,8 @@ class Proxy(http.server.BaseHTTPRequestHandler):
         if fault == "damaged":
             body = body[::-1]
         headers: dict[str, str] = {}
-        if fault.isdigit():
-            status, answer = int(fault), b"<Error><Code>Injected</Code></Error>"
+        if fault[:3].isdigit():
+            status, answer = int(fault[:3]), f"<Error><Code>{fault[4:] or 'Injected'}</Code></Error>".encode()
         else:
             status, answer, headers = request(self.target, f"{self.command} {self.path}", body, dict(self.headers))
         if fault != "answer lost" and status:
@@ -76,7 +77,9 @@ class Proxy(http.server.BaseHTTPRequestHandler):
             for name, value in ({"content-length": str(len(answer)), "connection": "close"} | headers).items():
                 self.send_header(name, value)
             self.end_headers()
-            self.wfile.write(answer[: len(answer) // 2] if fault == "cut" else answer)
+            # A listing reads only the header of a backup.
+            with contextlib.suppress(OSError):
+                self.wfile.write(answer[: len(answer) // 2] if fault == "cut" else answer)
 
     do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = forward
 
