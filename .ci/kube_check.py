@@ -1,6 +1,6 @@
 """Applies the Helm chart to a real API server and scheduler, and runs the commands of its pods as local processes.
 
-    kube_check.py            needs etcd, the servers of Kubernetes, kubectl, helm, minio, synod and shop on the PATH
+    kube_check.py            needs etcd, the servers of Kubernetes, kubectl, helm, curl, minio, synod and shop on the PATH
     kube_check.py --write    only renders deploy/kubernetes again, and needs only helm
 """
 
@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 
 from kube_cluster import MACHINES, ControlPlane, LocalPod
+from kube_rollouts import HookJob, check_rollouts, recreate, terminating
 from s3_store import Store
 from sandbox import Sandbox, request, sandbox
 
@@ -21,7 +22,8 @@ SMALL_SHOP = f"{SHOP} --set services.gateway.replicas=1" + "".join(
     f",services.{service}.{key}=1" for service in ("stock", "payment") for key in ("replicas", "poolFounders")
 )
 TIMEOUTS = {"SYNOD_RAFT_ELECTION_TIMEOUT_MS": "2000", "SYNOD_RAFT_HEARTBEAT_MS": "400"}
-HEAD = """#   kubectl apply -f deploy/kubernetes/{0}.yaml
+HEAD = """#   kubectl delete job {0}-rollout --ignore-not-found
+#   kubectl apply -f deploy/kubernetes/{0}.yaml
 #
 # docs/operations/kubernetes.md has the further steps. `python3 .ci/kube_check.py --write` generates this file from
 # deploy/helm/examples/{0}.yaml.
@@ -38,15 +40,35 @@ def render(box: Sandbox) -> None:
             file.write_text(text)
         assert file.read_text() == text, f"{file.name} is not the chart's output: run this script with --write"
         assert f"configMap: {{ name: {name} }}" not in text, "it would replace the settings of running pods of 0.2.0"
+
+
+def check_values(box: Sandbox) -> None:
     for change, cause in [
         ("node.image=", "set node.image"),
         ("services.orders.replicas=2", "fewer than its 3 founders"),
-        ("services.stock.replica=4", "there is no key replica"),
+        ("voters.count=2", "two voters"),
+        ("restore.newest=true", "needs restore.from"),
         ("voters.service=order", "gateway, orders"),
         ("restore.from=s3://a/b --is-upgrade", "only for `helm install`"),
     ]:
         box.refuses(f"helm template {SHOP} --set {change}", cause)
     assert "kind: PodMonitor" in box.run(f"helm template {SHOP} --set monitoring.podMonitor=true,https=true")
+    sections = "node services.stock voters spread certManager monitoring rollout backup restore node.env[0] node.resources".split()
+    unknown = ["replicas", "restore.url", *(f"{section}.typo{number}" for number, section in enumerate(sections))]
+    wrong = "backup.intervalMs=1h backup.keep=0 backup.url=s3:/a restore.from=s3:/a node.storage=1GB node.replicas=many https=no".split()
+    changes = ",".join([*(f"{it}=1" for it in unknown), *wrong, "node.config.raft=1"])
+    refusal = box.attempt(f"helm template {SHOP} --set {changes}").stderr
+    for cause in [*(f"'{it.split('.')[-1]}'" for it in unknown), *(it.split("=")[0].replace(".", "/") for it in wrong), "node/config"]:
+        assert cause in refusal, (cause, refusal)
+    values = """
+        node: { image: shop, args: [2199023255553], storage: 10737418240, replicas: "3", serviceAccountName: own, env: null }
+        services: { shop: null, other: { nodeSelector: null } }
+        restore: { from: "s3://a", newest: true, args: [--floor, 2199023255552] }
+    """
+    objects = box.run("helm template shop deploy/helm -f -", values)
+    for part in '"--newest","--floor","2199023255552"', '["2199023255553",', "storage: 10737418240", 'serviceAccountName: "own"':
+        assert part in objects, part
+    box.run(f"helm template {SHOP} --set voters.count=2 --is-upgrade")
 
 
 def follow(box: Sandbox, name: str) -> None:
@@ -74,6 +96,7 @@ def start(box: Sandbox, pods: dict[str, LocalPod]) -> None:
         assert {it for it in files if "PRIVATE KEY" in files[it]} - {"http-key.pem"} == {"tls.key"}, list(files)
         assert (box.folder / f"{app}-keys/operator.token").read_text().strip() not in json.dumps([files, pod.env])
         assert pod.env["SYNOD_ZONE"] == MACHINES[pod.spec["nodeName"]]
+        pod.report("serving")
 
 
 def add_issuer(box: Sandbox) -> None:
@@ -97,8 +120,6 @@ def plain_nodes(box: Sandbox, plane: ControlPlane) -> None:
         first, port = pods["synod-0"], probe.getsockname()[1]
     first.moved = {"0.0.0.0:8080": f"127.0.0.1:{port}"}
     start(box, pods)
-    for name in pods:
-        plane.ask(f"PATCH /api/v1/~/pods/{name}/status", {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}})
     budget = "GET /apis/policy/v1/~/poddisruptionbudgets/synod"
     box.until("a budget of one pod", lambda: plane.ask(budget)["status"]["disruptionsAllowed"] == 1)
 
@@ -117,12 +138,28 @@ def plain_nodes(box: Sandbox, plane: ControlPlane) -> None:
     advertised = next(it["value"] for it in fourth.container["env"] if it["name"] == "SYNOD_LISTEN_ADVERTISE")
     host = fourth.expanded(advertised).removesuffix(":7400")
     assert "does match" in box.run(f"openssl x509 -noout -checkhost {host} -in {fourth.env['SYNOD_HTTP_CERTIFICATE']}")
+
+    # The job gives the founders such keys too. It cannot reach synod-0 at the moved port, so that one is first.
+    job, replaced = HookJob(plane, "synod-rollout"), []
+
+    def has_ended() -> bool:
+        job.run_round()
+        for name in terminating(plane):
+            replaced.append(name)
+            box.stop(name)
+            start(box, {name: recreate(plane, name)})
+        return job.code is not None
+
+    box.until("the rollout", has_ended)
+    assert job.code == 0 and sorted(replaced) == ["synod-0", "synod-1", "synod-2"], (replaced, job.log)
     box.kill(*pods)
 
 
 def add_secrets(plane: ControlPlane, store: Store, **more: str) -> None:
     plane.box.run("deploy/helm/create-keys shop")
     data = store.env | {"AUTHORITY": store.authority.read_text(), "AWS_CA_BUNDLE": "/etc/synod/bucket/ca.pem"} | more
+    keys = "".join(f"{it.lower()} = {data.pop(it)}\n" for it in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"))
+    data |= {"CREDENTIALS": f"[default]\n{keys}", "AWS_SHARED_CREDENTIALS_FILE": "/etc/synod/bucket/credentials"}
     plane.ask("POST /api/v1/~/secrets", {"metadata": {"name": "shop-backup"}, "stringData": data})
 
 
@@ -163,7 +200,7 @@ def small_shop(box: Sandbox, plane: ControlPlane, store: Store) -> None:
 def restore(box: Sandbox, plane: ControlPlane, store: Store) -> None:
     plane.add_namespace("second")
     add_secrets(plane, store)
-    upgrade = "helm upgrade shop deploy/helm --reuse-values --set restore.from= --set backup.url=s3://backups/second"
+    upgrade = "helm upgrade shop deploy/helm --no-hooks --reuse-values --set restore.from= --set backup.url=s3://backups/second"
     box.run(f"helm install {SMALL_SHOP} --set spread.zones=DoNotSchedule,restore.from=s3://backups/sold")
     jobs = plane.scheduled("shop-restore", 6)
     assert plane.objects("/api/v1/~/pods").keys() == jobs.keys()
@@ -187,7 +224,10 @@ def main() -> None:
         render(box)
         if "--write" in sys.argv:
             return
+        check_values(box)
         plane = ControlPlane(box)
+        check_rollouts(plane)
+        print("the rollouts passed", flush=True)
         plain_nodes(box, plane)
         print("the plain nodes passed", flush=True)
         store = Store(box)
@@ -198,4 +238,5 @@ def main() -> None:
         print("its restore passed")
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -14,7 +14,7 @@ from sandbox import Sandbox, request
 
 ZONE, HOSTNAME = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 MACHINES = {"m1": "a", "m2": "a", "m3": "b", "m4": "c"}
-VOLUMES_PER_MACHINE = 16
+VOLUMES_PER_MACHINE = 20
 
 
 class ControlPlane:
@@ -32,7 +32,7 @@ class ControlPlane:
         command = f"""kube-apiserver --etcd-servers {etcd} --bind-address {host} --advertise-address {host} --cert-dir certs
             --tls-cert-file api.pem --tls-private-key-file api.key --token-auth-file tokens.csv --endpoint-reconciler-type none
             --service-account-key-file api.pem --service-account-signing-key-file api.key --service-account-issuer https://{host}
-            --service-cluster-ip-range 10.96.0.0/24 --enable-priority-and-fairness=false
+            --service-cluster-ip-range 10.96.0.0/24 --enable-priority-and-fairness=false --authorization-mode RBAC
             --disable-admission-plugins TaintNodesByCondition,ServiceAccount --feature-gates PodTopologyLabelsAdmission=true"""
         box.start("apiserver", command.split())
         box.until("the API server", lambda: self.send("GET /readyz")[0] == 200)
@@ -63,15 +63,18 @@ class ControlPlane:
 
     def use(self, namespace: str) -> None:
         self.namespace = namespace
+        self.box.env["KUBECONFIG"] = self.write_config("kubeconfig" if namespace == "default" else f"{namespace}.kubeconfig", self.token)
+
+    def write_config(self, name: str, token: str) -> str:
         config = {
             "clusters": [{"name": "ci", "cluster": {"server": f"https://{self.address}", "certificate-authority": "api.pem"}}],
-            "users": [{"name": "ci", "user": {"token": self.token}}],
-            "contexts": [{"name": "ci", "context": {"cluster": "ci", "user": "ci", "namespace": namespace}}],
+            "users": [{"name": "ci", "user": {"token": token}}],
+            "contexts": [{"name": "ci", "context": {"cluster": "ci", "user": "ci", "namespace": self.namespace}}],
             "current-context": "ci",
         }
-        file = self.box.folder / ("kubeconfig" if namespace == "default" else f"{namespace}.kubeconfig")
+        file = self.box.folder / name
         file.write_text(json.dumps(config))
-        self.box.env["KUBECONFIG"] = str(file)
+        return str(file)
 
     def add_namespace(self, name: str) -> None:
         self.ask("POST /api/v1/namespaces", {"metadata": {"name": name, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
@@ -110,8 +113,9 @@ class LocalPod:
     def __init__(self, plane: ControlPlane, pod: Any) -> None:
         self.plane, self.box, self.spec = plane, plane.box, pod["spec"]
         self.name, self.labels = pod["metadata"]["name"], pod["metadata"]["labels"]
+        self.uid = pod["metadata"]["uid"]
         (self.container,) = self.spec["containers"]
-        self.root, self.host = self.box.folder / plane.namespace / self.name, self.box.host(f"{plane.namespace}/{self.name}")
+        self.root, self.host = self.box.folder / plane.namespace / self.uid, self.box.host(f"{plane.namespace}/{self.name}")
         self.env: dict[str, str] = {}
         self.moved: dict[str, str] = {}
 
@@ -121,12 +125,25 @@ class LocalPod:
             self.env |= self.secret(source["secretRef"]["name"], source["secretRef"])
         fields = {"metadata.name": self.name, "metadata.namespace": self.plane.namespace, "status.podIP": self.host}
         fields |= {f"metadata.labels['{name}']": value for name, value in self.labels.items()}
-        for it in self.container["env"]:
-            self.env[it["name"]] = self.expanded(it["value"]) if "value" in it else fields[it["valueFrom"]["fieldRef"]["fieldPath"]]
-        for mount in self.container["volumeMounts"]:
+        for it in self.container.get("env", []):
+            if "valueFrom" not in it:
+                self.env[it["name"]] = self.expanded(it.get("value", ""))
+            elif source := it["valueFrom"].get("secretKeyRef"):
+                self.env[it["name"]] = self.secret(source["name"], source)[source["key"]]
+            else:
+                self.env[it["name"]] = fields[it["valueFrom"]["fieldRef"]["fieldPath"]]
+        for mount in self.container.get("volumeMounts", []):
             self.mount(mount, next(it for it in self.spec["volumes"] if it["name"] == mount["name"]))
         self.env = {name: self.local(value) for name, value in self.env.items()}
-        return [self.container["image"].partition(":")[0], *(self.local(self.expanded(it)) for it in self.container["args"])]
+        command = self.container.get("command", [self.container["image"].partition(":")[0]])
+        return [self.local(self.expanded(it)) for it in command + self.container.get("args", [])]
+
+    def report(self, state: str) -> None:
+        """Writes the status as a kubelet does. The state is down, running (only the startup probe passes) or serving."""
+        container = {"name": self.container["name"], "started": state != "down"}
+        ready = {"type": "Ready", "status": str(state == "serving")}
+        status = {"phase": "Running", "podIP": self.host, "conditions": [ready], "containerStatuses": [container]}
+        self.plane.ask(f"PATCH /api/v1/~/pods/{self.name}/status", {"status": status})
 
     def expanded(self, text: str) -> str:
         return re.sub(r"\$\((\w+)\)", lambda it: self.env[it[1]], text)
@@ -162,7 +179,7 @@ class LocalPod:
             source = volume["secret"]
             files = self.secret(source["secretName"], source)
         if files and "items" in source:
-            files = {it["path"]: files[it["key"]] for it in source["items"]}
+            files = {it["path"]: files[it["key"]] for it in source["items"] if it["key"] in files or not source.get("optional")}
         if "subPathExpr" in mount:
             files = {"": files[self.expanded(mount["subPathExpr"])]}
         for name, text in files.items():

@@ -16,7 +16,7 @@ node:
   replicas: 3
   # The number of pods that found the service's own pool of shards. Never change it later.
   poolFounders: 0
-  # The node's file, in TOML. The chart sets names, addresses, keys and the directory. Pods read it when they start.
+  # The node's file, as one text in TOML. The chart sets names, addresses, keys and the directory. A change replaces the pods.
   config: ""
   # Further variables, as in a container.
   env: []
@@ -32,8 +32,21 @@ node:
   nodeSelector: {}
   tolerations: []
   imagePullSecrets: []
+  # An existing account for the nodes and restore jobs. The chart does not mount its token.
+  serviceAccountName: ""
+  # Any new text replaces the pods, in place of `kubectl rollout restart`.
+  restartedAt: ""
+  # Replaces a pod against the answer of `may-stop`, if all others are ready. Always on with one or two voters or poolFounders.
+  acceptOutage: false
 
-# The first pods of one service found the cluster, so a rollout stops one voter at a time. Never change this later.
+# The job that replaces pods: docs/operations/kubernetes-rollouts.md.
+rollout:
+  # Needs sh, awk, curl and kubectl. Default: docker.io/alpine/kubectl:1.34.1.
+  image: ""
+  # Lets a service mesh add its sidecar. Only a native sidecar lets the job end.
+  sidecar: false
+
+# The first pods of one service found the cluster. This cannot change later. A new cluster refuses a count of 2.
 voters:
   service: ""
   count: 3
@@ -52,7 +65,7 @@ certManager:
 
 # TLS on port 8080, with http.pem and http-key.pem of the secret NAME-keys.
 https: false
-# Admits only the cluster's pods, Prometheus, and callers of exposed ports.
+# Admits only the cluster's pods, the rollout job, Prometheus, and callers of exposed ports.
 networkPolicy: true
 
 monitoring:
@@ -62,7 +75,7 @@ monitoring:
   podMonitor: false
   labels: {}
 
-# Each pod of the voters' service writes backups. The secret NAME-backup has the variables for the bucket.
+# The voters' service writes the backups. The secret NAME-backup has the variables for the bucket.
 backup:
   # Such as s3://backups/shop. SYNOD_BACKUP_DIRECTORY in that secret does the same.
   url: ""
@@ -72,5 +85,7 @@ backup:
 restore:
   # The URL of one backup. While it is set, jobs fill new volumes and no node runs.
   from: ""
+  # Makes `from` a place, such as s3://backups/shop, and takes its newest complete backup. Needs an image of 0.3.0 or later.
+  newest: false
   # Such as [--floor, "2199023255552"].
   args: []

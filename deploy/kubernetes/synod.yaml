@@ -1,6 +1,7 @@
 # Three plain nodes of the cluster "shop", at https://synod:8080. deploy/container/Containerfile builds the image.
 #
 #   CLUSTER=shop deploy/helm/create-keys synod synod-{0,1,2}
+#   kubectl delete job synod-rollout --ignore-not-found
 #   kubectl apply -f deploy/kubernetes/synod.yaml
 #
 # docs/operations/kubernetes.md has the further steps. `python3 .ci/kube_check.py --write` generates this file from
@@ -17,12 +18,31 @@ spec:
     matchLabels: { app: synod }
 ---
 apiVersion: v1
+kind: ServiceAccount
+metadata: {"name":"synod-rollout"}
+---
+apiVersion: v1
 kind: ConfigMap
 metadata:
   # Pods from the manifests of 0.2.0 need their own map, without this suffix, until they are replaced.
   name: synod-config
 data:
   synod.toml: ""
+  rollout.sh: "# Replaces the outdated pods of a release, and ends when all pods are current and ready. It can be killed at any point.\n# templates/rollout.yaml sets its variables. docs/operations/kubernetes-rollouts.md has the rules.\nset -euf\ntrap 'exit 143' TERM\n\n# Prints NAME,STATE,REVISION,UID,IP for each pod, in the order of replacement. Prints nothing while the controller is behind.\nlist_pods() {\n    sets=$(kubectl get statefulsets -o \"jsonpath={range .items[*]}set,{.metadata.name},{.spec.replicas},\\\n{.status.updateRevision},{.metadata.generation},{.status.observedGeneration} {end}\") || return\n    pods=$(kubectl get pods -l \"app=$RELEASE,controller-revision-hash\" -o \"jsonpath={range .items[*]}pod,{.metadata.name},\\\n{.metadata.deletionTimestamp},{.status.conditions[?(@.type=='Ready')].status},\\\n{.status.containerStatuses[?(@.name=='$RELEASE')].started},\\\n{.metadata.labels.controller-revision-hash},{.metadata.uid},{.status.podIP} {end}\") || return\n    printf '%s\\n' $sets $pods | awk -F, -v OFS=, -v services=\"$SERVICES\" '\n        $1 == \"set\" && $5 == $6 { replicas[$2] = $3; wanted[$2] = $4 }\n        $1 == \"pod\" {\n            state[$2] = $3 != \"\" ? \"absent\" : $4 == \"True\" ? \"serving\" : $5 == \"true\" ? \"running\" : \"down\"\n            revision[$2] = $6; uid[$2] = $7; ip[$2] = $8\n        }\n        END {\n            count = split(services, sets, \" \")\n            for (i = 1; i <= count; i++) if (!(sets[i] in wanted)) exit\n            for (i = 1; i <= count; i++) for (n = replicas[sets[i]] - 1; n >= 0; n--) {\n                pod = sets[i] \"-\" n\n                if (!(pod in state) || state[pod] == \"absent\") print pod, \"absent,current\"\n                else print pod, state[pod], (revision[pod] == wanted[sets[i]] ? \"current\" : \"outdated\"), uid[pod], ip[pod]\n                delete state[pod]\n            }\n            for (pod in state) if (state[pod] == \"absent\") print pod, \"absent,current\"\n        }'\n}\n\n# Sets the variables of one line of list_pods.\nselect_pod() {\n    IFS=, read -r name state revision uid ip <<END\n$1\nEND\n}\n\ncontains() { case \" $1 \" in *\" $2 \"*) ;; *) return 1 ;; esac }\n\n# Prints the HTTP status of a pod for a path, or 000. It connects by address, because DNS lags behind a new pod.\nhttp_status() (\n    select_pod \"$1\"\n    echo \"Authorization: Bearer $TOKEN\" | curl --silent --show-error --max-time 15 --noproxy '*' --header @- \\\n        --resolve \"$name.$DOMAIN:8080:$ip\" --output /dev/null --write-out '%{http_code}' \"$SCHEME://$name.$DOMAIN:8080$2\" || true\n)\n\n# The probe also passes with a full disk, and at a node of 0.2.1 that still catches up. So /readyz decides.\nclassify_pods() {\n    unready='' outdated_ready='' outdated_unready='' current_unready='' ready_pod=''\n    for pod in $pods; do\n        select_pod \"$pod\"\n        if [ \"$state\" = serving ] && [ \"$(http_status \"$pod\" /readyz)\" = 200 ]; then\n            ready_pod=${ready_pod:-$pod}\n            [ \"$revision\" = current ] || outdated_ready=\"$outdated_ready $pod\"\n        else\n            unready=\"$unready $name\"\n            if [ \"$revision\" = current ]; then current_unready=$name; else outdated_unready=\"$outdated_unready $pod\"; fi\n        fi\n    done\n}\n\n# Asks the pod $1 about the selected one. 404 comes from 0.2.0, or for a node that has never joined.\nmay_stop() {\n    status=$(http_status \"$1\" \"/status/may-stop?nodes=$name\")\n    [ \"$status\" != 200 ] || return 0\n    refusals=\"$refusals; \\`synod nodes may-stop $name\\` does not agree (HTTP $status)\"\n    [ \"${unready:- $name}\" = \" $name\" ] && { [ \"$status\" = 404 ] || contains \"$ACCEPT_OUTAGE\" \"${name%-*}\"; }\n}\n\n# An eviction takes the disruption budget, so it cannot coincide with the drain of a machine or with a second job.\nreplace() {\n    echo \"replacing $name, which is $state\"\n    path=/api/v1/namespaces/$POD_NAMESPACE/pods/$name options=\"{\\\"preconditions\\\":{\\\"uid\\\":\\\"$uid\\\"}}\"\n    if [ \"$state\" = serving ]; then\n        printf '{\"apiVersion\":\"policy/v1\",\"kind\":\"Eviction\",\"metadata\":{\"name\":\"%s\"},\"deleteOptions\":%s}' \"$name\" \"$options\" |\n            kubectl create --raw \"$path/eviction\" -f -\n    else\n        echo \"$options\" | kubectl delete --raw \"$path\" -f -\n    fi >/dev/null || echo \"Kubernetes did not confirm the removal of $name\"\n}\n\nreplace_next() {\n    # These may need each other to become ready. A pod that crashes later keeps its revision while the new one fails.\n    for pod in $outdated_unready; do\n        select_pod \"$pod\"\n        if [ \"$state\" = down ] && contains \"$unready_at_start\" \"$name\"; then replace && return; fi\n    done\n    [ -z \"$current_unready\" ] || return 0\n    # A node that is unready may still vote.\n    for pod in $outdated_unready; do\n        select_pod \"$pod\"\n        if [ \"$state\" = down ] || may_stop \"${ready_pod:-$pod}\"; then replace && return; fi\n    done\n    [ -z \"$unready\" ] || return 0\n    service=''\n    for pod in $outdated_ready; do\n        select_pod \"$pod\"\n        if [ \"${service:=${name%-*}}\" = \"${name%-*}\" ] && may_stop \"$pod\"; then replace && return; fi\n    done\n}\n\nwhile :; do\n    pods=$(list_pods)\n    refusals='' report=\"waiting for the controller of the StatefulSets $SERVICES\"\n    if [ -n \"$pods\" ]; then\n        classify_pods\n        [ -n \"$unready$outdated_ready\" ] || break\n        : \"${unready_at_start=$unready}\"\n        replace_next\n        report=\"not ready:${unready:- none}$refusals\"\n    fi\n    [ \"$report\" = \"${last_report-}\" ] || echo \"$report\"\n    last_report=$report\n    sleep 2\ndone\necho \"all pods are current and ready\"\n"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {"name":"synod-rollout"}
+rules:
+  - { apiGroups: [apps], resources: [statefulsets], verbs: [list] }
+  - { apiGroups: [""], resources: [pods], verbs: [list, delete] }
+  - { apiGroups: [""], resources: [pods/eviction], verbs: [create] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {"name":"synod-rollout"}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: synod-rollout }
+subjects: [{ kind: ServiceAccount, name: synod-rollout }]
 ---
 # Gives each pod a name. The others find it by this name when its address has changed.
 apiVersion: v1
@@ -58,12 +78,14 @@ spec:
   replicas: 3
   # The first pod is ready only when the other founders run.
   podManagementPolicy: Parallel
+  # RollingUpdate would stop a pod while another is unready. The job synod-rollout replaces them.
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
   selector:
     matchLabels: {"app":"synod"}
   template:
     metadata:
       labels: {"app":"synod"}
-      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: https }
+      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: https, synod/checksum: "4f53cda18c2baa0c" }
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -133,7 +155,10 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: operator, scheme: HTTPS }
+            httpGet:
+              path: /servingz?after_ready
+              port: operator
+              scheme: HTTPS
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:
@@ -159,7 +184,7 @@ spec:
               - { key: http.pem, path: http.pem }
               - { key: http-key.pem, path: http-key.pem }
         - name: bucket
-          secret: { secretName: synod-backup, optional: true, items: [{ key: AUTHORITY, path: ca.pem }] }
+          secret: { secretName: synod-backup, optional: true, items: [{ key: AUTHORITY, path: ca.pem }, { key: CREDENTIALS, path: credentials }] }
         - name: own
           secret: { secretName: synod-keys, defaultMode: 0440 }
   volumeClaimTemplates:
@@ -168,4 +193,53 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: { storage: 10Gi }
+          requests: { storage: "10Gi" }
+---
+apiVersion: batch/v1
+kind: Job
+metadata: {"annotations":{"helm.sh/hook":"post-upgrade,post-rollback"},"name":"synod-rollout"}
+spec:
+  backoffLimit: 10
+  ttlSecondsAfterFinished: 300
+  template:
+    metadata:
+      labels: { app: synod-rollout }
+      annotations: { sidecar.istio.io/inject: "false", linkerd.io/inject: disabled }
+    spec:
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 7400
+        runAsGroup: 7400
+        fsGroup: 7400
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      serviceAccountName: "synod-rollout"
+      restartPolicy: Never
+      containers:
+        - name: job
+          image: "docker.io/alpine/kubectl:1.34.1"
+          resources: {"limits":{"cpu":"500m","memory":"256Mi"},"requests":{"cpu":"50m","memory":"64Mi"}}
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          command: ["sh","/etc/synod/config/rollout.sh"]
+          env:
+            - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: RELEASE, value: "synod" }
+            - { name: SERVICES, value: "synod" }
+            - { name: ACCEPT_OUTAGE, value: "" }
+            - { name: DOMAIN, value: "synod-peers.$(POD_NAMESPACE).svc.cluster.local" }
+            - { name: TOKEN, valueFrom: { secretKeyRef: { name: synod-monitor, key: token } } }
+            - { name: SCHEME, value: https }
+            - { name: CURL_CA_BUNDLE, value: /etc/synod/keys/http.pem }
+          volumeMounts:
+            - { name: config, mountPath: /etc/synod/config }
+            - { name: keys, mountPath: /etc/synod/keys }
+      volumes:
+        - name: config
+          configMap: { name: synod-config, items: [{ key: rollout.sh, path: rollout.sh }] }
+        - name: keys
+          secret: { secretName: synod-keys, optional: true, items: [{ key: http.pem, path: http.pem }] }

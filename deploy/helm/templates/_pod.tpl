@@ -1,16 +1,9 @@
-{{/* The parts that nodes and restore jobs share. `root` is the chart's context, and `it` an entry of synod.services. */}}
+{{/* The parts that nodes and jobs share. `root` is the chart's context, and `it` an entry of synod.services. */}}
 
 {{/* Also takes the `labels` of the pods that it spreads. */}}
 {{- define "synod.pod" -}}
 automountServiceAccountToken: false
-enableServiceLinks: false
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 7400
-  runAsGroup: 7400
-  fsGroup: 7400
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: { type: RuntimeDefault }
+{{ include "synod.podSettings" .it }}
 {{- if .root.Values.spread.machines }}
 affinity:
   podAntiAffinity:
@@ -25,7 +18,18 @@ topologySpreadConstraints:
     whenUnsatisfiable: {{ .root.Values.spread.zones }}
     labelSelector:
       matchLabels: {{ toJson .labels }}
-{{- range $key, $value := pick .it "nodeSelector" "tolerations" "imagePullSecrets" }}
+{{- end }}
+
+{{- define "synod.podSettings" -}}
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 7400
+  runAsGroup: 7400
+  fsGroup: 7400
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+{{- range $key, $value := pick . "nodeSelector" "tolerations" "imagePullSecrets" "serviceAccountName" }}
 {{- if $value }}
 {{ $key }}: {{ toJson $value }}
 {{- end }}
@@ -40,6 +44,13 @@ securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
+{{- end }}
+
+{{/* A list as strings. toString would give a large number an exponent. */}}
+{{- define "synod.args" -}}
+{{- $words := list -}}
+{{- range . }}{{ $words = append $words (ternary . (toJson .) (kindIs "string" .)) }}{{ end -}}
+{{- toJson $words -}}
 {{- end }}
 
 {{/* The variables that follow SYNOD_NODE. */}}
@@ -72,7 +83,7 @@ securityContext:
 - { name: SYNOD_LISTEN_APP, value: "0.0.0.0:8000" }
 - { name: SYNOD_REGISTRY_ADDRESS, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
 {{- end }}
-{{- if .it.poolFounders }}
+{{- if int .it.poolFounders }}
 - { name: SYNOD_POOL_FOUNDERS, value: {{ include "synod.pods" (list .it.name .it.poolFounders "") }} }
 {{- end }}
 {{- if .it.votes }}
@@ -80,7 +91,6 @@ securityContext:
 - { name: SYNOD_BACKUP_INTERVAL_MS, value: "{{ int64 $values.backup.intervalMs }}" }
 - { name: SYNOD_BACKUP_KEEP, value: "{{ int64 $values.backup.keep }}" }
 {{- with $values.backup.url }}
-{{- if not (hasPrefix "s3://" .) }}{{ fail "backup.url has to begin with s3://" }}{{ end }}
 - { name: SYNOD_BACKUP_DIRECTORY, value: {{ quote . }} }
 {{- end }}
 {{- end }}
@@ -89,16 +99,16 @@ securityContext:
 {{- end }}
 {{- end }}
 
-{{/* A private authority of the bucket. The secret's other keys stay out of the volume. */}}
+{{/* A private authority of the bucket, and credentials that the kubelet renews. The secret's other keys stay out of the volume. */}}
 {{- define "synod.bucketVolume" -}}
 - name: bucket
-  secret: { secretName: {{ .Release.Name }}-backup, optional: true, items: [{ key: AUTHORITY, path: ca.pem }] }
+  secret: { secretName: {{ .Release.Name }}-backup, optional: true, items: [{ key: AUTHORITY, path: ca.pem }, { key: CREDENTIALS, path: credentials }] }
 {{- end }}
 
 {{- define "synod.claim" -}}
 accessModes: [ReadWriteOnce]
 resources:
-  requests: { storage: {{ .storage }} }
+  requests: { storage: {{ toJson .storage }} }
 {{- with .storageClass }}
 storageClassName: {{ quote . }}
 {{- end }}

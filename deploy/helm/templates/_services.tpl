@@ -1,16 +1,10 @@
-{{/* The checked settings of each StatefulSet, by its name, as JSON. */}}
+{{/* The settings of each StatefulSet, by its name, as JSON. It checks what values.schema.json cannot. */}}
 {{- define "synod.services" -}}
 {{- $all := dict -}}
 {{- $voters := .Values.voters.service | default .Release.Name -}}
 {{- range $name, $own := .Values.services | default (dict .Release.Name dict) -}}
   {{- $it := mergeOverwrite (deepCopy $.Values.node) ($own | default dict) -}}
-  {{- range $key, $_ := omit $it "image" "args" "replicas" "poolFounders" "config" "env" "app" "expose" "resources" "storage" "storageClass" "nodeSelector" "tolerations" "imagePullSecrets" -}}
-    {{- fail (printf "%s: there is no key %s; see `node` in values.yaml" $name $key) -}}
-  {{- end -}}
   {{- $_ := required (printf "%s: set node.image" $name) $it.image -}}
-  {{- if without $it.expose "app" "operator" -}}
-    {{- fail (printf "%s: expose takes only app and operator" $name) -}}
-  {{- end -}}
   {{- $founders := max $it.poolFounders (ternary $.Values.voters.count 0 (eq $name $voters)) -}}
   {{- if lt (int $it.replicas) (int $founders) -}}
     {{- fail (printf "%s: %v replicas are fewer than its %d founders (voters.count or poolFounders)" $name $it.replicas $founders) -}}
@@ -21,6 +15,9 @@
 {{- end -}}
 {{- if or (not (hasKey $all $voters)) (lt (int .Values.voters.count) 1) -}}
   {{- fail (printf "voters: needs a count above 0, and one of these as its service: %s" (keys $all | sortAlpha | join ", ")) -}}
+{{- end -}}
+{{- if and .Release.IsInstall (eq (int .Values.voters.count) 2) -}}
+  {{- fail "voters.count: two voters lose their majority when either stops. Take 3, or 1 for a trial" -}}
 {{- end -}}
 {{- toJson $all -}}
 {{- end }}

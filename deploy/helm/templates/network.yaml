@@ -30,6 +30,8 @@ spec:
     - from:
         - namespaceSelector:
             matchLabels: { kubernetes.io/metadata.name: {{ quote .Values.monitoring.namespace }} }
+        - podSelector:
+            matchLabels: { app: {{ $name }}-rollout }
       ports: [{ port: 8080 }]
 {{- end }}
 {{- range include "synod.services" . | fromJson }}

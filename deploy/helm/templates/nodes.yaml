@@ -8,8 +8,9 @@ metadata:
   name: {{ $name }}-config
 data:
   {{- range $services }}
-  {{ .name }}.toml: {{ quote .config }}
+  {{ .name }}.toml: {{ .config | default "" | quote }}
   {{- end }}
+  rollout.sh: {{ .Files.Get "rollout.sh" | quote }}
 ---
 # One budget for all services, because votes and replicas of stores can move between them.
 apiVersion: policy/v1
@@ -21,6 +22,15 @@ spec:
   selector:
     matchLabels: { app: {{ $name }} }
 {{- range $services }}
+{{- $voters := include "synod.pods" (list ($.Values.voters.service | default $name) $.Values.voters.count "") }}
+{{- range lookup "apps/v1" "StatefulSet" $.Release.Namespace .name | dig "spec" "template" "spec" "containers" list }}
+  {{- range .env }}
+    {{- if eq .name "SYNOD_MEMBERS_VOTERS" }}
+      {{- if eq (squote .value) $voters }}{{ break }}{{ end }}
+      {{- fail (printf "voters: %s founded the cluster, and that cannot change. Use `synod member` to move votes" .value) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -31,19 +41,22 @@ spec:
   replicas: {{ if $.Values.restore.from }}0{{ else }}{{ .replicas }}{{ end }}
   # The first pod is ready only when the other founders run.
   podManagementPolicy: Parallel
+  # RollingUpdate would stop a pod while another is unready. The job {{ $name }}-rollout replaces them.
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
   selector:
     matchLabels: {{ toJson .labels }}
   template:
     metadata:
       labels: {{ toJson .labels }}
-      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: {{ lower $scheme }} }
+      {{- $checksum := list .config .restartedAt | compact | toJson | sha256sum | trunc 16 | quote }}
+      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: {{ lower $scheme }}, synod/checksum: {{ $checksum }} }
     spec:
       {{- include "synod.pod" (dict "root" $ "it" . "labels" .labels) | nindent 6 }}
       terminationGracePeriodSeconds: 30
       containers:
         - name: {{ $name }}
           {{- include "synod.container" . | nindent 10 }}
-          args: {{ concat .args (list "--config" (printf "/etc/synod/config/%s.toml" .name)) | toStrings | toJson }}
+          args: {{ concat (.args | default list) (list "--config" (printf "/etc/synod/config/%s.toml" .name)) | include "synod.args" }}
           {{- if .votes }}
           # With SYNOD_BACKUP_DIRECTORY and the variables of a bucket, this secret turns backups on.
           envFrom:
@@ -68,7 +81,10 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: operator, scheme: {{ $scheme }} }
+            httpGet:
+              path: /servingz?after_ready
+              port: operator
+              scheme: {{ $scheme }}
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:

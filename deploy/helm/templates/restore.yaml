@@ -2,6 +2,11 @@
 {{- if and .Values.restore.from .Release.IsUpgrade }}
 {{- fail "restore.from is only for `helm install`, because a restore needs a new cluster: set it to an empty text" }}
 {{- end }}
+{{- if and .Values.restore.newest .Release.IsInstall (not .Values.restore.from) }}
+{{- fail "restore.newest needs restore.from, such as s3://backups/shop" }}
+{{- end }}
+{{- $args := .Values.restore.args | default list }}
+{{- if .Values.restore.newest }}{{ $args = prepend $args "--newest" }}{{ end }}
 {{- range $it := include "synod.services" . | fromJson }}
 {{- range until (int $it.founders) }}
 {{- $pod := printf "%s-%d" $it.name . }}
@@ -42,7 +47,7 @@ spec:
       containers:
         - name: restore
           {{- include "synod.container" $it | nindent 10 }}
-          args: {{ concat (list "restore" $.Values.restore.from "--partly" "--config" (printf "/etc/synod/config/%s.toml" $it.name)) $.Values.restore.args | toStrings | toJson }}
+          args: {{ concat (list "restore" $.Values.restore.from "--partly" "--config" (printf "/etc/synod/config/%s.toml" $it.name)) $args | include "synod.args" }}
           envFrom:
             - secretRef: { name: {{ $name }}-backup }
           env:

@@ -1,0 +1,233 @@
+"""Rollouts of the chart with Helm, the controllers, and the chart's jobs under their own accounts.
+
+The nodes are mocks, so that a scenario decides which are ready. kube_check.py also rolls real ones.
+"""
+
+import http.server
+import subprocess
+import threading
+from pathlib import Path
+from typing import Any
+
+from kube_cluster import ControlPlane, LocalPod
+from sandbox import TIMEOUT_SECONDS, Handler
+
+OLD_RELEASE = "20efa77"
+PODS, SETS = "/api/v1/~/pods", "/apis/apps/v1/~/statefulsets"
+UPGRADE = "upgrade shop deploy/helm --reuse-values --set"
+VOTERS = ["shop-2", "shop-1", "shop-0"]
+
+
+def terminating(plane: ControlPlane) -> list[str]:
+    pods = plane.objects(f"{PODS}?labelSelector=controller-revision-hash")
+    return [name for name, it in pods.items() if "deletionTimestamp" in it["metadata"]]
+
+
+def recreate(plane: ControlPlane, name: str) -> LocalPod:
+    """Confirms that a pod has stopped, and waits for its successor."""
+    plane.ask(f"DELETE {PODS}/{name}?gracePeriodSeconds=0")
+    return LocalPod(plane, plane.box.until(name, lambda: plane.objects(f"{PODS}?fieldSelector=spec.nodeName!=").get(name)))
+
+
+class HookJob:
+    """Runs the pod of a job. Its `sleep` waits for `run_round`, so no scenario depends on time."""
+
+    seen: set[str] = set()
+
+    def __init__(self, plane: ControlPlane, name: str) -> None:
+        def new_pod() -> Any:
+            return next((it for key, it in plane.objects(f"{PODS}?labelSelector=job-name={name}").items() if key not in self.seen), None)
+
+        box = plane.box
+        self.plane, self.pod = plane, LocalPod(plane, box.until(name, new_pod))
+        self.seen.add(self.pod.name)
+        self.log = ""
+        self.code: int | None = None
+        token = plane.ask(f"POST /api/v1/~/serviceaccounts/{self.pod.spec['serviceAccountName']}/token", {"spec": {}})["status"]["token"]
+        sleep = box.folder / "stepped/sleep"
+        sleep.parent.mkdir(exist_ok=True)
+        sleep.write_text("#!/bin/sh\necho asleep\nread -r line\n")
+        sleep.chmod(0o755)
+        command = ["sh", "-c", 'read -r line && exec "$@"', "-", *self.pod.prepare()]
+        env = box.env | self.pod.env | {"KUBECONFIG": plane.write_config("job.kubeconfig", token), "PATH": f"{sleep.parent}:{box.env['PATH']}"}
+        # It ends when its input closes.
+        self.process = subprocess.Popen(command, env=env, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
+    def run_round(self) -> None:
+        assert self.process.stdin and self.process.stdout and self.code is None, self.log
+        print(file=self.process.stdin, flush=True)
+        for line in self.process.stdout:
+            if line == "asleep\n":
+                return
+            self.log += line
+        self.code = self.process.wait()
+        self.plane.ask(f"PATCH {PODS}/{self.pod.name}/status", {"status": {"phase": "Failed" if self.code else "Succeeded"}})
+
+
+class MockNode(Handler):
+    # The status for the name of a pod (its /readyz) or for a path. Default 200, so may-stop hides no mistake of the job.
+    statuses: dict[str, int] = {}
+
+    def do_GET(self) -> None:
+        self.reply(b"", self.statuses.get(self.headers["Host"].partition(".")[0] if self.path == "/readyz" else self.path, 200))
+
+
+class Release:
+    def __init__(self, plane: ControlPlane, namespace: str, chart: str, count: int) -> None:
+        self.plane, self.box = plane, plane.box
+        plane.add_namespace(namespace)
+        plane.ask("POST /api/v1/~/secrets", {"metadata": {"name": "shop-monitor"}, "stringData": {"token": "unchecked"}})
+        self.box.run(f"helm install shop {chart} --set node.image=shop:1")
+        self.pods = plane.scheduled("shop", count)
+        for name, pod in self.pods.items():
+            threading.Thread(target=http.server.HTTPServer((pod.host, 8080), MockNode).serve_forever, daemon=True).start()
+            self.mark(name, "serving")
+
+    def mark(self, name: str, state: str) -> None:
+        """Takes a state of `LocalPod.report`, or "full" for a node that serves and is not ready."""
+        MockNode.statuses[name] = 200 if state == "serving" else 503
+        self.pods[name].report("serving" if state == "full" else state)
+
+    def answer_may_stop(self, status: int, *names: str) -> None:
+        MockNode.statuses |= {f"/status/may-stop?nodes={it}": status for it in names}
+
+    def begin(self, command: str, *jobs: str) -> None:
+        """Starts Helm, and runs all its jobs but the last."""
+        self.box.start("helm", ["helm", *command.split()])
+        for name in jobs or ["rollout"]:
+            self.job = HookJob(self.plane, f"shop-{name}")
+            if name in jobs[:-1]:
+                self.job.run_round()
+                assert self.job.code == 0, self.job.log
+
+    def settle(self) -> None:
+        def is_settled() -> bool:
+            sets = self.plane.objects(SETS).values()
+            pods = self.plane.objects(f"{PODS}?labelSelector=app=shop").values()
+            live = [it for it in pods if "deletionTimestamp" not in it["metadata"]]
+            ready = sum((it["type"], it["status"]) == ("Ready", "True") for pod in live for it in pod["status"]["conditions"])
+            budget = self.plane.ask("GET /apis/policy/v1/~/poddisruptionbudgets/shop")["status"]
+            is_counted = budget["currentHealthy"] == ready and not budget.get("disruptedPods")
+            return is_counted and all(it["metadata"]["generation"] == it["status"]["observedGeneration"] for it in sets)
+
+        self.box.until("the controllers", is_settled)
+
+    def expect(self, *names: str) -> None:
+        """After one more round of the job, exactly these pods are stopping. The budget has refused nothing."""
+        self.settle()
+        self.job.run_round()
+        assert terminating(self.plane) == sorted(names) and "did not confirm" not in self.job.log, (names, self.job.log)
+
+    def replaces(self, *names: str, state: str = "serving") -> None:
+        for name in names:
+            self.expect(name)
+            self.pods[name] = recreate(self.plane, name)
+            self.mark(name, state)
+
+    def finish(self, code: int = 0) -> None:
+        self.expect()
+        assert self.job.code == code, self.job.log
+        assert self.box.processes["helm"].wait(TIMEOUT_SECONDS) == code
+        self.box.kill("helm")
+
+    def abandon(self) -> None:
+        self.job.process.communicate()
+        self.box.kill("helm")
+
+    def images(self) -> set[str]:
+        return {it.container["image"] for it in self.pods.values()}
+
+
+def unready_at_each_position(shop: Release) -> None:
+    for name, state, change in zip(VOTERS, ["running", "full", "down"], ["config=#", "restartedAt=1", "image=shop:2"]):
+        shop.mark(name, state)
+        shop.begin(f"{UPGRADE} node.{change}")
+        shop.replaces(name, state=state)
+        shop.expect()
+        assert f"not ready: {name}" in shop.job.log
+        shop.mark(name, "serving")
+        shop.replaces(*(it for it in VOTERS if it != name))
+        shop.finish()
+    assert shop.images() == {"shop:2"}
+
+
+def bad_image(shop: Release) -> None:
+    shop.begin(f"{UPGRADE} node.image=shop:bad")
+    shop.expect("shop-2")
+    shop.replaces("shop-2", state="down")
+    # A pod that crashes now must come back with the image that works.
+    shop.mark("shop-0", "down")
+    shop.expect()
+    shop.abandon()
+    shop.begin("rollback shop")
+    shop.replaces("shop-2")
+    shop.mark("shop-0", "serving")
+    shop.finish()
+    assert shop.images() == {"shop:2"}
+
+
+def lost_majority(shop: Release) -> None:
+    for name, state in zip(VOTERS, ["running", "down", "down"]):
+        shop.mark(name, state)
+    shop.begin("rollback shop 1")
+    shop.replaces("shop-1", "shop-0", state="running")
+    shop.expect()
+    shop.mark("shop-0", "serving")
+    shop.mark("shop-1", "serving")
+    shop.answer_may_stop(409, "shop-2")
+    shop.expect()
+    shop.answer_may_stop(200, "shop-2")
+    shop.replaces("shop-2")
+    shop.finish()
+    assert shop.images() == {"shop:1"}
+
+
+def services_of_the_old_chart(plane: ControlPlane) -> None:
+    values = "voters.service=shop,services.shop.replicas=3,services.gateway.replicas=1,services.solo.replicas=1,services.solo.poolFounders=1"
+    shop = Release(plane, "old", f"old/deploy/helm --set {values}", 5)
+    shop.mark("gateway-0", "running")
+    shop.answer_may_stop(409, "gateway-0", "solo-0", "shop-2")
+    shop.begin(f"{UPGRADE} node.image=shop:2", "on-delete", "rollout")
+    shop.expect()
+    shop.mark("gateway-0", "serving")
+    shop.answer_may_stop(200, "gateway-0")
+    shop.replaces("shop-1", "shop-0")
+    shop.answer_may_stop(401, "shop-2")
+    shop.expect()
+    shop.answer_may_stop(200, "shop-2")
+    shop.replaces("shop-2", "solo-0", "gateway-0")
+    shop.finish()
+    assert list(plane.objects("/apis/rbac.authorization.k8s.io/v1/~/roles")) == ["shop-rollout"]
+
+    # The old revision has no job, and must not bring RollingUpdate back.
+    shop.mark("shop-0", "down")
+    plane.box.run("helm rollback shop 1")
+    shop.settle()
+    assert not terminating(plane)
+    shop.begin("upgrade shop deploy/helm --reuse-values")
+    shop.replaces("shop-0", "shop-2", "shop-1", "solo-0", "gateway-0")
+    shop.finish()
+    assert shop.images() == {"shop:1"}
+
+
+def old_manifest(plane: ControlPlane) -> None:
+    plane.add_namespace("manifest")
+    plane.box.run("kubectl apply -f old/deploy/kubernetes/synod.yaml")
+    plane.box.run("kubectl apply -f deploy/kubernetes/synod.yaml")
+    assert plane.objects(SETS)["synod"]["spec"]["updateStrategy"] == {"type": "OnDelete"}
+
+
+def check_rollouts(plane: ControlPlane) -> None:
+    box = plane.box
+    archive = ["git", "archive", "--prefix=old/", "-o", str(box.folder / "old.tar"), OLD_RELEASE, "deploy"]
+    subprocess.run(archive, cwd=Path(__file__).resolve().parent.parent, check=True)
+    box.run("tar xf old.tar")
+    for name in "shop", "synod":
+        box.run(f"helm template {name} deploy/helm -f old/deploy/helm/values.yaml -f old/deploy/helm/examples/{name}.yaml")
+    shop = Release(plane, "rollouts", "deploy/helm", 3)
+    box.refuses(f"helm {UPGRADE} voters.count=2", "cannot change")
+    unready_at_each_position(shop)
+    bad_image(shop)
+    lost_majority(shop)
+    services_of_the_old_chart(plane)
+    old_manifest(plane)
