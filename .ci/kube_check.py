@@ -13,7 +13,7 @@ from pathlib import Path
 from kube_cluster import MACHINES, ControlPlane, LocalPod
 from kube_rollouts import HookJob, check_rollouts, recreate, terminating
 from s3_store import Store
-from sandbox import Sandbox, request, sandbox
+from sandbox import TIMEOUT_SECONDS, Sandbox, request, sandbox
 
 DEPLOY = Path(__file__).resolve().parent.parent / "deploy"
 SHOP = "shop deploy/helm -f deploy/helm/examples/shop.yaml"
@@ -99,6 +99,24 @@ def start(box: Sandbox, pods: dict[str, LocalPod]) -> None:
         pod.report("serving")
 
 
+def roll(box: Sandbox, plane: ControlPlane, release: str) -> list[str]:
+    """Runs the rollout job, restarts the nodes that it replaces, and returns their names."""
+    job = HookJob(plane, f"{release}-rollout")
+    replaced: list[str] = []
+
+    def has_ended() -> bool:
+        job.run_round()
+        for name in terminating(plane):
+            replaced.append(name)
+            box.stop(name)
+            start(box, {name: recreate(plane, name)})
+        return job.code is not None
+
+    box.until("the rollout", has_ended)
+    assert job.code == 0, job.log
+    return replaced
+
+
 def add_issuer(box: Sandbox) -> None:
     """A second authority, in place of cert-manager's. Its pods and the others trust each other."""
     box.run("openssl req -x509 -newkey rsa:2048 -nodes -days 365 -subj /CN=issuer -keyout issuer.key -out issuer.pem")
@@ -139,19 +157,8 @@ def plain_nodes(box: Sandbox, plane: ControlPlane) -> None:
     host = fourth.expanded(advertised).removesuffix(":7400")
     assert "does match" in box.run(f"openssl x509 -noout -checkhost {host} -in {fourth.env['SYNOD_HTTP_CERTIFICATE']}")
 
-    # The job gives the founders such keys too. It cannot reach synod-0 at the moved port, so that one is first.
-    job, replaced = HookJob(plane, "synod-rollout"), []
-
-    def has_ended() -> bool:
-        job.run_round()
-        for name in terminating(plane):
-            replaced.append(name)
-            box.stop(name)
-            start(box, {name: recreate(plane, name)})
-        return job.code is not None
-
-    box.until("the rollout", has_ended)
-    assert job.code == 0 and sorted(replaced) == ["synod-0", "synod-1", "synod-2"], (replaced, job.log)
+    # The job gives the founders such keys too. It takes synod-0 for unready, because its port has moved.
+    assert sorted(roll(box, plane, "synod")) == ["synod-0", "synod-1", "synod-2"]
     box.kill(*pods)
 
 
@@ -193,7 +200,7 @@ def small_shop(box: Sandbox, plane: ControlPlane, store: Store) -> None:
         call(box, pods, f"POST /{path}")
     box.until("a scheduled backup", lambda: store.keys("first/orders-"))
     token = (box.folder / "shop-keys/operator.token").read_text()
-    box.succeeds(f"synod backup s3://backups/sold --all --addr {voter.host}:8080", **voter.env, SYNOD_TOKEN=token)
+    box.succeeds(f"synod backup s3://backups/first/sold.backup --all --addr {voter.host}:8080", **voter.env, SYNOD_TOKEN=token)
     box.kill(*pods)
 
 
@@ -201,7 +208,7 @@ def restore(box: Sandbox, plane: ControlPlane, store: Store) -> None:
     plane.add_namespace("second")
     add_secrets(plane, store)
     upgrade = "helm upgrade shop deploy/helm --no-hooks --reuse-values --set restore.from= --set backup.url=s3://backups/second"
-    box.run(f"helm install {SMALL_SHOP} --set spread.zones=DoNotSchedule,restore.from=s3://backups/sold")
+    box.run(f"helm install {SMALL_SHOP} --set spread.zones=DoNotSchedule,restore.from=s3://backups/first,restore.newest=true")
     jobs = plane.scheduled("shop-restore", 6)
     assert plane.objects("/api/v1/~/pods").keys() == jobs.keys()
     box.refuses(upgrade, "has not succeeded")
@@ -216,6 +223,13 @@ def restore(box: Sandbox, plane: ControlPlane, store: Store) -> None:
     start(box, pods)
     assert json.loads(call(box, pods, "GET /stock/find/0"))["stock"] == 98
     assert json.loads(call(box, pods, "GET /payment/find_user/0"))["credit"] == 980
+    box.kill(*pods)
+
+    box.start("helm", "helm rollback shop 1".split())
+    HookJob(plane, "shop-no-rollback").run_round()
+    assert box.processes["helm"].wait(TIMEOUT_SECONDS) == 1 and not terminating(plane)
+    box.kill("helm")
+    box.run("helm rollback shop 2 --no-hooks")
 
 
 def main() -> None:

@@ -121,13 +121,15 @@ class Release:
     def replaces(self, *names: str, state: str = "serving") -> None:
         for name in names:
             self.expect(name)
+            # The budget would take a quick successor for the evicted pod.
+            self.settle()
             self.pods[name] = recreate(self.plane, name)
             self.mark(name, state)
 
-    def finish(self, code: int = 0) -> None:
+    def finish(self) -> None:
         self.expect()
-        assert self.job.code == code, self.job.log
-        assert self.box.processes["helm"].wait(TIMEOUT_SECONDS) == code
+        assert self.job.code == 0, self.job.log
+        assert self.box.processes["helm"].wait(TIMEOUT_SECONDS) == 0
         self.box.kill("helm")
 
     def abandon(self) -> None:
@@ -154,7 +156,10 @@ def unready_at_each_position(shop: Release) -> None:
 def bad_image(shop: Release) -> None:
     shop.begin(f"{UPGRADE} node.image=shop:bad")
     shop.expect("shop-2")
-    shop.replaces("shop-2", state="down")
+    # No other pod follows while it stops, or while its successor has no status.
+    shop.expect("shop-2")
+    recreate(shop.plane, "shop-2")
+    shop.expect()
     # A pod that crashes now must come back with the image that works.
     shop.mark("shop-0", "down")
     shop.expect()
@@ -204,7 +209,8 @@ def services_of_the_old_chart(plane: ControlPlane) -> None:
     plane.box.run("helm rollback shop 1")
     shop.settle()
     assert not terminating(plane)
-    shop.begin("upgrade shop deploy/helm --reuse-values")
+    (plane.box.folder / "first.yaml").write_text(plane.box.run("helm get values shop --revision 1 -o yaml"))
+    shop.begin("upgrade shop deploy/helm -f first.yaml")
     shop.replaces("shop-0", "shop-2", "shop-1", "solo-0", "gateway-0")
     shop.finish()
     assert shop.images() == {"shop:1"}
