@@ -57,6 +57,16 @@ impl BrokenLinks {
         fenced
     }
 
+    /// The unfenced `members` whose links are worse than those of another one. Links that no fence covers count first.
+    #[must_use]
+    pub fn disadvantaged(&self, members: &BTreeSet<NodeId>, fenced: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+        let damage = |node: &NodeId| self.peers.get(node).map(|it| (it.difference(fenced).count(), it.len()));
+        let least = members.difference(fenced).map(damage).min().flatten();
+        let mut worse = BTreeSet::new();
+        worse.extend(members.difference(fenced).copied().filter(|node| damage(node) > least));
+        worse
+    }
+
     /// Fences ends of the links `among` these members, and releases those whose peers are all fenced.
     fn cover(&self, among: &BTreeSet<NodeId>, before: &BTreeSet<NodeId>, fenced: &mut BTreeSet<NodeId>) {
         let open = among - fenced;

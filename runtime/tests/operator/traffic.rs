@@ -65,7 +65,7 @@ impl Fleet {
             Work::Entity => self.try_write(member, Kind::Entities).await?,
             Work::Map => self.try_write(member, Kind::Map).await?,
             Work::Transaction => {
-                // Every other one has all shards, so that no node misses a fault by luck.
+                // Every other one has most shards, so that a node rarely misses a fault by luck.
                 let ids = self.draw(if second.is_multiple_of(2) { 2 } else { 10 }, 0..96);
                 let purses = node.entities_of::<Purse>().unwrap();
                 let bookings: Vec<_> =

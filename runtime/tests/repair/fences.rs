@@ -40,6 +40,15 @@ fn the_worst_end_is_fenced_and_of_equals_the_most_dispensable() {
 }
 
 #[test]
+fn links_that_all_members_lack_put_none_at_a_disadvantage() {
+    let mut broken = BrokenLinks::new(NodeId(0), nodes("012"), &BTreeSet::new());
+    for (one, other, expected) in [(0, 3, "0"), (1, 3, "01"), (2, 3, ""), (1, 2, "12")] {
+        broken.add(NodeId(one), NodeId(other));
+        assert_eq!(broken.disadvantaged(&nodes("0123"), &nodes("3")), nodes(expected));
+    }
+}
+
+#[test]
 fn in_every_graph_of_five_a_quorum_stays_and_no_fence_is_needless() {
     check_all_graphs(5);
 }

@@ -1,5 +1,6 @@
 //! Decides whether the network puts this node at a disadvantage. Only then do callers fare better at another node.
 
+use crate::address::node_id;
 use crate::node::{Problem, ProblemKind};
 use crate::services::members::local_view::LocalView;
 use crate::services::members::view::MemberState;
@@ -42,8 +43,11 @@ impl LocalView {
     /// Whether the fences leave one of its broken links, for the sake of a quorum, and another member may do better.
     fn has_unfenced_break(&self) -> bool {
         let (fenced, broken) = (self.fenced(), self.broken_links());
-        !fenced.is_empty()
-            && broken.iter().any(|it| !fenced.contains(it))
-            && self.system.members().iter().any(|it| !fenced.contains(it) && !broken.contains(it))
+        broken.iter().any(|it| !fenced.contains(it)) && self.is_disadvantaged()
+    }
+
+    /// Whether an unfenced member has better links. That never holds for all members.
+    pub(crate) fn is_disadvantaged(&self) -> bool {
+        self.fencing.row().disadvantaged.contains(&node_id(self.system.name()))
     }
 }

@@ -174,7 +174,9 @@ async fn find_severed(
     before: Option<(u32, Instant)>,
     round: usize,
 ) -> Option<(u32, Instant)> {
-    let (broken, placement) = (placements.cluster.as_ref()?.broken_links(), placements.known().1);
+    // Otherwise one host with a bad network would close all other nodes.
+    let cluster = placements.cluster.as_ref().filter(|it| it.local.is_disadvantaged())?;
+    let (broken, placement) = (cluster.broken_links(), placements.known().1);
     let mut exposed = Vec::new();
     for (shard, place) in (0_u32..).zip(&placement.shards) {
         if broken.iter().any(|peer| place.on(node_id(peer)).is_some()) {

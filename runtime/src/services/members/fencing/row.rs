@@ -20,6 +20,9 @@ pub(crate) struct FenceRow {
     pub(crate) fenced: BTreeSet<NodeId>,
     /// The members whose disks are full or hang.
     pub(crate) bad_disks: BTreeSet<NodeId>,
+    /// The unfenced members whose links are worse than those of another one.
+    #[serde(default)]
+    pub(crate) disadvantaged: BTreeSet<NodeId>,
 }
 
 /// The row as of an index of the first map.

@@ -77,6 +77,7 @@ async fn decide(local: &LocalView) -> Result<BTreeSet<NodeId>, KvError> {
         row.bad_disks.extend(report.has_bad_disk.then_some(report.node));
     }
     row.fenced = links.fences(&before.row.fenced);
+    row.disadvantaged = links.disadvantaged(&present, &row.fenced);
     if row != before.row {
         row.write(&local.map, written).await?;
     }
