@@ -4,6 +4,10 @@
 //!
 //! A backup that may lack parts has an empty marker beside it, `….backup.incomplete`. Its own name cannot show that, because an upload
 //! is named before its first byte. The marker is created before the backup and deleted after it.
+//!
+//! Two more kinds of empty files let nodes with equal settings share backups. `.NAME.tag-TAG` has the settings with which a backup was
+//! written, and `.schedule.IDENTITY.TAG.NODE` those that a node has now. A node neither counts nor deletes a backup of another node,
+//! unless it has this node's tag. Earlier releases write no tags, and ignore them.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -15,7 +19,11 @@ use actix_web::web::Bytes;
 use synod::storage::BackupFault;
 use tokio::sync::mpsc::Receiver;
 
-use crate::cli::backup::{BackupLocation, Description, ListedState, MARKER, list, name_suffix, parse_name};
+use super::settings::ScheduleSettings;
+use crate::cli::backup::{
+    BackupLocation, Description, ListedBackup, ListedState, MARKER, TAG, after, list, name_suffix,
+    parse_name, tag_of,
+};
 use crate::cli::failure::Failure;
 
 /// A directory, which other nodes and programs may use too. Times are seconds since 1970.
@@ -24,7 +32,9 @@ pub(super) struct BackupDirectory {
     location: BackupLocation,
     /// The beginning of the names of this node's files.
     prefix: String,
+    node: String,
     identity: String,
+    tag: String,
     /// The parts that a complete backup may lack.
     skip: BTreeSet<String>,
 }
@@ -37,8 +47,20 @@ struct BackupTimes {
 }
 
 impl BackupDirectory {
-    pub(super) fn new(location: BackupLocation, node: &str, identity: &str, skip: BTreeSet<String>) -> Self {
-        Self { location, prefix: format!("{node}.{identity}."), identity: identity.to_owned(), skip }
+    pub(super) fn new(
+        location: BackupLocation,
+        node: &str,
+        identity: &str,
+        settings: &ScheduleSettings,
+    ) -> Self {
+        Self {
+            location,
+            prefix: format!("{node}.{identity}."),
+            node: node.to_owned(),
+            identity: identity.to_owned(),
+            tag: settings.tag(),
+            skip: settings.skip.clone(),
+        }
     }
 
     /// The path of the backup that began at `time`.
@@ -46,23 +68,44 @@ impl BackupDirectory {
         self.location.path.join(self.name(time))
     }
 
+    /// Records this node's tag in place of its earlier ones.
+    pub(super) fn declare(&self) -> Result<(), Failure> {
+        let (prefix, own) = (self.declarations(), format!("{}.{}", self.tag, self.node));
+        let names = self.location.names(&prefix)?;
+        let declared = after(&names, &prefix);
+        if !declared.contains(&own.as_str()) {
+            self.location.create_empty(&format!("{prefix}{own}"))?;
+        }
+        for rest in declared {
+            if rest != own && rest.split_once('.').is_some_and(|(_, node)| node == self.node) {
+                self.location.remove(&format!("{prefix}{rest}"))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether another node has declared the same settings in this place.
+    pub(super) fn is_shared(&self) -> Result<bool, Failure> {
+        Ok(self.is_declared_by_another(&self.location.names(&self.declarations())?, &self.tag))
+    }
+
     fn times(&self) -> Result<BackupTimes, Failure> {
-        let names = self.location.names(&self.prefix)?;
+        let names = self.location.names("")?;
         let markers: Vec<u64> =
-            names.iter().filter_map(|name| self.time_of(name.strip_suffix(MARKER)?)).collect();
+            names.iter().filter_map(|name| self.own_time(&names, name.strip_suffix(MARKER)?)).collect();
         let (incomplete, complete) = names
             .iter()
-            .filter_map(|name| self.time_of(name))
+            .filter_map(|name| self.own_time(&names, name))
             .partition(|time| markers.binary_search(time).is_ok());
         Ok(BackupTimes { complete, incomplete, markers })
     }
 
-    /// The newest complete backup of any node within `times`, and the incomplete ones after it, from the newest on.
+    /// The newest complete backup of this schedule within `times`, and the incomplete ones after it, from the newest on.
     ///
     /// Earlier releases wrote no markers, so it reads local files and adds the missing ones.
     pub(super) fn latest(&self, times: RangeInclusive<u64>) -> Result<(Option<u64>, Vec<u64>), Failure> {
         let mut incomplete = Vec::new();
-        for backup in list(&self.location, Some(&self.identity))?.iter().rev() {
+        for backup in self.backups(&self.location.names("")?)?.iter().rev() {
             let (time, path) = (backup.taken_ms / 1000, self.location.path.join(&backup.name));
             if !times.contains(&time) {
                 continue;
@@ -112,6 +155,7 @@ impl BackupDirectory {
             let mut written = File::open(part).map_err(|error| Failure::at(part, "read it", error))?;
             verify(&mut written, part).map_err(Failure::of)?;
         }
+        self.location.create_empty(&self.tag_file(&self.name(time)))?;
         if gaps.is_some() {
             self.location.create_empty(&self.marker(time))?;
         }
@@ -132,25 +176,73 @@ impl BackupDirectory {
         unused.try_for_each(|time| self.location.remove(&self.marker(*time)))
     }
 
-    /// Deletes the backups of any node that have `keep` successors, and are `keep` intervals older than `last`.
+    /// Deletes this schedule's backups that have `keep` successors with its tag, and are `keep` intervals older than `last`.
     ///
-    /// Nodes of earlier releases each write their own backups. By the count alone, those would shorten the history.
+    /// Without the lock, several nodes write the same backup. By the count alone, those would shorten the history.
     pub(super) fn prune_shared(&self, last: u64, keep: usize, interval_ms: u64) -> Result<(), Failure> {
         let (mut complete, mut incomplete) = (0, 0);
-        for backup in list(&self.location, Some(&self.identity))?.iter().rev() {
+        let names = self.location.names("")?;
+        for backup in self.backups(&names)?.iter().rev() {
             let Some(age_ms) = (last * 1000).checked_sub(backup.taken_ms) else { continue };
             let is_marked = backup.state == ListedState::Incomplete;
+            let is_tagged = self.is_tagged(&names, &backup.name);
             let is_replaced = complete >= keep || (is_marked && incomplete >= keep);
             if is_replaced && age_ms >= interval_ms.saturating_mul(keep as u64) {
                 self.location.remove(&backup.name)?;
                 if is_marked {
                     self.location.remove(&format!("{}{MARKER}", backup.name))?;
                 }
+                if is_tagged {
+                    self.location.remove(&self.tag_file(&backup.name))?;
+                }
             }
-            complete += usize::from(!is_marked);
-            incomplete += usize::from(is_marked);
+            complete += usize::from(is_tagged && !is_marked);
+            incomplete += usize::from(is_tagged && is_marked);
+        }
+        self.remove_unused_tags(&names)
+    }
+
+    /// Only this node's, because another node may be about to name its backup.
+    fn remove_unused_tags(&self, names: &[String]) -> Result<(), Failure> {
+        for file in after(names, ".") {
+            if let Some((name, _)) = file.rsplit_once(TAG)
+                && self.time_of(name).is_some()
+                && !after(names, name).contains(&"")
+            {
+                self.location.remove(&format!(".{file}"))?;
+            }
         }
         Ok(())
+    }
+
+    /// The backups of this schedule: this node's own, and those with its tag.
+    fn backups(&self, names: &[String]) -> Result<Vec<ListedBackup>, Failure> {
+        let mut backups = list(&self.location, names, Some(&self.identity))?;
+        backups.retain(|it| self.is_tagged(names, &it.name) || self.own_time(names, &it.name).is_some());
+        Ok(backups)
+    }
+
+    /// The time of a backup of this node. `None` if it has earlier settings that another node still has, because that node relies on it.
+    fn own_time(&self, names: &[String], name: &str) -> Option<u64> {
+        let time = self.time_of(name)?;
+        let earlier = tag_of(names, name).filter(|tag| *tag != self.tag);
+        earlier.is_none_or(|tag| !self.is_declared_by_another(names, tag)).then_some(time)
+    }
+
+    fn is_tagged(&self, names: &[String], name: &str) -> bool {
+        tag_of(names, name) == Some(self.tag.as_str())
+    }
+
+    fn is_declared_by_another(&self, names: &[String], tag: &str) -> bool {
+        after(names, &format!("{}{tag}.", self.declarations())).iter().any(|node| *node != self.node)
+    }
+
+    fn declarations(&self) -> String {
+        format!(".schedule.{}.", self.identity)
+    }
+
+    fn tag_file(&self, name: &str) -> String {
+        format!(".{name}{TAG}{}", self.tag)
     }
 
     fn name(&self, time: u64) -> String {
@@ -205,8 +297,55 @@ mod tests {
     use super::*;
 
     fn directory(root: &Path) -> BackupDirectory {
+        directory_of(root, "a", &ScheduleSettings::default())
+    }
+
+    fn directory_of(root: &Path, node: &str, settings: &ScheduleSettings) -> BackupDirectory {
         let location = BackupLocation::new(root.to_owned(), &Default::default()).unwrap();
-        BackupDirectory::new(location, "a", "1", BTreeSet::new())
+        BackupDirectory::new(location, node, "1", settings)
+    }
+
+    /// Adds a backup with its tag, and prunes all that it may replace.
+    fn add(directory: &BackupDirectory, time: u64) {
+        directory.declare().unwrap();
+        for name in [directory.tag_file(&directory.name(time)), directory.name(time)] {
+            fs::write(directory.location.path.join(name), "").unwrap();
+        }
+        directory.prune(time, 1).unwrap();
+        directory.prune_shared(time, 1, 1000).unwrap();
+    }
+
+    #[test]
+    fn backups_of_other_settings_or_releases_neither_count_nor_go() {
+        for settings in [
+            ScheduleSettings { keep: 1, ..Default::default() },
+            ScheduleSettings { interval_ms: 1000, ..Default::default() },
+            ScheduleSettings { skip: ["entities".to_owned()].into(), ..Default::default() },
+        ] {
+            let root = tempfile::tempdir().unwrap();
+            let (own, other) = (directory(root.path()), directory_of(root.path(), "b", &settings));
+            add(&other, 10);
+            fs::write(other.file(20), "").unwrap();
+            assert_eq!(own.latest(1..=30).unwrap(), (None, Vec::new()));
+            add(&own, 30);
+            assert_eq!(other.times().unwrap().complete, [10, 20]);
+            assert!(!own.is_shared().unwrap());
+        }
+    }
+
+    #[test]
+    fn a_writer_with_new_settings_keeps_its_backups_while_another_node_has_the_old_ones() {
+        let root = tempfile::tempdir().unwrap();
+        let (before, new) = (directory(root.path()), ScheduleSettings { keep: 1, ..Default::default() });
+        add(&before, 10);
+        directory_of(root.path(), "b", &ScheduleSettings::default()).declare().unwrap();
+        let changed = directory_of(root.path(), "a", &new);
+        add(&changed, 20);
+        assert!(before.file(10).exists());
+        directory_of(root.path(), "b", &new).declare().unwrap();
+        add(&changed, 30);
+        assert!(changed.is_shared().unwrap());
+        assert_eq!(changed.location.names("").unwrap().len(), 4, "a backup, its tag and two declarations");
     }
 
     #[test]
@@ -280,8 +419,9 @@ mod tests {
             let root = tempfile::tempdir().unwrap();
             let (directory, mut expected) = (directory(root.path()), Vec::new());
             for (writer, time, is_marked, stays) in files.into_iter().chain([("a.1", 100, false, true)]) {
-                for end in ["", MARKER].into_iter().take(1 + usize::from(is_marked)) {
-                    let name = format!("{writer}.{}{end}", name_suffix(time));
+                let backup = format!("{writer}.{}", name_suffix(time));
+                let marker = is_marked.then(|| format!("{backup}{MARKER}"));
+                for name in [directory.tag_file(&backup), backup].into_iter().chain(marker) {
                     fs::write(root.path().join(&name), "").unwrap();
                     expected.extend(stays.then_some(name));
                 }

@@ -1,7 +1,7 @@
 //! The built-in feature that writes backups of the whole cluster into a directory or a bucket, as the section `[backup]` asks.
 //!
 //! The names of the files are the only stored state. When a backup is due, a node takes a lock of the cluster, and lists the place again.
-//! So nodes that share a place write each backup once, and a node with a directory of its own still fills it.
+//! So nodes that share a place and their settings write each backup once. Any other node writes its own.
 
 mod directory;
 mod scheduler;

@@ -31,7 +31,8 @@ const RETRY_MAX: Duration = Duration::from_secs(300);
 const REPEAT_FIRST: Duration = Duration::from_secs(60);
 /// A node whose backup was incomplete waits so much longer than the others, which may reach more members.
 const REPEAT_DELAY: Duration = Duration::from_secs(2);
-const LOCK: &str = "synod/backup";
+/// How long a node waits for the lock if no other node writes its backups, unless half the interval is shorter.
+const LOCK_WAIT: Duration = Duration::from_secs(10);
 /// A node that hangs in a backup releases the lock after one interval, but not before this time.
 const LOCK_TIME_MIN: Duration = Duration::from_secs(30);
 /// How far another node's clock may be ahead, unless the interval is shorter.
@@ -62,6 +63,8 @@ struct Scheduler {
     repeat_after: Option<Duration>,
     /// `REPEAT_DELAY` from an incomplete backup of this node to the next complete one of any node.
     delay: Duration,
+    /// The uptime at which this node found the lock taken.
+    waiting_since: Option<Duration>,
     last_gauge: Gauge,
     failures: Counter,
 }
@@ -72,9 +75,17 @@ impl Feature for BackupSchedule {
 
     async fn start(node: Node, settings: ScheduleSettings) -> Result<(), Box<dyn Error>> {
         let location = BackupLocation::new(settings.directory.clone(), &settings.s3)?;
+        if location.is_local() && settings.s3.is_set() {
+            tracing::warn!(
+                "backups go to a local folder, because backup.directory does not begin with s3://"
+            );
+        }
         let (clock, metrics) = (node.env().clock.clone(), node.metrics());
-        let status =
-            watch::Sender::new(ScheduleStatus { since: clock.wall().as_secs(), ..Default::default() });
+        let status = watch::Sender::new(ScheduleStatus {
+            since: clock.wall().as_secs(),
+            resembles_url: settings.resembles_url,
+            ..Default::default()
+        });
         let interval = Duration::from_millis(settings.interval_ms);
         let service = Arc::new(Self { status, clock, interval, stop: Notify::new() });
         node.add_service(service.clone());
@@ -92,6 +103,7 @@ impl Feature for BackupSchedule {
             last: None,
             repeat_after: None,
             delay: Duration::ZERO,
+            waiting_since: None,
             last_gauge,
             failures,
         };
@@ -147,8 +159,8 @@ impl Scheduler {
     async fn step(&mut self, earliest: Duration, interval: Duration) -> Result<(), Failure> {
         // A node without an identity is not ready, and reports that itself.
         let Some(identity) = self.node.cluster().map_err(Failure::of)?.identity() else { return Ok(()) };
-        let (location, skip) = (self.location.clone(), self.settings.skip.clone());
-        let directory = BackupDirectory::new(location, self.node.name().as_str(), &identity, skip);
+        let directory =
+            BackupDirectory::new(self.location.clone(), self.node.name().as_str(), &identity, &self.settings);
         if self.last.is_none() {
             return self.catch_up(directory).await;
         }
@@ -156,10 +168,12 @@ impl Scheduler {
             return Ok(());
         }
         // The lock only saves work. A cluster that cannot grant it, as with full disks, still gets its backup.
-        let lock = self.node.try_lock(LOCK).await;
-        if matches!(lock, Ok(None)) {
+        let name = format!("synod/backup/{identity}/{}", self.settings.tag());
+        let lock = self.node.try_lock(&name).await;
+        if matches!(lock, Ok(None)) && self.keeps_waiting(directory.clone()).await? {
             return Ok(());
         }
+        self.waiting_since = None;
         let mut backup = pin!(self.back_up(directory));
         let in_time = timeout(interval.max(LOCK_TIME_MIN), &mut backup).await;
         drop(lock);
@@ -167,6 +181,17 @@ impl Scheduler {
             Ok(outcome) => outcome,
             Err(_) => backup.await,
         }
+    }
+
+    /// Whether to wait for the lock. Slow backups to other places must not delay those of this node for long.
+    async fn keeps_waiting(&mut self, directory: BackupDirectory) -> Result<bool, Failure> {
+        let now = self.node.uptime();
+        let since = *self.waiting_since.get_or_insert(now);
+        if now < since + LOCK_WAIT.min(self.service.interval / 2) {
+            return Ok(true);
+        }
+        self.waiting_since = None;
+        on_thread(move || directory.is_shared()).await
     }
 
     fn is_due(&self) -> bool {
@@ -177,20 +202,21 @@ impl Scheduler {
     /// Takes the backup that is due, unless another node has written it. Then deletes old ones.
     async fn back_up(&mut self, directory: BackupDirectory) -> Result<(), Failure> {
         self.catch_up(directory.clone()).await?;
-        if !self.is_due() {
-            return Ok(());
+        if self.is_due() {
+            let now = self.service.clock.wall().as_secs();
+            let gaps = self.take(directory.clone(), now).await?;
+            tracing::info!(node = %self.node.name(), file = %directory.file(now).display(), "a backup is written");
+            if let Some(gaps) = &gaps {
+                tracing::warn!(%gaps, "the backup may lack parts");
+                self.delay = REPEAT_DELAY;
+            }
+            self.record(now, gaps);
         }
-        let now = self.service.clock.wall().as_secs();
-        let gaps = self.take(directory.clone(), now).await?;
-        tracing::info!(node = %self.node.name(), file = %directory.file(now).display(), "a backup is written");
-        if let Some(gaps) = &gaps {
-            tracing::warn!(%gaps, "the backup may lack parts");
-            self.delay = REPEAT_DELAY;
-        }
-        self.record(now, gaps);
-        let (keep, interval_ms) = (self.settings.keep, self.settings.interval_ms);
-        let prune =
-            move || directory.prune(now, keep).and_then(|()| directory.prune_shared(now, keep, interval_ms));
+        let (last, keep, interval_ms) =
+            (self.last.unwrap_or(0), self.settings.keep, self.settings.interval_ms);
+        let prune = move || {
+            directory.prune(last, keep).and_then(|()| directory.prune_shared(last, keep, interval_ms))
+        };
         if let Err(failure) = on_thread(prune).await {
             tracing::warn!(%failure, "old backups stay");
             // A bucket may forbid deletes on purpose, and does not fill up.
@@ -205,7 +231,12 @@ impl Scheduler {
     async fn catch_up(&mut self, directory: BackupDirectory) -> Result<(), Failure> {
         let now = self.service.clock.wall().as_secs();
         let times = self.last.unwrap_or(0) + 1..=latest_plausible(now, self.service.interval);
-        let read = on_thread(move || directory.prepare().and_then(|()| directory.latest(times)));
+        let read = on_thread(move || {
+            directory.prepare()?;
+            // A place that refuses writes fails the next backup, and one that refuses deletes loses nothing.
+            let _ = directory.declare();
+            directory.latest(times)
+        });
         let (complete, incomplete) = read.await?;
         if self.last.is_none() {
             self.last = Some(0);

@@ -1,6 +1,6 @@
 //! Reads and checks the section `[backup]` before the node starts.
 
-use std::path::{Component, Path};
+use std::path::Path;
 
 use synod::node::{ConfigError, NodeConfig};
 
@@ -25,13 +25,13 @@ pub(crate) fn prepare(source: Source<'_>) -> Result<Option<Step>, ConfigError> {
             }
             let folder = path.parent().unwrap_or(Path::new("."));
             settings.s3.resolve_paths(folder);
-            if !is_url(&settings.directory) {
-                let is_bare = matches!(settings.directory.components().next(), Some(Component::Normal(_)));
-                settings.directory = folder.join(&settings.directory);
-                if is_bare && settings.s3.is_set() && !settings.directory.exists() {
-                    let reason = "backup.s3 is set, so begin it with s3://, or with ./ for a local directory";
-                    return Err(source.refusal("backup.directory", reason));
-                }
+            let local = folder.join(&settings.directory);
+            // Earlier releases took a mistyped URL for a path. Such a node still starts, and reports it.
+            settings.resembles_url = is_url(&settings.directory)
+                && !settings.directory.to_string_lossy().contains("://")
+                && local.is_dir();
+            if settings.resembles_url || !is_url(&settings.directory) {
+                settings.directory = if is_url(&local) { Path::new(".").join(local) } else { local };
             }
             BackupLocation::new(settings.directory.clone(), &settings.s3)
                 .map_err(|reason| source.refusal("backup.directory", &reason))?;

@@ -9,6 +9,8 @@ use crate::cli::backup::utc;
 
 /// A backup is old after two intervals and this time, which matters only for very short intervals.
 const GRACE: Duration = Duration::from_secs(15);
+const RESEMBLES_URL: &str =
+    "backup.directory resembles a URL, but is a local folder: begin it with s3:// or ./";
 
 #[derive(Default)]
 pub(super) struct ScheduleStatus {
@@ -22,6 +24,7 @@ pub(super) struct ScheduleStatus {
     pub(super) gaps: Option<String>,
     /// When the last complete backup began, or the schedule if it has none. Seconds since 1970.
     pub(super) since: u64,
+    pub(super) resembles_url: bool,
 }
 
 impl ScheduleStatus {
@@ -52,6 +55,7 @@ impl ScheduleStatus {
             .or(unpruned)
             .into_iter()
             .chain(old)
+            .chain(self.resembles_url.then(|| RESEMBLES_URL.to_owned()))
             .map(|what| Problem::new(SECTION, what).of_kind(ProblemKind::Backup))
             .collect()
     }

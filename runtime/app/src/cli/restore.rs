@@ -76,7 +76,8 @@ impl RestoreCommand {
             Some(config) if self.newest => {
                 let node =
                     NodeConfig::from_file_skipping(&self.sections, config, &[]).map_err(Failure::of)?;
-                let stored = newest_complete(&self.file, config, &node.cluster)?;
+                let skip: BTreeSet<String> = self.skip.iter().cloned().collect();
+                let stored = newest_complete(&self.file, config, &node.cluster, &skip)?;
                 warn(&format!("the newest complete backup is {}", stored.place.display()));
                 self.file.clone_from(&stored.place);
                 stored
@@ -126,7 +127,13 @@ impl RestoreCommand {
             // The first part is the first map, which every cluster needs.
             Description::Cluster(_, contents) => contents.parts.iter().skip(1).map(|it| &*it.name).collect(),
         };
-        if let Some(unknown) = self.skip.iter().find(|name| !optional.contains(&name.as_str())) {
+        let mut skip = self.skip.clone();
+        if self.newest
+            && let Description::Cluster(_, contents) = description
+        {
+            skip.retain(|name| !contents.left_out.contains(name));
+        }
+        if let Some(unknown) = skip.iter().find(|name| !optional.contains(&name.as_str())) {
             let known = match &*optional {
                 [] => "it holds one map only".to_owned(),
                 parts => format!("the parts to skip are {}", parts.join(", ")),
@@ -134,7 +141,7 @@ impl RestoreCommand {
             return Err(Failure::new(format!("{file}: cannot skip {unknown:?}: {known}")));
         }
         let mut options = RestoreOptions::default();
-        (options.floor, options.skip) = (self.floor, self.skip.iter().cloned().collect());
+        (options.floor, options.skip) = (self.floor, skip.iter().cloned().collect());
         Ok(options)
     }
 

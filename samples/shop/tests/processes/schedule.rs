@@ -62,7 +62,10 @@ fn a_node_keeps_its_last_backups_and_reports_failures() {
     let shop = site.start("east", &[]);
     let last = until("the metric is back", || Some(metric(&shop, LAST)).filter(|last| *last > 0));
     assert!((second + 1..=taken).contains(&last), "{second} {last} {taken}");
-    assert!(site.names("kept").iter().all(|name| names.contains(name)), "no backup is due");
+    assert!(
+        site.names("kept").iter().all(|name| name.starts_with(".schedule") || names.contains(name)),
+        "no backup is due"
+    );
     drop(shop);
     fs::remove_dir_all(site.path("east")).unwrap();
     site.json(&format!("restore {newest} --config east.toml"));
@@ -97,10 +100,6 @@ fn a_restore_takes_the_newest_complete_backup_of_a_folder() {
     let restore = "restore --newest kept --config east.toml";
     site.refuses("backup kept --list", "kept: cannot read it");
     site.refuses("--config east.toml --set backup.directory=s3:/kept", "has to begin with s3://");
-    site.refuses(
-        "--config east.toml --set backup.directory=kept --set backup.s3.access_key_id=a",
-        "begin it with s3://",
-    );
     fs::create_dir(site.path("kept")).unwrap();
     site.refuses(restore, "no complete backup");
     let shop = site.start("east", &[]);
@@ -112,12 +111,33 @@ fn a_restore_takes_the_newest_complete_backup_of_a_folder() {
     for name in ["d.backup.abcdef.part", "a.1.29990101T000000Z.backup"] {
         fs::copy(site.path("kept/b"), site.path("kept").join(name)).unwrap();
     }
+    fs::copy(site.path("kept/a"), site.path("kept/a.1.29980101T000000Z.backup")).unwrap();
     for name in ["notes", "a.1.29990101T000000Z.backup.incomplete", "a.1.29990102T000000Z.backup"] {
         fs::write(site.path("kept").join(name), "").unwrap();
     }
     let list = String::from_utf8(site.run("backup kept --list", Stdio::null()).stdout).unwrap();
     let states: Vec<_> = list.lines().filter_map(|line| line.split_whitespace().nth(1)).collect();
-    assert_eq!(states.join(" "), "state map complete unchecked unchecked unchecked incomplete complete");
+    assert_eq!(
+        states.join(" "),
+        "state map complete unchecked unchecked unchecked complete incomplete complete"
+    );
     fs::remove_dir_all(site.path("east")).unwrap();
     assert_eq!(site.json(restore)["file"], "kept/b");
+    fs::remove_dir_all(site.path("east")).unwrap();
+    assert_eq!(site.json(&format!("{restore} --skip entities"))["file"], "kept/a.1.29980101T000000Z.backup");
+}
+
+#[test]
+#[ignore = "slow"]
+fn relative_folders_of_earlier_releases_get_backups() {
+    let site = Site::new();
+    fs::create_dir_all(site.path("nas:/kept")).unwrap();
+    for folder in ["kept", "nas:/kept"] {
+        let directory = format!("backup.directory={folder}");
+        let shop =
+            site.start("east", &[directory.as_str(), "backup.interval_ms=1000", "backup.s3.access_key_id=a"]);
+        until("a backup is written", || site.names(folder).into_iter().find(|it| it.ends_with(".backup")));
+        let status = shop.request("http", 0, "GET /status").1.to_string();
+        assert_eq!(status.contains("resembles a URL"), folder != "kept", "{status}");
+    }
 }

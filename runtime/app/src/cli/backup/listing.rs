@@ -19,6 +19,10 @@ use crate::cli::table::{Align, Table};
 
 /// The end of the name of the empty file that marks a scheduled backup as incomplete.
 pub(crate) const MARKER: &str = ".incomplete";
+/// The empty file `.NAME.tag-TAG` identifies the settings of the schedule that wrote the backup `NAME`.
+pub(crate) const TAG: &str = ".tag-";
+/// The end of the tag of a schedule that skips parts.
+pub(crate) const PARTIAL: &str = "-partial";
 
 pub(crate) struct ListedBackup {
     pub(crate) name: String,
@@ -55,16 +59,32 @@ pub(crate) fn parse_name(name: &str) -> Option<(&str, u64)> {
     (is_exact && u64::from_str_radix(identity, 16).is_ok()).then_some((identity, time))
 }
 
-/// The scheduled backups of one identity, or without one all backups. They are ordered by time, then by name.
-pub(crate) fn list(location: &BackupLocation, identity: Option<&str>) -> Result<Vec<ListedBackup>, Failure> {
-    let (names, mut backups) = (location.names("")?, Vec::<ListedBackup>::new());
-    for name in &names {
+/// The rest of each of the sorted `names` that begins with `prefix`.
+pub(crate) fn after<'a>(names: &'a [String], prefix: &str) -> Vec<&'a str> {
+    let first = names.partition_point(|name| name.as_str() < prefix);
+    names[first..].iter().map_while(|name| name.strip_prefix(prefix)).collect()
+}
+
+/// `None` for a backup of a command or of an earlier release.
+pub(crate) fn tag_of<'a>(names: &'a [String], name: &str) -> Option<&'a str> {
+    after(names, &format!(".{name}{TAG}")).pop()
+}
+
+/// The scheduled backups of one identity among the sorted `names`, or without one all backups. They are ordered by time, then by name.
+pub(crate) fn list(
+    location: &BackupLocation,
+    names: &[String],
+    identity: Option<&str>,
+) -> Result<Vec<ListedBackup>, Failure> {
+    let mut backups = Vec::<ListedBackup>::new();
+    for name in names {
         let (taken_ms, state) = match parse_name(name) {
             Some((found, time)) if identity.unwrap_or(found) == found => {
                 let is_marked = names.binary_search(&format!("{name}{MARKER}")).is_ok();
                 (time * 1000, if is_marked { ListedState::Incomplete } else { ListedState::Complete })
             }
-            _ if identity.is_some() || name.ends_with(MARKER) || name.ends_with(".part") => continue,
+            _ if identity.is_some() || name.starts_with('.') => continue,
+            _ if name.ends_with(MARKER) || name.ends_with(".part") => continue,
             _ => match header_of(location, name)? {
                 Some(ListedHeader::Cluster(header)) => (header.taken_ms, ListedState::Unchecked),
                 Some(ListedHeader::Map) => (0, ListedState::OneMap),
@@ -80,9 +100,12 @@ pub(crate) fn list(location: &BackupLocation, identity: Option<&str>) -> Result<
 /// Prints a table, or one JSON object for each backup.
 pub(super) fn print_list(location: &BackupLocation, form: Form) -> Result<(), Failure> {
     let mut table = Table::new(&[("taken", Align::Left), ("state", Align::Left), ("file", Align::Left)]);
-    for ListedBackup { name, taken_ms, state } in &list(location, None)? {
+    let names = location.names("")?;
+    for ListedBackup { name, taken_ms, state } in &list(location, &names, None)? {
+        let is_partial = tag_of(&names, name).is_some_and(|tag| tag.ends_with(PARTIAL));
         let (file, time) = (location.path.join(name).display().to_string(), utc(taken_ms / 1000));
         let (time, taken_ms, state) = match state {
+            ListedState::Complete if is_partial => (time, json!(taken_ms), "partial"),
             ListedState::Complete => (time, json!(taken_ms), "complete"),
             ListedState::Incomplete => (time, json!(taken_ms), "incomplete"),
             ListedState::Unchecked => (time, json!(taken_ms), "unchecked"),

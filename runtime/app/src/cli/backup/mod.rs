@@ -15,7 +15,9 @@ mod target;
 
 pub use command::BackupCommand;
 pub(crate) use description::{Description, STANDARD_STREAM};
-pub(crate) use listing::{ListedState, MARKER, list, name_suffix, parse_name};
+pub(crate) use listing::{
+    ListedBackup, ListedState, MARKER, PARTIAL, TAG, after, list, name_suffix, parse_name, tag_of,
+};
 pub(crate) use location::BackupLocation;
 pub(crate) use newest::newest_complete;
 pub use report::utc;

@@ -12,14 +12,16 @@ use super::stored::StoredBackup;
 use crate::cli::failure::Failure;
 use crate::cli::output::warn;
 
-/// Warns of each newer backup that it skips. `config` is a node's file, and `cluster` the name in it.
+/// Warns of each newer backup that it skips. `config` is a node's file, and `cluster` the name in it. The backup may lack
+/// the parts in `skip`.
 pub(crate) fn newest_complete<'a>(
     place: &Path,
     config: &'a Path,
     cluster: &str,
+    skip: &BTreeSet<String>,
 ) -> Result<StoredBackup<'a>, Failure> {
     let location = BackupLocation::of_command(place, Some(config))?;
-    let backups = list(&location, None)?;
+    let backups = list(&location, &location.names("")?, None)?;
     for backup in backups.iter().rev() {
         let path = place.join(&backup.name);
         if matches!(backup.state, ListedState::Incomplete | ListedState::OneMap) {
@@ -30,27 +32,25 @@ pub(crate) fn newest_complete<'a>(
         let (mut source, bar) = stored.open("verifying")?;
         let verified = Description::of_cluster(&mut source, &path);
         bar.finish_and_clear();
-        let mut description = match verified {
+        let description = match verified {
             Ok(description) => description,
             Err(fault) => {
                 skip_damaged(fault)?;
                 continue;
             }
         };
-        if let Description::Cluster(header, contents) = &mut description {
-            if header.cluster != cluster {
-                check_one_cluster(&location, &backups, &header.cluster)?;
-            }
-            // Without a marker, these are the parts in the schedule's `skip`.
-            if backup.state == ListedState::Complete {
-                contents.left_out.clear();
-            }
+        if let Description::Cluster(header, _) = &description
+            && header.cluster != cluster
+        {
+            check_one_cluster(&location, &backups, &header.cluster)?;
         }
-        let Some(gaps) = description.gaps(&BTreeSet::new()) else { return Ok(stored) };
+        let Some(gaps) = description.gaps(skip) else { return Ok(stored) };
         warn(&format!("skipping {}: {gaps}", path.display()));
     }
     let place = place.display();
-    Err(Failure::new(format!("{place}: it has no complete backup of a whole cluster: see `backup --list`")))
+    Err(Failure::new(format!(
+        "{place}: it has no complete backup of a whole cluster: see `backup --list`, or give --skip for the parts that it may lack"
+    )))
 }
 
 /// A restore may rename a cluster, but has to know which one.
