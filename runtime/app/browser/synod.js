@@ -24,20 +24,21 @@
  * @property {(url: string, init: RequestInit) => Promise<Response>} [fetch]
  * @property {number} [pauseMs] The first pause before a retry. Default 250.
  * @property {number} [silenceMs] A request or stream that is silent for so long counts as lost. Default 35,000.
- */
-/**
+ *
  * @typedef {object} CallOptions
  * @property {string} [key] The idempotency key. Default: a random one.
  * @property {boolean} [repeat] Also repeats after an unknown outcome. Default: for GET, and with `key` or `wait`.
  * @property {boolean} [wait] Repeats the start of a workflow while it answers 202.
  * @property {AbortSignal} [signal] Ends all attempts. Default: after a minute.
- */
-/**
+ *
  * @typedef {{ name: string, url: string, cursor: string, failures: number, isBehind: boolean, hadAnswer?: true,
- *   onAnswer: (answer: any) => void, onError?: (error: CallError) => void }} Read
+ *   user?: string, onAnswer: (answer: any) => void, onError?: (error: CallError) => void }} Read
  */
 
+const JSON_TYPE = "application/json";
 const READS_MAX = 100;
+const NO_STREAM = { error: "The answer is no stream of events: check its path and route.", cause: "not_live" };
+const OTHER_USER = { error: "The token now belongs to another user.", cause: "other_user", status: 410 };
 const QUERY_BYTES_MAX = 7000; // nginx takes 8 KB in a request's first line
 
 /** A call or live read that failed. */
@@ -61,8 +62,7 @@ export class CallError extends Error {
 /** @template [Paths=Record<string, Record<Method, AnyOperation>>] The `paths` of openapi-typescript. */
 export class Client {
   #options;
-  /** @type {Set<Read>} */
-  #reads = new Set();
+  #reads = /** @type {Set<Read>} */ (new Set());
   #connections = new AbortController();
   #next = { at: Infinity, timer: 0 };
   #count = 0;
@@ -89,12 +89,14 @@ export class Client {
     const given = /** @type {AnyAddress & CallOptions & { body?: unknown }} */ (input ?? {});
     const [verb, url, body] = [method.toUpperCase(), address(path, given), JSON.stringify(given.body)];
     const { repeat = verb === "GET" || given.key || given.wait, signal = AbortSignal.timeout(60_000) } = given;
-    const headers = new Headers(body ? { "Content-Type": "application/json" } : {});
+    const headers = new Headers({ Accept: `${JSON_TYPE}, */*`, ...(body && { "Content-Type": JSON_TYPE }) });
     if (verb !== "GET") headers.set("Idempotency-Key", given.key ?? newKey());
-    let [error, isUnknown, refusals] = [noAnswer(), false, 0];
+    let [error, isUnknown, refusals, owner] = [noAnswer(), false, 0, {}];
     for (let attempt = 0; !signal.aborted; attempt++) {
-      const init = this.#authorize({ method: verb, headers, body }, error.status === 401);
-      const { status, answer, retryMs } = await this.#attempt(url, init, signal);
+      const init = this.#authorize({ method: verb, headers, body }, error.status === 401, owner);
+      const watchdog = newWatchdog(signal, this.#options.silenceMs);
+      const reply = this.#fetch(url, init, watchdog.signal).then(replyOf).finally(watchdog.stop);
+      const { status, answer, retryMs } = await reply.catch(() => ({ status: 0, answer: null, retryMs: 0 }));
       const isRunning = status === 202 && given.wait;
       if (status >= 200 && status < 300 && !isRunning) return answer;
       error = status === 0 || isRunning ? noAnswer() : new CallError(status, answer);
@@ -117,9 +119,7 @@ export class Client {
     const read = { name, url, cursor: "", failures: 0, isBehind: !this.#isLive, onAnswer, onError };
     this.#reads.add(read);
     this.reconnect();
-    return () => {
-      if (this.#reads.delete(read)) this.reconnect();
-    };
+    return () => void (this.#reads.delete(read) && this.reconnect());
   }
 
   /** Opens all reads again, with the present cookie or token. Followers miss and repeat no row. */
@@ -131,25 +131,11 @@ export class Client {
   }
 
   /** @param {RequestInit & { headers: Headers }} init @param {boolean} wasRefused */
-  async #authorize(init, wasRefused) {
+  async #authorize(init, wasRefused, owner = {}) {
     const token = await this.#options.token?.(wasRefused);
     if (token) init.headers.set("Authorization", `Bearer ${token}`);
     else init.headers.delete("Authorization");
-    return init;
-  }
-
-  /** @param {string} url @param {Promise<RequestInit>} init @param {AbortSignal} signal */
-  async #attempt(url, init, signal) {
-    const watchdog = newWatchdog(signal, this.#options.silenceMs);
-    try {
-      const response = await this.#fetch(url, init, watchdog.signal);
-      const retryMs = 1000 * Math.min(Number(response.headers.get("Retry-After")) || 0, 86_400);
-      return { status: response.status, answer: await contentOf(response), retryMs };
-    } catch {
-      return { status: 0, retryMs: 0 };
-    } finally {
-      watchdog.stop();
-    }
+    return keepsUser(owner, init) ? init : Promise.reject(OTHER_USER.error);
   }
 
   /** @param {string} url @param {Promise<RequestInit>} authorizing @param {AbortSignal} signal */
@@ -190,28 +176,27 @@ export class Client {
     let error = noAnswer();
     try {
       const response = await this.#fetch(url, init, watchdog.signal);
-      if (!response.ok) error = new CallError(response.status, await contentOf(response));
-      for await (const { event = "", id, data, "": state } of response.ok ? events(response, watchdog.feed) : []) {
+      if (!response.ok) error = new CallError(response.status, (await replyOf(response)).answer);
+      else if (/html|json/.test(`${response.headers.get("Content-Type")}`)) error = new CallError(502, NO_STREAM);
+      const sent = response.ok ? await init : {};
+      for await (const { event = "", id, data, "": state } of error.status ? [] : events(response, watchdog.feed)) {
         if (signal.aborted) break;
         const value = JSON.parse(data ?? (state?.startsWith("{") ? state : "null"));
         const name = event === "end" || !data ? (value?.read ?? "") : event;
         const read = open.get(name);
         if (!(data || value) || !read || !this.#reads.has(read)) continue;
-        if (event === "end") {
+        const end = event === "end" ? value : (id || read.cursor) && !keepsUser(read, sent) && OTHER_USER;
+        if (end) {
           open.delete(name);
-          this.#fail(read, new CallError(value.status, value));
-        } else if (!data) {
-          read.isBehind = !value.live;
-        } else {
+          this.#fail(read, new CallError(end.status, end));
+        } else if (data) {
           const cursor = (live ? new URLSearchParams(id).get(name) : id) ?? read.cursor;
           Object.assign(read, { cursor, failures: 0, isBehind: false, hadAnswer: true });
           queueMicrotask(() => this.#reads.has(read) && read.onAnswer(value));
-        }
+        } else read.isBehind = !value.live;
         this.#report();
       }
-    } catch {
-      // The connection has broken off, which is like its end.
-    }
+    } catch {} // A connection that breaks off is like one that ends.
     watchdog.stop();
     if (signal.aborted) return;
     for (const read of open.values()) if (this.#reads.has(read)) this.#fail(read, error);
@@ -228,7 +213,7 @@ export class Client {
     if (cause !== "refused" && (mayPass || status === 401 || status === 403)) {
       this.reconnect(this.#pause(status === 429 ? Infinity : read.failures++, status === 0 ? 16 : 64));
     } else this.#reads.delete(read);
-    if (status > 0) queueMicrotask(() => read.onError?.(error));
+    if (status > 0) queueMicrotask(() => read.onError?.(Object.assign(error, { isUnknown: false })));
   }
 
   /** Callbacks run as microtasks, so that an exception in one ends no connection. */
@@ -248,9 +233,23 @@ const noAnswer = () => new CallError(0, { error: "No answer came. The request ma
 const isPassing = ({ status, cause }) =>
   [0, 408, 429, 503, 504].includes(status) || (status === 502 && /^connect|^other$/.test(cause));
 
-/** @param {Response} it @returns {Promise<any>} */
-const contentOf = (it) =>
-  it.status !== 204 && it.headers.get("Content-Type")?.includes("json") ? it.json() : it.text();
+/** @param {Response} it */
+async function replyOf(it) {
+  const answer = await (it.status !== 204 && it.headers.get("Content-Type")?.includes("json") ? it.json() : it.text());
+  return { status: it.status, answer, retryMs: 1000 * Math.min(Number(it.headers.get("Retry-After")) || 0, 86_400) };
+}
+
+/** Keys and cursors belong to the user of the first JWT. @param {{ user?: string }} owner @param {RequestInit} init */
+function keepsUser(owner, { headers }) {
+  try {
+    const claims = new Headers(headers).get("Authorization")?.split(".")[1] ?? "";
+    const user = JSON.stringify(JSON.parse(atob(claims.replace(/-/g, "+").replace(/_/g, "/"))), ["iss", "sub"]);
+    owner.user ??= user;
+    return owner.user === user;
+  } catch {
+    return true;
+  }
+}
 
 /** @param {string} template @param {AnyAddress} address */
 function address(template, { path = {}, query = {} } = {}) {

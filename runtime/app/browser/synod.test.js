@@ -120,6 +120,37 @@ test("a token that never comes ends a call, and leaves its reads not live", asyn
   await assert.rejects(call, { cause: "no_token", isUnknown: false });
 });
 
+const jwt = (sub) => `a.${Buffer.from(JSON.stringify({ sub, exp: Math.random() })).toString("base64url")}.c`;
+
+test("a call is repeated with a fresh token, but not for another user", async (t) => {
+  const [users, sent] = [["ann???>>>", "ann???>>>"], []];
+  const { api, server } = await start(t, { token: () => jwt(users.pop() ?? "bob") });
+  server.on("request", ({ headers }, response) => sent.push(headers.accept) && response.destroy());
+  await assert.rejects(api.call("put", "/a", { repeat: true }), { cause: "no_token", isUnknown: true });
+  assert.deepEqual(sent, ["application/json, */*", "application/json, */*"]);
+});
+
+test("a follower ends when the user changes, and other reads go on", async (t) => {
+  const users = ["ann", "ann"];
+  const { api, seen, watch, next } = await start(t, { token: () => jwt(users.pop() ?? "bob") });
+  for (const path of ["/rows", "/sum"]) watch(path);
+  for (const round of [1, 2, 3]) {
+    api.reconnect();
+    const { send } = await next();
+    send("r0", "row", "r0=r01");
+    send("r1", round);
+    await until(() => seen.includes(round));
+  }
+  assert.deepEqual(seen, ["row", 1, "row", 2, "other_user", 3]);
+});
+
+test("a page in place of a stream is an error", async (t) => {
+  const { seen, watch, next } = await start(t);
+  watch("/a");
+  (await next()).response.writeHead(200, { "Content-Type": "text/html" }).end("<p>");
+  await until(() => seen.includes("not_live"));
+});
+
 test("a silent connection is replaced, also without a shared route", async (t) => {
   const { server, seen, watch } = await start(t, { live: undefined, silenceMs: 200 });
   server.on("request", ({ url }, response) => response.write(`id: r01\ndata: "${url}"\n\n`));

@@ -117,7 +117,7 @@ impl StaticFiles {
         self.answer(name, None, uri, &|header| Vec::from_iter(known.filter(|_| header == "if-none-match")))
     }
 
-    /// The same with all lines of each header. `fallback` answers for a missing page, but not for a script or image.
+    /// The same with all lines of each header. `fallback` answers for a missing page, but not for a script, image or call.
     #[doc(hidden)]
     #[must_use]
     pub fn answer<'a>(
@@ -136,7 +136,9 @@ impl StaticFiles {
             return Some(FileResponse { status: 307, headers: vec![("location", location)], body: &[] });
         }
         let has_extension = name.rsplit('/').next()?.contains('.');
-        let is_page = || !has_extension || header("accept").iter().any(|it| it.contains("text/html"));
+        let accepts = |media: &str| header("accept").iter().any(|it| it.contains(media));
+        let is_page =
+            || accepts("text/html") || !(has_extension || accepts("json") || accepts("event-stream"));
         let file = file.or_else(|| self.find(fallback.filter(|_| is_page())?))?;
         let tag = format!("\"{:016x}\"", file.hash);
         let required = header("if-match");
