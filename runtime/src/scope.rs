@@ -15,13 +15,14 @@ use bytes::Bytes;
 
 thread_local! {
     static SCOPE: RefCell<CallScope> =
-        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, successor: None, spare: None, trace: None, work: None, rules: None }) };
+        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, may_have_ignored: false, successor: None, spare: None, trace: None, work: None, rules: None }) };
 }
 
 struct CallScope {
     node: Option<AnyNode>,
     frame: Option<Bytes>,
     refusals: DecodeRefusals,
+    may_have_ignored: bool,
     successor: Option<Box<dyn Any>>,
     spare: Option<Box<dyn Any>>,
     trace: Option<TraceIds>,
@@ -39,6 +40,16 @@ pub(crate) fn with_rules_slot<T>(
     access: impl FnOnce(&mut Option<Box<dyn Any + Send>>) -> Option<T>,
 ) -> Option<T> {
     SCOPE.try_with(|scope| access(&mut scope.try_borrow_mut().ok()?.rules)).ok()?
+}
+
+/// Notes that a decode takes a value without its type, as it does for an unknown field.
+pub(crate) fn note_untyped() {
+    let _ending = SCOPE.try_with(|scope| scope.try_borrow_mut().map(|mut it| it.may_have_ignored = true));
+}
+
+/// Whether that has happened since the last [`DecodeRefusals::enter`].
+pub(crate) fn may_have_ignored() -> bool {
+    SCOPE.with_borrow(|scope| scope.may_have_ignored)
 }
 
 /// The ids of a trace and of a span in it.
@@ -97,7 +108,10 @@ impl DecodeRefusals {
     }
 
     pub(crate) fn enter(self) -> RefusalsGuard {
-        RefusalsGuard(SCOPE.with_borrow_mut(|scope| mem::replace(&mut scope.refusals, self)))
+        RefusalsGuard(SCOPE.with_borrow_mut(|scope| {
+            scope.may_have_ignored = false;
+            mem::replace(&mut scope.refusals, self)
+        }))
     }
 }
 

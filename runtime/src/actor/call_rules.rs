@@ -157,6 +157,11 @@ impl CallRefusal {
         Self::new(Cause::Denied, "it writes, and this request may only read")
     }
 
+    pub(crate) fn of_argument(name: &str) -> Self {
+        let reason = "an argument of the route is no parameter in its host's version of the program";
+        Self { field: Some(name.to_owned()), ..Self::new(Cause::Unsupported, reason) }
+    }
+
     pub(crate) fn of_field(error: FieldError) -> Self {
         let refusal = Self::new(Cause::Decode, &error.to_string());
         Self { field: Some(error.path).filter(|path| !path.is_empty()), ..refusal }

@@ -25,7 +25,7 @@ pub(crate) use encoding::decoder::Decoder;
 pub(crate) use encoding::gather::{FIELD_BYTES_MIN, Gathered};
 pub(crate) use encoding::json_reading::{from_hex, whole_number};
 pub(crate) use encoding::probe::{Edit, Rewriter, Rewritten, edited, entries, is_map, rename, text};
-pub(crate) use encoding::renamed_fields::{check_names, check_names_within};
+pub(crate) use encoding::renamed_fields::{check_decoded, check_names, check_names_within, without_renamed};
 pub use encoding::scan::DEPTH_LIMIT;
 pub(crate) use encoding::scan::{check_nesting, has_hollow, parts};
 pub(crate) use encoding::unknown_fields::{unknown_in, unknown_name};
@@ -46,12 +46,14 @@ pub use form::Form;
 pub use form::JsonForm;
 pub(crate) use frame_row::{FrameRow, FrameRows, SharedSlice};
 pub(crate) use json::answer::{AnswerType, JsonAnswer, encode_answer};
-#[doc(hidden)]
-pub use json::codec::with_literal_text;
 pub(crate) use json::codec::{JsonCodec, JsonRefusal, decode_any_json, marked_as_json};
+#[doc(hidden)]
+pub use json::codec::{with_argument, with_literal_text};
 pub(crate) use json::untyped::widened;
 pub(crate) use json_schema::builder::SchemaBuilder;
 pub(crate) use json_schema::declared::JsonDirection;
+#[doc(hidden)]
+pub use json_schema::parameters::{parameter, takes};
 #[doc(hidden)]
 pub use json_schema::validation::FieldError;
 #[doc(hidden)]

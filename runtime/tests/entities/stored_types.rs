@@ -5,15 +5,19 @@ use std::collections::BTreeSet;
 use std::error::Error;
 use std::time::Duration;
 
+use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use synod::actor::CallRules;
+use synod::error::Cause;
 use synod::prelude::*;
 use synod::services::entities::{
-    Entity, FeedBatch, FeedChange, Kinds, Projection, Receive, StateVersion, TestEntity,
+    Entity, FeedBatch, FeedChange, Kinds, Projection, Receive, StateVersion, TestEntity, WorkflowStatus,
 };
 use synod::sim::SimCluster;
 
 use crate::entities::repetitions::host;
+use crate::entities::world::TIMEOUT;
 
 /// Its last event is its state.
 #[derive(Default, Serialize, Deserialize)]
@@ -96,6 +100,86 @@ fn a_record_of_a_release_opens_with_a_field_that_was_removed_and_never_listed() 
     let at = stored.windows(10).position(|event| event == b"\xDE\0\x01\xA6points").unwrap();
     stored[at..at + 10].copy_from_slice(b"\x81\xA8mypoints");
     own.restore(&stored).unwrap();
+}
+
+/// Versions that differ in the name of a parameter with a default.
+macro_rules! plan {
+    ($module:ident, $cents:ident) => {
+        mod $module {
+            use super::*;
+
+            #[derive(Default, Serialize, Deserialize)]
+            pub(crate) struct Plan;
+
+            #[entity("plan", strict, clients)]
+            impl Plan {
+                const REMOVED: &'static [&'static str] = &["dropped"];
+
+                fn apply(&mut self, (): ()) {}
+
+                pub(crate) fn quote(&self, $cents: Option<u8>) -> Option<u8> {
+                    $cents
+                }
+
+                pub(crate) async fn renew(
+                    flow: Workflow<Self>,
+                    $cents: Option<u8>,
+                ) -> Result<Option<u8>, StepError> {
+                    flow.call("offer", async |_| Ok(Known::default())).await?;
+                    flow.sleep("term", Duration::from_secs(10)).await?;
+                    Ok($cents)
+                }
+            }
+        }
+    };
+}
+
+plan!(priced, price);
+plan!(costed, cost);
+
+#[test]
+fn a_renamed_parameter_fails_a_message_and_pauses_a_workflow_but_json_may_have_any_field() {
+    let starts = Cell::new(0);
+    let start = move |boot| match starts.replace(starts.get() + 1) {
+        1 => host(boot, Kinds::default().entity::<costed::Plan>()),
+        _ => host(boot, Kinds::default().entity::<priced::Plan>()),
+    };
+    let price = || Bytes::from_static(b"\x81\xA5price\x32");
+    SimCluster::run(1, &["a"], start, async |cluster| {
+        let run = async |id: &str| cluster.node("a").await.entities().unwrap().workflow("plan", "1", id);
+        run("old").await.start("plan.Renew", price()).await.unwrap();
+        cluster.restart("a");
+        let entities = cluster.node("a").await.entities().unwrap();
+        let quote = |body| entities.call("plan", "1", "plan.Quote", body, TIMEOUT);
+        assert_eq!(quote(price()).await.unwrap_err().cause, Cause::Decode);
+        quote(Bytes::from_static(b"\x81\xA7dropped\x32")).await.unwrap();
+        let as_json = Box::pin(async {
+            quote(price()).await.unwrap();
+            run("json").await.start("plan.Renew", price()).await.unwrap();
+        });
+        CallRules::OF_HTTP_API.around(as_json).await;
+        cluster.sleep(Duration::from_secs(20)).await;
+        assert!(matches!(run("old").await.status(Duration::ZERO).await, Ok(WorkflowStatus::Paused)));
+        cluster.restart("a");
+        run("old").await.resume().await.unwrap();
+        assert!(
+            matches!(run("old").await.status(TIMEOUT).await, Ok(WorkflowStatus::Done(it)) if it[..] == [50])
+        );
+    });
+}
+
+#[test]
+fn a_renamed_field_in_the_result_of_a_step_pauses_its_workflow() {
+    for (result, pauses) in [
+        (json!({"bonus_cents": 5}), true),
+        (json!({"tagged": {"type": "Paid", "amount": 5}}), true),
+        (json!({"gift": 5, "added": 6}), false),
+        (json!({"dropped": 5}), false),
+    ] {
+        let mut run = TestEntity::<priced::Plan>::new("1").start(|it| it.renew(Some(1_u8)));
+        run.complete("offer", &result);
+        assert_eq!(run.pause_reason().is_some(), pauses, "{result}");
+    }
 }
 
 /// Versions whose bytes look alike. Each counts in a unit that is ten times smaller.

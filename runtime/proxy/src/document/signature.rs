@@ -4,6 +4,7 @@
 
 use hyper::Method;
 use serde_json::{Map, Value};
+use synod::wire::{parameter, takes};
 
 use crate::document::target::{Argument, EntityTarget, IndexTarget, MessageRule, RouteTarget};
 use crate::document::template::Template;
@@ -167,6 +168,13 @@ impl MessageRule {
         })
     }
 
+    /// Whether a field goes to the host: it is a parameter, and no other name of an argument.
+    pub(crate) fn passes(&self, request: &Value, name: &str) -> bool {
+        let Some((own, _)) = parameter(request, name) else { return takes(request, name) };
+        self.arguments.iter().all(|(it, _)| parameter(request, it).is_none_or(|it| it.0 != own))
+            || self.arguments.iter().any(|(it, _)| it == name)
+    }
+
     /// Refuses an argument that the host would ignore.
     pub(crate) fn check_names(&self, request: &Value) -> Result<(), String> {
         let Some((name, _)) = self.arguments.iter().find(|(name, _)| !takes(request, name)) else {
@@ -196,14 +204,6 @@ impl Argument {
             Self::Boolean(template) => (Some(template), "boolean"),
         }
     }
-}
-
-/// Whether a message may read a field of this name. A map and a type without a schema may read any.
-pub(crate) fn takes(request: &Value, name: &str) -> bool {
-    parameter(request, name).is_some()
-        || request.get("additionalProperties").is_some_and(|it| *it != false)
-        || (request["type"].is_null() && request["anyOf"].is_null())
-        || variants(request).any(|it| takes(it, name))
 }
 
 /// The forms that a value can have, through all nested options and enums.
@@ -241,17 +241,6 @@ fn choices(table: &Value) -> String {
         1..=CHOICES_MAX => format!("write {}", names.join(" or ")),
         _ => format!("write one such as {}", names[..CHOICES_MAX].join(" or ")),
     }
-}
-
-/// The name and schema of a field, also by its alias or in a flattened enum.
-pub(crate) fn parameter<'a>(request: &'a Value, name: &'a str) -> Option<(&'a str, &'a Value)> {
-    let own = request["x-aliases"][name].as_str().unwrap_or(name);
-    let field = request["properties"].get(own).map(|it| (own, it));
-    field.or_else(|| variants(request).find_map(|it| parameter(it, name)))
-}
-
-fn variants(schema: &Value) -> impl Iterator<Item = &Value> {
-    elements(&schema["allOf"]).iter().chain(elements(&schema["anyOf"]))
 }
 
 /// The form of a field that takes a value of the `given` type.

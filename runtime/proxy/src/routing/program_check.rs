@@ -29,13 +29,17 @@ pub(super) fn at_start(node: &Node, table: &RouteTable) -> Checked<()> {
     })
 }
 
-/// Checks strict routes.
-pub(super) async fn before_storing(node: &Node, table: &RouteTable) -> Checked<()> {
+/// Checks the strict routes of `text`. The error names the mismatch of each.
+pub(super) async fn before_storing(node: &Node, table: &RouteTable, text: &str) -> Result<(), String> {
     if !table.routes.iter().any(|it| it.is_strict) {
         return Ok(());
     }
     let schemas = schemas(node, table).await;
-    targets(table).zip(schemas).try_for_each(|((route, to), it)| check(node, route, to, it.as_deref()))
+    let all = targets(table)
+        .zip(schemas)
+        .filter_map(|((route, to), it)| check(node, route, to, it.as_deref()).err());
+    let found: Vec<_> = all.take(PROBLEMS_MAX).map(|it| it.in_text(text).to_string()).collect();
+    if found.is_empty() { Ok(()) } else { Err(found.join("; ")) }
 }
 
 /// The mismatches of the routes in force. Requests get the schemas that it has fetched.

@@ -95,7 +95,7 @@ async fn check_version(cluster: Cluster, document: Document) -> Result<(), Strin
     let is_finished = upgrade::is_finished(&cluster);
     check_readable(table.new_key, "0.2.0", is_finished)?;
     check_readable(table.newest_key, "0.2.1", is_finished.map(|_| node.fixes_awaiting_upgrade().is_empty()))?;
-    program_check::before_storing(&node, &table).await.map_err(|it| it.in_text(document.text()).to_string())
+    program_check::before_storing(&node, &table, document.text()).await
 }
 
 /// `is_past` says whether the cluster has finished its upgrade from `version`.

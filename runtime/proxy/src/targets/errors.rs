@@ -79,6 +79,7 @@ pub(super) fn of_refusal(
         Cause::Denied if route.is_strict => (StatusCode::BAD_GATEWAY, "not_read_only"),
         // It lacks a body.
         Cause::Denied => (StatusCode::BAD_REQUEST, "bad_message"),
+        Cause::Unsupported if refusal.field.is_some() => (status, "bad_route"),
         _ => (status, cause),
     };
     let error =

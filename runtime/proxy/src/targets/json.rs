@@ -6,9 +6,9 @@ use hyper::{Response, StatusCode};
 use serde_json::{Map, Number, Value, json};
 use synod::error::Outcome;
 use synod::services::entities::json_of;
-use synod::wire::{Form, encode, with_literal_text};
+use synod::wire::{Form, encode, parameter, with_argument, with_literal_text};
 
-use crate::document::signature::{REQUEST_TYPES, alternatives, parameter, resolved};
+use crate::document::signature::{REQUEST_TYPES, alternatives, resolved};
 use crate::document::target::{Argument, MessageRule};
 use crate::document::template::Variables;
 use crate::message::body::Body;
@@ -60,6 +60,7 @@ pub(super) fn encoded(value: &Value, rule: &MessageRule, call: RouteCall<'_>) ->
         {
             message = with_literal_text(&message, name);
         }
+        message = with_argument(&message, name);
     }
     Ok(message)
 }

@@ -1,6 +1,7 @@
 //! Fetches the schemas of a target, and keeps a client from setting a parameter that its route should set.
 //!
-//! During a deploy, the host may have other parameters than the schemas. So a message keeps only the fields that were checked.
+//! During a deploy, the host may have other parameters than the schemas. So a message keeps only the fields that were checked,
+//! and the host checks the arguments again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,11 +10,10 @@ use hyper::StatusCode;
 use serde_json::{Map, Value};
 use synod::Node;
 use synod::actor::LookupError;
-use synod::wire::JsonForm;
+use synod::wire::{JsonForm, takes};
 use synod_discovery::registry::Registry;
 use tokio::time::{Instant, timeout};
 
-use crate::document::signature::takes;
 use crate::document::target::{ActorTarget, MessageRule, RouteTarget};
 use crate::message::error::ProxyError;
 use crate::targets::clients::RouteCall;
@@ -47,7 +47,7 @@ pub(super) async fn guard(
     let known = call.clients[call.position].schemas.lock().clone();
     if let Some(request) = known.as_deref().and_then(|it| it["calls"][&rule.id].get("request"))
         && rule.check_names(request).is_ok()
-        && fields.keys().all(|name| takes(request, name))
+        && fields.keys().all(|name| rule.passes(request, name))
     {
         return check_unnamed(call, rule, request, fields);
     }
@@ -76,7 +76,7 @@ pub(super) async fn guard(
             failure(StatusCode::BAD_REQUEST, "bad_message", &format!("the field {name} is not allowed"));
         return Err(ProxyError { field: Some(name.as_str().into()), ..error });
     }
-    fields.retain(|name, _| takes(request, name));
+    fields.retain(|name, _| rule.passes(request, name));
     check_unnamed(call, rule, request, fields)
 }
 

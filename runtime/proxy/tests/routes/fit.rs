@@ -1,5 +1,6 @@
 //! Routes are checked against the program, and no client chooses what its route should set.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde_json::json;
@@ -38,6 +39,28 @@ impl synod::wire::Wire for Renamed {
     }
 }
 
+static IS_DEPLOYED: AtomicBool = AtomicBool::new(false);
+
+/// Its schema loses `user` after its host has described it, as if the gateway had asked a host of another version.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Rolling {
+    owner: Option<String>,
+}
+
+impl synod::wire::Wire for Rolling {
+    fn describe(schema: &mut synod::wire::Schema) {
+        Described::describe(schema);
+    }
+
+    fn wire_json_type() -> synod::wire::JsonType {
+        if IS_DEPLOYED.load(Ordering::SeqCst) {
+            Duration::wire_json_type()
+        } else {
+            Described::wire_json_type()
+        }
+    }
+}
+
 #[entity("note", gateway)]
 impl Note {
     fn apply(&mut self, owner: String) {
@@ -57,6 +80,8 @@ impl Note {
     pub(crate) fn deployed(&self, #[serde(flatten)] fields: Renamed) -> Option<String> {
         fields.owner
     }
+
+    pub(crate) fn roll(&self, #[serde(flatten)] _fields: Rolling) {}
 
     pub(crate) fn opaque(
         &self,
@@ -146,6 +171,7 @@ fn a_strict_route_that_does_not_fit_is_neither_stored_nor_started() {
         }
         for (text, words) in [
             (strict("GET", "entity = 'nte', index = 'a'"), "no host offers the kind nte"),
+            (strict("GET", "index = 'a'") + &route("b", "GET", "index = 'b'"), "; line 13: the route b"),
             (strict("PUT", "message = 'note.Line'").replace("token", "none"), "takes its caller"),
             (strict("PUT", "actor = 'clerk', message = 'clerk.Sing'"), "write clerk.Sign"),
         ] {
@@ -179,6 +205,21 @@ fn an_argument_without_a_parameter_fails_its_requests_and_is_a_problem() {
         gateway.apply(&routes[..2].concat().replace(".user", ".owner")).await;
         assert_eq!((post("/write").await.status, post("/sign").await.json), (200, json!("ann")));
         eventually("they are mended", async || problems().await == 0).await;
+    });
+}
+
+#[test]
+fn a_host_refuses_an_argument_that_its_version_lacks_and_an_alias_replaces_none() {
+    with_notes(async |gateway, _| {
+        IS_DEPLOYED.store(true, Ordering::SeqCst);
+        let roll = route("roll", "POST", "message = 'note.Roll', arguments.user = '{client}'");
+        let write = route("write", "POST", "message = 'note.Write', arguments.author = '{client}'");
+        gateway.apply(&(roll + &write)).await;
+        let post = async |path| gateway.post(path, &[ANN], r#"{"owner": "bob"}"#).await;
+        let refusal = post("/roll").await;
+        assert_eq!(refusal.json["field"], "user");
+        assert_eq!(refusal.error(), "502 bad_route not_executed");
+        assert_eq!(post("/write").await.status, 200);
     });
 }
 

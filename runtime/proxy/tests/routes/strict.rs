@@ -189,6 +189,8 @@ fn caches_keep_no_private_answer_and_no_missing_file() {
             ("assets/b.js", "a: b", 404, Some("no-store")),
             ("app/lots/7", "a: b", 200, Some("no-cache")),
             ("app/users/a.b", "accept: text/html", 200, Some("no-cache")),
+            ("app/lots/7", "accept: application/json, */*", 404, None),
+            ("app/lots/7", "accept: text/event-stream", 404, None),
             ("app/b.js", "a: b", 404, None),
         ] {
             let answer = gateway.send(&format!("GET /{path}"), &[header]).await;

@@ -33,6 +33,9 @@ pub(crate) fn ask_ruled(
         to.mailbox.offer.interfaces[usize::from(interface)].named_asks[message as usize].clone();
     let refuse = |refusal: CallRefusal| Box::pin(ready(Ok::<_, AskError>(refusal.to_answer())));
     if let Some((ruled, form)) = ruled.as_ref().zip(rules.message) {
+        if let Some(name) = ruled.codec.unknown_argument(form, &body) {
+            return refuse(CallRefusal::of_argument(name));
+        }
         match ruled.codec.read(form, &body) {
             Ok(stored) => (rules, body) = (rules.after_conversion(&body, &stored), stored),
             Err(refusal) => return refuse(CallRefusal::of_field(refusal.error)),

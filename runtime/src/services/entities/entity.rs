@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 use crate::actor::{Accepts, RemoteMessage, number_of};
 use crate::error::Cause;
-use crate::scope::{AnyNode, DecodeGuard};
+use crate::scope::{AnyNode, DecodeGuard, may_have_ignored};
 use crate::services::entities::name::{EntityName, id_of, name_of};
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::outbox::OutboxMessage;
@@ -20,7 +20,9 @@ use crate::services::entities::state_version::StateVersion;
 use crate::services::entities::strict::{is_error, is_strict};
 use crate::services::entities::turn_rows::TurnRows;
 use crate::services::entities::unique_ids::UniqueIds;
-use crate::wire::{Form, JsonAnswer, Unwritten, decode, encode_within, widen_header};
+use crate::wire::{
+    Form, JsonAnswer, Rewriter, Unwritten, check_decoded, decode, encode_within, widen_header,
+};
 
 /// Maximum size of an encoded event, and of the encoded state of an entity, in bytes. One message may change three times as much.
 pub const EVENT_BYTES_MAX: usize = 1 << 20;
@@ -54,7 +56,7 @@ pub trait Entity: Default + Serialize + DeserializeOwned + Send + 'static {
     /// What can happen to it.
     type Event: Serialize + DeserializeOwned + Send + 'static;
 
-    /// Fields that earlier versions stored in the state or in events, and that this one drops on purpose.
+    /// Fields that earlier versions stored in the state, events, messages or workflows, and that this one drops on purpose.
     ///
     /// Any other stored field that this version does not know keeps it from saving the state, so that a roll-back loses nothing.
     const REMOVED: &'static [&'static str] = &[];
@@ -133,6 +135,10 @@ pub(crate) struct EntityTurn {
     pub(crate) actions: Vec<EntityAction>,
     pub(crate) rows: TurnRows,
     pub(crate) json_answer: Option<JsonAnswer>,
+    /// Whether its message was JSON, which may have unknown fields.
+    pub(crate) is_json: bool,
+    /// Why this version may misread its message.
+    pub(crate) misreading: Option<String>,
     /// Whether the entity is erased before the actions.
     pub(crate) is_erasure: bool,
     /// Whether it has returned an `Err` under the rules of a strict kind.
@@ -155,11 +161,20 @@ impl EntityTurn {
             actions: Vec::new(),
             rows: TurnRows::default(),
             json_answer: None,
+            is_json: false,
+            misreading: None,
             is_erasure: false,
             is_refused: false,
             keeps_changes: false,
             fault: None,
         }
+    }
+
+    /// In a strict kind, refuses the message that was just decoded if a parameter may have been renamed.
+    pub(crate) fn check_names(&mut self, body: &[u8], removed: &[&str], of: Rewriter) -> Result<(), Cause> {
+        let is_checked = may_have_ignored() && !self.is_json && is_strict(&self.settings, &self.name);
+        self.misreading = check_decoded(body, is_checked.then_some(removed), of).err();
+        if self.misreading.is_some() { Err(Cause::Decode) } else { Ok(()) }
     }
 
     /// Takes the encoded answer of a method that returns a `Result`.

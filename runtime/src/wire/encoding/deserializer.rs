@@ -9,6 +9,7 @@ use serde::de::{
     Visitor,
 };
 
+use crate::scope::note_untyped;
 use crate::wire::encoding::codec_error::{wrong_length, wrong_marker};
 use crate::wire::encoding::tokens::{EMPTY_ARRAY, Hint, Scalar, Token};
 use crate::wire::encoding::value_reader::ValueReader;
@@ -87,11 +88,20 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
     }
 
     hinted! {
-        Any: deserialize_any();
         Array: deserialize_seq() deserialize_tuple(usize) deserialize_tuple_struct(&'static str, usize);
-        Other: deserialize_char() deserialize_str() deserialize_string() deserialize_unit() deserialize_ignored_any();
+        Other: deserialize_char() deserialize_str() deserialize_string() deserialize_unit();
         Map: deserialize_map();
         Name: deserialize_identifier();
+    }
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        note_untyped();
+        self.visit(Hint::Any, size_of::<V::Value>(), visitor)
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        note_untyped();
+        self.visit(Hint::Other, size_of::<V::Value>(), visitor)
     }
 
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

@@ -103,7 +103,9 @@ pub(crate) fn entries(map: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
 /// A text of at most 255 bytes. No name is longer.
 pub(crate) fn text(value: &[u8]) -> Option<&str> {
     match value {
-        [0xA0..=0xBF, text @ ..] | [0xD9, _, text @ ..] => std::str::from_utf8(text).ok(),
+        [0xA0..=0xBF, text @ ..] | [0xD9, _, text @ ..] | [0xDB, 0, 0, 0, _, text @ ..] => {
+            std::str::from_utf8(text).ok()
+        }
         _ => None,
     }
 }

@@ -7,12 +7,15 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::probe::{Rewriter, Rewritten, edited, entries, is_map, rename, text};
+use super::probe::{Edit, Rewriter, Rewritten, edited, entries, is_map, rename, text};
 use super::scan::parts;
 use super::unknown_fields::{GARBAGE, is_alike};
+use crate::scope::may_have_ignored;
 
 /// Maximum number of stored names that are probed. Each probe reads and writes the whole value.
 const SUSPECTS_MAX: usize = 64;
+/// Maximum number of bytes that the probes of one message read or write.
+const PROBED_BYTES_MAX: usize = 32 << 20;
 
 /// By a stored name and the names that are missing beside it: the key and value of each such entry.
 type Suspects<'a> = BTreeMap<(&'a str, Vec<&'a str>), Vec<(&'a [u8], &'a [u8])>>;
@@ -32,6 +35,34 @@ pub(crate) fn check_names_within(
     rewriter: Rewriter,
     bytes_max: usize,
 ) -> Result<(), String> {
+    find_renamed(stored, removed, rewriter, bytes_max, &mut Vec::new())
+}
+
+/// As [`check_names`], for the message or result that was just decoded. Without `removed` nothing is checked.
+pub(crate) fn check_decoded(
+    stored: &[u8],
+    removed: Option<&[&str]>,
+    rewriter: Rewriter,
+) -> Result<(), String> {
+    let Some(removed) = removed.filter(|_| may_have_ignored()) else { return Ok(()) };
+    check_names_within(stored, removed, rewriter, PROBED_BYTES_MAX)
+}
+
+/// JSON without the unknown fields that [`check_decoded`] would take for renamed ones. A client may send any.
+pub(crate) fn without_renamed(json: &Bytes, rewriter: Rewriter) -> Bytes {
+    let mut removals = Vec::new();
+    let checked = find_renamed(json, &[], rewriter, PROBED_BYTES_MAX, &mut removals);
+    if checked.is_ok() { json.clone() } else { edited(json, removals).into() }
+}
+
+/// The error names the first such field. `removals` get all of them.
+fn find_renamed(
+    stored: &[u8],
+    removed: &[&str],
+    rewriter: Rewriter,
+    bytes_max: usize,
+    removals: &mut Vec<Edit>,
+) -> Result<(), String> {
     let (Some(read), mut suspects) = (rewriter.rewrite(stored), Suspects::new()) else { return Ok(()) };
     collect(stored, &read.bytes, (&read, removed), &mut suspects);
     let probes: usize = suspects.keys().map(|(_, missing)| missing.len() + 1).sum();
@@ -40,6 +71,7 @@ pub(crate) fn check_names_within(
     }
     let is_unchanged_by =
         |edits| Some(is_alike(&rewriter.rewrite(&edited(stored, edits))?.bytes, &read.bytes));
+    let mut result = Ok(());
     for ((name, missing), found) in suspects {
         let garbage =
             found.iter().map(|(_, value)| (value.as_ptr().addr(), Some(Bytes::from_static(GARBAGE))));
@@ -50,13 +82,14 @@ pub(crate) fn check_names_within(
             is_unchanged_by(found.iter().map(|(key, _)| rename(key, own)).collect()) == Some(false)
         };
         if let Some(own) = missing.into_iter().find(takes_value) {
-            return Err(format!(
+            removals.extend(found.iter().map(|(key, _)| (key.as_ptr().addr(), None)));
+            result = result.and(Err(format!(
                 "it has the unknown field {name:?} and lacks {own:?}, which may be the same one: \
                  run the version that wrote it, add an alias, or list {name:?} in Entity::REMOVED"
-            ));
+            )));
         }
     }
-    Ok(())
+    result
 }
 
 /// `written` is the same part of the rewritten value, or empty.

@@ -14,7 +14,7 @@ use crate::wire::json::untyped::json_of;
 use crate::wire::json_schema::builder::{CALLER_FIELD, SchemaBuilder};
 use crate::wire::json_schema::declared::JsonDirection;
 use crate::wire::json_schema::forms::{ALIASES, KEY, PAIRS, VALUES, elements};
-use crate::wire::json_schema::validation::SchemaWalk;
+use crate::wire::json_schema::validation::{SchemaWalk, exceeds_f32};
 
 pub(super) struct RequestSchema {
     pub(super) form: JsonForm,
@@ -72,6 +72,7 @@ impl RequestSchema {
                 .filter(|bytes| schema["x-length"].as_u64().is_none_or(|it| it == bytes.len() as u64))
                 .map_or_else(same, |it| encode_body(&Bytes::from(it))),
             ("integer", _) => scalar(Hint::Integer),
+            ("number", _) if is_strict && exceeds_f32(schema, value) => return None,
             ("number", _) => scalar(Hint::F64),
             ("array", Token::Array(length)) => {
                 let (mut edits, mut map) = (Vec::new(), map_header(length as usize));

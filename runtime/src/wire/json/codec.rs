@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 
 use crate::scope::DecodeRefusals;
 use crate::wire::encoding::codec::{Encodable, encode_body, encode_named};
-use crate::wire::encoding::json_reading::{JsonReading, StoredPart, TEXT_32};
+use crate::wire::encoding::json_reading::{JsonReading, StoredPart, TEXT_32, is_literal};
 use crate::wire::encoding::probe::{entries, is_map, map_header, text};
 use crate::wire::encoding::scan::{check_nesting, parts};
 use crate::wire::encoding::tokens::{Token, Tokens};
@@ -25,6 +25,7 @@ use crate::wire::fingerprint::schema::Wire;
 use crate::wire::form::JsonForm;
 use crate::wire::json::buffered::RequestSchema;
 use crate::wire::json::untyped::json_of;
+use crate::wire::json_schema::parameters::takes;
 use crate::wire::json_schema::validation::{FieldError, REFUSED};
 
 /// Maximum memory of a value that is converted, and of a signal, in bytes. Their decoders have the same limits.
@@ -73,7 +74,7 @@ impl JsonCodec {
         let whole =
             |reason: &str| JsonRefusal { error: FieldError::new(String::new(), reason), is_decodable: false };
         check_nesting(json).map_err(|error| whole(&format!("is {error}")))?;
-        let schema = self.schemas[form as usize].get_or_init(|| RequestSchema::new(self.json_type, form));
+        let schema = self.schema(form);
         let convert = || {
             let converted = match schema.with_buffered_parts(json) {
                 None => Err(String::new()),
@@ -90,6 +91,16 @@ impl JsonCodec {
         };
         catch_unwind(AssertUnwindSafe(convert))
             .unwrap_or_else(|_| Err(JsonRefusal { is_decodable: true, ..whole(REFUSED) }))
+    }
+
+    /// A field that [`with_argument`] has marked, and that this version of the type lacks.
+    pub(crate) fn unknown_argument<'a>(&self, form: JsonForm, json: &'a [u8]) -> Option<&'a str> {
+        let mut arguments = entries(json).filter_map(|(key, _)| text(key).filter(|_| is_literal(key)));
+        arguments.find(|name| !takes(&self.schema(form).root, name))
+    }
+
+    fn schema(&self, form: JsonForm) -> &RequestSchema {
+        self.schemas[form as usize].get_or_init(|| RequestSchema::new(self.json_type, form))
     }
 
     /// The error is the path at which the type has stopped, if that is known.
@@ -132,9 +143,17 @@ pub(crate) fn marked_as_json(json: &[u8]) -> Bytes {
 /// Keeps a host from reading this field of a message as hexadecimal. Only its header changes, so all releases read the same text.
 #[must_use]
 pub fn with_literal_text(message: &Bytes, name: &str) -> Bytes {
-    let Some((_, field)) = entries(message).find(|(key, _)| text(key) == Some(name)) else {
-        return message.clone();
-    };
+    with_marked(message, entries(message).find(|(key, _)| text(key) == Some(name)).map(|it| it.1))
+}
+
+/// Marks a field as an argument of the route, by the header of its name. A host that would ignore it refuses the message.
+#[must_use]
+pub fn with_argument(message: &Bytes, name: &str) -> Bytes {
+    with_marked(message, entries(message).map(|it| it.0).find(|key| text(key) == Some(name)))
+}
+
+fn with_marked(message: &Bytes, field: Option<&[u8]>) -> Bytes {
+    let Some(field) = field else { return message.clone() };
     let (before, rest) = message.split_at(field.as_ptr().addr() - message.as_ptr().addr());
     [before, &marked_as_json(field)[..], &rest[field.len()..]].concat().into()
 }

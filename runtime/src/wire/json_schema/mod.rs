@@ -5,4 +5,5 @@
 pub(crate) mod builder;
 pub(crate) mod declared;
 pub(crate) mod forms;
+pub(crate) mod parameters;
 pub(crate) mod validation;

@@ -210,9 +210,15 @@ fn has_type(schema: &Value, value: &Value) -> bool {
     schema.get("type").is_none_or(|it| it == name) && schema.get("const").is_none_or(|it| it == value)
 }
 
+/// Whether a number would become an infinite `f32`.
+pub(crate) fn exceeds_f32(schema: &Value, value: &Value) -> bool {
+    schema["format"] == "float" && value.as_f64().is_some_and(|it| (it as f32).is_infinite())
+}
+
 fn is_in_range(schema: &Value, value: &Value) -> bool {
     let (size, least, most) = match value {
         Value::Null | Value::Bool(_) => return true,
+        Value::Number(_) if exceeds_f32(schema, value) => return false,
         Value::Number(number) => {
             (number.as_i128().unwrap_or(number.as_f64().unwrap_or(0.0) as i128), "minimum", "maximum")
         }
@@ -254,6 +260,7 @@ fn expected(schema: &Value) -> String {
         _ if has("maxProperties") => "a list of pairs".to_owned(),
         (_, Some(variant)) => format!("an object with the key {variant}"),
         ("integer", _) => format!("a whole number from {} to {}", schema["minimum"], schema["maximum"]),
+        ("number", _) if schema["format"] == "float" => "a number of 32 bits".to_owned(),
         ("null", _) => "null".to_owned(),
         (name @ ("array" | "object"), _) => format!("an {name}"),
         (name, _) => format!("a {name}"),

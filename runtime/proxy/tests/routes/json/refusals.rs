@@ -20,6 +20,7 @@ const CASES: &str = r#"
 {"Adjacent": {"t": "Pair", "c": [[1], 2.0]}} => {"Adjacent": {"t": "Pair", "c": [[1], 2]}}
 {"Adjacent": {"t": "Pair", "c": ["text", 2]}} => item.Adjacent.c[0]
 {"Internal": {"type": "fields", "DATA": [], "COUNT": 1, "WAIT": [1, 2]}} => item.Internal.WAIT
+{"Internal": {"type": "whole", "floats": [1e39, 0], "converted": [], "text": "", "byPair": {}, "byBytes": {}, "byOption": {}}} => item.Internal.floats[0]
 {"Internal": {"type": "new"}} => {"Internal": {"type": "other"}}
 {"Foreign": {"ids": ["FF"], "address": "0::1"}} => {"Foreign": {"ids": ["000000ff"], "address": "::1", "socket": null}}
 {"Foreign": {"ids": ["1", "x"], "address": "::1"}} => item.Foreign.ids[1]

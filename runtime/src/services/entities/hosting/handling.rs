@@ -219,6 +219,7 @@ impl Region {
             node: Some(system.core.clone()),
             rows,
             json_answer: self.ruled.json_answer.take(),
+            is_json: self.ruled.rules.message.is_some(),
             ..EntityTurn::new(resident.name.clone(), now, kinds.settings.clone())
         };
         let limit = system.core.settings.limits.message_bytes_max;

@@ -19,10 +19,11 @@ use crate::services::entities::quarantine::work::UserWork;
 use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::services::entities::routing::packing::EntityCall;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
+use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflows::scheduler::value_bytes_max;
-use crate::wire::{JsonCodec, JsonRefusal, encode_body, marked_as_json};
+use crate::wire::{JsonCodec, JsonRefusal, encode_body, marked_as_json, without_renamed};
 
 impl Region {
     pub(super) fn handle_ruled_call(&mut self, outer: SideMessage<'_>) -> Result<CallOutcome, Unhandled> {
@@ -121,7 +122,10 @@ impl Region {
         {
             let running = host.quarantine.admit(entity, UserWork::workflow(&request.id));
             let _running = running.map_err(|_| TurnRefusal::SetAside)?;
-            let stored = self.converted(&definition.json_input, input)?;
+            let mut stored = self.converted(&definition.json_input, input)?;
+            if self.ruled.rules.message.is_some() && is_strict(&host.kinds.settings, entity) {
+                stored = without_renamed(&stored, definition.rewriter);
+            }
             if stored != *input && !self.repeats_unconverted_start(entity, &request.id, input)? {
                 *input = stored;
             }
@@ -147,6 +151,10 @@ impl Region {
     /// A message that cannot run goes on unchanged. It may repeat one that an earlier version of the program has answered.
     fn converted(&mut self, codec: &JsonCodec, json: &Bytes) -> Result<Bytes, Unhandled> {
         let Some(form) = self.ruled.rules.message else { return Ok(json.clone()) };
+        if let Some(name) = codec.unknown_argument(form, json) {
+            self.ruled.refusal = Some(CallRefusal::of_argument(name));
+            return Err(Cause::Unsupported.into());
+        }
         codec.read(form, json).or_else(|JsonRefusal { error, is_decodable }| {
             self.ruled.refusal = Some(CallRefusal::of_field(error));
             if is_decodable { Err(Cause::Decode.into()) } else { Ok(json.clone()) }

@@ -24,7 +24,9 @@ pub enum IdempotencyError {
     #[error("an idempotency key has {LABEL_RULE}")]
     Key,
     /// The entity has handled another message with this key. This one had no effect.
-    #[error("the idempotency key belongs to another message to this entity: choose a new key")]
+    #[error(
+        "the idempotency key belongs to another message to this entity: if this is a retry, the first attempt may have taken effect"
+    )]
     Conflict,
     /// The message took effect before. Its answer had more than 64 KiB, and was not kept.
     #[error("the message took effect before, and its answer was too large to keep")]

@@ -73,6 +73,7 @@ fn receive<E: Receive<M>, M: RemoteMessage>(
 ) -> Result<Bytes, AskError> {
     let message = refusals.during(|| decoder.decode_guarded(body, limit));
     let message: M = message.map_err(|_| AskError::not_executed(Cause::Decode))?;
+    live.turn.check_names(body, E::REMOVED, Rewriter::of::<M>()).map_err(AskError::not_executed)?;
     let answer = E::receive(live, message);
     let answer =
         encode_answer(&answer, live.turn.json_answer).ok_or(AskError::not_executed(Cause::Encode))?;
@@ -362,7 +363,7 @@ impl<E: Entity> ErasedEntity for TypedEntity<E> {
             (Ok(_), Some(cause)) => Err(Failed { why: cause.into(), is_torn, reason: None }),
             (Err(error), _) => {
                 let is_torn = is_torn || error.cause == Cause::Panicked;
-                Err(Failed { why: error.cause.into(), is_torn, reason: None })
+                Err(Failed { why: error.cause.into(), is_torn, reason: turn.misreading.take() })
             }
         }
     }

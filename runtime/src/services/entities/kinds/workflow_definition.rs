@@ -17,7 +17,7 @@ use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflow_steps::options::WorkflowOptions;
 use crate::services::entities::workflow_steps::pending::SharedScope;
 use crate::services::entities::workflow_steps::step_record::StepResult;
-use crate::wire::{DecodeError, JsonCodec, Rewriter, Schema};
+use crate::wire::{DecodeError, JsonCodec, Rewriter, Schema, check_decoded};
 
 /// A function that runs. It gives its result, or the reason why that cannot be stored.
 pub(crate) type WorkflowFuture = LocalBoxFuture<'static, Result<StepResult, String>>;
@@ -29,7 +29,8 @@ type BeginFn = dyn Fn(SharedScope, &Bytes) -> Result<WorkflowFuture, DecodeError
 pub struct WorkflowDefinition {
     pub(crate) id: &'static str,
     pub(crate) takes_caller: bool,
-    rewriter: Rewriter,
+    pub(crate) rewriter: Rewriter,
+    pub(crate) removed: &'static [&'static str],
     pub(crate) types: CallTypes,
     pub(crate) json_input: Arc<JsonCodec>,
     pub(crate) json_result: Arc<JsonCodec>,
@@ -47,6 +48,7 @@ impl WorkflowDefinition {
     {
         let begin = move |scope: SharedScope, input: &Bytes| -> Result<WorkflowFuture, DecodeError> {
             let message: M = decode_foreign(scope.node.clone(), input)?;
+            check_decoded(input, scope.removed, Rewriter::of::<M>()).map_err(DecodeError::Mismatch)?;
             let running = async move {
                 match function(Workflow::new(scope), message).await.map(|value| stored(&value)) {
                     Ok(Ok((bytes, _))) => Ok(Ok(bytes)),
@@ -63,6 +65,7 @@ impl WorkflowDefinition {
             json_input: Arc::new(JsonCodec::of::<M>()),
             json_result: Arc::new(JsonCodec::of::<M::Result>()),
             rewriter: Rewriter::of::<M>(),
+            removed: E::REMOVED,
             begin: Arc::new(begin),
         }
     }

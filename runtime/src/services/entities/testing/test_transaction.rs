@@ -58,7 +58,7 @@ impl<'a> TestTransaction<'a> {
     pub fn run<T: Transactable>(self, messages: T) -> Result<T::Answers, TransactionError> {
         let (_, request) = TransactionCalls::of(&messages)?.into_request(&|_| None, None, 0)?;
         let answers = self.decide(&request).into_answers()?;
-        TransactionAnswers::decode(&messages, answers, Arc::new(()))
+        TransactionAnswers::decode(&messages, answers, Arc::new(()), None)
             .ok_or(AskError::unknown(Cause::Decode).into())
     }
 

@@ -104,7 +104,7 @@ impl<T: Transactable + Send + 'static> IntoFuture for Transaction<T> {
         let running = TransactionCalls::of(&messages).map(|list| options.run(list));
         Box::pin(async move {
             let (answers, node) = running?.await?;
-            TransactionAnswers::decode(&messages, answers, node)
+            TransactionAnswers::decode(&messages, answers, node, None)
                 .ok_or(AskError::unknown(Cause::Decode).into())
         })
     }

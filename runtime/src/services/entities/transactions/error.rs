@@ -40,7 +40,9 @@ pub enum TransactionError {
     #[error("an idempotency key has {LABEL_RULE}")]
     Key,
     /// One of its entities has the idempotency key from another request.
-    #[error("the idempotency key belongs to another request: choose a new key")]
+    #[error(
+        "the idempotency key belongs to another request: if this is a retry, the first attempt may have taken effect"
+    )]
     Conflict,
     /// An operator has committed the transaction after the loss of a shard.
     #[error("an operator has committed the transaction, and its answers are lost")]

@@ -86,7 +86,7 @@ pub(super) fn earlier_reply(
                     return Ok(Some(reply));
                 }
                 if !may_compare {
-                    // Its caller reports an unknown outcome. A conflict would advise a new key.
+                    // Its caller reports an unknown outcome. A conflict would suggest another request.
                     return Ok(Some(TransactionReply::Failed(unverified[0].0, Cause::Unsupported.code())));
                 }
                 return Ok(Some(TransactionReply::IfRepeated(encode_body(&reply), unverified)));

@@ -15,7 +15,7 @@ use crate::services::entities::name::{id_of, kind_of, name_of};
 use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::typed::EntityKind;
-use crate::wire::{Decoder, Encodable, Form, Rewriter, Wire, encode_body, encode_erased};
+use crate::wire::{Decoder, Encodable, Form, Rewriter, Wire, check_decoded, encode_body, encode_erased};
 
 /// The messages of a transaction: one call of an entity's method, or a tuple, `Vec` or `Option` of such messages.
 #[diagnostic::on_unimplemented(
@@ -48,6 +48,8 @@ pub struct TransactionCalls {
 pub struct TransactionAnswers {
     answers: std::vec::IntoIter<Bytes>,
     decoder: Decoder,
+    /// As for [`check_decoded`].
+    removed: Option<&'static [&'static str]>,
 }
 
 impl TransactionCalls {
@@ -101,8 +103,9 @@ impl TransactionAnswers {
         messages: &T,
         answers: Vec<Bytes>,
         node: AnyNode,
+        removed: Option<&'static [&'static str]>,
     ) -> Option<T::Answers> {
-        let mut list = Self { answers: answers.into_iter(), decoder: Decoder::new(node) };
+        let mut list = Self { answers: answers.into_iter(), decoder: Decoder::new(node), removed };
         messages.take_answers(&mut list).filter(|_| list.answers.next().is_none())
     }
 }
@@ -116,7 +119,9 @@ impl<I: Accepts<M> + EntityKind, M: RemoteMessage> Transactable for Invocation<I
     }
 
     fn take_answers(&self, list: &mut TransactionAnswers) -> Option<M::Result> {
-        list.decoder.decode(&list.answers.next()?, usize::MAX).ok()
+        let bytes = list.answers.next()?;
+        let answer = list.decoder.decode(&bytes, usize::MAX).ok()?;
+        check_decoded(&bytes, list.removed, Rewriter::of::<M::Result>()).is_ok().then_some(answer)
     }
 }
 

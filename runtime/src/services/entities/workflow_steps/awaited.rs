@@ -7,6 +7,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::scope::{DecodeGuard, DecodeRefusals};
@@ -19,7 +20,7 @@ use crate::services::entities::workflow_steps::pending::{
 use crate::services::entities::workflow_steps::step_record::StepResult;
 use crate::services::entities::workflow_steps::wakers::CallWaker;
 use crate::telemetry::TraceContext;
-use crate::wire::{decode, decode_any_json};
+use crate::wire::{Rewriter, check_decoded, decode, decode_any_json};
 
 /// A step for as long as the function awaits it.
 pub(crate) struct AwaitedStep<'a> {
@@ -66,8 +67,13 @@ impl<'a> AwaitedStep<'a> {
         poll_fn(|context| self.poll_result(context))
     }
 
-    pub(crate) async fn value<T: DeserializeOwned>(self) -> Result<T, StepError> {
-        Ok(self.decoded(&self.result().await?, DecodeRefusals::NONE).await)
+    pub(crate) async fn value<T: Serialize + DeserializeOwned>(self) -> Result<T, StepError> {
+        let bytes = self.result().await?;
+        let value = self.decoded(&bytes, DecodeRefusals::NONE).await;
+        match check_decoded(&bytes, self.scope.removed, Rewriter::of::<T>()) {
+            Ok(()) => Ok(value),
+            Err(reason) => Ok(pause(self.scope, &self.name, &reason).await),
+        }
     }
 
     /// The value of a signal, which a client may have sent as JSON.

@@ -168,7 +168,9 @@ pub enum WorkflowError {
     #[error("the entity has no workflow with this id: it was never started, or its result has expired")]
     NotFound,
     /// The id belongs to another workflow, or to one with other arguments. Nothing was started.
-    #[error("the id belongs to another workflow, or to one with other arguments: choose a new id")]
+    #[error(
+        "the id belongs to another workflow, or to one with other arguments: if this is a retry, the first attempt may have taken effect"
+    )]
     Conflict,
     /// A signal of this name with another value waits for its step. Nothing changed.
     #[error(

@@ -44,6 +44,8 @@ pub(crate) struct TaskScope {
     pub(crate) generation: Option<IdGeneration>,
     /// Whether its kind was strict when it started.
     pub(crate) is_strict: bool,
+    /// The fields that its arguments and results may lose. `None` if they may lose any.
+    pub(crate) removed: Option<&'static [&'static str]>,
     pub(crate) resources: Arc<KindResources>,
     pub(crate) wake_flag: Arc<WakeFlag>,
     pub(crate) steps: RefCell<PendingSteps>,

@@ -304,6 +304,7 @@ impl Execution {
             run: self.history.run.number,
             generation: self.history.run.generation,
             is_strict: self.history.is_strict(),
+            removed: self.history.is_strict().then_some(definition.removed),
             resources: env.resources.clone(),
             wake_flag: WakeFlag::new(self.name.clone(), env.ready.clone()),
             steps: PendingSteps::of(&self.history, doubtful_before).into(),
