@@ -69,6 +69,9 @@ def check_values(box: Sandbox) -> None:
     for part in '"--newest","--floor","2199023255552"', '["2199023255553",', "storage: 10737418240", 'serviceAccountName: "own"':
         assert part in objects, part
     box.run(f"helm template {SHOP} --set voters.count=2 --is-upgrade")
+    restart = f"helm template {SHOP} --set services.stock.restartedAt=1,node.restartedAt="
+    before, after = (set(re.findall(r"synod/checksum: \S+", box.run(restart + it))) for it in "23")
+    assert before and not before & after, "node.restartedAt has to restart every service"
 
 
 def follow(box: Sandbox, name: str) -> None:

@@ -154,7 +154,12 @@ def unready_at_each_position(shop: Release) -> None:
 
 
 def bad_image(shop: Release) -> None:
+    shop.mark("shop-0", "running")
+    shop.answer_may_stop(409, "shop-0")
     shop.begin(f"{UPGRADE} node.image=shop:bad")
+    shop.expect()
+    shop.mark("shop-0", "serving")
+    shop.answer_may_stop(200, "shop-0")
     shop.expect("shop-2")
     # No other pod follows while it stops, or while its successor has no status.
     shop.expect("shop-2")
@@ -185,6 +190,14 @@ def lost_majority(shop: Release) -> None:
     shop.replaces("shop-2")
     shop.finish()
     assert shop.images() == {"shop:1"}
+
+
+def two_unready(shop: Release) -> None:
+    shop.mark("shop-2", "full")
+    shop.mark("shop-0", "running")
+    shop.begin(f"{UPGRADE} node.restartedAt=2")
+    shop.replaces("shop-0", "shop-2", "shop-1")
+    shop.finish()
 
 
 def services_of_the_old_chart(plane: ControlPlane) -> None:
@@ -235,5 +248,6 @@ def check_rollouts(plane: ControlPlane) -> None:
     unready_at_each_position(shop)
     bad_image(shop)
     lost_majority(shop)
+    two_unready(shop)
     services_of_the_old_chart(plane)
     old_manifest(plane)

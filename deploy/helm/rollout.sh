@@ -48,17 +48,24 @@ http_status() (
 
 # The probe also passes with a full disk, and at a node of 0.2.1 that still catches up. So /readyz decides.
 classify_pods() {
-    unready='' outdated_ready='' outdated_unready='' current_unready='' ready_pod=''
+    unready='' outdated_ready='' outdated_unready='' outdated_serving='' current_unready='' ready_pod=''
     for pod in $pods; do
         select_pod "$pod"
         if [ "$state" = serving ] && [ "$(http_status "$pod" /readyz)" = 200 ]; then
             ready_pod=${ready_pod:-$pod}
+            contains "$seen_ready" "$name" || seen_ready="$seen_ready $name"
             [ "$revision" = current ] || outdated_ready="$outdated_ready $pod"
         else
             unready="$unready $name"
-            if [ "$revision" = current ]; then current_unready=$name; else outdated_unready="$outdated_unready $pod"; fi
+            case $revision,$state in
+                current,*) current_unready=$name ;;
+                *,serving) outdated_serving="$outdated_serving $pod" ;;
+                *) outdated_unready="$outdated_unready $pod" ;;
+            esac
         fi
     done
+    # The budget refuses to evict a pod that serves until the others serve too.
+    outdated_unready=$outdated_unready$outdated_serving
 }
 
 # Asks the pod $1 about the selected one. 404 comes from 0.2.0, or for a node that has never joined.
@@ -85,7 +92,7 @@ replace_next() {
     # These may need each other to become ready. A pod that crashes later keeps its revision while the new one fails.
     for pod in $outdated_unready; do
         select_pod "$pod"
-        if [ "$state" = down ] && contains "$unready_at_start" "$name"; then replace && return; fi
+        if [ "$state" = down ] && ! contains "$seen_ready" "$name"; then replace && return; fi
     done
     [ -z "$current_unready" ] || return 0
     # A node that is unready may still vote.
@@ -101,13 +108,13 @@ replace_next() {
     done
 }
 
+seen_ready=''
 while :; do
     pods=$(list_pods)
     refusals='' report="waiting for the controller of the StatefulSets $SERVICES"
     if [ -n "$pods" ]; then
         classify_pods
         [ -n "$unready$outdated_ready" ] || break
-        : "${unready_at_start=$unready}"
         replace_next
         report="not ready:${unready:- none}$refusals"
     fi

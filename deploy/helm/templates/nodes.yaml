@@ -48,7 +48,7 @@ spec:
   template:
     metadata:
       labels: {{ toJson .labels }}
-      {{- $checksum := list .config .restartedAt | compact | toJson | sha256sum | trunc 16 | quote }}
+      {{- $checksum := list .config .restartedAt $.Values.node.restartedAt | compact | toJson | sha256sum | trunc 16 | quote }}
       annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: {{ lower $scheme }}, synod/checksum: {{ $checksum }} }
     spec:
       {{- include "synod.pod" (dict "root" $ "it" . "labels" .labels) | nindent 6 }}

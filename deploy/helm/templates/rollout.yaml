@@ -20,7 +20,9 @@ rules:
 {{- $refusal := list "sh" "-c" "echo 'This revision is a restore, and would stop all nodes. Roll back to a later one.'; exit 1" }}
 {{ include "synod.hook" (dict "root" $ "name" (printf "%s-no-rollback" $name) "account" $job "retries" 0 "command" $refusal "annotations" (dict "helm.sh/hook" "pre-rollback")) }}
 {{- else }}
-{{ include "synod.hook" (dict "root" $ "name" $job "account" $job "retries" 10 "command" (list "sh" "/etc/synod/config/rollout.sh") "annotations" (dict "helm.sh/hook" "post-upgrade,post-rollback")) }}
+{{- /* Argo CD would take PostSync, which waits for the unready pods that the job has to replace. */}}
+{{- $hook := dict "helm.sh/hook" "post-upgrade,post-rollback" "argocd.argoproj.io/hook" "Sync" }}
+{{ include "synod.hook" (dict "root" $ "name" $job "account" $job "retries" 10 "command" (list "sh" "/etc/synod/config/rollout.sh") "annotations" $hook) }}
           env:
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: RELEASE, value: {{ quote $name }} }
