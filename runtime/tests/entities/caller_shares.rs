@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use synod::actor::{CallRules, CallerShare};
 use synod::prelude::*;
-use synod::services::entities::{Entities, IdempotencyError, WorkflowOptions};
+use synod::services::entities::{Entities, GatewayAccess, IdempotencyError, WorkflowOptions};
 use synod::sim::SimCluster;
 use tokio::time::sleep;
 
@@ -69,7 +69,14 @@ fn kept_answers_have_shares() {
     run(async |entities| {
         let print = async |caller: &str, key: u32| {
             let (key, entity) = (key.to_string(), ("printer", caller));
-            let call = entities.call_once(entity, &key, "printer.Print", NO_FIELDS, TIMEOUT);
+            let call = entities.call_once_with(
+                GatewayAccess::Member,
+                entity,
+                &key,
+                "printer.Print",
+                NO_FIELDS,
+                TIMEOUT,
+            );
             in_share(strict(caller), call).await.map(drop)
         };
         for key in 0..10 {
