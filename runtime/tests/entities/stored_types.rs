@@ -148,6 +148,11 @@ fn a_renamed_parameter_fails_a_message_and_pauses_a_workflow_but_json_may_have_a
     SimCluster::run(1, &["a"], start, async |cluster| {
         let run = async |id: &str| cluster.node("a").await.entities().unwrap().workflow("plan", "1", id);
         run("old").await.start("plan.Renew", price()).await.unwrap();
+        let with_note = Box::pin(async {
+            let input = Bytes::from_static(b"\x82\xA5price\xC0\xA4note\x32");
+            run("noted").await.start("plan.Renew", input).await.unwrap();
+        });
+        CallRules::OF_HTTP_API.around(with_note).await;
         cluster.restart("a");
         let entities = cluster.node("a").await.entities().unwrap();
         let quote = |body| entities.call("plan", "1", "plan.Quote", body, TIMEOUT);
@@ -160,6 +165,7 @@ fn a_renamed_parameter_fails_a_message_and_pauses_a_workflow_but_json_may_have_a
         CallRules::OF_HTTP_API.around(as_json).await;
         cluster.sleep(Duration::from_secs(20)).await;
         assert!(matches!(run("old").await.status(Duration::ZERO).await, Ok(WorkflowStatus::Paused)));
+        assert!(matches!(run("noted").await.status(TIMEOUT).await, Ok(WorkflowStatus::Done(_))));
         cluster.restart("a");
         run("old").await.resume().await.unwrap();
         assert!(

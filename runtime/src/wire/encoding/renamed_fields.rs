@@ -35,7 +35,7 @@ pub(crate) fn check_names_within(
     rewriter: Rewriter,
     bytes_max: usize,
 ) -> Result<(), String> {
-    find_renamed(stored, removed, rewriter, bytes_max, &mut Vec::new())
+    find_renamed(stored, Some(removed), rewriter, bytes_max, &mut Vec::new())
 }
 
 /// As [`check_names`], for the message or result that was just decoded. Without `removed` nothing is checked.
@@ -48,17 +48,17 @@ pub(crate) fn check_decoded(
     check_names_within(stored, removed, rewriter, PROBED_BYTES_MAX)
 }
 
-/// JSON without the unknown fields that [`check_decoded`] would take for renamed ones. A client may send any.
+/// JSON without its unknown fields. A client may send any, and a later version would take them for renamed ones.
 pub(crate) fn without_renamed(json: &Bytes, rewriter: Rewriter) -> Bytes {
     let mut removals = Vec::new();
-    let checked = find_renamed(json, &[], rewriter, PROBED_BYTES_MAX, &mut removals);
-    if checked.is_ok() { json.clone() } else { edited(json, removals).into() }
+    let checked = find_renamed(json, None, rewriter, PROBED_BYTES_MAX, &mut removals);
+    if checked.is_err() || removals.is_empty() { json.clone() } else { edited(json, removals).into() }
 }
 
-/// The error names the first such field. `removals` get all of them.
+/// The error names the first such field. Without `removed`, each ignored field goes to `removals` instead.
 fn find_renamed(
     stored: &[u8],
-    removed: &[&str],
+    removed: Option<&[&str]>,
     rewriter: Rewriter,
     bytes_max: usize,
     removals: &mut Vec<Edit>,
@@ -71,7 +71,6 @@ fn find_renamed(
     }
     let is_unchanged_by =
         |edits| Some(is_alike(&rewriter.rewrite(&edited(stored, edits))?.bytes, &read.bytes));
-    let mut result = Ok(());
     for ((name, missing), found) in suspects {
         let garbage =
             found.iter().map(|(_, value)| (value.as_ptr().addr(), Some(Bytes::from_static(GARBAGE))));
@@ -81,22 +80,23 @@ fn find_renamed(
         let takes_value = |own: &&str| {
             is_unchanged_by(found.iter().map(|(key, _)| rename(key, own)).collect()) == Some(false)
         };
-        if let Some(own) = missing.into_iter().find(takes_value) {
+        if removed.is_none() {
             removals.extend(found.iter().map(|(key, _)| (key.as_ptr().addr(), None)));
-            result = result.and(Err(format!(
+        } else if let Some(own) = missing.into_iter().find(takes_value) {
+            return Err(format!(
                 "it has the unknown field {name:?} and lacks {own:?}, which may be the same one: \
                  run the version that wrote it, add an alias, or list {name:?} in Entity::REMOVED"
-            )));
+            ));
         }
     }
-    result
+    Ok(())
 }
 
 /// `written` is the same part of the rewritten value, or empty.
 fn collect<'a>(
     stored: &'a [u8],
     written: &'a [u8],
-    context: (&Rewritten, &[&str]),
+    context: (&Rewritten, Option<&[&str]>),
     suspects: &mut Suspects<'a>,
 ) {
     if stored == written {
@@ -118,13 +118,14 @@ fn collect<'a>(
     let mut missing =
         declared.map_or_else(|| others.iter().filter_map(|(key, _)| text(key)).collect(), <[_]>::to_vec);
     missing.retain(|name| own.binary_search_by_key(&Some(*name), |(key, _)| text(key)).is_err());
+    let is_examined = !missing.is_empty() || (removed.is_none() && (declared.is_some() || is_map(written)));
     for (key, value) in own {
         let other = others.binary_search_by_key(&(text(key), key), |(key, _)| (text(key), *key)).ok();
         let is_known = |name| other.is_some() || declared.is_some_and(|all| all.contains(&name));
         match text(key) {
             Some(name) if is_known(name) => {}
-            Some(name) if removed.contains(&name) => continue,
-            Some(name) if !missing.is_empty() && suspects.len() < SUSPECTS_MAX => {
+            Some(name) if removed.is_some_and(|all| all.contains(&name)) => continue,
+            Some(name) if is_examined && suspects.len() < SUSPECTS_MAX => {
                 suspects.entry((name, missing.clone())).or_default().push((key, value));
             }
             Some(_) | None => {}
