@@ -72,6 +72,16 @@ impl RepairCommand {
 
 /// Sentences from the `services.repair` of the nodes.
 pub(crate) fn notes(statuses: &[&Value]) -> Vec<String> {
+    let mut notes = notes_on_members(statuses);
+    let short =
+        statuses.iter().filter_map(|status| status["short_shards"].as_u64()).max().unwrap_or_default();
+    if short > 0 {
+        notes.push(format!("shards that still lack a replica: {short}. `synod shards` shows their moves"));
+    }
+    notes
+}
+
+fn notes_on_members(statuses: &[&Value]) -> Vec<String> {
     if statuses.iter().any(|status| status["suspended"] == true) {
         return vec!["self-repair is suspended until `synod repair resume`".to_owned()];
     }
@@ -81,7 +91,9 @@ pub(crate) fn notes(statuses: &[&Value]) -> Vec<String> {
     let replicas = counts("pending_replicas").max().unwrap_or_default();
     let note = |member: &Value| {
         let node = member["node"].as_str().unwrap_or_default();
-        if member["overdue"] == true {
+        if member["overdue"] == true && votes == 0 && replicas == 0 {
+            format!("self-repair has nothing left to move from {node} at these nodes")
+        } else if member["overdue"] == true {
             format!(
                 "self-repair replaces {node}; left to move at these nodes: {votes} votes, {replicas} replicas of shards"
             )

@@ -453,6 +453,8 @@ mod tests {
         answers[1].status.as_mut().unwrap().problems.push(Problem::new("shards", "3 have no host"));
         assert_eq!(complaint(&answers).unwrap(), "node-2 has a problem with its shards");
         assert!(text(&answers).ends_with("node-2: 3 have no host\n"));
+        let notes = crate::repair::notes(&[&serde_json::json!({ "short_shards": 12 })]);
+        assert!(notes.concat().contains("lack a replica: 12"), "{notes:?}");
         answers.push(of("node-4", Some("bb")));
         assert_eq!(
             complaint(&answers).unwrap(),

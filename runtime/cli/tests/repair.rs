@@ -142,7 +142,7 @@ fn five_nodes_lose_two_founders_and_no_write() {
     for number in 0..written {
         assert_eq!(until(&format!("write {number} is read"), || site.read(number)), number.to_string());
     }
-    site.prints("status", "self-repair replaces n1; left to move at these nodes: 0 votes, 0 replicas");
+    site.prints("status", "self-repair has nothing left to move from n1");
     site.prints("nodes replace n1 n9 --timeout 2", "n9 is not up");
     site.prints("nodes replace n1 n3", "n3 has taken over");
 }

@@ -94,6 +94,7 @@ fn a_broken_link_keeps_the_leader_from_stopping_and_one_end_from_serving() {
                 status.starts_with(&format!("The link between {} is broken", ends.join(" and "))),
                 "{status}"
             );
+            assert!(!status.contains("connected at this moment"), "{status}");
             closed.extend(node.serving().await.is_err().then_some(name));
         }
         assert!(closed.len() == 1 && ends.contains(&closed[0]), "{closed:?}");
@@ -206,8 +207,12 @@ fn a_shard_behind_a_broken_link_closes_the_other_end_until_the_link_is_stable() 
         cluster.simulation().cut_path(&named("a"), &named("x"));
         sleep(16 * SECOND).await;
         cluster.heal();
+        let problems = cluster.node("a").await.problems().await;
+        assert!(!problems.iter().any(|it| it.text.contains("most of their nodes")), "{problems:?}");
         for (seconds, serves) in [(8, false), (30, true)] {
             sleep(seconds * SECOND).await;
+            let status = status(&cluster.node("b").await).await;
+            assert!(serves || status.contains("connected at this moment"), "{status}");
             assert_eq!(cluster.node("a").await.serving().await.is_ok(), serves);
             assert!(cluster.node("b").await.serving().await.is_ok());
         }

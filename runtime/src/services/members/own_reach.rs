@@ -18,6 +18,11 @@ impl LocalView {
         Some(Problem::new("network", text).of_kind(ProblemKind::Network))
     }
 
+    /// Whether a broken link may hide running members from this node. A fence outlasts a restart.
+    pub(crate) fn has_broken_link(&self) -> bool {
+        self.is_fenced() || !self.broken_links().is_empty()
+    }
+
     /// Whether this process has joined, and has a link to every member that is not down.
     pub(crate) fn reaches_all_members(&self) -> bool {
         let view = self.view();

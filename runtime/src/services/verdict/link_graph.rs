@@ -89,6 +89,16 @@ impl LinkGraph {
     pub(super) fn findings(&self) -> Vec<Finding> {
         let advice = format!("Check that {NETWORK_ADVICE}. This ends 30 s after the last break.");
         let mut findings = describe(self.broken.clone(), "broken", &advice);
+        for finding in &mut findings {
+            // Without the facts of both ends, a link is not known to be up.
+            let is_up =
+                |other: &String| !self.unheard.contains(other) && !self.is_severed(&finding.nodes[0], other);
+            if finding.nodes.iter().all(is_up) {
+                finding.advice = Some(format!(
+                    "The ends are connected at this moment. This ends 30 s after the last break. If it lasts, check that {NETWORK_ADVICE}."
+                ));
+            }
+        }
         let advice =
             format!("A node that starts needs a few seconds. If this lasts, check that {NETWORK_ADVICE}.");
         let mut notes =

@@ -148,20 +148,18 @@ async fn have_entries(replicas: &LocalReplicas, shards: &[u32]) -> bool {
 fn likely_cause(replicas: &LocalReplicas, placement: &Placement, shards: &[u32]) -> &'static str {
     let has_never_begun = |shard: &u32| !placement.shards[*shard as usize].has_moved;
     if replicas.pending.get().is_some() && shards.iter().any(has_never_begun) {
-        "are down or were not restored. If this lasts while all run, `synod recover --shards` lets them go on from a restored node"
+        "they are starting, or most of their nodes are down or were not restored. If this lasts while all run, `synod recover --shards` lets them go on from a restored node"
+    } else if replicas.host.placements.cluster.as_ref().is_some_and(|it| it.local.has_broken_link()) {
+        "this node has a broken link, and may not reach their hosts. `synod status` names it"
     } else {
-        "are down or lost their disks"
+        "they are starting, or most of their nodes are down or lost their disks"
     }
 }
 
 fn explain(shards: &[u32], cause: &str) -> String {
     let listed: Vec<String> = shards.iter().take(LISTED_MAX).map(ToString::to_string).collect();
     let more = if shards.len() > LISTED_MAX { ", …" } else { "" };
-    format!(
-        "{} of this node's shards have no host ({}{more}): they are starting, or most of their nodes {cause}",
-        shards.len(),
-        listed.join(", ")
-    )
+    format!("{} of this node's shards have no host ({}{more}): {cause}", shards.len(), listed.join(", "))
 }
 
 /// Keeps empty replicas from founding the shards that this node leads once more.

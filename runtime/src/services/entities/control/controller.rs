@@ -215,12 +215,20 @@ impl Controller<'_> {
             ));
         }
         shortages.extend(missing_host(placement, view).map(|text| pool.label(&text)));
-        let before = repair.report_pool(pool.placement_key(), RepairProgress { pending, shortages });
+        let progress = RepairProgress { pending, short_shards: short_shards(placement), shortages };
+        let before = repair.report_pool(pool.placement_key(), progress);
         if before != pending && self.first_host(placement) == Some(self.replicas.node.id()) {
             let text = pool.label("self-repair: replicas left to move");
             tracing::info!(node = %self.replicas.node.name(), pending, "{text}");
         }
     }
+}
+
+/// Counts the shards that lack a replica for which there is a host.
+fn short_shards(placement: &Placement) -> usize {
+    let wanted = placement.hosts.values().filter(|host| host.is_wanted()).count().min(REPLICAS);
+    let places = placement.shards.iter();
+    places.filter(|it| it.replicas.len() < wanted || it.moving == Some(MoveReason::Repair)).count()
 }
 
 /// The problem of a pool that has too few hosts since a dead one was removed. A drained host erases its replicas, and is forgotten.

@@ -56,13 +56,15 @@ impl Service for HostProbe {
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        let cause = if self.1.cluster.as_ref().is_some_and(|it| it.local.has_broken_link()) {
+            "this node has a broken link, and may not reach their hosts. `synod status` names it"
+        } else {
+            "most of their nodes are down or lack their data"
+        };
         let findings = self.0.lock();
         let late = findings.late();
         let text = if !late.is_empty() {
-            format!(
-                "shards on other nodes have no host ({}): most of their nodes are down or lack their data",
-                late.join(", ")
-            )
+            format!("shards on other nodes have no host ({}): {cause}", late.join(", "))
         } else if findings.is_new && findings.served.is_none() {
             "no shard has had a host yet: start the nodes that host these entities".to_owned()
         } else {
@@ -102,8 +104,7 @@ impl HostProbe {
         let findings = self.0.lock();
         // Probes of nodes that are down take a while, so the time alone shows nothing.
         let is_late = |served: Instant| served.elapsed() >= GRACE && !findings.late().is_empty();
-        let text =
-            "this node finds no shard with a host: the hosts are starting, are down or lack their data";
+        let text = "this node finds no shard with a host: the hosts are starting, are out of reach, are down or lack their data";
         if findings.served.is_none_or(is_late) {
             Err(Problem::new("shards", self.1.pool.label(text)))
         } else {

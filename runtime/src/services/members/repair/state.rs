@@ -51,7 +51,9 @@ pub(crate) struct RepairFindings {
 pub(crate) struct RepairProgress {
     /// Votes or replicas on lost members.
     pub(crate) pending: usize,
-    /// For which of them there is no spare, and what to do.
+    /// Shards that lack a replica for which there is a host.
+    pub(crate) short_shards: usize,
+    /// For which votes or replicas there is no spare, and what to do.
     pub(crate) shortages: Vec<String>,
 }
 
@@ -66,7 +68,9 @@ impl Service for SelfRepair {
 
     fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
         let state = self.state.lock();
-        let findings = state.findings.as_ref().filter(|it| it.is_suspended || !it.down.is_empty());
+        let short_shards: usize = state.pools.values().map(|pool| pool.short_shards).sum();
+        let findings =
+            state.findings.as_ref().filter(|it| it.is_suspended || short_shards > 0 || !it.down.is_empty());
         let status = findings.map(|findings| {
             let down = findings.down.iter().map(|(node, left)| {
                 json!({ "node": node, "overdue": left.is_none(), "due_in_s": left.unwrap_or_default().as_secs() })
@@ -76,6 +80,7 @@ impl Service for SelfRepair {
                 "down": Value::from_iter(down),
                 "pending_votes": state.votes.pending,
                 "pending_replicas": state.pending() - state.votes.pending,
+                "short_shards": short_shards,
             })
         });
         Box::pin(ready(status.map(|status| (SERVICE, status))))
