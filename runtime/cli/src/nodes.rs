@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use synod::node::ProblemKind;
 use synod::services::members::MemberState;
+use synod::services::verdict::Finding;
 use synod_gateway::{MemberNode, Nodes};
 use ureq::http::Method;
 
@@ -43,9 +44,11 @@ pub(crate) struct NodesCommand {
 #[derive(Subcommand, Debug)]
 enum NodesAction {
     MayStop(MayStopCommand),
-    /// Replaces a machine, running or dead. The new node takes over its votes and data, and the old one leaves for good.
+    /// Replaces a machine, running or dead. The new node takes over its votes and data, and the old one is removed.
     ///
     /// Start the new node first. The command shows what is left, for --timeout or an hour. You can run it again at any time.
+    ///
+    /// The old node joins again if it is started. To keep it out, revoke its certificate.
     Replace {
         /// Name of the node that goes.
         old: String,
@@ -54,7 +57,7 @@ enum NodesAction {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Removes a running node for good. Other nodes take its votes, then its process ends.
+    /// Removes a running node. Other nodes take its votes, then its process ends.
     Drain {
         /// Name of the node.
         node: String,
@@ -98,9 +101,15 @@ impl NodesCommand {
             None if self.watch => watch(&self.connection, form),
             None => {
                 let client = Client::new(&self.connection)?;
-                let nodes = ask(&client, Path::new("/nodes"), TimeLimit::of(&self.connection))?;
+                let mut nodes = ask(&client, Path::new("/nodes"), TimeLimit::of(&self.connection))?;
+                let verdict = ask_findings(&self.connection);
+                if let (Ok(Some(findings)), Form::People) = (&verdict, form) {
+                    for finding in findings.iter().filter(|it| names_broken_links(it)) {
+                        add_broken_links(&mut nodes, &finding.nodes);
+                    }
+                }
                 show(&nodes, form)?;
-                if let Some(mut findings) = ask_findings(&self.connection)? {
+                if let Some(mut findings) = verdict? {
                     use ProblemKind::{Backup, Certificate, FailingRequests, FailingSteps, Service};
                     findings.retain(|it| {
                         !matches!(it.kind, Backup | Certificate | FailingRequests | FailingSteps | Service)
@@ -120,6 +129,25 @@ impl NodesCommand {
 
 fn ask(client: &Client, path: Path, time_limit: TimeLimit) -> Result<Nodes, Failure> {
     read(&client.call(&Request::read(path), time_limit)?)
+}
+
+/// Other findings of the network name nodes that are not the ends of a link.
+fn names_broken_links(finding: &Finding) -> bool {
+    let Finding { kind, what, .. } = finding;
+    *kind == ProblemKind::Network && what.starts_with("The link") && what.ends_with(" broken")
+}
+
+/// Adds the links from the first of `ends` to the others. A node itself lists only members that it cannot reach indirectly either.
+fn add_broken_links(nodes: &mut Nodes, ends: &[String]) {
+    let Some((first, others)) = ends.split_at_checked(1) else { return };
+    for node in nodes.nodes.iter_mut().filter(|node| ends.contains(&node.name)) {
+        let peers = if first.contains(&node.name) { others } else { first };
+        for peer in peers {
+            if let Err(at) = node.unreachable.binary_search(peer) {
+                node.unreachable.insert(at, peer.clone());
+            }
+        }
+    }
 }
 
 fn show(nodes: &Nodes, form: Form) -> Result<(), Failure> {
@@ -178,7 +206,15 @@ fn replace(connection: &Connection, old: &str, new: &str, form: Form) -> Result<
         step_limit = TimeLimit(connection.timeout.unwrap_or(Duration::from_secs(120)));
         let left = printable(&progress.left.join("; ")).to_string();
         match form {
-            Form::People if progress.done => return print(format!("{new} has taken over\n")),
+            Form::People if progress.done => {
+                print(format!("{new} has taken over\n"))?;
+                if old != new {
+                    note(format_args!(
+                        "{old} joins again if it is started. To keep it out, revoke its certificate"
+                    ));
+                }
+                return Ok(());
+            }
             Form::Programs if progress.done => return print_json(&progress),
             _ if begun.elapsed() > time_limit => {
                 return Err(Failure::new(format!(
@@ -299,7 +335,7 @@ mod tests {
             falls: 0,
             unreachable: unreachable.iter().map(ToString::to_string).collect(),
         };
-        let nodes = Nodes {
+        let mut nodes = Nodes {
             view: 9,
             spare: Some(0),
             summary: "No voter may fail.".into(),
@@ -318,5 +354,8 @@ mod tests {
         );
         assert_eq!(lines[4], "No voter may fail.");
         assert_eq!(down(&nodes).as_deref(), Some("b"), "nobody misses a node without a vote");
+        add_broken_links(&mut nodes, &["b", "a", "c"].map(str::to_owned));
+        let lists: Vec<String> = nodes.nodes.iter().map(|node| node.unreachable.join(" ")).collect();
+        assert_eq!(lists, ["b c", "a c", "b", ""]);
     }
 }

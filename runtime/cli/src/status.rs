@@ -67,15 +67,19 @@ impl StatusCommand {
         let mut answers = ask_everybody(&self.connection.clone().of(&self.map))?;
         let is_reached = answers.iter().any(|answer| answer.status.is_some());
         let verdict = if is_reached { ask_findings(&self.connection) } else { Ok(Some(Vec::new())) };
+        let mut voteless = uncounted(&answers);
         if let Ok(Some(findings)) = &verdict
             && is_reached
         {
             attach(findings, &mut answers);
+            for command in findings.iter().filter_map(|it| it.command.as_deref()) {
+                drop_covered_mends(&mut voteless, command);
+            }
         }
         match form {
             Form::People => print(
                 text(&answers)
-                    + &mends(&uncounted(&answers), &options)
+                    + &mends(&voteless, &options)
                     + &repair_notes(&answers)
                     + &upgrade_note(&answers).unwrap_or_default(),
             )?,
@@ -132,6 +136,15 @@ fn uncounted(answers: &[Answered]) -> Vec<Uncounted> {
     let led = leader(answers).into_iter().flat_map(|leader| &leader.uncounted);
     let each: BTreeMap<&str, &Uncounted> = told.chain(led).map(|it| (it.member.as_str(), it)).collect();
     each.into_values().cloned().collect()
+}
+
+/// A lost disk gets one command: the verdict's `nodes replace` covers all maps.
+fn drop_covered_mends(uncounted: &mut [Uncounted], command: &str) {
+    for Uncounted { member, mend, .. } in uncounted {
+        if command == format!("synod nodes replace {member} {member}") {
+            *mend = mend.take().filter(|it| !it.starts_with("synod member replace "));
+        }
+    }
 }
 
 /// A line for each member that counts for nothing, with the command that mends it and the `options` with which that reaches the nodes.
@@ -489,6 +502,11 @@ mod tests {
         );
         assert_eq!(complaint(&answers).unwrap(), "node-3 counts for nothing until it is mended");
         assert_eq!(uncounted(&[other]).len(), 1, "it says so itself");
+        let mut voteless = uncounted(&answers);
+        drop_covered_mends(&mut voteless, "synod nodes replace node-2 node-2");
+        assert!(voteless[0].mend.is_some());
+        drop_covered_mends(&mut voteless, "synod nodes replace node-3 node-3");
+        assert_eq!(mends(&voteless, ""), "node-3 has no vote\n");
     }
 
     #[test]

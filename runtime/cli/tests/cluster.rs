@@ -322,7 +322,8 @@ fn a_member_that_lost_its_disk_is_named_with_the_command_that_gives_it_its_vote_
     };
     let by_status = until("the status names it", || told(&["status"]));
     let by_list = until("the list of members names it", || told(&["member", "list"]));
-    assert_eq!(by_status, by_list);
+    // The status leaves the command to its verdict.
+    assert!(by_list.starts_with(&by_status), "{by_status}\n{by_list}");
     let (_, mend) = by_list.split_once("run: synod ").expect("a command");
     synod(&mend.split(' ').collect::<Vec<_>>());
     until("nothing is wrong any more", || {

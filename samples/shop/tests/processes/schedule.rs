@@ -101,6 +101,7 @@ fn a_restore_takes_the_newest_complete_backup_of_a_folder() {
     site.refuses("backup kept --list", "kept: cannot read it");
     site.refuses("--config east.toml --set backup.directory=s3:/kept", "has to begin with s3://");
     fs::create_dir(site.path("kept")).unwrap();
+    site.refuses("backup kept --list", "kept: it has no backups");
     site.refuses(restore, "no complete backup");
     let shop = site.start("east", &[]);
     for rest in ["z.1.20200101T000000Z.backup --all", "c --all", "b --all", "a --all --skip entities", "map"]

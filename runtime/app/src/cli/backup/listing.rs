@@ -101,7 +101,11 @@ pub(crate) fn list(
 pub(super) fn print_list(location: &BackupLocation, form: Form) -> Result<(), Failure> {
     let mut table = Table::new(&[("taken", Align::Left), ("state", Align::Left), ("file", Align::Left)]);
     let names = location.names("")?;
-    for ListedBackup { name, taken_ms, state } in &list(location, &names, None)? {
+    let backups = list(location, &names, None)?;
+    if backups.is_empty() && form == Form::People {
+        return Err(Failure::new(format!("{}: it has no backups", location.path.display())));
+    }
+    for ListedBackup { name, taken_ms, state } in &backups {
         let is_partial = tag_of(&names, name).is_some_and(|tag| tag.ends_with(PARTIAL));
         let (file, time) = (location.path.join(name).display().to_string(), utc(taken_ms / 1000));
         let (time, taken_ms, state) = match state {
