@@ -66,11 +66,9 @@ impl RequestSchema {
         Some(match (schema["type"].as_str().unwrap_or_default(), token) {
             ("object", Token::Array(_)) if is_strict => return None,
             ("array", Token::Text(_)) if is_strict && schema["format"] == "bytes" => return None,
-            ("string", Token::Text(text)) if schema["format"] == "hex" => text
-                .strip_prefix("0x")
-                .and_then(from_hex)
-                .filter(|bytes| schema["x-length"].as_u64().is_none_or(|it| it == bytes.len() as u64))
-                .map_or_else(same, |it| encode_body(&Bytes::from(it))),
+            ("string", Token::Text(text)) if schema["format"] == "hex" => {
+                stored_hex(schema, text).unwrap_or_else(same)
+            }
             ("integer", _) => scalar(Hint::Integer),
             ("number", _) if is_strict && exceeds_f32(schema, value) => return None,
             ("number", _) => scalar(Hint::F64),
@@ -114,6 +112,13 @@ impl RequestSchema {
             _ => same(),
         })
     }
+}
+
+/// `None` unless `text` spells as many bytes as the schema has.
+fn stored_hex(schema: &Value, text: &str) -> Option<Bytes> {
+    let bytes = from_hex(text.strip_prefix("0x")?)?;
+    let fits = schema["x-length"].as_u64().is_none_or(|it| it == bytes.len() as u64);
+    fits.then(|| encode_body(&Bytes::from(bytes)))
 }
 
 fn has_scalar_keys(map: &Value) -> bool {
