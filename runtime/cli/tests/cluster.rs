@@ -324,6 +324,11 @@ fn a_member_that_lost_its_disk_is_named_with_the_command_that_gives_it_its_vote_
     let by_list = until("the list of members names it", || told(&["member", "list"]));
     // The status leaves the command to its verdict.
     assert!(by_list.starts_with(&by_status), "{by_status}\n{by_list}");
+    until("the status advises one command", || {
+        let output = Command::new(BINARY).args(["status", "--addr", &address]).output().unwrap();
+        let said = String::from_utf8(output.stdout).unwrap();
+        (said.contains("synod nodes replace node-3 node-3") && !said.contains("member replace")).then_some(())
+    });
     let (_, mend) = by_list.split_once("run: synod ").expect("a command");
     synod(&mend.split(' ').collect::<Vec<_>>());
     until("nothing is wrong any more", || {
