@@ -60,6 +60,8 @@ def main() -> None:
             assert serving_nodes(box) == serving, "the fence has moved"
             for name in serving:
                 check_finding(box, name, status)
+            rows = box.attempt(within(box, serving[0], f"{options.synod} nodes --addr 127.0.0.1:8080")).stdout.splitlines()
+            assert any(row.split()[:1] == [ENDS[0]] and row.split()[-1] == ENDS[1] for row in rows), rows
             box.run(within(box, ENDS[0], "nft delete table inet cut"))
             box.until("all nodes to serve", lambda: serving_nodes(box) == NAMES)
             box.succeeds(within(box, NAMES[0], status))
