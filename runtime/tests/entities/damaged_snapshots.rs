@@ -170,7 +170,11 @@ fn a_purge_reports_the_index_that_a_moved_shard_left_behind() {
         world.rest().await;
         assert_eq!(world.entities().purge_disks(None, TIMEOUT).await.unwrap().purged.len(), 4);
         for name in NAMES {
-            assert_eq!(files(&world, name, "index").len(), files(&world, name, "snapshot").len());
+            // The first map may have a snapshot too, which needs no index.
+            let mut snapshots = files(&world, name, "snapshot");
+            snapshots.retain(|(_, bytes)| bytes.windows(HEAD.len()).any(|it| it == HEAD));
+            assert!(!snapshots.is_empty());
+            assert_eq!(files(&world, name, "index").len(), snapshots.len());
         }
     });
 }

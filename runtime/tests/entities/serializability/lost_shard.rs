@@ -29,7 +29,7 @@ fn a_transaction_that_waits_for_a_shard_is_a_problem_until_the_shard_is_back() {
         assert_eq!(problem().await, None);
         sleep(Duration::from_secs(15)).await;
         let text = problem().await.expect("it has waited for long").text;
-        assert!(text.contains("waits for shard 0 of the pool far (1 waiting here): start"), "{text}");
+        assert!(text.contains("waits for shard 0 of the pool far (1 waiting here): mend"), "{text}");
         host("b", "far", "far").await;
         assert_eq!(problem().await, None);
     });
