@@ -208,6 +208,7 @@ fn a_pool_is_judged_by_its_placement_until_all_its_hosts_are_dead() {
             text.contains("`synod recover --shards --lost x,y,z`") && !text.contains("replace"),
             "{text}"
         );
+        assert!(!text.contains("remove"), "{text}");
         assert!(verdict.may_stop(&["a"], Temporary).is_ok() && verdict.may_stop(&["a"], Permanent).is_err());
         HOSTS.into_iter().for_each(|name| cluster.restart(name));
         until_well(node).await;

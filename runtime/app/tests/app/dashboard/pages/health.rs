@@ -135,6 +135,7 @@ fn a_killed_follower_lags_and_a_second_loss_has_its_own_time_and_advice() {
         }
         let findings = page(&node, "overview").await["findings"].to_string();
         assert!(findings.contains("no majority") && !findings.contains("nodes replace"), "{findings}");
+        assert!(!findings.contains("nodes remove"), "{findings}");
         let first = page(&node, "consensus").await["groups"][0].take();
         assert_eq!(first["leader"], Value::Null);
         assert_eq!(each(&first["members"], "node"), ["a", "b", "c"]);
