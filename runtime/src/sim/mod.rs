@@ -5,6 +5,7 @@
 
 mod clock;
 mod cluster;
+mod disk_speed;
 mod network;
 mod network_faults;
 mod noise;
@@ -19,6 +20,7 @@ pub mod study;
 mod trace;
 
 pub use cluster::{Boot, SimCluster};
+pub use disk_speed::DiskSpeed;
 pub use network::Medium;
 pub use network_faults::Datagrams;
 #[doc(hidden)]

@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 use crate::address::{node_id, stable_hash};
 use crate::env::{Clock, Env};
 use crate::sim::clock::{MachineClock, SimClock};
+use crate::sim::disk_speed::DiskSpeed;
 use crate::sim::network::{Medium, NetworkBackend, SimNetwork};
 use crate::sim::network_faults::{Datagrams, NetworkFaults};
 use crate::sim::outcome::Outcome;
@@ -34,9 +35,6 @@ const LONGEST: Duration = Duration::from_secs(30 * 24 * 3600);
 const LONGEST_BUSY: (Duration, u64) = (Duration::from_secs(4 * 3600), 500_000);
 /// How often that is looked at.
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
-
-/// The longest virtual time of one disk job.
-const LONGEST_DISK_JOB: Duration = Duration::from_millis(2);
 
 /// A simulated cluster; clones are the same one.
 #[derive(Clone)]
@@ -60,6 +58,7 @@ struct SimulationInner {
 struct State {
     processes: VecMap<PeerName, Process>,
     disks: VecMap<PeerName, SimDisk>,
+    speeds: VecMap<PeerName, DiskSpeed>,
     clocks: VecMap<PeerName, MachineClock>,
     starts: VecMap<PeerName, u64>,
     faults: Tally,
@@ -205,12 +204,13 @@ impl Simulation {
         let seed = Prng::fork(self.inner.seed, label).next_u64();
         self.inner.trace.record("start", &format!("{name} {starts}"));
         let disk = state.disks.entry(name.clone(), Default::default).clone();
+        let speed = state.speeds.entry(name.clone(), Default::default).clone();
         let (entrance, door) = SpawnSender::new();
         let clock = Arc::new(SimClock::new(state.clock(name, self.inner.beginning)));
         let watch = clock.clone();
         let env = Env {
             clock,
-            spawner: Arc::new(LocalSpawner::new(entrance.clone(), seed, LONGEST_DISK_JOB)),
+            spawner: Arc::new(LocalSpawner::new(entrance.clone(), seed, disk.clone(), speed)),
             seed,
             network: Arc::new(SimNetwork::new(
                 self.inner.hub.clone(),
@@ -318,6 +318,12 @@ impl Simulation {
             state.faults.inject(FaultKind::ClockDrift);
         }
         self.inner.trace.record("drift", &format!("{name} {ppm}"));
+    }
+
+    /// The speed of a machine's disk. On a slow one, snapshots of megabytes take as long as those of gigabytes.
+    #[must_use]
+    pub fn disk_speed(&self, name: &PeerName) -> DiskSpeed {
+        self.inner.state.borrow_mut().speeds.entry(name.clone(), Default::default).clone()
     }
 
     /// Cuts the paths between `group` and all other nodes, in both directions.

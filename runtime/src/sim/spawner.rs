@@ -14,7 +14,11 @@ use synod_protocols::prng::Prng;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::env::Spawner;
-use crate::storage::Worker;
+use crate::sim::disk_speed::DiskSpeed;
+use crate::storage::{SimDisk, Worker};
+
+/// Maximum virtual time before a disk job.
+const JOB_DELAY_MAX: Duration = Duration::from_millis(2);
 
 type LocalStart = Box<dyn FnOnce() + Send>;
 
@@ -28,12 +32,17 @@ pub(crate) struct SpawnSender {
 pub(crate) struct LocalSpawner {
     entrance: SpawnSender,
     rng: Mutex<Prng>,
-    longest_job: Duration,
+    disk: SimDisk,
+    speed: DiskSpeed,
 }
 
-/// Runs jobs in order, each after a seeded virtual delay.
+/// Runs jobs in order, each after a seeded virtual delay. A job runs at one instant, and the time of its bytes passes afterwards.
 struct LocalWorker {
+    name: String,
+    speed: DiskSpeed,
     jobs: UnboundedSender<LocalStart>,
+    /// The ends of the running job, which wait for the time of its bytes.
+    conclusions: UnboundedSender<LocalStart>,
 }
 
 impl SpawnSender {
@@ -64,9 +73,9 @@ async fn run(mut queue: UnboundedReceiver<LocalStart>) {
 }
 
 impl LocalSpawner {
-    /// A spawner whose disk jobs take up to `longest_job` of virtual time.
-    pub(crate) fn new(entrance: SpawnSender, seed: u64, longest_job: Duration) -> Self {
-        Self { entrance, rng: Mutex::new(Prng::new(seed)), longest_job }
+    /// A spawner whose workers read and write `disk` at `speed`.
+    pub(crate) fn new(entrance: SpawnSender, seed: u64, disk: SimDisk, speed: DiskSpeed) -> Self {
+        Self { entrance, rng: Mutex::new(Prng::new(seed)), disk, speed }
     }
 }
 
@@ -79,18 +88,27 @@ impl Spawner for LocalSpawner {
         self.entrance.enter(start);
     }
 
-    fn worker(&self, _name: &str) -> io::Result<Arc<dyn Worker>> {
+    fn worker(&self, name: &str) -> io::Result<Arc<dyn Worker>> {
         let seed = self.rng.lock().next_u64();
-        let longest = self.longest_job;
+        let (worker, disk, speed) = (name.to_owned(), self.disk.clone(), self.speed.clone());
+        let (conclusions, mut waiting) = unbounded_channel::<LocalStart>();
         let (jobs, mut queue) = unbounded_channel::<LocalStart>();
         self.entrance.spawn(Box::pin(async move {
             let mut rng = Prng::new(seed);
             while let Some(job) = queue.recv().await {
-                tokio::time::sleep(rng.duration(Duration::ZERO, longest)).await;
-                job();
+                tokio::time::sleep(rng.duration(Duration::ZERO, JOB_DELAY_MAX)).await;
+                let mut next = Some(job);
+                while let Some(job) = next {
+                    let before = disk.bytes_moved();
+                    job();
+                    if let Some(time) = speed.time_for(&worker, disk.bytes_moved() - before) {
+                        tokio::time::sleep(time).await;
+                    }
+                    next = waiting.try_recv().ok();
+                }
             }
         }));
-        Ok(Arc::new(LocalWorker { jobs }))
+        Ok(Arc::new(LocalWorker { name: name.to_owned(), speed: self.speed.clone(), jobs, conclusions }))
     }
 }
 
@@ -98,5 +116,12 @@ impl Worker for LocalWorker {
     fn submit(&self, job: LocalStart) {
         // A worker whose node was killed drops its jobs, as its contract says.
         drop(self.jobs.send(job));
+    }
+
+    fn conclude_job(&self, end: LocalStart) {
+        match self.speed.time_for(&self.name, 0) {
+            Some(_) => drop(self.conclusions.send(end)),
+            None => end(),
+        }
     }
 }

@@ -12,4 +12,12 @@ pub trait Worker: Send + Sync + 'static {
     fn submit_idle(&self, job: Box<dyn FnOnce() + Send>) {
         self.submit(job);
     }
+
+    /// Runs the end of the calling job, before any other job. A simulation first lets the time of the job's bytes pass.
+    ///
+    /// A job whose bytes grow with the stored data publishes its result through this, as its last act.
+    #[doc(hidden)]
+    fn conclude_job(&self, end: Box<dyn FnOnce() + Send>) {
+        end();
+    }
 }

@@ -68,6 +68,8 @@ impl Thaw {
         machine: MachineId,
         done: Box<dyn FnOnce(ThawAttempt) + Send>,
     ) {
+        let files = snapshots.clone();
+        let done = move |attempt: ThawAttempt| files.conclude_job(Box::new(move || done(attempt)));
         if self.open.is_none() {
             return snapshots.load(machine, move |loaded| {
                 done(match loaded {

@@ -44,6 +44,7 @@ struct State {
     stop_after: Option<u64>,
     faults: DiskFaults,
     costs: DiskCosts,
+    bytes_read: u64,
 }
 
 impl SimDisk {
@@ -152,6 +153,12 @@ impl SimDisk {
     #[must_use]
     pub fn costs(&self) -> DiskCosts {
         self.state.lock().costs
+    }
+
+    /// Bytes read and written so far.
+    pub(crate) fn bytes_moved(&self) -> u64 {
+        let state = self.state.lock();
+        state.bytes_read + state.costs.bytes
     }
 
     /// How many files are open.
@@ -330,7 +337,9 @@ impl DiskFile for SimFile {
         if state.refuses_reads {
             return Err(io::Error::new(ErrorKind::OutOfMemory, "there is no memory to read into"));
         }
-        Ok(state.content(self.id).read(offset, buffer))
+        let length = state.content(self.id).read(offset, buffer);
+        state.bytes_read += length as u64;
+        Ok(length)
     }
 
     fn read_at_once(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {

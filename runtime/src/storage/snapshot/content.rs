@@ -12,7 +12,8 @@ use crate::storage::snapshot::open_file::{PAGE_BYTES, PageChecksums, SnapshotFil
 use crate::telemetry::Counter;
 
 /// Reads a new snapshot before it replaces the old one. Its result runs once the new one is in place and durable.
-pub(crate) type ReadBack = Box<dyn FnOnce(&mut SnapshotContent) -> io::Result<Box<dyn FnOnce()>> + Send>;
+pub(crate) type ReadBack = Box<dyn FnOnce(&mut SnapshotContent) -> io::Result<OnPlaced> + Send>;
+pub(crate) type OnPlaced = Box<dyn FnOnce() + Send>;
 
 /// Reads a snapshot from its start, one verified chunk at a time. With a stored index, it reads only the pages that are asked for.
 pub(crate) struct SnapshotContent {

@@ -73,9 +73,7 @@ impl Snapshots {
         done: impl FnOnce(Result<(SnapshotMeta, u64), SnapshotFault>) + Send + 'static,
     ) {
         let inventory = Arc::clone(&self.inventory);
-        self.inventory.worker.submit(Box::new(move || {
-            done(inventory.take(machine, &meta, frozen, read_back).map(|bytes| (meta, bytes)));
-        }));
+        self.submit(move || inventory.take(machine, meta, frozen, read_back, done));
     }
 
     /// What the newest durable snapshot of a machine says of itself.
@@ -223,6 +221,11 @@ impl Snapshots {
     /// Runs a job after everything asked for before.
     pub(crate) fn submit(&self, job: impl FnOnce() + Send + 'static) {
         self.inventory.worker.submit(Box::new(job));
+    }
+
+    /// Ends the calling job, as [`Worker::conclude_job`] does.
+    pub(crate) fn conclude_job(&self, end: Box<dyn FnOnce() + Send>) {
+        self.inventory.worker.conclude_job(end);
     }
 
     /// Removes the newest snapshot of a machine, after everything asked for before.

@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 
 use crate::address::MachineId;
 use crate::storage::disk::Disk;
-use crate::storage::snapshot::content::{NewIndex, ReadBack, SnapshotContent};
+use crate::storage::snapshot::content::{NewIndex, OnPlaced, ReadBack, SnapshotContent};
 use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::index_file::{read_index, write_index};
@@ -111,32 +111,43 @@ impl SnapshotInventory {
 
     /// Writes a snapshot and puts it in the machine's place.
     pub(super) fn take(
-        &self,
+        self: &Arc<Self>,
         machine: MachineId,
-        meta: &SnapshotMeta,
+        meta: SnapshotMeta,
         frozen: impl FnOnce(&mut dyn io::Write) -> io::Result<()>,
         read_back: Option<ReadBack>,
-    ) -> Result<u64, SnapshotFault> {
-        self.check_newer(machine, meta)?;
+        done: impl FnOnce(Result<(SnapshotMeta, u64), SnapshotFault>) + Send + 'static,
+    ) {
+        if let Err(fault) = self.check_newer(machine, &meta) {
+            return done(Err(fault));
+        }
         let path = self.draft(machine);
         let written = || {
             let file = self.disk.open(&path, true)?;
-            let mut writer = SnapshotWriter::begin(&*file, machine, meta)?;
+            let mut writer = SnapshotWriter::begin(&*file, machine, &meta)?;
             frozen(&mut writer)?;
             let length = writer.finish(meta.clone())?;
             file.sync()?;
             Ok(length)
         };
         let written = written().map_err(SnapshotFault::io("write", &path));
-        let placed = written.and_then(|length| {
+        let verified = written.and_then(|length| {
             self.bytes.inc_by(length);
-            let then = read_back.map(|read_back| self.read_back(machine, &path, read_back)).transpose()?;
-            self.place(machine, &path, meta)?;
-            then.into_iter().for_each(|then| then());
-            Ok(length)
+            let read = read_back.map(|read_back| self.read_back(machine, &path, read_back)).transpose()?;
+            Ok((length, read.unzip()))
         });
-        self.note(machine, placed.as_ref().err());
-        placed.inspect_err(|_| self.remove_part(&path))
+        let inventory = Arc::clone(self);
+        self.worker.conclude_job(Box::new(move || {
+            let placed = verified.and_then(|(length, (index, then))| {
+                // The old index must not stay, because it may name erased records.
+                inventory.store_index(machine, index.flatten())?;
+                inventory.place(machine, &path, &meta)?;
+                then.into_iter().for_each(|then| then());
+                Ok((meta, length))
+            });
+            inventory.note(machine, placed.as_ref().err());
+            done(placed.inspect_err(|_| inventory.remove_part(&path)));
+        }));
     }
 
     fn read_back(
@@ -144,14 +155,13 @@ impl SnapshotInventory {
         machine: MachineId,
         path: &Path,
         read_back: ReadBack,
-    ) -> Result<Box<dyn FnOnce()>, SnapshotFault> {
+    ) -> Result<(Option<NewIndex>, OnPlaced), SnapshotFault> {
         let cursor = Cursor::open(&*self.disk, path)?.named(snapshot_path(machine));
         let mut content = SnapshotContent::new(cursor, None, self.damaged.clone());
         let then = read_back(&mut content);
         let index = content.finish().inspect_err(|fault| self.count(fault))?;
         let then = then.map_err(SnapshotFault::io("read back", path))?;
-        // The old index must not stay, because it may name erased records.
-        self.store_index(machine, index).map(|()| then)
+        Ok((index, then))
     }
 
     /// Opens the machine's snapshot, with its index if that fits.
