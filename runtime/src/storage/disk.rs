@@ -14,6 +14,11 @@ pub trait Disk: Send + Sync + 'static {
         LogOptions::default()
     }
 
+    /// How many further bytes it can store. `None` if it cannot tell, which is the default.
+    fn free_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// Opens a file for reading and writing; creates it when `create` says so and it is absent.
     ///
     /// # Errors
@@ -83,6 +88,9 @@ pub trait DiskFile: Send + Sync {
     /// # Errors
     /// `InvalidData` when the device does not give back what it holds, even if that may pass; otherwise as the operating system says.
     fn read_at_once(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize>;
+
+    /// Drops the cached copies of these bytes, as far as they are durable, so that the next read asks the device. By default it does nothing.
+    fn drop_cached(&self, _offset: u64, _length: u64) {}
 
     /// Writes all of `bytes` at `offset`.
     ///

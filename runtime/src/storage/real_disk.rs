@@ -9,7 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rustix::fs::statfs;
+use rustix::fs::{statfs, statvfs};
 use rustix::io::Errno;
 use synod_protocols::vec_map::VecMap;
 
@@ -87,6 +87,12 @@ impl Disk for RealDisk {
             }
             Ok(_) | Err(_) => usual,
         }
+    }
+
+    fn free_bytes(&self) -> Option<u64> {
+        // A file system without a limit reports no blocks.
+        let found = statvfs(&self.root).ok().filter(|it| it.f_blocks > 0)?;
+        Some(found.f_bavail.saturating_mul(found.f_frsize))
     }
 
     fn open(&self, path: &Path, create: bool) -> io::Result<Box<dyn DiskFile>> {
@@ -191,6 +197,16 @@ impl DiskFile for RealFile {
 
     fn read_at_once(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         self.read_within(&Wait { longest: Duration::ZERO, ..READS }, offset, buffer)
+    }
+
+    /// macOS has no such call.
+    #[cfg(target_os = "linux")]
+    fn drop_cached(&self, offset: u64, length: u64) {
+        use rustix::fs::{Advice, fadvise};
+        if let Some(length) = std::num::NonZeroU64::new(length) {
+            // After a failure, the read comes from the cache.
+            let _ = fadvise(&self.file, offset, Some(length), Advice::DontNeed);
+        }
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {

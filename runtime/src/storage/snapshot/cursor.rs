@@ -12,6 +12,9 @@ use crate::storage::snapshot::format::{
     CHUNK, Chain, FRAME_HEADER, FormatFault, FrameHeader, Manifest, PROLOGUE, SnapshotFrame,
 };
 
+/// The kernel drops only whole groups of pages, which have up to 2 MiB. So a check drops more than its next chunk.
+const DROPPED_AHEAD_BYTES: u64 = 4 << 20;
+
 /// A place in a snapshot's file.
 #[derive(Clone)]
 pub(super) struct Cursor {
@@ -27,8 +30,21 @@ impl Cursor {
         Self::at_start(disk.open(path, false).map_err(SnapshotFault::io("open", path))?.into(), path)
     }
 
-    /// Reads the prologue again.
+    /// The same for a synced file whose bytes have to come from the device.
+    pub(super) fn open_uncached(disk: &dyn Disk, path: &Path) -> Result<Self, SnapshotFault> {
+        let file = disk.open(path, false).map_err(SnapshotFault::io("open", path))?;
+        file.drop_cached(0, file.length().map_err(SnapshotFault::io("measure", path))?);
+        Self::at_start(file.into(), path)
+    }
+
+    /// Lets the next frame come from the device.
+    pub(super) fn drop_cached_ahead(&self) {
+        self.file.drop_cached(self.offset, DROPPED_AHEAD_BYTES);
+    }
+
+    /// Reads the prologue again, from the device.
     pub(super) fn rewound(&self) -> Result<Self, SnapshotFault> {
+        self.file.drop_cached(0, DROPPED_AHEAD_BYTES);
         Self::at_start(self.file.clone(), &self.path)
     }
 

@@ -218,6 +218,13 @@ impl Snapshots {
         renamed.await.unwrap_or(Err(SnapshotFault::Stopped))
     }
 
+    /// [`Disk::free_bytes`] between two snapshots, so that no draft counts as used. `None` also after the node's end.
+    pub(crate) async fn free_bytes(&self) -> Option<u64> {
+        let (disk, (done, free)) = (Arc::clone(&self.inventory.disk), tokio::sync::oneshot::channel());
+        self.submit(move || _ = done.send(disk.free_bytes()));
+        free.await.ok().flatten()
+    }
+
     /// Runs a job after everything asked for before.
     pub(crate) fn submit(&self, job: impl FnOnce() + Send + 'static) {
         self.inventory.worker.submit(Box::new(job));

@@ -156,7 +156,7 @@ impl SnapshotInventory {
         path: &Path,
         read_back: ReadBack,
     ) -> Result<(Option<NewIndex>, OnPlaced), SnapshotFault> {
-        let cursor = Cursor::open(&*self.disk, path)?.named(snapshot_path(machine));
+        let cursor = Cursor::open_uncached(&*self.disk, path)?.named(snapshot_path(machine));
         let mut content = SnapshotContent::new(cursor, None, self.damaged.clone());
         let then = read_back(&mut content);
         let index = content.finish().inspect_err(|fault| self.count(fault))?;
@@ -210,7 +210,9 @@ impl SnapshotInventory {
         if !self.is_indexed(machine) {
             return Ok(());
         }
-        Cursor::open(&*self.disk, path).and_then(Cursor::verify).inspect_err(|fault| self.count(fault))
+        Cursor::open_uncached(&*self.disk, path)
+            .and_then(Cursor::verify)
+            .inspect_err(|fault| self.count(fault))
     }
 
     /// Keeps the machine's snapshot under another name, if it has one.

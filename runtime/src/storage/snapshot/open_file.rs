@@ -64,6 +64,13 @@ impl SnapshotFile {
 
     /// The application's bytes at a position.
     pub(crate) fn read(&self, position: u64, length: usize) -> io::Result<Bytes> {
+        self.sample(position, length).inspect_err(|error| {
+            self.has_failed_read.fetch_or(error.kind() == io::ErrorKind::InvalidData, Ordering::Relaxed);
+        })
+    }
+
+    /// The same for bytes that the application can do without.
+    pub(crate) fn sample(&self, position: u64, length: usize) -> io::Result<Bytes> {
         let end = position.saturating_add(length as u64);
         if end > self.length() {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -81,7 +88,6 @@ impl SnapshotFile {
             Err(error) => return Err(error),
         };
         if !is_whole {
-            self.has_failed_read.store(true, Ordering::Relaxed);
             let reason = self.note_damage(&format!("{}: near byte {position}", self.start.path().display()));
             return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
         }
@@ -95,6 +101,7 @@ impl SnapshotFile {
     ) -> Result<Option<SnapshotCheck>, SnapshotFault> {
         let step = || {
             let mut cursor = cursor.map_or_else(|| self.start.rewound(), Ok)?;
+            cursor.drop_cached_ahead();
             while let (_, SnapshotFrame::Chunk(_)) = cursor.next()? {
                 if cursor.content_position() < self.length() {
                     return Ok(Some(SnapshotCheck(Some(cursor))));
