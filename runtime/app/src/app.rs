@@ -19,6 +19,7 @@ use synod_discovery::config::ConfigCentre;
 use synod_gateway::{LoadShedder, Route};
 
 use crate::backup_schedule;
+use crate::built_in::entities::{self, EntitiesSection};
 use crate::built_in::{BUILT_IN, BuiltInFeature};
 use crate::documents::FollowedDocument;
 use crate::feature::{self, Feature, Prepare};
@@ -338,6 +339,10 @@ impl App {
         if !self.has_feature(backup_schedule::SECTION) {
             // Last, because a backup lacks the services that have not started.
             self.program.steps.extend(backup_schedule::prepare(source)?);
+        }
+        if !self.has_feature(entities::SECTION) {
+            let section = EntitiesSection::read(source)?;
+            self.program.late_kinds.push(Box::new(move |_, kinds| section.apply(kinds)));
         }
         if let Some(pool) = &mut self.program.pool {
             pool.read(source)?;

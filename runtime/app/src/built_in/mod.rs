@@ -5,6 +5,7 @@ mod config;
 mod consul;
 mod dashboard;
 mod dns;
+pub(crate) mod entities;
 mod registry;
 mod table;
 pub(crate) mod traces;

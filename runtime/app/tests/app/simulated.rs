@@ -168,3 +168,18 @@ fn a_leaving_node_stays_until_its_program_has_started() {
         assert_eq!(state(), Some(MemberState::Removed));
     });
 }
+
+#[test]
+fn the_file_replaces_the_memory_budget_of_the_program() {
+    let start = |boot| {
+        let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+        let app = App::new("tallies").entity::<Tally>().entity_options(options);
+        let file = "[entities]\nmemory_budget_bytes = 5000000";
+        app.kinds(|kinds| kinds.with_memory_budget(1 << 20)).start_simulated(boot, file)
+    };
+    SimCluster::run(1, &["a"], start, async |cluster| {
+        let node = cluster.node("a").await;
+        cluster.sleep(Duration::from_secs(1)).await;
+        assert!(node.metrics().render().contains("synod_entity_budget_bytes 5000000"));
+    });
+}

@@ -7,9 +7,10 @@ use synod_app::Feature;
 use super::repository::{captures, first_cells, read};
 
 /// Each section, and the file whose first struct with `deny_unknown_fields` reads it.
-const SECTIONS: [(&str, &str); 10] = [
+const SECTIONS: [(&str, &str); 11] = [
     ("backup", "runtime/app/src/backup_schedule/settings.rs"),
     ("dns", "runtime/app/src/built_in/dns.rs"),
+    ("entities", "runtime/app/src/built_in/entities.rs"),
     ("pool", "runtime/app/src/pool.rs"),
     ("registry", "runtime/app/src/self_registration/settings.rs"),
     ("traces", "runtime/app/src/built_in/traces.rs"),
