@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
@@ -196,26 +196,26 @@ fn merges_that_fail_lose_nothing() {
     }
 }
 
-/// Lets the merges of `a` fail, and writes until it holds writers back.
-async fn exhaust(world: &World) {
+/// Lets the merges of `a` fail, and writes until it holds writers back. Gives the number of shards that it led just before.
+async fn exhaust(world: &World, trouble: SnapshotTrouble) -> u64 {
     world.restart(Some(kinds(0))).await;
-    *world.disk("a").trouble.lock() = SnapshotTrouble::Full;
-    for part in 0.. {
-        if world.gauge("a", UNMERGED) > 1 << 20 {
-            break;
-        }
-        let edit = |id| (format!("{part} {id:1000}"), vec!["x".into()]);
-        Model::default().edit(world, (0..100).map(edit).collect()).await;
+    *world.disk("a").trouble.lock() = trouble;
+    let (mut part, mut hosted) = (0, 0);
+    while world.gauge("a", UNMERGED) <= 1 << 20 {
+        (part, hosted) = (part + 1, world.gauge("a", "synod_shards_hosted"));
+        // The last ones may fail.
+        join_all((0..100).map(|id| text(world, &format!("{part} {id:1000}")).ask(Edit(vec!["x".into()]))))
+            .await;
         sleep(Duration::from_millis(300)).await;
     }
+    hosted
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_host_that_cannot_merge_hands_its_shards_over_and_takes_no_more_entries() {
     run_on(&NAMES, LogOptions::sim(), 1, async |world| {
-        exhaust(&world).await;
-        assert!(world.gauge("a", "synod_shards_hosted") > 0);
+        assert!(exhaust(&world, SnapshotTrouble::Full).await > 0);
         let mut model = Model::default();
         model.fill(&world, 20, 1).await;
         seconds(2).await;
@@ -239,14 +239,55 @@ fn a_host_that_cannot_merge_hands_its_shards_over_and_takes_no_more_entries() {
 #[test]
 fn writers_wait_while_changes_cannot_be_merged_and_readers_do_not() {
     run_on(&["a"], LogOptions::sim(), 1, async |world| {
-        exhaust(&world).await;
-        assert_eq!(text(&world, "one").ask(Edit(Vec::new())).await, Ok(Default::default()));
-        let write = actix::spawn(text(&world, "one").ask(Edit(vec!["x".into()])).deadline(TIMEOUT));
-        seconds(5).await;
-        assert!(!write.is_finished() && has_problem(&world, "a", "writes to entities wait").await);
-        *world.disk("a").trouble.lock() = SnapshotTrouble::None;
-        assert_eq!(write.await.unwrap(), Ok(Default::default()));
+        exhaust(&world, SnapshotTrouble::Garbles).await;
+        let [one, other] = ["one", "other"].map(|name| id_in("text", name, 0));
+        let (mut model, edits) = (Model::default(), vec![(one.clone(), vec!["x".into()]), (one, Vec::new())]);
+        let meanwhile = async {
+            seconds(2).await;
+            assert_eq!(text(&world, &other).ask(Edit(Vec::new())).await, Ok(Default::default()));
+            assert!(has_problem(&world, "a", "writes to entities wait").await);
+            *world.disk("a").trouble.lock() = SnapshotTrouble::None;
+        };
+        let writing = async {
+            // The read of the same entity has to stay behind the write.
+            model.edit(&world, edits).await;
+            assert_eq!(*world.disk("a").trouble.lock(), SnapshotTrouble::None);
+        };
+        join(writing, meanwhile).await;
         assert!(!has_problem(&world, "a", "writes to entities wait").await);
+    });
+}
+
+#[test]
+fn after_a_merge_has_found_no_room_only_deletes_get_through() {
+    run_on(&["a"], LogOptions::sim(), 1, async |world| {
+        exhaust(&world, SnapshotTrouble::Full).await;
+        let stored = text(&world, &format!("2 {:1000}", 0));
+        assert_eq!(stored.ask(Edit(vec!["y".into()])).await, Err(AskError::not_executed(Cause::MailboxFull)));
+        assert!(has_problem(&world, "a", "no room").await);
+        assert_eq!(stored.ask(Edit(vec![String::new()])).await, Ok(("x".to_owned(), 1)));
+        *world.disk("a").trouble.lock() = SnapshotTrouble::None;
+        seconds(6).await;
+        assert_eq!(stored.ask(Edit(vec!["y".into()])).await, Ok(Default::default()));
+    });
+}
+
+#[test]
+fn deleted_entities_free_their_space_without_a_further_write() {
+    run_on(&["a"], LogOptions::sim(), 1, async |world| {
+        let edits = |count: u32, bytes: usize| {
+            Vec::from_iter((0..count).map(|id| (id_in("text", &id.to_string(), 0), vec!["x".repeat(bytes)])))
+        };
+        let mut model = Model::default();
+        world.restart(Some(kinds(0))).await;
+        model.edit(&world, edits(30, 4_000)).await;
+        seconds(2).await;
+        assert!(world.gauge("a", TABLE) > 120_000);
+        world.restart(Some(kinds(1 << 20))).await;
+        model.edit(&world, edits(25, 0)).await;
+        seconds(13).await;
+        assert!(world.gauge("a", TABLE) < 25_000);
+        model.check(&world).await;
     });
 }
 

@@ -32,6 +32,10 @@ pub(crate) struct Troubled<T> {
     pub(crate) trouble: Arc<Mutex<SnapshotTrouble>>,
     /// Of snapshots and their indexes.
     pub(crate) bytes_read: Arc<AtomicU64>,
+    /// How often the cache of a snapshot was dropped from its start.
+    pub(crate) cache_drops: Arc<AtomicU64>,
+    /// What the disk reports, also after a restart. A node that starts with `None` does not ask again.
+    pub(crate) free_bytes: Arc<Mutex<Option<u64>>>,
 }
 
 impl<T> Troubled<T> {
@@ -56,10 +60,20 @@ impl Disk for Troubled<Arc<dyn Disk>> {
         let is_merged = path.extension().is_some_and(|it| it == "draft" || it == "index");
         let trouble = if is_merged { self.trouble.clone() } else { Arc::default() };
         Ok(if path.starts_with("snapshots") {
-            Box::new(Troubled { inner, trouble, bytes_read })
+            Box::new(Troubled {
+                inner,
+                trouble,
+                bytes_read,
+                cache_drops: self.cache_drops.clone(),
+                free_bytes: Arc::default(),
+            })
         } else {
             inner
         })
+    }
+
+    fn free_bytes(&self) -> Option<u64> {
+        *self.free_bytes.lock()
     }
 
     fn list(&self, directory: &Path) -> io::Result<Vec<PathBuf>> {
@@ -103,6 +117,10 @@ impl DiskFile for Troubled<Box<dyn DiskFile>> {
 
     fn read_at_once(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         self.inner.read_at_once(offset, buffer)
+    }
+
+    fn drop_cached(&self, offset: u64, _length: u64) {
+        self.cache_drops.fetch_add(u64::from(offset == 0), Ordering::Relaxed);
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {

@@ -276,7 +276,10 @@ impl World {
         let (mut env, known) = (self.env(name), if self.core.is_empty() { &ALL } else { self.core });
         env.disk.take_if(|_| name == "writer" && self.core == NAMES);
         if let Some(inner) = env.disk.take() {
-            let disk = Arc::new(Troubled { inner, trouble: Arc::default(), bytes_read: Arc::default() });
+            let free_bytes =
+                self.disks.borrow().get(name).map(|it| it.free_bytes.clone()).unwrap_or_default();
+            let (trouble, bytes_read, cache_drops) = Default::default();
+            let disk = Arc::new(Troubled { inner, trouble, bytes_read, cache_drops, free_bytes });
             self.disks.borrow_mut().insert(name.to_owned(), disk.clone());
             env.disk = Some(disk);
         }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::env::Env;
 use crate::services::entities::kinds::registry::Kinds;
@@ -30,8 +30,6 @@ pub(crate) struct MemoryBudget {
     awake: AtomicUsize,
     /// How many shards have awake entities.
     awake_shards: AtomicUsize,
-    changes: AtomicUsize,
-    pub(crate) has_failed_merges: AtomicBool,
     /// The memory of readers, questions and answers.
     pub(crate) live: Gauge,
 }
@@ -55,16 +53,18 @@ impl Kinds {
 impl MemoryBudget {
     pub(crate) fn new(env: &Env, live: Gauge) -> Arc<Self> {
         // A simulation must not depend on its machine.
-        let limit = env.spawner.has_threads().then(container_limit).flatten();
-        let (awake, awake_shards, changes, has_failed_merges) = Default::default();
+        let limit = env
+            .spawner
+            .has_threads()
+            .then(|| container_limit(&|path| std::fs::read_to_string(path).ok()))
+            .flatten();
+        let (awake, awake_shards) = Default::default();
         Arc::new(Self {
             of_container: limit.map(|bytes| bytes / 4),
             live,
             setting: AtomicUsize::new(usize::MAX),
             awake,
             awake_shards,
-            changes,
-            has_failed_merges,
         })
     }
 
@@ -96,20 +96,6 @@ impl MemoryBudget {
         self.awake.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set_changes(&self, bytes: usize) {
-        self.changes.store(bytes, Ordering::Relaxed);
-    }
-
-    /// Whether merges are so far behind that writers wait.
-    pub(crate) fn holds_writers(&self) -> bool {
-        self.changes.load(Ordering::Relaxed) > self.part() + self.slack()
-    }
-
-    /// Whether writers wait for merges that fail.
-    pub(crate) fn is_blocked(&self) -> bool {
-        self.holds_writers() && self.has_failed_merges.load(Ordering::Relaxed)
-    }
-
     /// Above so many bytes of changes, replicas take no entries from other hosts either.
     pub(crate) fn changes_max(&self) -> usize {
         self.part() + 3 * self.slack()
@@ -119,7 +105,8 @@ impl MemoryBudget {
         Some(self.setting.load(Ordering::Relaxed)).filter(|it| *it != usize::MAX).or(self.of_container)
     }
 
-    fn slack(&self) -> usize {
+    /// By how much changes may exceed their part before writers stop.
+    pub(crate) fn slack(&self) -> usize {
         SLACK_BYTES_MIN.max(self.total() / 8)
     }
 }
@@ -155,18 +142,52 @@ impl Drop for AwakeBytes {
 }
 
 /// The smallest memory limit of the process's control group and its parents, in cgroup v2 or v1.
-fn container_limit() -> Option<usize> {
-    let groups = std::fs::read_to_string("/proc/self/cgroup").ok()?;
-    let limit_of = |line: &str| {
-        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
-        let (root, file) = match controllers {
-            "" => ("/sys/fs/cgroup", "memory.max"),
-            "memory" => ("/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
-            _ => return None,
+fn container_limit(read: &dyn Fn(&Path) -> Option<String>) -> Option<usize> {
+    let mut least = u64::MAX;
+    for line in read(Path::new("/proc/self/cgroup"))?.lines() {
+        let Some((controllers, group)) = line.split_once(':').and_then(|it| it.1.split_once(":/")) else {
+            continue;
         };
-        let read = |group| std::fs::read_to_string(Path::new(root).join(group).join(file)).ok();
-        Path::new(group).ancestors().filter_map(|group| read(group)?.trim().parse::<u64>().ok()).min()
-    };
+        // Each file, and the text before its number. In v1, `memory.stat` also covers parents that a container cannot see.
+        let (root, files) = match controllers {
+            "" => ("/sys/fs/cgroup", [("memory.max", ""), ("memory.high", "")]),
+            _ if controllers.split(',').any(|it| it == "memory") => (
+                "/sys/fs/cgroup/memory",
+                [("memory.limit_in_bytes", ""), ("memory.stat", "hierarchical_memory_limit ")],
+            ),
+            _ => continue,
+        };
+        for group in Path::new(group).ancestors() {
+            for (file, label) in files {
+                let text = read(&Path::new(root).join(group).join(file)).unwrap_or_default();
+                let limit = text.lines().find_map(|line| line.strip_prefix(label)?.parse::<u64>().ok());
+                least = least.min(limit.unwrap_or(u64::MAX));
+            }
+        }
+    }
     // Without a limit, v1 has a number near the largest one.
-    groups.lines().filter_map(limit_of).min().filter(|bytes| *bytes < 1 << 60)?.try_into().ok()
+    usize::try_from(least).ok().filter(|_| least < 1 << 60)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn limit(groups: &str, files: &[(&str, &str)]) -> Option<usize> {
+        container_limit(&|path| match path.strip_prefix("/sys/fs/cgroup") {
+            Ok(path) => files.iter().find(|it| Path::new(it.0) == path).map(|it| format!("{}\n", it.1)),
+            Err(_) => Some(groups.to_owned()),
+        })
+    }
+
+    #[test]
+    fn the_smallest_limit_of_any_kind_and_parent_counts() {
+        assert_eq!(limit("0::/a/b", &[("a/b/memory.max", "max"), ("a/b/memory.high", "max")]), None);
+        assert_eq!(limit("0::/a/b", &[("a/b/memory.max", "900"), ("a/memory.high", "700")]), Some(700));
+        assert_eq!(limit("0::/", &[("memory.max", "500"), ("memory.high", "700")]), Some(500));
+        let unlimited = ("memory/memory.limit_in_bytes", "9223372036854771712");
+        let inherited = ("memory/memory.stat", "cache 1\nhierarchical_memory_limit 300");
+        assert_eq!(limit("4:memory:/task", &[unlimited]), None);
+        assert_eq!(limit("5:cpu:/\n4:memory:/task", &[unlimited, inherited]), Some(300));
+    }
 }

@@ -62,6 +62,7 @@ mod unique_ids;
 mod unique_values;
 mod workflow_steps;
 mod workflows;
+mod write_gate;
 
 #[doc(hidden)]
 pub use crate::wire::json::untyped::json_of;

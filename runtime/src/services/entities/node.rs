@@ -274,6 +274,7 @@ impl Node {
             placements,
             pages: resources.pages.clone(),
             budget: resources.upkeep.budget.clone(),
+            gate: resources.upkeep.gate.clone(),
             metrics,
             workflows,
             watches: self
@@ -299,13 +300,13 @@ impl Node {
         let (keys, served) = (self.keys().await?.clone(), pools.clone());
         self.spawn(PLACEMENT_SERVER, move || PlacementServer(served.clone())).await?;
         let (pages, gauges) =
-            (Pages::new(keys, store, self.metrics()), ShardGauges::register(self.metrics()));
+            (Pages::new(keys, store.clone(), self.metrics()), ShardGauges::register(self.metrics()));
         let quarantine = WorkQuarantine::start(self).await;
         pools.spawn(quarantine.clone().follow());
         let budget = pools.feature_or_init(|| LiveQuestions::start(self)).budget.clone();
         let upkeep = TableUpkeep::new(budget, self.metrics());
         self.add_service(upkeep.clone());
-        pools.spawn(upkeep.clone().run(pages.clone()));
+        pools.spawn(upkeep.clone().run(pages.clone(), store));
         let resources = Arc::new(HostResources { pages, upkeep, gauges, quarantine });
         self.add_service(resources.clone());
         Ok(resources)

@@ -7,7 +7,7 @@ use crate::error::Cause;
 /// Why a message was not handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unhandled {
-    /// A record or a row is on the disk. The work runs again after the read, and its sender gets no error.
+    /// It needs the disk: a read of a record or a row, or a merge. The work runs again afterwards, and its sender gets no error.
     Paged,
     Refused(TurnRefusal),
 }

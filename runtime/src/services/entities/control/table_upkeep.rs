@@ -1,12 +1,11 @@
 //! Keeps the tables of a host's shards within its memory budget, and checks their files in the background.
 
-use std::cmp::Reverse;
 use std::future::ready;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join5};
+use futures_util::future::{BoxFuture, join3, join5};
 use parking_lot::Mutex;
 use synod_protocols::NodeId;
 use synod_protocols::raft::Role;
@@ -15,35 +14,51 @@ use synod_protocols::vec_map::VecMap;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::node::{Problem, Service};
+use crate::node::{Problem, ProblemKind, Service};
 use crate::services::entities::control::local_replicas::{DamagedReplica, LocalReplicas};
 use crate::services::entities::control::replica_health::is_impaired;
+use crate::services::entities::control::write_pace::WritePace;
 use crate::services::entities::memory_budget::MemoryBudget;
 use crate::services::entities::persistence::change::ShardCommand;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
+use crate::services::entities::write_gate::WriteGate;
 use crate::services::replicated::{Audience, LeaderRequest, Replicated};
+use crate::storage::Store;
 use crate::telemetry::{Counter, Gauge, Metrics};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The same while writers are paced.
+pub(super) const PACED_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause between two steps of work in the background.
-const PAUSE: Duration = Duration::from_secs(1);
+pub(super) const PAUSE: Duration = Duration::from_secs(1);
 /// The time until a shard's failed merge is tried again, and between two attempts to hand a shard over.
-const RETRY_DELAY: Duration = Duration::from_secs(5);
-/// After this time other shards get their turn, while the merge goes on.
-const MERGE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Names of one shard that are read in one step to make its counts exact.
 const CONFIRMED_MAX: usize = 128;
 
 /// One for all pools of a host.
 pub(crate) struct TableUpkeep {
     pub(crate) budget: Arc<MemoryBudget>,
+    pub(crate) gate: Arc<WriteGate>,
     pools: Mutex<Vec<Weak<LocalReplicas>>>,
-    has_excess: Notify,
-    /// The groups whose merges have failed lately, each with the time and the reason.
-    failures: Mutex<VecMap<String, (Instant, String)>>,
-    gauges: [Gauge; 5],
-    merges: Counter,
+    pub(super) has_excess: Notify,
+    blockage_changed: Notify,
+    /// The groups whose merges have failed lately.
+    pub(super) failures: Mutex<VecMap<String, MergeFailure>>,
+    pub(super) pace: Mutex<WritePace>,
+    /// The disk's free bytes, and whether merges need more.
+    pub(super) free_bytes: AtomicU64,
+    pub(super) is_short: AtomicBool,
+    gauges: [Gauge; 6],
+    pub(super) needed_room: Gauge,
+    pub(super) merges: Counter,
+}
+
+pub(super) struct MergeFailure {
+    pub(super) at: Instant,
+    pub(super) lacks_room: bool,
+    pub(super) reason: String,
 }
 
 /// A replica with its pool and its number.
@@ -59,10 +74,31 @@ impl TableUpkeep {
             metrics.gauge("synod_entity_table_bytes", "Bytes of records in the shards' snapshots"),
             metrics
                 .gauge("synod_entity_row_bytes", "Bytes of collections and indexes in the shards' snapshots"),
+            metrics.gauge(
+                "synod_entity_dead_bytes",
+                "Estimated bytes of outdated data in the shards' snapshots",
+            ),
         ];
-        let merges = metrics.counter("synod_entity_merges", "Snapshots of shards written to free memory");
-        let (pools, has_excess, failures) = Default::default();
-        Arc::new(Self { budget, pools, has_excess, failures, gauges, merges })
+        let merges = metrics
+            .counter("synod_entity_merges", "Snapshots of shards written to free memory or disk space");
+        let needed_room =
+            metrics.gauge("synod_entity_merge_room_bytes", "Free disk space that merges of shards need");
+        let gate = WriteGate::new(budget.clone(), metrics);
+        let (pools, has_excess, blockage_changed, failures, pace, free_bytes, is_short) = Default::default();
+        Arc::new(Self {
+            budget,
+            gate,
+            pools,
+            has_excess,
+            blockage_changed,
+            failures,
+            pace,
+            free_bytes,
+            is_short,
+            gauges,
+            needed_room,
+            merges,
+        })
     }
 
     pub(crate) fn add(&self, replicas: &Arc<LocalReplicas>) {
@@ -71,16 +107,16 @@ impl TableUpkeep {
     }
 
     /// Runs until it is dropped.
-    pub(crate) async fn run(self: Arc<Self>, pages: Arc<Pages>) {
-        join5(self.watch(), self.hand_over(), self.merge(), self.check(&pages), self.confirm_counts(&pages))
-            .await;
+    pub(crate) async fn run(self: Arc<Self>, pages: Arc<Pages>, store: Store) {
+        let merging = join3(self.free_memory(), self.free_disk(&pages), self.watch_room(&store));
+        join5(self.watch(), self.hand_over(), merging, self.check(&pages), self.confirm_counts(&pages)).await;
     }
 
     fn pools(&self) -> Vec<Arc<LocalReplicas>> {
         self.pools.lock().iter().filter_map(Weak::upgrade).collect()
     }
 
-    fn shards(&self) -> Vec<KeptShard> {
+    pub(super) fn shards(&self) -> Vec<KeptShard> {
         let shards_of = |pool: Arc<LocalReplicas>| {
             pool.journals().into_iter().map(move |(shard, journal)| (pool.clone(), shard, journal))
         };
@@ -88,17 +124,16 @@ impl TableUpkeep {
     }
 
     async fn watch(&self) {
-        let mut refusing = VecMap::default();
+        let (mut refusing, mut interval, mut before) = (VecMap::default(), POLL_INTERVAL, 0);
         loop {
-            sleep(POLL_INTERVAL).await;
+            sleep(interval).await;
             let shards = self.shards();
             let (changes, stuck) = self.measure(&shards);
             if changes > self.budget.part() {
                 self.has_excess.notify_one();
-            } else {
-                *self.failures.lock() = VecMap::default();
             }
-            self.budget.has_failed_merges.store(!self.failures.lock().is_empty(), Ordering::Relaxed);
+            let is_busy = std::mem::replace(&mut before, changes) != changes || changes > self.budget.part();
+            interval = if is_busy && self.gate.is_paced() { PACED_INTERVAL } else { POLL_INTERVAL };
             if changes + stuck > self.budget.changes_max() || !refusing.is_empty() {
                 refusing = self.limit_entries(&shards, (changes, stuck), &refusing);
             }
@@ -126,7 +161,10 @@ impl TableUpkeep {
             };
             // Reads need an election, and that needs an entry.
             if has_excess && standing.leader.is_some() {
-                let told = before.get(&group).copied().filter(|told| told.elapsed() < RETRY_DELAY);
+                // Each repetition makes Raft merge again.
+                let is_merging = journal.inspect(|it| it.table().last_merge().strong_count() > 1);
+                let told =
+                    before.get(&group).copied().filter(|told| is_merging || told.elapsed() < RETRY_DELAY);
                 if told.is_none() {
                     replica.refuse_entries();
                 }
@@ -138,25 +176,39 @@ impl TableUpkeep {
         refusing
     }
 
-    /// Why merges fail, if writers wait for them.
-    fn blockage(&self) -> Option<String> {
-        let last = self.failures.lock().iter().map(|(_, failure)| failure).max().cloned();
-        last.filter(|_| self.budget.holds_writers()).map(|(_, reason)| reason)
+    /// Why writes wait or are refused.
+    fn write_problem(&self) -> Option<Problem> {
+        if self.gate.lacks_room() {
+            let text = "this node takes only deletes for entities, because its disk has no room to merge their shards: delete data, or enlarge the volume";
+            return Some(Problem::new("shards", text));
+        }
+        let last = self.failures.lock().values().max_by_key(|it| it.at).map(|it| it.reason.clone());
+        if let Some(reason) = last.filter(|_| self.gate.holds_writers()) {
+            let text = format!(
+                "writes to entities wait, because their memory budget is used up and snapshots fail ({reason}): check the disk"
+            );
+            return Some(Problem::new("shards", text));
+        }
+        let text = "writes to entities are slowed, because merges fall behind: if this lasts, raise entities.memory_budget_bytes, or add hosts";
+        self.pace.lock().is_behind().then(|| Problem::new("shards", text).of_kind(ProblemKind::CopyBehind))
     }
 
     /// Lets other replicas lead the shards that this node cannot read or write.
     async fn hand_over(&self) {
         loop {
-            sleep(RETRY_DELAY).await;
+            let pause = if self.gate.lacks_room() { PAUSE } else { RETRY_DELAY };
+            let _ = timeout(pause, self.blockage_changed.notified()).await;
+            let mut lacks_successor = false;
             for (pool, shard, journal) in self.shards() {
                 let (replica, is_damaged) =
                     (journal.replica(), journal.inspect(|it| it.records().is_damaged()));
                 if replica.shared.standing().get().role != Role::Leader
-                    || !(is_damaged || self.budget.is_blocked())
+                    || !(is_damaged || self.gate.is_blocked())
                 {
                     continue;
                 }
                 let to = successor(&pool, shard).await;
+                lacks_successor |= to.is_none() && self.gate.is_blocked();
                 // Another damaged replica can probably read the records that this one cannot.
                 if to.is_some() || is_damaged {
                     // There may be no other replica that is up.
@@ -164,14 +216,18 @@ impl TableUpkeep {
                         timeout(PAUSE, replica.answer(Audience::Members, LeaderRequest::Transfer(to))).await;
                 }
             }
+            self.gate.lacks_successor.store(lacks_successor, Ordering::Relaxed);
         }
     }
 
-    /// Shrinks the caches to the memory that is left. Gives the bytes of the changes that can be merged, and of the others.
-    fn measure(&self, shards: &[KeptShard]) -> (usize, usize) {
+    /// Shrinks the caches to the memory that is left, and sets the gate. Gives the bytes of the changes that can be merged, and of the others.
+    pub(super) fn measure(&self, shards: &[KeptShard]) -> (usize, usize) {
         let (mut changes, mut stuck, mut cached, mut pinned, mut on_disk) = (0, 0, 0, 0, 0);
+        let (mut largest, mut dead) = (0_u64, 0_u64);
         for (.., journal) in shards {
-            let (usage, file_bytes) = journal.inspect(|it| (it.usage(), it.table().file_bytes()));
+            let (usage, file_bytes, space) =
+                journal.inspect(|it| (it.usage(), it.table().file_bytes(), it.space()));
+            (largest, dead) = (largest.max(space.stored), dead + space.dead);
             pinned += journal.inspect(|it| it.outbox().reminder_bytes());
             // A replica that cannot merge must not hold the writers of other shards.
             *(if is_stuck(journal) { &mut stuck } else { &mut changes }) += usage.changes;
@@ -188,45 +244,40 @@ impl TableUpkeep {
             };
             cached = shards.iter().map(|(.., journal)| journal.inspect(shrink)).sum();
         }
-        self.budget.set_changes(changes);
+        self.set_gate(changes, largest);
         let rows: u64 = shards.iter().map(|(.., journal)| journal.inspect(|it| it.rows().file_bytes())).sum();
-        let values = [total as i64, (needed + cached) as i64, changes as i64, on_disk as i64, rows as i64];
+        let values = [
+            total as i64,
+            (needed + cached) as i64,
+            changes as i64,
+            on_disk as i64,
+            rows as i64,
+            dead as i64,
+        ];
         self.gauges.iter().zip(values).for_each(|(gauge, value)| _ = gauge.set(value));
         (changes, stuck)
     }
 
-    /// Writes snapshots of the shards with the most changes, until the rest fits.
-    async fn merge(&self) {
-        let changes_of = |journal: &Replicated<Journal>| journal.inspect(|it| it.usage().changes);
-        loop {
-            self.has_excess.notified().await;
-            let (mut shards, mut least) = (self.shards(), 0);
-            shards.retain(|(.., journal)| !is_stuck(journal));
-            shards.sort_by_cached_key(|(.., journal)| Reverse(changes_of(journal)));
-            for (pool, shard, journal) in shards {
-                let (group, changes, began) =
-                    (pool.host.placements.pool.group(shard), changes_of(&journal), Instant::now());
-                if self.failures.lock().get(&group).is_some_and(|(at, _)| at.elapsed() < RETRY_DELAY) {
-                    continue;
-                }
-                if changes <= least || self.measure(&self.shards()).0 <= self.budget.part() {
-                    break;
-                }
-                match timeout(MERGE_TIMEOUT, journal.snapshot()).await {
-                    Ok(Ok(_)) => {
-                        self.merges.inc();
-                        self.failures.lock().remove(&group);
-                        // A shard with few changes is not worth its rewrite while a busy one can be merged again.
-                        least = least.max(changes / 2);
-                    }
-                    Ok(Err(error)) => {
-                        _ = self.failures.lock().insert(group, (Instant::now(), error.to_string()))
-                    }
-                    Err(_) => {}
-                }
-                // Snapshots that are sent or received need the same worker, for one piece at a time.
-                sleep(began.elapsed() / 4).await;
-            }
+    /// Tells the regions how far writers may go.
+    fn set_gate(&self, changes: usize, largest_bytes: u64) {
+        let (gate, part, now) = (&self.gate, self.budget.part(), Instant::now());
+        let (mut failures, mut pace, was_blocked) =
+            (self.failures.lock(), self.pace.lock(), gate.is_blocked());
+        if changes <= part {
+            failures.clear();
+        }
+        pace.note_largest_shard(largest_bytes);
+        pace.note_delays(now, gate.delayed.get());
+        // Merges that fail have no end to wait for.
+        let ceiling =
+            pace.ceiling(now, changes, part..part + self.budget.slack()).filter(|_| failures.is_empty());
+        gate.changes.store(changes, Ordering::Relaxed);
+        gate.ceiling.store(ceiling.unwrap_or(usize::MAX), Ordering::Relaxed);
+        gate.has_failed_merges.store(!failures.is_empty(), Ordering::Relaxed);
+        let found_no_room = gate.holds_writers() && failures.values().any(|it| it.lacks_room);
+        gate.lacks_room.store(found_no_room || self.is_short.load(Ordering::Relaxed), Ordering::Relaxed);
+        if gate.is_blocked() != was_blocked {
+            self.blockage_changed.notify_one();
         }
     }
 
@@ -246,7 +297,7 @@ impl TableUpkeep {
                 let _ = journal.execute_unsessioned(&nothing, PAUSE).await;
                 let _ = journal.query_here((), PAUSE).await;
                 // It succeeds if memory has the damaged part. Otherwise it shows that another replica is needed.
-                let _ = timeout(MERGE_TIMEOUT, journal.snapshot()).await;
+                let _ = self.merge(&journal).await;
             }
         }
     }
@@ -283,15 +334,13 @@ impl Service for TableUpkeep {
                 "check the disk. A cluster replaces this copy while two others are up and one is whole";
             Some(pool.host.placements.pool.label(&format!("shard {shard}: {reason}: {advice}")))
         });
-        let failure = self.blockage().map(|reason| {
-            format!("writes to entities wait, because their memory budget is used up and snapshots fail ({reason}): make room on the disk")
-        });
-        Box::pin(ready(damage.into_iter().chain(failure).map(|text| Problem::new("shards", text)).collect()))
+        let damage = damage.map(|text| Problem::new("shards", text));
+        Box::pin(ready(damage.into_iter().chain(self.write_problem()).collect()))
     }
 }
 
 /// Whether no merge of this replica can succeed.
-fn is_stuck(journal: &Replicated<Journal>) -> bool {
+pub(super) fn is_stuck(journal: &Replicated<Journal>) -> bool {
     journal.replica().shared.standing().get().has_stopped
         || journal.inspect(|it| it.records().needs_other_replica())
 }

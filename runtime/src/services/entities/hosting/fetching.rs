@@ -68,6 +68,9 @@ impl Region {
 
     /// A message needs the disk. If that is for rows, it waits here, and later ones to its entity wait behind it.
     pub(crate) fn defer(&mut self, letter: CallOrigin, entity: &str, call: &EntityCall) -> CallOutcome {
+        if self.bundle.awaits_merge {
+            return self.delay_write(letter.id, entity, call);
+        }
         if !self.rows.needs_read() || self.rows.has_failed_read() || self.rows.reading.len() >= WAITING_MAX {
             return self.send_back(letter.id, entity);
         }

@@ -105,6 +105,9 @@ impl Region {
         let message = SideMessage { origin: letter, entity: name, call: &call };
         match self.dispatch(message) {
             CallDispatch::BehindSentBack => self.send_back(letter.id, name),
+            CallDispatch::Transaction if self.delays_transaction(message) => {
+                self.delay_write(letter.id, name, &call)
+            }
             CallDispatch::Transaction => self.handle_transaction(message),
             CallDispatch::Locked => self.wait_for_lock(message),
             CallDispatch::BehindParked => self.park(message),
@@ -187,6 +190,7 @@ impl Region {
             if !changed.actions.is_empty() {
                 changed.actions.push(self.receipt(letter, &call.entity, &answer));
                 self.admit(letter.id.sender, &changed.actions)?;
+                self.admit_write(letter.id.sender, &changed.actions)?;
             }
             Ok((answer, changed))
         });

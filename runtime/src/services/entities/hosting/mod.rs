@@ -37,3 +37,4 @@ mod turn_view;
 pub(crate) mod unrecorded_replies;
 mod waking;
 mod workflow_gauges;
+mod write_admission;

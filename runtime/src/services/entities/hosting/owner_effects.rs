@@ -185,10 +185,10 @@ impl Region {
         let number = self.progress.writes;
         let payload = pack(command).expect("bytes and numbers can be encoded");
         let (replica, execute) = (self.journal.replica().clone(), Execute { session: None, payload });
-        let budget =
-            (what == Ended::Write && self.host.budget.holds_writers()).then(|| self.host.budget.clone());
+        let gate = (what == Ended::Write && self.host.gate.holds_rounds()).then(|| self.host.gate.clone());
+        let before = self.paced_changes();
         let writing = async move {
-            while budget.as_ref().is_some_and(|it| it.holds_writers())
+            while gate.as_ref().is_some_and(|it| it.holds_rounds())
                 && replica.shared.standing().get().role == Role::Leader
             {
                 sleep(PAUSE).await;
@@ -202,6 +202,7 @@ impl Region {
             }
         };
         self.spawn(writing, move |region, answer| {
+            region.report_growth(before);
             if let Err(error @ ReplicaError { cause: ReplicaCause::TooLarge { .. }, .. }) = &answer {
                 tracing::error!(
                     node = %region.host.system.name(), shard = region.settings.shard, %error,

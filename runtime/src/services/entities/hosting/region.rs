@@ -45,6 +45,7 @@ use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::shared_sender::SharedSender;
 use crate::services::entities::transactions::handling::Transactions;
 use crate::services::entities::workflows::executions::{Executions, WorkflowHost};
+use crate::services::entities::write_gate::WriteGate;
 use crate::services::replicated::Replicated;
 use crate::telemetry::Gauge;
 use crate::wire::Decoder;
@@ -66,6 +67,7 @@ pub(crate) struct HostContext {
     pub(crate) placements: Arc<PlacementStore>,
     pub(crate) pages: Arc<Pages>,
     pub(crate) budget: Arc<MemoryBudget>,
+    pub(crate) gate: Arc<WriteGate>,
     pub(crate) metrics: Arc<HostMetrics>,
     pub(crate) workflows: Arc<WorkflowHost>,
     pub(crate) indexes: Arc<IndexHost>,
@@ -257,6 +259,7 @@ impl Region {
         self.prove_for_watches();
         self.open_indexes();
         self.scan_reminders();
+        self.forget_delayed_senders();
         self.publish_metrics();
         self.replies.unrecorded.sweep(|sender| self.replies.in_flight.is_waiting(sender));
         let owner = &self.owner;

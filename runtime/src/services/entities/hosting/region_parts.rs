@@ -28,6 +28,8 @@ pub(super) struct OwnerProgress {
     pub(super) deposed: u32,
     /// Whether the shards were founded with another number of them. The region then writes nothing.
     pub(super) is_misfit: bool,
+    /// The senders whose writes were paced lately, each with the first time.
+    pub(super) delayed: Vec<(u64, Timestamp)>,
 }
 
 /// It is empty except while the region handles a bundle of messages.
@@ -37,6 +39,8 @@ pub(super) struct BundleState {
     pub(super) fetched: BTreeMap<EntityName, FetchedRecord>,
     /// Entities to which one of its messages was sent back.
     pub(super) sent_back: BTreeSet<EntityName>,
+    /// Whether the message that is being handled waits for a merge, and not for a read.
+    pub(super) awaits_merge: bool,
 }
 
 /// The messages to one entity that wait until a round is settled and its rows are read.

@@ -36,7 +36,10 @@ impl Region {
     /// The feature that handles the messages with this number. `None` if the entity does.
     pub(super) fn side_handler(message: u32) -> Option<SideHandler> {
         Some(match message {
-            REQUEST => |region, message| region.with_workflows(|it, turn| it.handle_request(turn, message)),
+            REQUEST => |region, message| {
+                region.admit_request(message)?;
+                region.with_workflows(|it, turn| it.handle_request(turn, message))
+            },
             STEP_ASK => |region, message| handle_step_ask(region, message),
             KEYED => |region, message| region.with_keys(|keys, turn| keys.handle(turn, message)),
             ERASE => |region, message| handle_erase(region, message),

@@ -22,7 +22,7 @@ impl RegionHandler<AskReplica> for Region {
         let (journal, node) = (self.journal.clone(), Node::around(&self.host.system));
         let service = self.host.placements.pool.group(self.settings.shard);
         let is_impaired =
-            Some(self.host.budget.is_blocked() || journal.inspect(|it| it.records().is_damaged()));
+            Some(self.host.gate.is_blocked() || journal.inspect(|it| it.records().is_damaged()));
         // A group that sleeps does not notice what it has lost.
         journal.replica().wake();
         Box::pin(async move {

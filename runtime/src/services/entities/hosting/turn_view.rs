@@ -71,7 +71,7 @@ impl ShardTurn for Region {
     }
 
     fn has_room(&self) -> bool {
-        !self.is_full()
+        !self.is_full() && !self.host.gate.holds_writers() && !self.host.gate.lacks_room()
     }
 
     fn stage(&mut self, changes: Vec<ShardChange>) -> u64 {
@@ -141,6 +141,7 @@ impl ShardTurn for Region {
             changed.actions.extend(further);
             changed.actions.push(self.receipt(origin, &call.entity, &answer));
             self.admit(origin.id.sender, &changed.actions)?;
+            self.admit_write(origin.id.sender, &changed.actions)?;
             Ok((answer, changed))
         });
         let ran = ran.map_err(|failed| self.undo(entity, failed));

@@ -79,6 +79,9 @@ impl Backfill {
         let mut earlier =
             self.shard.journal.inspect(|it| intents_where(it, &|change| self.entity_of(change).is_some()));
         while head.phase != IndexPhase::Ready {
+            while head.phase == IndexPhase::Building && !self.shard.with(|turn| turn.has_room())? {
+                sleep(POLL_INTERVALS.1).await;
+            }
             // Queries wait for the first step of a check. So it runs before these transactions end, and again afterwards.
             if head.phase == IndexPhase::Building || head.is_readable() {
                 wait_until(&self.shard.journal, &|it| !earlier.iter().any(|intent| has_intent(it, intent)))

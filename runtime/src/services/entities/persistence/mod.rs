@@ -1,8 +1,10 @@
 //! The replicated state of a shard: its log commands, the records of its entities, and its outbox.
 
 pub(crate) mod annotations;
+mod block_sample;
 pub(crate) mod call_result;
 pub(crate) mod change;
+pub(crate) mod dead_bytes;
 pub(crate) mod erasure;
 pub(crate) mod far_reminders;
 pub(crate) mod feed_segments;
@@ -14,6 +16,7 @@ pub(crate) mod pages;
 pub(crate) mod paging;
 pub(crate) mod record;
 pub(crate) mod rows;
+pub(crate) mod shard_space;
 mod shared_map;
 pub(crate) mod side_records;
 mod snapshot;

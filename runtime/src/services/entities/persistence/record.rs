@@ -21,8 +21,9 @@ pub(crate) struct EntityRecord {
 struct Paged {
     page: RecordPage,
     before: Option<Arc<Self>>,
-    /// This page and those before it.
+    /// This page and those before it, and their bytes.
     count: usize,
+    bytes: usize,
 }
 
 impl Drop for Paged {
@@ -80,7 +81,8 @@ impl EntityRecord {
 
     /// Puts a page with [`EntityRecord::bytes`] in their place.
     pub(crate) fn page_out(&mut self, page: RecordPage) {
-        let paged = Some(Arc::new(Paged { page, count: self.page_count() + 1, before: self.paged.take() }));
+        let (count, bytes) = (self.page_count() + 1, self.paged_bytes() + page.length);
+        let paged = Some(Arc::new(Paged { page, count, bytes, before: self.paged.take() }));
         *self = Self { parts: Arc::default(), paged };
     }
 
@@ -89,7 +91,7 @@ impl EntityRecord {
     }
 
     pub(crate) fn paged_bytes(&self) -> usize {
-        self.pages().map(|page| page.length).sum()
+        self.paged.as_ref().map_or(0, |paged| paged.bytes)
     }
 
     /// The same with all its parts in memory. Blocks.

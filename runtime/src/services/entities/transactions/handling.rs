@@ -118,6 +118,11 @@ impl Transactions {
         self.run_link(context, side_body(call)?, None)
     }
 
+    /// Whether an earlier copy of this request began a chain here.
+    pub(crate) fn has_begun(&self, request: MessageId) -> bool {
+        self.requests.contains_key(&request)
+    }
+
     /// Whether [`Transactions::tick`] has something to do.
     pub(crate) fn needs_tick(&self) -> bool {
         self.requests.values().any(|progress| !matches!(progress, ChainProgress::Polled))

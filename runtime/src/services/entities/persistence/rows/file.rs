@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::services::entities::persistence::block_sample::sample_blocks;
 use crate::services::entities::persistence::framing::{invalid, read_part};
 use crate::services::entities::persistence::rows::block::RowBlock;
 use crate::services::entities::persistence::rows::keys::RowSpan;
@@ -83,6 +84,11 @@ impl RowFile {
     pub(super) fn blocks_in(&self, span: &RowSpan) -> Range<usize> {
         let first = self.blocks.partition_point(|block| block.end <= span.start);
         first..self.blocks.partition_point(|block| block.start < span.end)
+    }
+
+    /// Some blocks, each with the bytes that it stands for.
+    pub(super) fn sample(&self) -> Vec<(usize, u64)> {
+        sample_blocks(&mut self.blocks.iter().map(|it| it.length), self.disk_bytes)
     }
 
     pub(super) fn span_of(&self, block: usize) -> RowSpan {

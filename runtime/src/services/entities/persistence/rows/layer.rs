@@ -19,6 +19,8 @@ pub(crate) struct RowLayer {
     /// The starts and ends of ranges that do not overlap.
     tombstones: SharedMap<Bytes, Bytes>,
     bytes: usize,
+    /// The keys and values of `rows`.
+    pub(super) row_bytes: usize,
 }
 
 impl RowLayer {
@@ -32,7 +34,9 @@ impl RowLayer {
 
     pub(super) fn put(&mut self, key: Bytes, value: Bytes) {
         self.bytes += size_of_entry((&key, &value));
-        self.bytes -= self.rows.get(&key).map_or(0, |old| size_of_entry((&key, old)));
+        let replaced = self.rows.get(&key).map_or(0, |old| size_of_entry((&key, old)));
+        self.bytes -= replaced;
+        self.row_bytes = self.row_bytes + key.len() + value.len() - replaced.saturating_sub(ENTRY_BYTES);
         self.rows.insert(key, value);
     }
 
@@ -53,6 +57,7 @@ impl RowLayer {
 
     /// Removes its own rows without a tombstone.
     pub(super) fn drop_rows(&mut self, span: &RowSpan) {
+        self.row_bytes -= self.rows(span).map(|(key, value)| key.len() + value.len()).sum::<usize>();
         self.bytes -= remove_entries(&mut self.rows, span);
     }
 

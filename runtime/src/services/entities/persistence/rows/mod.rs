@@ -3,6 +3,7 @@
 //! Unlike records, rows are in the order of their keys. Applying a change never reads the disk.
 
 pub(crate) mod block;
+mod disk_use;
 mod emptied_blocks;
 pub(crate) mod file;
 pub(crate) mod keys;

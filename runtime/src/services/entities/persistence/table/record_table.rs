@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::io::{self, BufRead};
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use crate::services::entities::persistence::framing::read_number;
 use crate::services::entities::persistence::pages::RecordPage;
@@ -148,6 +148,17 @@ impl RecordTable {
     pub(crate) fn begin_merge(&mut self) -> TableMerge {
         (self.ended, self.merge) = (self.ended + 1, Arc::default());
         TableMerge { frozen: self.freeze(), id: self.merge.clone() }
+    }
+
+    /// It has more than one strong reference for as long as the last merge runs.
+    pub(crate) fn last_merge(&self) -> Weak<()> {
+        Arc::downgrade(&self.merge)
+    }
+
+    /// Whether the next merge drops or replaces this record of the file.
+    pub(crate) fn outdates(&self, name: &str, expiry: RecordExpiry) -> bool {
+        let is_replaced = self.slot(name).map(|slot| slot.changed > self.merged && slot.tail_from == 0);
+        is_expired(expiry, self.now) || is_replaced.unwrap_or_else(|| self.file_with(name).is_none())
     }
 
     pub(crate) fn is_last_merge(&self, merge: &TableMerge) -> bool {

@@ -44,6 +44,8 @@ pub(crate) struct SlotUsage {
     pub(crate) pinned: usize,
     /// The part of all three that could be paged out.
     pub(super) pageable: usize,
+    /// About how many bytes the changed records take in a snapshot.
+    pub(crate) unmerged: usize,
 }
 
 impl TableSlot {
@@ -82,6 +84,9 @@ impl SlotUsage {
         } else if slot.changed <= merged {
             &mut self.cached
         } else {
+            let stored =
+                slot.record.as_ref().map_or(0, |it| 8 + name.len() + it.bytes().len() + it.paged_bytes());
+            self.unmerged = self.unmerged.saturating_add_signed(by * stored as isize);
             &mut self.changes
         };
         *sum = sum.saturating_add_signed(by * (SLOT_BYTES + name.len() + record) as isize);

@@ -5,10 +5,12 @@
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::services::entities::persistence::block_sample::sample_blocks;
 use crate::services::entities::persistence::framing::{invalid, read_number};
 use crate::services::entities::persistence::pages::RecordPage;
 use crate::services::entities::persistence::record::EntityRecord;
@@ -24,14 +26,19 @@ use crate::wire::{decode, encode_body};
 /// Maximum size of a block with several records, and their number.
 const BLOCK_BYTES: usize = 16 << 10;
 const BLOCK_ROWS: usize = 96;
+/// A larger block has one record, which an estimate judges by its name alone.
+const SAMPLED_BYTES_MAX: usize = 128 << 10;
 
-/// It never changes.
+/// Its records never change.
 pub(crate) struct TableFile {
     pub(super) file: Arc<SnapshotFile>,
     index: TableIndex,
     pub(crate) rows: Option<Arc<RowFile>>,
     pub(super) memory_bytes: usize,
     pub(super) disk_bytes: u64,
+    /// The last estimate for its records and rows, and the log index at that time.
+    pub(crate) dead_bytes: AtomicU64,
+    pub(crate) estimated_at: AtomicU64,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -74,7 +81,28 @@ impl TableFile {
         let entries: usize = names.map(|name| size_of::<TableBlock>() + name.len() + 16).sum();
         let memory_bytes = filter.bytes() + file.memory_bytes() + entries;
         let disk_bytes = blocks.iter().map(|block| u64::from(block.length)).sum();
-        Ok(Self { file, index, rows, memory_bytes, disk_bytes })
+        let (dead_bytes, estimated_at) = Default::default();
+        Ok(Self { file, index, rows, memory_bytes, disk_bytes, dead_bytes, estimated_at })
+    }
+
+    /// About how many bytes the records take that `is_dead` names. Blocks.
+    pub(crate) fn estimate_dead(&self, is_dead: &dyn Fn(&str, RecordExpiry) -> bool) -> io::Result<u64> {
+        let (blocks, mut dead) = (&self.index.blocks, 0);
+        for (number, weight) in sample_blocks(&mut blocks.iter().map(|it| it.length), self.disk_bytes) {
+            let (block, length) = (&blocks[number], blocks[number].length as usize);
+            if length > SAMPLED_BYTES_MAX {
+                dead += weight * u64::from(is_dead(&block.first, None));
+                continue;
+            }
+            let bytes = self.file.sample(block.position, length)?;
+            let (mut rest, mut found) = (&bytes[..], 0);
+            while !rest.is_empty() {
+                let (before, row) = (rest.len(), TableRow::take(&mut rest)?);
+                found += if is_dead(row.name, row.expiry) { before - rest.len() } else { 0 };
+            }
+            dead += weight * found as u64 / length as u64;
+        }
+        Ok(dead)
     }
 
     /// The bytes that follow the records. Blocks.

@@ -131,6 +131,10 @@ impl TableView {
         self.file.as_ref().map(|table| table.file.clone())
     }
 
+    pub(crate) fn table_file(&self) -> Option<Arc<TableFile>> {
+        self.file.clone()
+    }
+
     pub(crate) fn is_damaged(&self) -> bool {
         self.file.as_ref().is_some_and(|table| table.file.damage().is_some())
     }

@@ -1,0 +1,154 @@
+//! Starts the merges of a host's shards, to free memory or disk space, and watches the room that they need.
+
+use std::cmp::Reverse;
+use std::pin::pin;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::services::entities::control::table_upkeep::{
+    MergeFailure, PACED_INTERVAL, PAUSE, POLL_INTERVAL, RETRY_DELAY, TableUpkeep, is_stuck,
+};
+use crate::services::entities::persistence::dead_bytes::estimate_dead_bytes;
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::pages::Pages;
+use crate::services::entities::persistence::shard_space::ShardSpace;
+use crate::services::replicated::{ReplicaCause, ReplicaError, Replicated};
+use crate::storage::Store;
+
+/// The pause between two searches for dead bytes, while the disk has room.
+const RECLAIM_INTERVAL: Duration = Duration::from_secs(10);
+/// So many measurements in a row have to lack room. Logs and replaced snapshots take a moment to free theirs.
+const SHORTAGES_MIN: u32 = 3;
+
+impl TableUpkeep {
+    /// Merges the shards with the most changes, until the rest fits.
+    pub(super) async fn free_memory(&self) {
+        let changes_of = |journal: &Replicated<Journal>| journal.inspect(|it| it.usage().changes);
+        loop {
+            self.has_excess.notified().await;
+            let (mut shards, mut least) = (self.shards(), 0);
+            shards.retain(|(.., journal)| !is_stuck(journal));
+            shards.sort_by_cached_key(|(.., journal)| Reverse(changes_of(journal)));
+            for (pool, shard, journal) in shards {
+                let (group, changes, began) =
+                    (pool.host.placements.pool.group(shard), changes_of(&journal), Instant::now());
+                if self.failures.lock().get(&group).is_some_and(|it| it.at.elapsed() < RETRY_DELAY) {
+                    continue;
+                }
+                if changes <= least || self.measure(&self.shards()).0 <= self.budget.part() {
+                    break;
+                }
+                match self.merge(&journal).await {
+                    Some(Ok(())) => {
+                        // An older failure is of a shard that no longer needs its merge.
+                        self.failures
+                            .lock()
+                            .retain(|other, it| *other != group && began < it.at + 2 * RETRY_DELAY);
+                        // A shard with few changes is not worth its rewrite while a busy one can be merged again.
+                        least = least.max(changes / 2);
+                    }
+                    Some(Err(error)) => {
+                        let lacks_room = matches!(error.cause, ReplicaCause::NoSpace);
+                        let failure =
+                            MergeFailure { at: Instant::now(), lacks_room, reason: error.to_string() };
+                        self.failures.lock().insert(group, failure);
+                    }
+                    None => {}
+                }
+                self.measure(&self.shards());
+                // Snapshots that are sent or received need the same worker, for one piece at a time.
+                sleep(began.elapsed() / 4).await;
+            }
+        }
+    }
+
+    /// Merges the shards with many dead bytes. On a nearly full disk, it merges all that fit.
+    pub(super) async fn free_disk(&self, pages: &Pages) {
+        let mut searched = Instant::now();
+        loop {
+            sleep(PAUSE).await;
+            if searched.elapsed() < RECLAIM_INTERVAL && !self.gate.lacks_room() {
+                continue;
+            }
+            for (.., journal) in self.shards() {
+                if !is_stuck(&journal) {
+                    let pause = self.reclaim(pages, journal).await;
+                    sleep(pause).await;
+                }
+            }
+            searched = Instant::now();
+        }
+    }
+
+    /// Compares the free space with what merges need. It ends on a disk that cannot tell, where only a failed merge shows the lack.
+    pub(super) async fn watch_room(&self, store: &Store) {
+        let mut shortages = 0;
+        while let Some(free) = store.snapshots().free_bytes().await {
+            let mut shards = self.shards();
+            shards.retain(|(.., journal)| !is_stuck(journal));
+            let spaces = Vec::from_iter(shards.iter().map(|(.., journal)| journal.inspect(Journal::space)));
+            let needed = ShardSpace::room_for(&spaces);
+            shortages = if needed > free { SHORTAGES_MIN.min(shortages + 1) } else { 0 };
+            for ((.., journal), space) in shards.into_iter().zip(spaces) {
+                if shortages == 1 && space.stored > 0 {
+                    journal.replica().compact_log();
+                }
+            }
+            self.needed_room.set(needed as i64);
+            self.free_bytes.store(free, Ordering::Relaxed);
+            self.is_short.store(shortages == SHORTAGES_MIN, Ordering::Relaxed);
+            sleep(POLL_INTERVAL).await;
+        }
+        self.is_short.store(false, Ordering::Relaxed);
+    }
+
+    /// Merges a shard, however long that takes. `None` if the replica is stuck, or after the end of a merge that was already running.
+    pub(super) async fn merge(&self, journal: &Replicated<Journal>) -> Option<Result<(), ReplicaError>> {
+        let (began, running) = (Instant::now(), journal.inspect(|it| it.table().last_merge()));
+        if running.strong_count() > 1 {
+            // Raft would answer a request with a second merge.
+            while running.strong_count() > 1 && !is_stuck(journal) {
+                sleep(PACED_INTERVAL).await;
+            }
+            self.pace.lock().note_merge(began.elapsed());
+            return None;
+        }
+        let mut snapshot = pin!(journal.snapshot());
+        let result = loop {
+            match timeout(RETRY_DELAY, &mut snapshot).await {
+                Ok(result) => break result,
+                Err(_) if is_stuck(journal) => return None,
+                Err(_) => {}
+            }
+        };
+        if result.is_ok() {
+            self.merges.inc();
+            self.pace.lock().note_merge(began.elapsed());
+            if self.gate.lacks_room() {
+                journal.replica().compact_log();
+            }
+        }
+        Some(result.map(drop))
+    }
+
+    /// Merges a shard if that frees enough space. Gives the pause that leaves the disk's workers to other jobs.
+    async fn reclaim(&self, pages: &Pages, journal: Replicated<Journal>) -> Duration {
+        let began = Instant::now();
+        estimate_dead_bytes(pages, &journal).await;
+        let space = journal.inspect(Journal::space);
+        let is_due = if self.is_short.load(Ordering::Relaxed) {
+            space.can_make_room(self.free_bytes.load(Ordering::Relaxed))
+        } else {
+            space.is_wasteful()
+        };
+        if !is_due {
+            return PAUSE.min(began.elapsed() * 20);
+        }
+        match self.merge(&journal).await {
+            Some(Err(_)) => RETRY_DELAY.max(began.elapsed() * 4),
+            Some(Ok(())) | None => began.elapsed(),
+        }
+    }
+}

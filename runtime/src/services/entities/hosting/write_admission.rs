@@ -1,0 +1,181 @@
+//! Delays or refuses writes while the host's merges are behind or lack room.
+//!
+//! Only a handler's run shows whether its message writes. A delayed write is undone, and waits at its sender as if its entity were locked. So
+//! the sender's messages to other entities go on, and those to this entity keep their order.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use synod_protocols::shard::MessageId;
+
+use crate::error::Cause;
+use crate::services::entities::hosting::receipts::is_keeping;
+use crate::services::entities::hosting::region::Region;
+use crate::services::entities::messages::transactions::{TRANSACT, TRANSACT_STEP};
+use crate::services::entities::messages::workflows::{WorkflowOperation, WorkflowRequest};
+use crate::services::entities::persistence::annotations::is_counter;
+use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange, size_of_all};
+use crate::services::entities::persistence::erasure::erases;
+use crate::services::entities::persistence::rows::keys::RowSpace;
+use crate::services::entities::routing::packing::{CallResult, EntityCall};
+use crate::services::entities::shard_turn::{CallOutcome, SideMessage, side_body};
+use crate::services::entities::turn_failure::{Failed, Unhandled};
+use crate::services::entities::write_gate::WritePressure;
+
+/// A paced sender gets one small write through after this time, so that busier ones cannot starve it.
+const STARVATION_DELAY: Duration = Duration::from_millis(500);
+/// Maximum size of such a write, and of what a delete may add.
+const SMALL_BYTES_MAX: usize = 16 << 10;
+
+impl Region {
+    /// Whether a message may make these changes now.
+    pub(super) fn admit_write(&mut self, sender: u64, changes: &[ShardChange]) -> Result<(), Failed> {
+        match self.pressure() {
+            WritePressure::Open => Ok(()),
+            WritePressure::Paced if self.ends_starvation(sender, size_of_all(changes)) => Ok(()),
+            WritePressure::HandingOver | WritePressure::Full if is_delete(changes) => Ok(()),
+            // Later sends would overtake a refused one.
+            WritePressure::Full if !is_keeping(sender) => Err(self.refuse_write()),
+            WritePressure::Paced
+            | WritePressure::Stopped
+            | WritePressure::HandingOver
+            | WritePressure::Full => {
+                self.bundle.awaits_merge = true;
+                Err(Failed { why: Unhandled::Paged, is_torn: true, reason: None })
+            }
+        }
+    }
+
+    /// The same for the start of a workflow, or a signal. Other requests read, or bring a workflow nearer to its end.
+    pub(super) fn admit_request(&mut self, message: SideMessage<'_>) -> Result<(), Unhandled> {
+        use WorkflowOperation::{Signal, Start};
+        if self.pressure() == WritePressure::Open
+            || !matches!(side_body::<WorkflowRequest>(message.call)?.operation, Start { .. } | Signal { .. })
+        {
+            return Ok(());
+        }
+        self.admit_write(message.origin.id.sender, &[]).map_err(|failed| failed.why)
+    }
+
+    /// A transaction waits only before its first link, where it holds no lock.
+    pub(super) fn delays_transaction(&mut self, SideMessage { origin, call, .. }: SideMessage<'_>) -> bool {
+        if !matches!(call.message, TRANSACT | TRANSACT_STEP) || self.transactions.has_begun(origin.id) {
+            return false;
+        }
+        match self.pressure() {
+            WritePressure::Open => false,
+            WritePressure::Paced => !self.ends_starvation(origin.id.sender, call.body.len()),
+            WritePressure::Stopped | WritePressure::HandingOver => true,
+            WritePressure::Full => is_keeping(origin.id.sender),
+        }
+    }
+
+    /// Whether the disk has room for one turn of a transaction.
+    pub(super) fn admit_link(&self, changes: &[ShardChange]) -> Result<(), Failed> {
+        if self.pressure() == WritePressure::Full && !is_delete(changes) {
+            Err(self.refuse_write())
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns a message that has to wait for a merge to its sender.
+    pub(super) fn delay_write(&mut self, letter: MessageId, entity: &str, call: &EntityCall) -> CallOutcome {
+        self.bundle.awaits_merge = false;
+        self.host.gate.delayed.inc();
+        self.rows.release(entity.as_bytes());
+        self.bundle.sent_back.insert(entity.into());
+        let answer = if call.flags.knows_locks { CallResult::Locked } else { CallResult::Elsewhere };
+        self.answer(letter, None, &answer);
+        CallOutcome::SentBack
+    }
+
+    /// The memory of this shard's changes, if writers are paced.
+    pub(super) fn paced_changes(&self) -> Option<usize> {
+        self.host.gate.is_paced().then(|| self.journal.inspect(|it| it.usage().changes))
+    }
+
+    /// Counts the memory that a round has taken. By the next measurement, quick writers would be far above their ceiling.
+    pub(super) fn report_growth(&self, before: Option<usize>) {
+        if let Some((before, after)) = before.zip(self.paced_changes()) {
+            self.host.gate.changes.fetch_add(after.saturating_sub(before), Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn forget_delayed_senders(&mut self) {
+        let now = self.host.system.core.now();
+        self.progress.delayed.retain(|(_, since)| now.since(*since) < 4 * STARVATION_DELAY);
+    }
+
+    fn pressure(&self) -> WritePressure {
+        self.host.gate.pressure(self.backlog.bytes)
+    }
+
+    /// Notes that a sender is paced, and says whether a write of this size passes all the same.
+    fn ends_starvation(&mut self, sender: u64, bytes: usize) -> bool {
+        let (now, delayed) = (self.host.system.core.now(), &mut self.progress.delayed);
+        let Some(at) = delayed.iter().position(|it| it.0 == sender) else {
+            delayed.push((sender, now));
+            return false;
+        };
+        let passes = bytes <= SMALL_BYTES_MAX && now.since(delayed[at].1) >= STARVATION_DELAY;
+        if passes {
+            delayed.swap_remove(at);
+        }
+        passes
+    }
+
+    fn refuse_write(&self) -> Failed {
+        self.host.gate.refused.inc();
+        Failed::at_limit(
+            Cause::MailboxFull,
+            "the disk is nearly full: delete data, or enlarge the volume".to_owned(),
+        )
+    }
+}
+
+/// Whether a turn deletes its entity, clears a collection or removes more rows than it puts, and adds little.
+fn is_delete(changes: &[ShardChange]) -> bool {
+    let in_collection = |key: &[u8]| isize::from(RowSpace::Collections.strip(key).is_some());
+    let (mut clears, mut removed_rows, mut added_bytes) = (erases(changes), 0_isize, 0_usize);
+    for change in changes {
+        match change {
+            ShardChange::Entity { name, deed: EntityAction::Delete } => clears |= !is_counter(name),
+            ShardChange::Entity { deed, .. } => added_bytes += deed.size(),
+            ShardChange::Row(RowUpdate::Clear(prefix)) => clears |= in_collection(prefix) > 0,
+            ShardChange::Row(RowUpdate::Remove(key)) => removed_rows += in_collection(key),
+            ShardChange::Row(RowUpdate::Put { key, value }) => {
+                removed_rows -= in_collection(key);
+                added_bytes += key.len() + value.len();
+            }
+            ShardChange::Answered { .. } | ShardChange::Arrived(_) => {}
+        }
+    }
+    (clears || removed_rows > 0) && added_bytes <= SMALL_BYTES_MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::services::entities::persistence::annotations::set_count;
+    use crate::services::entities::persistence::erasure::erasure_of;
+
+    #[test]
+    fn a_delete_removes_data_of_the_program_and_adds_little() {
+        let entity = |deed| ShardChange::Entity { name: "cart/one".to_owned(), deed };
+        let event = |bytes: usize| entity(EntityAction::Event(vec![0_u8; bytes].into()));
+        let key = || RowSpace::Collections.key_of("cart/one", &[]);
+        let remove = || ShardChange::Row(RowUpdate::Remove(key()));
+        assert!(is_delete(&[entity(EntityAction::Delete)]));
+        assert!(is_delete(&[erasure_of("cart/one", 1)]));
+        assert!(is_delete(&[event(100), RowUpdate::Clear(key()).into()]));
+        assert!(is_delete(&[remove()]));
+        assert!(!is_delete(&[]));
+        assert!(!is_delete(&[event(1), set_count("cart/one", 0)]));
+        assert!(!is_delete(&[event(1), RowUpdate::Remove(RowSpace::Indexes.key(&[])).into()]));
+        assert!(!is_delete(&[remove(), RowUpdate::Put { key: key(), value: Bytes::new() }.into()]));
+        assert!(!is_delete(&[entity(EntityAction::Delete), event(SMALL_BYTES_MAX + 1)]));
+    }
+}
