@@ -63,6 +63,16 @@ fn nothing_moves_while_a_host_is_unreachable_and_repairs_come_first() {
 }
 
 #[test]
+fn repairs_go_around_a_second_host_that_is_unreachable() {
+    let (mut placement, mut up) = founded(3, 16);
+    (3..5).for_each(|node| join(&mut placement, &mut up, NodeId(node)));
+    up.retain(|node| ![0, 3].contains(&node.0));
+    placement.dismiss(placement.view, NodeId(0));
+    assert_eq!(finish(&mut placement, &up), 16);
+    assert!(placement.shards.iter().all(|place| place.voters().collect::<BTreeSet<_>>() == up));
+}
+
+#[test]
 fn a_move_to_a_node_that_is_removed_is_taken_back() {
     let (mut placement, mut up) = founded(3, 16);
     join(&mut placement, &mut up, NodeId(3));

@@ -1,6 +1,6 @@
 //! Chooses the shards that move next, so that the placement approaches the ring.
 //!
-//! A move adds at most one node to a shard. No move begins while a host is unreachable, so a restart moves nothing.
+//! A move adds at most one node to a shard. Only repairs begin while a host is unreachable, so a restart moves nothing.
 
 use std::collections::BTreeSet;
 
@@ -41,20 +41,22 @@ impl Placement {
         self.forget_hosts();
         let targets = self.ranked_targets(unfit);
         (0..targets.len()).for_each(|shard| self.redirect(shard, up, unfit));
-        if self.awaited(up).next().is_none() {
-            let mut running = self.moves();
-            // A shard without a majority cannot move, and must not hold up the others.
-            running.retain(|it| can_decide(&self.shards[it.shard as usize], up));
-            let mut moves = self.next_moves(&targets, up, unfit);
-            moves.retain(|next| {
-                let is_erased = |node| !self.hosts[&node].leftovers.contains(&next.shard);
-                next.to.is_none_or(is_erased) && can_decide(&self.shards[next.shard as usize], up)
-            });
-            for next in moves {
-                if running.iter().filter(|it| it.to == next.to || !slow.contains(it)).count() < most {
-                    self.begin(next);
-                    running.push(next);
-                }
+        let mut running = self.moves();
+        // A shard without a majority cannot move, and must not hold up the others.
+        running.retain(|it| can_decide(&self.shards[it.shard as usize], up));
+        let mut moves = if self.awaited(up).next().is_none() {
+            self.next_moves(&targets, up, unfit)
+        } else {
+            self.next_repairs(up, unfit)
+        };
+        moves.retain(|next| {
+            let is_erased = |node| !self.hosts[&node].leftovers.contains(&next.shard);
+            next.to.is_none_or(is_erased) && can_decide(&self.shards[next.shard as usize], up)
+        });
+        for next in moves {
+            if running.iter().filter(|it| it.to == next.to || !slow.contains(it)).count() < most {
+                self.begin(next);
+                running.push(next);
             }
         }
         self.order_replicas(&targets, unfit);
@@ -70,7 +72,7 @@ impl Placement {
         has_spare
     }
 
-    /// The hosts for which moves wait.
+    /// The hosts for which all moves but repairs wait.
     pub fn awaited(&self, up: &BTreeSet<NodeId>) -> impl Iterator<Item = NodeId> {
         let awaited = self.hosts.iter().filter(|(node, host)| host.is_wanted() && !up.contains(node));
         awaited.map(|(node, _)| *node)
@@ -173,6 +175,15 @@ impl Placement {
             (0..).zip(self.shards.iter().zip(targets)).filter(|(_, (place, _))| place.moving.is_none());
         let mut moves: Vec<Move> = resting.filter_map(next).collect();
         moves.sort_unstable();
+        moves
+    }
+
+    /// The next repairs, with other hosts in place of those that cannot be reached.
+    fn next_repairs(&self, up: &BTreeSet<NodeId>, unfit: &BTreeSet<NodeId>) -> Vec<Move> {
+        let mut barred = unfit.clone();
+        barred.extend(self.awaited(up));
+        let mut moves = self.next_moves(&self.ranked_targets(&barred), up, &barred);
+        moves.retain(|it| it.reason == MoveReason::Repair);
         moves
     }
 

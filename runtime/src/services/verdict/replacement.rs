@@ -1,7 +1,11 @@
 //! Replaces one member by another. The services move their copies, and the verdict shows what is left.
 
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
 use synod_macros::boxed;
-use synod_protocols::shard::{Placement, REPLICAS, ShardHost};
+use synod_protocols::NodeId;
+use synod_protocols::shard::{MoveReason, Placement, REPLICAS, ShardHost};
 use synod_transport::PeerName;
 
 use crate::address::node_id;
@@ -84,8 +88,7 @@ impl Node {
         );
         let up = view.present().map(|(name, _)| node_id(name)).collect();
         for (pool, placement) in pools.iter().filter(|(_, it)| is_host(it, &new)) {
-            let moves = placement.moves().len() + placement.forecast_around(&up, &unfit).0.len();
-            left.extend((moves > 0).then(|| format!("moves left in the pool {pool}: {moves}")));
+            left.extend(moves_left(pool, placement, &up, &unfit));
         }
         Ok(left)
     }
@@ -116,6 +119,21 @@ impl Verdict {
             self.sets.iter().filter(|it| pick(it)).map(|it| it.set.name.clone()).collect();
         (!names.is_empty()).then(|| listed(&names))
     }
+}
+
+/// Balancing waits for a host that is down, so a replacement ends without it then.
+fn moves_left(
+    pool: &dyn Display,
+    placement: &Placement,
+    up: &BTreeSet<NodeId>,
+    unfit: &BTreeSet<NodeId>,
+) -> Option<String> {
+    let down = placement.awaited(up).next().map(|node| placement.name_of(node));
+    let moves = placement.moves().into_iter().chain(placement.forecast_around(up, unfit).0);
+    let count = moves.filter(|it| down.is_none() || it.reason != MoveReason::Balance).count();
+    let hint =
+        down.map(|name| format!(", which may wait until you start or replace {name}")).unwrap_or_default();
+    (count > 0).then(|| format!("moves left in the pool {pool}: {count}{hint}"))
 }
 
 /// Whether it is a service of `Node::replicated`. It gets no successor for a member that goes.

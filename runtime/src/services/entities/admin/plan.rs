@@ -20,7 +20,7 @@ pub struct ShardPlan {
     pub nodes: Vec<PlannedNode>,
     /// The moves that are under way, then those that follow.
     pub moves: Vec<PlannedMove>,
-    /// Hosts that cannot be reached. No move begins until they are back, drained or removed.
+    /// Hosts that cannot be reached. Only repairs begin until they are back, drained or removed.
     pub waiting_for: Vec<String>,
 }
 

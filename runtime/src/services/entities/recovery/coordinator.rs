@@ -98,7 +98,7 @@ impl Cluster {
                         .filter(|it| it.enter(placement, since))
                         .map(|it| (it.shard, since))
                         .collect_map();
-                    // No move begins while a wanted host is down. One that returns enrols again.
+                    // Only repairs begin while a wanted host is down. One that returns enrols again.
                     gone.iter().for_each(|node| placement.dismiss(placement.view, *node));
                     Ok(())
                 };
