@@ -5,6 +5,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::{Either, LocalBoxFuture, join, select, try_join};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use synod::prelude::*;
 use synod::services::entities::{TestEntity, TestWorkflow, WorkflowStatus};
 
@@ -153,6 +155,62 @@ fn a_loser_that_was_awaited_later_does_not_overtake_a_longer_winner() {
     run.complete("job", ());
     deploy(&mut run, "warning");
     assert_eq!(run.status(), WorkflowStatus::Paused);
+}
+
+/// The stream is not polled for two hours after its first item. Each edit adds a check before the charge.
+async fn stream(flow: Flow) -> Result<(), StepError> {
+    let charge = async {
+        if !EDIT.get().is_empty() && call(&flow, "check").await.is_err() {
+            return effect(&flow, "reject").await;
+        }
+        call(&flow, "charge").await
+    };
+    let items = [charge.boxed_local(), call(&flow, "pack").boxed_local(), call(&flow, "label").boxed_local()];
+    let mut items: FuturesUnordered<_> = items.into_iter().collect();
+    let _first =
+        if EDIT.get() == "no wait" { items.next().now_or_never().flatten() } else { items.next().await };
+    flow.sleep("rest", HOUR).await?;
+    select(pin!(flow.sleep("soon", HOUR)), pin!(flow.sleep("late", 2 * HOUR))).await;
+    if EDIT.get() == "drop" {
+        items.clear();
+    }
+    while let Some(result) = items.next().await {
+        result?;
+    }
+    effect(&flow, "ship").await
+}
+
+fn edited_stream(results: [&str; 3], edit: &'static str) -> Run {
+    let mut run = start(|it| Box::pin(stream(it)));
+    for step in results {
+        run.complete(step, ());
+    }
+    for _ in 0..2 {
+        deploy(&mut run, edit);
+        run.advance(HOUR).unwrap();
+    }
+    run
+}
+
+#[test]
+fn a_step_added_to_an_unpolled_stream_does_not_pause() {
+    let mut run = edited_stream(["pack", "charge", "label"], "check");
+    run.fail("check", CallError::retry("busy"));
+    run.advance(HOUR).unwrap();
+    run.complete("check", ());
+    assert_eq!((effects(&mut run).as_str(), run.status()), ("ship", WorkflowStatus::Done(())));
+}
+
+#[test]
+fn a_step_added_to_an_unpolled_stream_hides_no_effect() {
+    let mut refused = edited_stream(["pack", "charge", "label"], "check");
+    refused.fail("check", CallError::permanent("refused"));
+    let dropped = edited_stream(["pack", "charge", "label"], "drop");
+    let overtaken = edited_stream(["charge", "pack", "label"], "no wait");
+    for mut run in [refused, dropped, overtaken] {
+        assert!(run.pause_reason().unwrap().contains("has reached step \"charge\""));
+        assert_eq!(effects(&mut run), "");
+    }
 }
 
 async fn saga(flow: Flow) -> Result<(), StepError> {

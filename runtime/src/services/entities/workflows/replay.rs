@@ -16,6 +16,8 @@
 //! - An inserted step looks like the first step of another branch. So a new error or a newly decided race in step 2 is a *doubt*.
 //!   After a doubt, step 5 fails if a step is still unreached.
 //! - If it waits where the earlier program did, it has removed the unreached steps. They are *passed*, until it enters one of them.
+//! - It may wait there and hold inserted steps that it does not poll, as in the body of a loop over a stream. Those are *suspended*.
+//!   The steps that were under way behind them would not be polled either, so step 5 does not miss them meanwhile.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -33,6 +35,8 @@ pub(super) struct Replay {
     passed: BTreeMap<ReplayRank, String>,
     /// The losers of races, with how often the function has yet to drop them. Until then they neither begin nor get a result.
     losers: BTreeMap<String, u32>,
+    /// The inserted steps that the function does not poll, since it waited where an earlier one did.
+    suspended: Vec<String>,
     /// The highest place among the results that were replayed.
     place: u64,
     /// The lowest place among the recorded results that wait for inserted steps.
@@ -108,6 +112,11 @@ impl Replay {
 
     pub(super) fn is_behind(&self, history: &WorkflowHistory) -> bool {
         history.run.is_observed && (!self.unreached.is_empty() || self.open_races(history).next().is_some())
+    }
+
+    /// Whether a step that begins now may come before an unreached one.
+    pub(super) fn is_inserting(&self, history: &WorkflowHistory) -> bool {
+        self.is_behind(history) && self.suspended.is_empty()
     }
 
     /// Whether a result should wait for inserted steps, behind which the function may find an older one.
@@ -199,7 +208,8 @@ impl Replay {
             return Err(format!("it reaches neither {marker:?} nor step {step:?}"));
         }
         if let Some(Doubt { step, is_new, is_certain }) = self.doubt.take() {
-            if let Some(missed) = unreached.or_else(|| self.open_races(history).next().filter(|_| is_new)) {
+            let missed = unreached.or_else(|| self.open_races(history).next().filter(|_| is_new));
+            if let Some(missed) = missed.filter(|_| !self.holds_suspended(history, steps)) {
                 return Err(format!(
                     "step {step:?} fails or wins a race before the replay has reached step {missed:?}"
                 ));
@@ -215,12 +225,13 @@ impl Replay {
         {
             return Err(format!("it goes on without step {winner:?}, which won a race"));
         }
-        if self.is_behind(history) && self.has_caught_up(history, steps) {
+        if self.is_behind(history) && self.has_caught_up(history, steps, &[]) {
             let names: Vec<_> = self.unreached.values().chain(self.open_races(history)).cloned().collect();
             let names = names.into_iter().filter(|name| !history.trail_of(name).is_passed);
             self.unrecorded.extend(names.map(|name| (name, ReplayNote::Passed)));
             self.passed.append(&mut self.unreached);
         }
+        self.update_suspended(history, steps);
         Ok(())
     }
 
@@ -253,6 +264,36 @@ impl Replay {
         }
     }
 
+    /// Whether steps were suspended when the function got its last result, and it has dropped none of them.
+    fn holds_suspended(&self, history: &WorkflowHistory, steps: &PendingSteps) -> bool {
+        let is_held = |name: &String| steps.by_name.contains_key(name);
+        !self.suspended.is_empty()
+            && self.suspended.iter().all(is_held)
+            && self.lacks_only_unfinished(history)
+    }
+
+    /// Steps stay suspended until the function polls or drops one of them.
+    fn update_suspended(&mut self, history: &WorkflowHistory, steps: &PendingSteps) {
+        let is_stalled =
+            |name: &String| steps.by_name.get(name).is_some_and(|step| step.polling == PollState::Stalled);
+        if !self.lacks_only_unfinished(history) {
+            self.suspended.clear();
+        } else if self.suspended.is_empty() || !self.suspended.iter().all(is_stalled) {
+            let is_suspended = |name: &&String| is_stalled(name) && history.trail_of(name).is_inserted;
+            self.suspended = steps.by_name.keys().filter(is_suspended).cloned().collect();
+            if !self.has_caught_up(history, steps, &self.suspended) {
+                self.suspended.clear();
+            }
+        }
+    }
+
+    /// Whether the replay is behind, but has repeated each recorded result and race.
+    fn lacks_only_unfinished(&self, history: &WorkflowHistory) -> bool {
+        self.is_behind(history)
+            && self.unreached.values().all(|name| history.trail_of(name).taken.is_none())
+            && self.open_races(history).next().is_none()
+    }
+
     /// Whether the result of this rank has won a race, which a new result or a removed loser may have decided again.
     fn may_have_other_winner(
         &self,
@@ -278,9 +319,11 @@ impl Replay {
     }
 
     /// Whether the function waits where an earlier one did. A loser that was pinned, and so never dropped, is no such place.
-    fn has_caught_up(&self, history: &WorkflowHistory, steps: &PendingSteps) -> bool {
-        let entered = || steps.by_name.keys();
-        if steps.by_name.is_empty()
+    ///
+    /// The names in `ignored` are sorted.
+    fn has_caught_up(&self, history: &WorkflowHistory, steps: &PendingSteps, ignored: &[String]) -> bool {
+        let entered = || steps.by_name.keys().filter(|name| ignored.binary_search(name).is_err());
+        if entered().next().is_none()
             || entered().any(|name| self.is_loser(name) || !history.trail_of(name).is_established())
         {
             return false;

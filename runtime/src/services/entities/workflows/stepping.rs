@@ -282,7 +282,7 @@ impl Execution {
             && (trail.begun == 0 || trail.is_dropped || (has_effect && !trail.has_effect))
         {
             task.scope.steps.borrow_mut().by_name.get_mut(name)?.is_first_attempt |= !trail.has_effect;
-            let is_inserted = task.replay.is_behind(&self.history);
+            let is_inserted = task.replay.is_inserting(&self.history);
             self.note(name.to_owned(), StepChange::Begun { has_effect, is_inserted });
         }
         Some(())

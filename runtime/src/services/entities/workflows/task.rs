@@ -125,7 +125,14 @@ impl WorkflowTask {
 
     /// Offers the oldest result that waits for inserted steps, unless one of them ends soon. Says whether there was one.
     pub(super) fn offer_early(&mut self, history: &WorkflowHistory) -> bool {
-        let until_ms = history.run.inserted_ms.unwrap_or(0) + INSERTED_WAIT_MS;
+        if self.early.is_empty() {
+            return false;
+        }
+        // Inserted steps may have been suspended until the last result of another step.
+        let trails = history.steps.values().map(|step| &step.trail);
+        let results = trails.filter(|trail| trail.is_established() && trail.taken.is_some());
+        let resumed_ms = results.filter_map(|trail| trail.ended_ms).max();
+        let until_ms = history.run.inserted_ms.max(resumed_ms).unwrap_or(0) + INSERTED_WAIT_MS;
         let ends_soon = |(name, step): (&String, &PendingStep)| {
             let (trail, state) = (history.trail_of(name), history.state_of(name));
             trail.is_inserted
@@ -135,7 +142,7 @@ impl WorkflowTask {
                     _ => step.is_running(state),
                 }
         };
-        if self.early.is_empty() || self.scope.steps.borrow().by_name.iter().any(ends_soon) {
+        if self.scope.steps.borrow().by_name.iter().any(ends_soon) {
             return false;
         }
         let (_, step) = self.early.pop_first().expect("there is one");

@@ -74,6 +74,21 @@ fn deploys_keep_the_guarantees() {
     assert_pass(Scenario::new(5), &cases);
 }
 
+#[test]
+fn a_stream_takes_an_added_step_while_its_loop_waits() {
+    let item = [one(2, Action::Signal, 0), one(3, Call, 800)].concat();
+    let program =
+        group(1, Form::Stream, [item, Vec::new(), one(4, Child, 100), one(5, Action::Signal, 1_200)]);
+    let cases = [Call, Change, Action::Ask].map(|action| Case {
+        program: program.clone(),
+        edits: vec![(3, Edit::AddBefore(one(6, action, 0).remove(0)))],
+        is_harmless: true,
+        start_ms: DEPLOY_MS - 500,
+        ..Case::default()
+    });
+    assert_pass(Scenario::new(5), &cases);
+}
+
 fn assert_pass(scenario: Scenario, cases: &[Case]) {
     for (case, record) in cases.iter().zip(run_cases(scenario, cases)) {
         println!("{case:?}\n{record}");
