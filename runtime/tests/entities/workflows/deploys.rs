@@ -157,6 +157,33 @@ fn a_loser_that_was_awaited_later_does_not_overtake_a_longer_winner() {
     assert_eq!(run.status(), WorkflowStatus::Paused);
 }
 
+#[test]
+fn a_longer_pinned_winner_pauses_although_both_arms_wait_in_the_same_step() {
+    let mut run = start(|flow| {
+        Box::pin(async move {
+            let mut paid = pin!(async {
+                call(&flow, "pay").await?;
+                if EDIT.get().is_empty() { Ok(()) } else { call(&flow, "check").await }
+            });
+            let mut deadline = pin!(flow.sleep("deadline", HOUR));
+            if matches!(select(&mut paid, &mut deadline).await, Either::Right(_)) {
+                flow.sleep("rest", HOUR).await?;
+                return effect(&flow, "refund").await;
+            }
+            let waits = async {
+                deadline.await?;
+                flow.sleep("rest", HOUR).await
+            };
+            try_join(call(&flow, "ship"), waits).await.map(drop)
+        })
+    });
+    run.complete("pay", ());
+    run.advance(HOUR).unwrap();
+    deploy(&mut run, "check");
+    run.advance(HOUR).unwrap();
+    assert_eq!((effects(&mut run).as_str(), run.status()), ("", WorkflowStatus::Paused));
+}
+
 /// The stream is not polled for two hours after its first item. Each edit adds a check before the charge.
 async fn stream(flow: Flow) -> Result<(), StepError> {
     let charge = async {
@@ -169,7 +196,9 @@ async fn stream(flow: Flow) -> Result<(), StepError> {
     let mut items: FuturesUnordered<_> = items.into_iter().collect();
     let _first =
         if EDIT.get() == "no wait" { items.next().now_or_never().flatten() } else { items.next().await };
-    flow.sleep("rest", HOUR).await?;
+    if flow.sleep("rest", HOUR).await.is_err() {
+        return effect(&flow, "undo").await;
+    }
     select(pin!(flow.sleep("soon", HOUR)), pin!(flow.sleep("late", 2 * HOUR))).await;
     if EDIT.get() == "drop" {
         items.clear();
@@ -207,7 +236,11 @@ fn a_step_added_to_an_unpolled_stream_hides_no_effect() {
     refused.fail("check", CallError::permanent("refused"));
     let dropped = edited_stream(["pack", "charge", "label"], "drop");
     let overtaken = edited_stream(["charge", "pack", "label"], "no wait");
-    for mut run in [refused, dropped, overtaken] {
+    let mut cancelled = start(|it| Box::pin(stream(it)));
+    cancelled.complete("pack", ());
+    deploy(&mut cancelled, "check");
+    cancelled.cancel().unwrap();
+    for mut run in [refused, dropped, overtaken, cancelled] {
         assert!(run.pause_reason().unwrap().contains("has reached step \"charge\""));
         assert_eq!(effects(&mut run), "");
     }

@@ -55,6 +55,7 @@ impl<'a> AwaitedStep<'a> {
                 polling: PollState::Polled,
                 permit: CallPermit::default(),
                 waker: None,
+                is_in_stream: false,
                 trace: TraceContext::current().map(|parent| Box::new(StepTrace::Entered(parent))),
             };
             steps.by_name.insert(name.clone(), step);
@@ -155,6 +156,7 @@ impl<'a> AwaitedStep<'a> {
         let step = steps.by_name.get_mut(&self.name).filter(|_| steps.fault.is_none());
         let Some(step) = step else { return Poll::Pending };
         step.waker = Some(context.waker().clone());
+        step.is_in_stream = !std::ptr::addr_eq(context.waker().data(), Arc::as_ptr(&self.scope.wake_flag));
         if std::mem::replace(&mut step.polling, PollState::Polled) == PollState::Stalled {
             steps.changed.push(self.name.clone());
         }

@@ -111,6 +111,8 @@ pub(crate) struct PendingStep {
     pub(crate) polling: PollState,
     pub(crate) permit: CallPermit,
     pub(crate) waker: Option<Waker>,
+    /// Whether its branch has its own waker, as in `FuturesUnordered`. `select!` and `join!` pass on that of the function.
+    pub(crate) is_in_stream: bool,
     pub(crate) trace: Option<Box<StepTrace>>,
 }
 

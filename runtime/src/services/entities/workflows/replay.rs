@@ -16,8 +16,9 @@
 //! - An inserted step looks like the first step of another branch. So a new error or a newly decided race in step 2 is a *doubt*.
 //!   After a doubt, step 5 fails if a step is still unreached.
 //! - If it waits where the earlier program did, it has removed the unreached steps. They are *passed*, until it enters one of them.
-//! - It may wait there and hold inserted steps that it does not poll, as in the body of a loop over a stream. Those are *suspended*.
+//! - It may wait there and hold a stream that it does not poll, as in the body of a loop. The stream's inserted steps are *suspended*.
 //!   The steps that were under way behind them would not be polled either, so step 5 does not miss them meanwhile.
+//!   Outside a stream, an unpolled step has lost a race that its branch may have won before, so it is never suspended.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -35,7 +36,7 @@ pub(super) struct Replay {
     passed: BTreeMap<ReplayRank, String>,
     /// The losers of races, with how often the function has yet to drop them. Until then they neither begin nor get a result.
     losers: BTreeMap<String, u32>,
-    /// The inserted steps that the function does not poll, since it waited where an earlier one did.
+    /// The inserted steps of streams that the function does not poll, since it waited where an earlier one did.
     suspended: Vec<String>,
     /// The highest place among the results that were replayed.
     place: u64,
@@ -162,7 +163,11 @@ impl Replay {
                 Observation::Taken(_) if !history.run.is_observed => {}
                 Observation::Taken(name) => {
                     let step = history.record_of(&name);
-                    seen.is_doubtful |= step.trail.taken.is_none() && step.has_failed();
+                    if step.trail.taken.is_none() && step.has_failed() {
+                        seen.is_doubtful = true;
+                        // A compensation would not know of the steps behind them.
+                        self.suspended.clear();
+                    }
                     self.take(name.clone(), ReplayNote::Taken, history);
                     seen.winner = Some(name);
                 }
@@ -272,10 +277,14 @@ impl Replay {
             && self.lacks_only_unfinished(history)
     }
 
-    /// Steps stay suspended until the function polls or drops one of them.
+    /// Steps stay suspended until the function polls or drops one of them, or takes a new error.
     fn update_suspended(&mut self, history: &WorkflowHistory, steps: &PendingSteps) {
-        let is_stalled =
-            |name: &String| steps.by_name.get(name).is_some_and(|step| step.polling == PollState::Stalled);
+        let is_stalled = |name: &String| {
+            steps
+                .by_name
+                .get(name)
+                .is_some_and(|step| step.is_in_stream && step.polling == PollState::Stalled)
+        };
         if !self.lacks_only_unfinished(history) {
             self.suspended.clear();
         } else if self.suspended.is_empty() || !self.suspended.iter().all(is_stalled) {
