@@ -3,6 +3,7 @@
 use std::io::{self, Read};
 
 use futures_util::future::join_all;
+use synod::actor::CallRules;
 use synod::prelude::*;
 use synod::protocols::{LogIndex, LogTime};
 use synod_bft::{BftCause, BftError, ByzantineNode, Roster};
@@ -84,6 +85,14 @@ fn commands_that_are_not_allowed_or_not_readable_change_nothing_and_stop_no_memb
         let wallet = world.wallet().await;
         let forbidden = |why: &str| (BftCause::Forbidden(why.to_owned()), Outcome::NotExecuted);
         assert_eq!(failure(wallet.execute(&Add(UNLUCKY), DEADLINE).await), forbidden("unlucky"));
+        let reader = Box::pin(async {
+            CallRules::forbid_writes();
+            let refused = forbidden("this request may only read");
+            assert_eq!(failure(wallet.execute(&Add(1), DEADLINE).await), refused);
+            assert_eq!(failure(wallet.execute_once(idempotency_tag("k"), &Add(1), DEADLINE).await), refused);
+            assert_eq!(failure(world.member("n1").approve(&roster_of(&FOUNDERS), DEADLINE).await), refused);
+        });
+        CallRules::default().around(reader).await;
         assert_eq!(wallet.execute(&Add(OPENING), DEADLINE).await, Ok(OPENING));
         assert_eq!(failure(wallet.execute(&Add(OPENING), DEADLINE).await), forbidden("open"));
         let of_member = world.member("n1").execute(&Add(1), DEADLINE).await;

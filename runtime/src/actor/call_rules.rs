@@ -82,6 +82,9 @@ type RequestState = (CallRules, Option<CallRefusal>, Option<CallerShare>);
 /// Exchanges the thread's state with its own when it is made, and again when it is dropped.
 struct RulesGuard<'a>(&'a mut Option<Box<dyn Any + Send>>);
 
+/// Restores the thread's state after [`CallEffect::enter`].
+pub(crate) struct EffectGuard(Option<Box<dyn Any + Send>>);
+
 impl CallRules {
     /// Those of the operator's port. It shares idempotency keys with programs, so answers keep their stored form.
     pub const OF_HTTP_API: Self =
@@ -125,6 +128,19 @@ impl CallRules {
         if Self::of_reader().is_some() { Err(CallRefusal::of_write().reported()) } else { Ok(()) }
     }
 
+    /// The same for an operation with its own type of error.
+    ///
+    /// # Errors
+    /// What `error` makes of the reason.
+    pub fn check_write_or<E>(error: fn(String) -> E) -> Result<(), E> {
+        Self::check_write().map_err(|_| error("this request may only read".to_owned()))
+    }
+
+    /// The effect that also binds the message's handler, if the request may only read.
+    pub(crate) fn restriction(self) -> Option<CallEffect> {
+        self.is_read_only().then_some(self.effect)
+    }
+
     /// A safe request without a body must not write defaults, as a followed link would.
     pub(crate) fn after_conversion(self, json: &[u8], stored: &[u8]) -> Self {
         let is_filled_in = self.effect != CallEffect::Write && json == NIL && stored != NIL;
@@ -139,6 +155,14 @@ impl CallRules {
     pub(crate) fn refuses(self, message: Option<&RuledMessage>) -> bool {
         let is_lenient = self.effect == CallEffect::LenientRead;
         self.is_read_only() && !message.is_some_and(|it| it.is_reading || (is_lenient && it.is_undeclared))
+    }
+}
+
+impl CallEffect {
+    /// Applies it to this thread's calls. Do not hold the guard across an `await`.
+    pub(crate) fn enter(self) -> EffectGuard {
+        let state: RequestState = (CallRules { effect: self, ..CallRules::default() }, None, None);
+        EffectGuard(with_rules_slot(|slot| slot.replace(Box::new(state))))
     }
 }
 
@@ -230,6 +254,12 @@ impl<'a> RulesGuard<'a> {
 impl Drop for RulesGuard<'_> {
     fn drop(&mut self) {
         self.exchange();
+    }
+}
+
+impl Drop for EffectGuard {
+    fn drop(&mut self) {
+        with_rules_slot(|slot| std::mem::replace(slot, self.0.take()));
     }
 }
 

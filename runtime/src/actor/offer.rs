@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use synod_transport::{Peer, Role};
 
-use super::call_rules::{CallRefusal, CallRules, RuledMessage};
+use super::call_rules::{CallEffect, CallRefusal, CallRules, RuledMessage};
 use super::policy::Callers;
 use crate::cluster::Quarantine;
 use crate::error::AskError;
@@ -67,6 +67,7 @@ pub(crate) struct EncodedCall {
     pub(crate) body: Bytes,
     pub(crate) limit: Duration,
     pub(crate) json_answer: Option<JsonAnswer>,
+    pub(crate) restriction: Option<CallEffect>,
 }
 
 impl Offer {
@@ -78,13 +79,14 @@ impl Offer {
         Self { type_name: "", interfaces, limits, is_of_the_program }
     }
 
-    /// Fails if the rules of a request refuse the message with this id.
-    pub(crate) fn check_rules(&self, rules: CallRules, id: &str) -> Result<(), AskError> {
+    /// Fails if the current request must not send the message with this id. Gives the restriction of its handler.
+    pub(crate) fn check_rules(&self, id: &str) -> Result<Option<CallEffect>, AskError> {
+        let Some(rules) = CallRules::of_reader() else { return Ok(None) };
         let is_refused = |it: &UntypedEntry| it.id == id && rules.refuses(it.ruled.as_ref());
         if self.interfaces.iter().any(|it| it.named_asks.iter().any(is_refused)) {
             return Err(CallRefusal::of_write().reported());
         }
-        Ok(())
+        Ok(Some(rules.effect))
     }
 
     /// The position of an interface among those of the actor.

@@ -127,14 +127,6 @@ impl<I: Interface> ActorRef<I> {
         if const { !is_of_the_node(M::ID) } {
             CallRules::check_write()?;
         }
-        self.tell_unchecked(message)
-    }
-
-    /// The same whatever the current request may do, so that all subscribers of a topic get the same publications.
-    pub(crate) fn tell_unchecked<M: RemoteMessage>(&self, message: M) -> Result<(), AskError>
-    where
-        I: Accepts<M>,
-    {
         Self::outgoing(message).tell_now(&self.destination)
     }
 

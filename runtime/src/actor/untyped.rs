@@ -58,10 +58,12 @@ impl UntypedRef {
     /// [`AskError`] says whether the message may have taken effect.
     pub async fn ask(&self, message: &str, body: Value, limit: Duration) -> Result<Bytes, AskError> {
         let body = encode_body(&body);
-        match CallRules::of_reader() {
-            Some(rules) => self.ask_by(rules, message, &body, limit).await?.map_err(CallRefusal::reported),
-            None => self.send(CallRules::default(), message, &body, limit).await,
+        if CallRules::of_reader().is_none() {
+            return self.send(CallRules::default(), message, &body, limit).await;
         }
+        // The client may have chosen the message, so it has to be a declared read.
+        let rules = CallRules { effect: CallEffect::ReadOnly, ..CallRules::default() };
+        self.ask_by(rules, message, &body, limit).await?.map_err(CallRefusal::reported)
     }
 
     /// The same for an encoded message, under the rules of a request.

@@ -38,7 +38,7 @@ pub enum SendError {
         /// How many it has.
         bytes: usize,
     },
-    /// The message's own `Serialize` refuses. Not accepted.
+    /// The message's own `Serialize` refuses, or the request may only read. Not accepted.
     #[error("the message cannot be encoded: {0}")]
     Encode(String),
     /// The disk has no room. Not accepted.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use synod::actor::CallRules;
 use synod::protocols::LogIndex;
 use synod::protocols::log::SessionTag;
 use synod::services::StateMachine;
@@ -35,6 +36,7 @@ impl<S: StateMachine> BftClient<S> {
     /// # Errors
     /// [`BftError`] says whether the command may have taken effect.
     pub async fn execute(&self, command: &S::Command, deadline: Duration) -> Result<S::Reply, BftError> {
+        CallRules::check_write_or(BftCause::Forbidden).map_err(BftCause::not_executed)?;
         let operation = Operation::Execute(encoded(command)?);
         Ok(self.call(operation, deadline).await?.0)
     }
@@ -50,6 +52,7 @@ impl<S: StateMachine> BftClient<S> {
         command: &S::Command,
         deadline: Duration,
     ) -> Result<S::Reply, BftError> {
+        CallRules::check_write_or(BftCause::Forbidden).map_err(BftCause::not_executed)?;
         let operation = Operation::Once(tag, encoded(command)?);
         Ok(self.call(operation, deadline).await?.0)
     }

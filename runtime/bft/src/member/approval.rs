@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use synod::actor::CallRules;
 use synod::wire::Form;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -21,6 +22,7 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 impl LocalMember {
     /// Returns once the approval of `next` is ordered. If it completes the change, also waits for the new epoch.
     pub(crate) async fn approve(&self, next: &Roster, deadline: Duration) -> Result<(), BftError> {
+        CallRules::check_write_or(BftCause::Forbidden).map_err(BftCause::not_executed)?;
         let begun = Instant::now();
         self.observe().await;
         let current = self.peers.committee();

@@ -28,6 +28,9 @@ pub enum RegistryError {
     /// The first map did not answer.
     #[error(transparent)]
     Rows(#[from] RowsError),
+    /// The HTTP request that caused the change may only read.
+    #[error("this request may only read")]
+    ReadOnly,
 }
 
 impl RegistryError {
@@ -41,7 +44,8 @@ impl RegistryError {
             | Self::NoInstance(_)
             | Self::NoCheck(_)
             | Self::Full(_)
-            | Self::NotSynced => Outcome::NotExecuted,
+            | Self::NotSynced
+            | Self::ReadOnly => Outcome::NotExecuted,
         }
     }
 }

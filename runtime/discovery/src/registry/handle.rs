@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod::Node;
+use synod::actor::CallRules;
 use synod::services::ServiceError;
 use synod_macros::boxed;
 use tokio::time::timeout;
@@ -104,6 +105,7 @@ impl Registry {
     /// [`RegistryError`]. Repeating the call is safe.
     #[boxed]
     pub async fn register(&self, instance: Instance) -> Result<(), RegistryError> {
+        CallRules::check_write().or(Err(RegistryError::ReadOnly))?;
         let instance = validation::checked(instance, self.local.system.name().as_str())?;
         if !self.may_change(&instance.service) {
             return Err(RegistryError::Invalid(format!("this handle cannot change {:?}", instance.service)));
@@ -128,6 +130,7 @@ impl Registry {
     #[boxed]
     pub async fn deregister(&self, id: &str) -> Result<bool, RegistryError> {
         validation::registered_id(id)?;
+        CallRules::check_write().or(Err(RegistryError::ReadOnly))?;
         registration::deregister(&self.local, id, self.only.as_deref()).await
     }
 
@@ -139,6 +142,7 @@ impl Registry {
     /// [`RegistryError::NoCheck`] if the instance has to register again, and [`RegistryError::Invalid`] for an active check.
     #[boxed]
     pub async fn heartbeat(&self, check_id: &str, health: Health, output: &str) -> Result<(), RegistryError> {
+        CallRules::check_write().or(Err(RegistryError::ReadOnly))?;
         self.local.await_sync().await?;
         let instance = self.find_by_check(check_id).await.filter(|it| self.may_change(&it.service));
         let instance = instance.ok_or_else(|| RegistryError::NoCheck(check_id.to_owned()))?;

@@ -14,6 +14,7 @@ impl From<RegistryError> for HttpError {
             RegistryError::NoInstance(_) | RegistryError::NoCheck(_) => StatusCode::NOT_FOUND,
             RegistryError::Conflict(_) | RegistryError::Full(_) => StatusCode::CONFLICT,
             RegistryError::NotSynced => StatusCode::SERVICE_UNAVAILABLE,
+            RegistryError::ReadOnly => StatusCode::FORBIDDEN,
         };
         Self::new(status, error)
     }

@@ -58,7 +58,7 @@ impl SignedIn {
         self.identity.claims.text(name)
     }
 
-    /// `false` for a token of the file that may only read. Entities, actors, maps and stores then refuse the handler's writes.
+    /// `false` for a token of the file that may only read. The handles of synod then refuse the handler's writes.
     ///
     /// Check it before other effects, and before you spawn a task.
     #[must_use]

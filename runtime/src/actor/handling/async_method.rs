@@ -13,8 +13,8 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use tokio::task::coop::consume_budget;
 
+use super::handler_scope::HandlerScope;
 use crate::scope::replace_spare;
-use crate::telemetry::{TraceContext, TraceSpan};
 
 /// The response that `#[actor]` writes for an `async fn`.
 pub struct AsyncMethod<A, R>(AtomicResponse<A, R>);
@@ -25,7 +25,7 @@ impl<A: Actor<Context = Context<A>>, R: 'static> AsyncMethod<A, R> {
     /// Calls the method before the actor takes its next message.
     #[must_use]
     pub fn new(call: MethodCall<A, R>) -> Self {
-        let span = TraceContext::current().map(TraceSpan::passing);
+        let scope = HandlerScope::current();
         let borrow = move |(), place: &mut A, _: &mut Context<A>| {
             let spare = replace_spare(None).and_then(|spare| spare.downcast::<A>().ok());
             let mut actor = spare
@@ -34,8 +34,7 @@ impl<A: Actor<Context = Context<A>>, R: 'static> AsyncMethod<A, R> {
             wrap_future::<_, A>(async move {
                 // A flood of methods that never wait must not keep the thread.
                 consume_budget().await;
-                let answer =
-                    AssertUnwindSafe(TraceSpan::around(span.as_ref(), call(&mut actor))).catch_unwind().await;
+                let answer = AssertUnwindSafe(scope.around(call(&mut actor))).catch_unwind().await;
                 (actor, answer)
             })
         };

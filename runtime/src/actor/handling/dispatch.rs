@@ -16,15 +16,15 @@ use synod_transport::{Lane, Role};
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::deferred::{Answering, Deferred, Executor};
+use super::handler_scope::{HandlerScope, keep_in_scope};
 use super::open_answers::{OpenAnswers, Requester};
 use super::reply_path::ReplyPath;
-use super::traced_response::keep_in_span;
 use crate::actor::bond_messages::is_genuine;
 use crate::actor::call_rules::{RuledCall, RuledMessage};
 use crate::actor::core::Core;
 use crate::actor::mailbox::ask_table::{AskEvent, AskId};
 use crate::actor::mailbox::item::LocalItem;
-use crate::actor::mailbox::local_message::{LocalCall, known};
+use crate::actor::mailbox::local_message::{LocalCall, SenderContext, known};
 use crate::actor::mailbox::queue::Mailbox;
 use crate::actor::offer::{EncodedAsk, Offered, UntypedEntry, is_of_the_node};
 use crate::actor::remote_message::RemoteMessage;
@@ -33,7 +33,7 @@ use crate::actor::sending::route::Local;
 use crate::cluster::Session;
 use crate::error::{AskError, Cause};
 use crate::scope::DecodeRefusals;
-use crate::telemetry::{TraceContext, TraceSampler, TraceSpan};
+use crate::telemetry::{TraceContext, TraceSampler};
 use crate::wire::{Call, Decoder, Form, Head, Schema, SharedSlice, split_number};
 
 /// A tell up to this size is copied while its future runs, so that it does not keep its receive buffer in memory.
@@ -104,9 +104,9 @@ where
     let LocalItem { ask, call, .. } = item;
     let mut call = known::<M>(call);
     let Some(ask) = ask else {
-        let (message, parent) = call.take_message();
+        let (message, sender) = call.take_message();
         if let Some(later) =
-            tell(actor, ctx, around, message, parent).inspect_err(|_| around.panicked(M::ID))?
+            tell(actor, ctx, around, message, sender).inspect_err(|_| around.panicked(M::ID))?
         {
             around.keep_open(Requester::LocalTell(M::ID), later.then(drop));
         }
@@ -117,8 +117,8 @@ where
         around.core.counters.cancelled.inc();
         return Ok(None);
     }
-    let (message, parent) = call.take_message();
-    let response = self::ask(actor, ctx, message, parent)
+    let (message, sender) = call.take_message();
+    let response = self::ask(actor, ctx, message, sender)
         .inspect_err(|_| around.mailbox.tell(ask, AskEvent::Failed(AskError::unknown(Cause::Panicked))))?;
     let event = match response {
         Response::Ready(answer) => {
@@ -169,16 +169,16 @@ where
         arrival.refuse(core, AskError::not_executed(Cause::Denied));
         return Ok(());
     }
-    let parent = arrival.parent(core);
+    let sender = SenderContext { parent: arrival.parent(core), restriction: None };
     let panicked = |_: &Panic| arrival.refuse(core, AskError::unknown(Cause::Panicked));
     let Head::Ask(correlation, call) = &arrival.head else {
-        if let Some(later) = tell(actor, ctx, around, message, parent).inspect_err(panicked)? {
+        if let Some(later) = tell(actor, ctx, around, message, sender).inspect_err(panicked)? {
             around.keep_open(arrival.requester(), later.then(drop));
         }
         return Ok(());
     };
     let Some(answering) = arrival.admit(core, *correlation, call) else { return Ok(()) };
-    let response = ask(actor, ctx, message, parent).inspect_err(panicked)?;
+    let response = ask(actor, ctx, message, sender).inspect_err(panicked)?;
     match response {
         Response::Ready(result) => answering.give(core, &result),
         Response::Never => answering.fail(core, AskError::unknown(Cause::Cancelled)),
@@ -273,22 +273,22 @@ fn parent_of(core: &Core, session: &Session, call: &Call) -> Option<TraceContext
     TraceContext::from_ids(trace, span).filter(|_| is_followed)
 }
 
-/// Calls the handler, in a span if the message has a parent.
+/// Calls the handler in the span and under the restriction of the message's sender.
 fn handle<A, M>(
     actor: &mut A,
     ctx: &mut Context<A>,
     message: M,
-    parent: Option<TraceContext>,
+    sender: SenderContext,
 ) -> <A as Handler<M>>::Result
 where
     A: Actor<Context = Context<A>> + Handler<M>,
     M: RemoteMessage,
 {
-    let span = parent.and_then(|parent| TraceSpan::handler(parent, M::ID, type_name::<A>()));
-    let _entered = span.as_ref().map(TraceSpan::enter);
+    let scope = HandlerScope::of(sender, M::ID, type_name::<A>());
+    let _entered = scope.as_ref().map(HandlerScope::enter);
     let mut response = actor.handle(message, ctx);
-    if let Some(span) = &span {
-        keep_in_span::<A, M::Result>(&mut response, span);
+    if let Some(scope) = &scope {
+        keep_in_scope::<A, M::Result>(&mut response, scope);
     }
     response
 }
@@ -299,7 +299,7 @@ fn tell<A, M>(
     ctx: &mut Context<A>,
     around: &DispatchContext<'_>,
     message: M,
-    parent: Option<TraceContext>,
+    sender: SenderContext,
 ) -> Result<Option<Deferred<M::Result>>, Panic>
 where
     A: Actor<Context = Context<A>> + Handler<M>,
@@ -307,7 +307,7 @@ where
 {
     // After a panic the actor is replaced by a new one, so nobody sees it half changed.
     catch_unwind(AssertUnwindSafe(|| {
-        let response = at_once::<M, _>(handle::<A, M>(actor, ctx, message, parent)).err()?;
+        let response = at_once::<M, _>(handle::<A, M>(actor, ctx, message, sender)).err()?;
         if !around.mailbox.offer.is_of_the_program {
             response.handle(ctx, None);
             return None;
@@ -342,14 +342,14 @@ fn ask<A, M>(
     actor: &mut A,
     ctx: &mut Context<A>,
     message: M,
-    parent: Option<TraceContext>,
+    sender: SenderContext,
 ) -> Result<Response<M::Result>, Panic>
 where
     A: Actor<Context = Context<A>> + Handler<M>,
     M: RemoteMessage,
 {
     catch_unwind(AssertUnwindSafe(|| {
-        let response = match at_once::<M, _>(handle::<A, M>(actor, ctx, message, parent)) {
+        let response = match at_once::<M, _>(handle::<A, M>(actor, ctx, message, sender)) {
             Ok(answer) => return Response::Ready(answer),
             Err(response) => response,
         };

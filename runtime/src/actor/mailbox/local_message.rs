@@ -8,6 +8,7 @@ use std::mem;
 use actix::Message;
 use tokio::sync::oneshot;
 
+use crate::actor::call_rules::CallEffect;
 use crate::telemetry::TraceContext;
 use crate::wire::WireId;
 
@@ -17,11 +18,19 @@ pub(crate) trait LocalMessage: Any + Send {
     fn id(&self) -> &'static str;
 }
 
+/// What a handler inherits from the sender of its message.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct SenderContext {
+    pub(crate) parent: Option<TraceContext>,
+    /// Set if the sender may only read.
+    pub(crate) restriction: Option<CallEffect>,
+}
+
 /// A message, and later its answer.
 pub(crate) enum LocalCall<M: Message> {
     Message(M),
-    /// A message from a sampled span. In a box, so that other messages are no larger for it.
-    Traced(Box<(M, TraceContext)>),
+    /// A message from a sampled span or a reader. In a box, so that other messages are no larger for it.
+    WithContext(Box<(M, SenderContext)>),
     Answer(M::Result),
     /// Where the answer will come.
     Later(oneshot::Receiver<M::Result>),
@@ -31,21 +40,18 @@ pub(crate) enum LocalCall<M: Message> {
 
 impl<M: Message> LocalCall<M> {
     /// A message that is sent now, from the span that this thread is in.
-    pub(crate) fn new(message: M) -> Self {
+    pub(crate) fn new(message: M, restriction: Option<CallEffect>) -> Self {
         match TraceContext::current() {
-            None => Self::Message(message),
-            Some(parent) => Self::Traced(Box::new((message, parent))),
+            None if restriction.is_none() => Self::Message(message),
+            parent => Self::WithContext(Box::new((message, SenderContext { parent, restriction }))),
         }
     }
 
     /// Takes the message out, with the context of its sender.
-    pub(crate) fn take_message(&mut self) -> (M, Option<TraceContext>) {
+    pub(crate) fn take_message(&mut self) -> (M, SenderContext) {
         match mem::replace(self, Self::Nothing) {
-            Self::Message(message) => (message, None),
-            Self::Traced(traced) => {
-                let (message, parent) = *traced;
-                (message, Some(parent))
-            }
+            Self::Message(message) => (message, SenderContext::default()),
+            Self::WithContext(both) => *both,
             Self::Answer(_) | Self::Later(_) | Self::Nothing => unreachable!("a message is handled once"),
         }
     }

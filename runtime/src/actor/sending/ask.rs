@@ -15,7 +15,6 @@ use tokio::time::timeout;
 
 use super::outgoing::Outgoing;
 use super::route::Destination;
-use crate::actor::call_rules::CallRules;
 use crate::actor::mailbox::ask_table::{AskEvent, AskId};
 use crate::actor::mailbox::item::LocalItem;
 use crate::actor::mailbox::local_message::{LocalCall, known};
@@ -80,12 +79,9 @@ impl<M: RemoteMessage> Ask<M> {
             }));
             return self.go_on(task);
         };
-        if const { !is_of_the_node(M::ID) }
-            && let Some(rules) = CallRules::of_reader()
-        {
-            local.mailbox.offer.check_rules(rules, M::ID)?;
-        }
-        let item = outgoing.item(local.interface);
+        let restriction =
+            if const { is_of_the_node(M::ID) } { None } else { local.mailbox.offer.check_rules(M::ID)? };
+        let item = outgoing.item(local.interface, restriction);
         match local.mailbox.push_ask(item, core.deadline_nearly(limit), task.waker()) {
             Ok(entered) => {
                 core.expect(&local.mailbox, &entered);
@@ -156,7 +152,7 @@ impl<M: RemoteMessage> Future for PendingLocalAsk<M> {
                 Some(AskEvent::Answered(call) | AskEvent::Begun(call)) => match *known::<M>(call) {
                     LocalCall::Answer(answer) => break Ok(answer),
                     LocalCall::Later(receiver) => *later = Some(receiver),
-                    LocalCall::Message(_) | LocalCall::Traced(_) | LocalCall::Nothing => {
+                    LocalCall::Message(_) | LocalCall::WithContext(_) | LocalCall::Nothing => {
                         unreachable!("it was handled")
                     }
                 },

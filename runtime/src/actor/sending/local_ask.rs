@@ -47,7 +47,8 @@ pub(crate) fn ask_ruled(
     }
     let (to, json_answer) =
         (Arc::new(Destination::Born(core.clone(), to)), ruled.map(|it| it.answer).zip(rules.answer));
-    ask(EncodedCall { to, interface, message: message as u16, body, limit, json_answer })
+    let restriction = rules.restriction();
+    ask(EncodedCall { to, interface, message: message as u16, body, limit, json_answer, restriction })
 }
 
 /// Decodes the message, asks, and encodes the answer as a named map.
@@ -79,6 +80,6 @@ fn item_of<M: RemoteMessage>(to: &Destination, call: &EncodedCall) -> Result<Loc
         message: call.message,
         size: u32::try_from(size_of::<M>()).unwrap_or(u32::MAX),
         ask: None,
-        call: Box::new(LocalCall::new(message)),
+        call: Box::new(LocalCall::new(message, call.restriction)),
     })
 }

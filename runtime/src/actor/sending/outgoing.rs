@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::remote_send::{LOST, RemoteSend};
 use super::route::{Destination, Local};
-use crate::actor::call_rules::{CallRefusal, CallRules, RuledCall};
+use crate::actor::call_rules::{CallEffect, CallRefusal, CallRules, RuledCall};
 use crate::actor::catalogue::InterfaceKey;
 use crate::actor::core::Core;
 use crate::actor::mailbox::item::LocalItem;
@@ -57,7 +57,7 @@ impl<M: RemoteMessage> Outgoing<M> {
             return Ok(Some(Box::pin(entity.tell(self.message, limit))));
         }
         if let Some(local) = to.local(self.key)? {
-            return match local.mailbox.push(self.item(local.interface)) {
+            return match local.mailbox.push(self.item(local.interface, None)) {
                 Ok(()) => Ok(None),
                 Err((item, Cause::MailboxFull)) => {
                     Ok(Some(Box::pin(push_or_wait(&local.mailbox, item, limit))))
@@ -80,18 +80,18 @@ impl<M: RemoteMessage> Outgoing<M> {
     }
 
     fn deliver(self, local: &Local) -> Result<(), AskError> {
-        let pushed = local.mailbox.push(self.item(local.interface));
+        let pushed = local.mailbox.push(self.item(local.interface, None));
         pushed.map_err(|(_, cause)| AskError::not_executed(cause))
     }
 
     /// The message as a mailbox of this node takes it.
-    pub(crate) fn item(self, interface: u16) -> LocalItem {
+    pub(crate) fn item(self, interface: u16, restriction: Option<CallEffect>) -> LocalItem {
         LocalItem {
             interface,
             message: self.position,
             size: u32::try_from(size_of::<M>()).unwrap_or(u32::MAX),
             ask: None,
-            call: Box::new(LocalCall::new(self.message)),
+            call: Box::new(LocalCall::new(self.message, restriction)),
         }
     }
 
@@ -161,7 +161,7 @@ impl Outgoing<dyn ErasedMessage> {
         self.ask_or_wait(core, to, deadline).await
     }
 
-    /// Lets the actor's node apply the rules. Release 20efa77 cannot decode them, and gets the plain message.
+    /// Lets the actor's node apply the rules. Release 20efa77 cannot decode them, and gets the plain message of a lenient read.
     #[boxed]
     async fn ask_by(&mut self, rules: CallRules, to: &Destination, deadline: Timestamp) -> ReplyResult {
         let core = to.core()?;
@@ -169,7 +169,8 @@ impl Outgoing<dyn ErasedMessage> {
         let message = Verbatim(RuledCall { rules, message: 0, body }.to_body());
         let mut ruled = Outgoing { key: self.key, position: self.position, message };
         let answer = Self::ask_or_wait(&mut ruled, core, to, deadline).await;
-        if matches!(answer, Err(error) if error == AskError::not_executed(Cause::Decode)) {
+        let is_undecoded = matches!(answer, Err(error) if error == AskError::not_executed(Cause::Decode));
+        if is_undecoded && rules.effect != CallEffect::ReadOnly {
             return self.ask_or_wait(core, to, deadline).await;
         }
         CallRefusal::in_answer(answer?.into_bytes()).map(ReplyBody::of).map_err(CallRefusal::reported)

@@ -13,6 +13,7 @@ use super::backing::{self, BackingStore, CacheWriteError};
 use super::behind::Flusher;
 use super::locks::KeyLocks;
 use super::mode::WriteMode;
+use crate::actor::CallRules;
 use crate::cache::{Cache, LoadError};
 
 /// A [`Cache`] that loads from a [`BackingStore`] and writes to it. Clones share everything.
@@ -83,6 +84,7 @@ where
     /// # Errors
     /// After a shutdown, or when the store fails. Write-behind retries instead of reporting errors of the store.
     pub async fn put(&self, key: K, value: V) -> Result<(), CacheWriteError> {
+        CallRules::check_write_or(|reason| CacheWriteError::Store(reason.into()))?;
         let guard = self.tiers.locks.lock(&key).await;
         if self.tiers.is_closed.load(Ordering::Acquire) {
             return Err(CacheWriteError::Closed);

@@ -13,7 +13,7 @@ use synod_protocols::prng::Prng;
 use synod_protocols::{NodeId, Timestamp, Token};
 use tokio::sync::{Notify, oneshot, watch};
 
-use crate::actor::{ActorSystem, Core};
+use crate::actor::{ActorSystem, CallRules, Core};
 use crate::address::{node_id, stable_hash};
 use crate::env::Clock;
 use crate::services::caches::error::CacheError;
@@ -201,7 +201,7 @@ impl LocalEntries<'_> {
 
     /// Writes a key that this node owns. After `false` nothing has changed, and the write needs a request.
     pub fn try_set(&mut self, key: &[u8], value: &[u8], time_to_live: Option<Duration>) -> bool {
-        self.machine.try_set(self.now, key, value, time_to_live)
+        CallRules::of_reader().is_none() && self.machine.try_set(self.now, key, value, time_to_live)
     }
 
     pub(super) const fn now(&self) -> Timestamp {

@@ -33,6 +33,9 @@ pub enum CacheError {
     /// The loader was cancelled after `load_timeout`.
     #[error("the loader took longer than load_timeout")]
     LoadTimeout,
+    /// The HTTP request that caused the write may only read.
+    #[error("this request may only read")]
+    ReadOnly,
 }
 
 impl From<CallFailure> for CacheError {

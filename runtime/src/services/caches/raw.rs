@@ -12,6 +12,7 @@ use synod_protocols::coherence::{
 };
 use tokio::time::{sleep, timeout};
 
+use crate::actor::CallRules;
 use crate::services::caches::engine::{CacheEngine, LocalEntries};
 use crate::services::caches::error::CacheError;
 use crate::services::caches::loading::LoadQueues;
@@ -86,6 +87,13 @@ impl ByteCache {
         conditions: Vec<Precondition>,
         mutations: Vec<Mutation>,
     ) -> Result<bool, CacheError> {
+        if CallRules::of_reader().is_some() && !mutations.is_empty() {
+            // A reader's fill stores nothing, as if it were evicted at once.
+            if conditions.is_empty() && self.is_fill(&mutations).await? {
+                return Ok(true);
+            }
+            CallRules::check_write().or(Err(CacheError::ReadOnly))?;
+        }
         Ok(self.engine.call(Route::Owner, Request::Write(conditions, mutations)).await? == Response::Done)
     }
 
@@ -95,6 +103,7 @@ impl ByteCache {
     /// [`CacheError::Unknown`]: some nodes may still have their entries.
     #[boxed]
     pub async fn clear(&self) -> Result<(), CacheError> {
+        CallRules::check_write().or(Err(CacheError::ReadOnly))?;
         self.ask_all(Request::Clear).await.map(drop).map_err(|_| CacheError::Unknown)
     }
 
@@ -169,6 +178,17 @@ impl ByteCache {
             if result.is_ok() { counter } else { &self.engine.meters.misses }.inc();
         }
         result
+    }
+
+    /// Whether the mutations neither remove nor change a value.
+    #[boxed]
+    async fn is_fill(&self, mutations: &[Mutation]) -> Result<bool, CacheError> {
+        for Mutation { key, value, .. } in mutations {
+            if value.is_none() || self.latest(key).await?.is_some_and(|hit| Some(hit.value) != *value) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// The result of a read, if it needs no other node.

@@ -57,10 +57,8 @@ impl StateMachine for Map {
         Some(Command::KeepAlive(LeaseId(0)))
     }
 
-    /// A reader may need a lock or a cache, and those write leases and keys of the system.
     fn is_open_to_readers(command: &Command) -> bool {
-        !matches!(command, Command::Revoke(_))
-            && command.written().iter().all(|key| system_prefix(key).is_some())
+        matches!(command, Command::Txn(_)) && command.written().is_empty()
     }
 
     /// A plain put is copied once, into its row.

@@ -14,7 +14,6 @@ use crate::services::kv::command::{Answer, Command, Extension, Query, Reply};
 use crate::services::kv::lease::LEASE_LIMIT;
 use crate::services::kv::map::{Map, UNCOUNTED_KEY};
 use crate::services::replicated::{Remote, ReplicaError, Replicated, idempotency_tag};
-use crate::services::state_machine::StateMachine;
 
 /// Whether the map's log is known to have such a command. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -55,7 +54,7 @@ impl Uncounted {
         command: &Command,
         until: Instant,
     ) -> Result<Reply, ReplicaError> {
-        ReplicaError::check_write(&|| Map::is_open_to_readers(command))?;
+        ReplicaError::check_write(&|| false)?;
         if !self.0.load(Ordering::Relaxed)
             && let Some(member) = map.lacking(Capability::UncountedLeases)
         {

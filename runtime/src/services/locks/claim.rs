@@ -14,6 +14,7 @@ use crate::services::kv::{Call, Consistency, Expect, Kv, KvCause, KvError, Put, 
 use crate::services::locks::lease::NodeLease;
 use crate::services::locks::leaseholder::Leaseholder;
 use crate::services::locks::ownership::Ownership;
+use crate::services::replicated::ReplicaError;
 use crate::services::rows::Changes;
 
 /// The pause after a request that failed.
@@ -104,6 +105,8 @@ impl Leaseholder {
 
     /// Owns a row unless another claim does. The row bears the owner's name and `note`.
     pub(crate) async fn claim(self: &Arc<Self>, key: &str, note: &str) -> Result<Option<Claim>, KvError> {
+        // The map would refuse a reader too, but the guard would then write in the background.
+        ReplicaError::check_write(&|| false)?;
         // A read costs less than a write that is refused.
         if self.map.get(key, Consistency::Linearizable).await?.value.is_some() {
             return Ok(None);

@@ -2,9 +2,11 @@
 
 use std::fmt;
 use std::ops::Deref;
+use std::pin::pin;
 
 use synod_macros::boxed;
 
+use crate::actor::CallRules;
 use crate::node::Node;
 use crate::services::locks::claim::Claim;
 use crate::services::locks::error::LockError;
@@ -48,7 +50,8 @@ impl Lock {
     /// Releases the lock. Completes when another node can own it.
     #[boxed]
     pub async fn release(self) {
-        self.claim.release().await;
+        // A request that may only read could also drop it.
+        CallRules::default().around(pin!(self.claim.release())).await;
     }
 }
 

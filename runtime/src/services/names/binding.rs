@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use crate::actor::{ActorRef, Interface};
+use crate::actor::{ActorRef, CallRules, Interface};
 use crate::address::stable_hash;
 use crate::node::{Node, Service};
 use crate::services::locks::{Claim, Leaseholder};
@@ -104,7 +104,8 @@ impl Node {
     }
 
     fn unbind_name(&self, key: &str) -> bool {
-        self.bindings().0.lock().remove(key).is_some_and(|keeps| !keeps.is_closed())
+        CallRules::check_write().is_ok()
+            && self.bindings().0.lock().remove(key).is_some_and(|keeps| !keeps.is_closed())
     }
 
     fn bindings(&self) -> Arc<Bindings> {

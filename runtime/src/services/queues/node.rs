@@ -12,7 +12,7 @@ use synod_macros::boxed;
 use synod_protocols::Protocol;
 use synod_protocols::delivery::{Config, Delivery};
 
-use crate::actor::ActorSystem;
+use crate::actor::{ActorSystem, CallRules};
 use crate::address::{MachineId, node_id};
 use crate::driver::{CreateError, DriverHandle};
 use crate::node::{Node, Service};
@@ -100,6 +100,7 @@ impl Node {
         queue: &str,
         options: ReceiverOptions,
     ) -> Result<ReliableReceiver<M>, ServiceError> {
+        CallRules::check_write_or(ServiceError::Settings)?;
         let end = self.queue(queue).await?;
         Ok(ReliableReceiver::open(end, options).await?)
     }
@@ -111,6 +112,9 @@ impl Node {
         let (log, driver) = (self.log()?, self.driver()?);
         let opening = {
             let mut ends = queues.ends.lock();
+            if !ends.contains_key(name) {
+                CallRules::check_write_or(ServiceError::Settings)?;
+            }
             ends.entry(name.to_owned()).or_default().clone()
         };
         Ok(opening.get(|| queues.host(name, log, driver)).await?)

@@ -10,6 +10,7 @@ use synod_protocols::delivery::{Command, ConsumerId, Refusal, Reply};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::timeout;
 
+use crate::actor::CallRules;
 use crate::address::stable_hash;
 use crate::driver::CommandError;
 use crate::services::queue_error::QueueError;
@@ -34,7 +35,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Why there is no message.
 #[derive(Debug, thiserror::Error)]
 pub enum ReceiveError {
-    /// The node is going down, or its disk has failed: nothing comes any more.
+    /// The node is going down, or its disk has failed: nothing comes any more. Also in a request that may only read.
     #[error("the node is going down, or its disk has failed")]
     Ended,
     /// A message came that is none of this type. Confirm it to go on without it; dropped, it comes again, perhaps to a later version.
@@ -68,6 +69,7 @@ impl<M: DeserializeOwned + Send + 'static> ReliableReceiver<M> {
     /// # Errors
     /// [`ReceiveError`]; after [`ReceiveError::Unreadable`] the next one may be readable.
     pub async fn next(&mut self) -> Result<Delivered<M>, ReceiveError> {
+        CallRules::check_write().or(Err(ReceiveError::Ended))?;
         let PendingDelivery { ticket, attempt, payload } = loop {
             let hand = self.hands.recv().await.ok_or(ReceiveError::Ended)?;
             // What was handed to the receiver before it, and came late, the machine has taken back.

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use synod_protocols::delivery::{Command, Refusal, Reply, Sequence, StreamId};
 use tokio::sync::SemaphorePermit;
 
+use crate::actor::CallRules;
 use crate::driver::CommandError;
 use crate::services::queue_error::{QueueError, SendError};
 use crate::services::queues::end::QueueEnd;
@@ -130,6 +131,7 @@ impl<M: Serialize + Send + 'static> ReliableSender<M> {
     }
 
     fn pack(&self, message: &M) -> Result<(Bytes, u32), SendError> {
+        CallRules::check_write_or(SendError::Encode)?;
         let mut payload = BytesMut::new();
         // With names, for what is on a disk may be read by a later version.
         encode(message, Form::Named, &mut payload).map_err(|error| SendError::Encode(error.to_string()))?;

@@ -107,8 +107,7 @@ impl ReplicaError {
         if CallRules::of_reader().is_none() || is_open_to_readers() {
             return Ok(());
         }
-        let cause = ReplicaCause::Forbidden("the client may only read".to_owned());
-        CallRules::check_write().or(Err(Self::not_executed(cause)))
+        CallRules::check_write_or(ReplicaCause::Forbidden).map_err(Self::not_executed)
     }
 
     /// Whether the same request may fare better a moment later, or elsewhere.

@@ -14,7 +14,7 @@ pub enum TopicError {
 /// Why a publication went to no other node. Subscribers on the publishing node hear it all the same.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PublishError {
-    /// The message's own `Serialize` refuses.
+    /// The message's own `Serialize` refuses. Also in a request that may only read, and then no subscriber gets it.
     #[error("the message cannot be encoded for other nodes: {0}")]
     Encode(String),
     /// What goes to other nodes has at most [`crate::services::topics::Publication::BYTES_MAX`] bytes.

@@ -11,7 +11,7 @@ use synod_transport::LinkError;
 use tokio::sync::mpsc::channel;
 use tokio::sync::oneshot;
 
-use crate::actor::{Accepts, ActorRef, RemoteMessage};
+use crate::actor::{Accepts, ActorRef, CallRules, RemoteMessage};
 use crate::address::{ProtocolId, stable_hash};
 use crate::node::Node;
 use crate::services::topics::error::{PublishError, SubscribeError, TopicError};
@@ -86,6 +86,7 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
     /// [`PublishError`], when the message cannot go to the other nodes with subscribers. Those of this node, for whom it is not encoded, hear
     /// it all the same.
     pub fn publish(&self, message: M) -> Result<Publication, PublishError> {
+        CallRules::check_write_or(PublishError::Encode)?;
         let TopicInner { registry, fanout, .. } = &*self.inner;
         let sent = self.send(&message, &|_| true);
         registry.meters.published.inc();
@@ -102,6 +103,7 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
     /// # Errors
     /// As [`Topic::publish`].
     pub fn relay(&self, message: M, is_meant: impl Fn(NodeId) -> bool) -> Result<Publication, PublishError> {
+        CallRules::check_write_or(PublishError::Encode)?;
         let sent = self.send(&message, &is_meant);
         self.inner.fanout.offer_relayed(message);
         sent
@@ -153,7 +155,7 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
         let (leaves, left) = oneshot::channel::<()>();
         let (listener, end) = (actor.clone(), registry.system.bind(actor));
         // Who is taken out takes the sender along, which ends the watch.
-        let callback = move |message: M| !leaves.is_closed() && listener.tell_unchecked(message).is_ok();
+        let callback = move |message: M| !leaves.is_closed() && listener.try_tell(message).is_ok();
         if !fanout.enter(who, Arc::new(callback)) {
             return Err(SubscribeError::Twice);
         }

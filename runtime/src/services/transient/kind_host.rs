@@ -17,7 +17,9 @@ use synod_protocols::vec_map::VecMap;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-use crate::actor::{ActorRef, ActorSystem, DeadLetter, Interface, Remote, RuledCall, Served, SpawnError};
+use crate::actor::{
+    ActorRef, ActorSystem, CallEffect, DeadLetter, Interface, Remote, RuledCall, Served, SpawnError,
+};
 use crate::error::{AskError, Cause, outcome_code};
 use crate::services::transient::backlog::{Backlogs, PendingCall, Pushed};
 use crate::services::transient::hosts::Hosts;
@@ -137,16 +139,15 @@ impl<I: Interface> KindHost<I> {
             return Err(AskError::not_executed(Cause::Timeout));
         }
         let ruled = RuledCall::in_body(&call.body);
-        if let Some(ruled) = &ruled
-            && let Some(mailbox) = self.kind.system.mailbox_of(&*actor)
-        {
-            mailbox.offer.check_rules(ruled.rules, relay.id)?;
-        }
+        let restriction = ruled.as_ref().and_then(|it| it.rules.restriction());
         let body = ruled.as_ref().map_or(&call.body, |it| &it.body);
         let mut relayed = (relay.send)(&self.kind.system, (*actor).clone(), body, deadline);
         // A message is sent when it is first polled.
         let sender = trace.map(TraceSpan::passing);
-        let first_poll = poll_fn(|task| Poll::Ready(relayed.poll_unpin(task)));
+        let first_poll = poll_fn(|task| {
+            let _entered = restriction.map(CallEffect::enter);
+            Poll::Ready(relayed.poll_unpin(task))
+        });
         let polled = TraceSpan::around(sender.as_ref(), first_poll).await;
         if let Poll::Ready(answer) = polled {
             return answer.map(answered).map(MailboxAdmission::Entered);

@@ -40,6 +40,10 @@ impl Shelf {
         self.0 + plus
     }
 
+    pub(crate) fn may_write(&self) -> bool {
+        synod::actor::CallRules::check_write().is_ok()
+    }
+
     /// It could write.
     pub(crate) fn peek(shelf: &mut Live<Self>) -> u32 {
         shelf.0

@@ -1,12 +1,21 @@
 //! What a handler at the program's port can do for a token that may only read, and which routes reach a hand-written actor.
 
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
 use synod::actor::CallRules;
+use synod::cache::{BackedCache, BackingStore, Cache, WriteMode};
 use synod::prelude::*;
 use synod::services::kv::{Call, Consistency, Operation, Put, Txn};
 use synod::services::transient::TransientOptions;
+use synod_discovery::config::{ConfigCentre, Document, WriteOptions};
+use synod_discovery::registry::{Health, Instance, Registry};
+use tokio::task::yield_now;
 
 use super::super::gateway::run;
 use super::program::{ClerkApi, ClerkRef, LOOSE, Shelf, serve};
+
+const LIMIT: Duration = Duration::from_secs(5);
 
 struct Teller(u32);
 
@@ -40,6 +49,44 @@ impl Handler<TellerLook> for Manual {
     }
 }
 
+/// Each method answers whether it has published.
+struct Publisher(Topic<u8>);
+
+#[actor("publisher")]
+impl Publisher {
+    pub(crate) fn at_once(&self) -> bool {
+        self.0.publish(1).is_ok()
+    }
+
+    pub(crate) async fn later(&self) -> bool {
+        yield_now().await;
+        self.at_once()
+    }
+
+    pub(crate) fn in_task(&self) -> ResponseFuture<bool> {
+        let copy = Self(self.0.clone());
+        Box::pin(async move { copy.later().await })
+    }
+
+    pub(crate) fn in_context(&self) -> ResponseActFuture<Self, bool> {
+        Box::pin(self.in_task().into_actor(self))
+    }
+}
+
+struct Zeros;
+
+impl BackingStore<u8, u8> for Zeros {
+    type Error = String;
+
+    async fn load(&self, _: &u8) -> Result<u8, String> {
+        Ok(0)
+    }
+
+    async fn write(&self, _: &u8, _: &u8) -> Result<(), String> {
+        Ok(())
+    }
+}
+
 /// `None` if the port would answer 403.
 async fn as_reader<T, E>(work: impl IntoFuture<Output = Result<T, E>>) -> Option<T> {
     let handler = Box::pin(async {
@@ -68,6 +115,8 @@ fn actors_and_transactions_run_only_their_reads() {
         assert_eq!(as_reader(node.transact((one.count(0), two.bump()))).await, None);
         assert_eq!(as_reader(node.transact((one.count(0), two.peek()))).await, None);
         assert_eq!(as_reader(node.transact((one.count(1), two.count(2)))).await, Some((1, 2)));
+        assert_eq!(as_reader(one.may_write()).await, Some(false));
+        assert_eq!(one.may_write().await, Ok(true));
     });
 }
 
@@ -88,7 +137,7 @@ fn transient_entities_and_maps_refuse_writes() {
         let then = vec![Operation::Get { key: "a".to_owned() }];
         let reading = Txn { compare: Vec::new(), then, otherwise: Vec::new() };
         assert!(as_reader(map.txn(reading, Call::default())).await.is_some());
-        assert!(as_reader(node.lock("report")).await.is_some());
+        assert!(as_reader(map.grant(LIMIT, Call::default())).await.is_none());
     });
 }
 
@@ -97,6 +146,8 @@ fn a_hand_written_actor_answers_a_handler_and_a_route_for_reads() {
     run(async |gateway| {
         let manual = gateway.node.spawn("manual", || Manual).await.unwrap().reference::<ManualApi>();
         assert_eq!(as_reader(manual.ask(TellerLook)).await, Some(7));
+        let untyped = gateway.node.system().lookup_untyped("manual", "manual").await.unwrap();
+        assert_eq!(as_reader(untyped.ask("teller.Look", serde_json::Value::Null, LIMIT)).await, None);
         let route = "[[route]]\nname = 'private'\npath = '/'\nauth = 'token'\n\
                      to = { actor = 'manual', interface = 'manual', message = 'teller.Look' }";
         for (methods, status) in [("methods = ['GET']", 200), ("methods = ['GET', 'PUT']", 403), ("", 403)] {
@@ -104,5 +155,114 @@ fn a_hand_written_actor_answers_a_handler_and_a_route_for_reads() {
             let answer = gateway.send("GET /", &["authorization: Bearer reader"]).await;
             assert_eq!(answer.status, status, "{methods}");
         }
+    });
+}
+
+#[test]
+fn the_restriction_binds_the_handler_of_an_actor_for_one_message() {
+    run(async |gateway| {
+        let (node, host) = (&gateway.node, gateway.second_node().await);
+        let topic = node.topic::<u8>("news").unwrap();
+        node.host_transient::<PublisherApi, _>("publisher", TransientOptions::default(), move |_| {
+            Publisher(topic.clone())
+        })
+        .await
+        .unwrap();
+        let mut actors = vec![node.transient::<PublisherApi>("publisher", "1").unwrap()];
+        for (at, name) in [(node, "here"), (&host, "there")] {
+            let topic = at.topic::<u8>("news").unwrap();
+            let spawned = at.spawn(name, move || Publisher(topic.clone())).await.unwrap();
+            actors.push(node.system().bind(&spawned.reference::<PublisherApi>()));
+        }
+        for actor in actors.into_iter().map(PublisherRef::from) {
+            assert_eq!(as_reader(actor.at_once()).await, Some(false));
+            assert_eq!(as_reader(actor.later()).await, Some(false));
+            assert_eq!(as_reader(actor.in_task()).await, Some(false));
+            assert_eq!(as_reader(actor.in_context()).await, Some(false));
+            assert_eq!(actor.later().await, Ok(true));
+        }
+        gateway
+            .apply(
+                "[[route]]\nname = 'private'\npath = '/'\nauth = 'token'\nmethods = ['GET']\n\
+                 to = { actor = 'there', message = 'publisher.Later' }",
+            )
+            .await;
+        assert_eq!(gateway.send("GET /", &["authorization: Bearer reader"]).await.json, false);
+        assert_eq!(gateway.send("GET /", &["authorization: Bearer ann"]).await.json, true);
+        host.shutdown(LIMIT).await;
+    });
+}
+
+#[test]
+fn topics_and_queues_refuse_a_reader() {
+    run(async |gateway| {
+        let node = &gateway.node;
+        let topic = node.topic::<u8>("news").unwrap();
+        let mut listener = topic.listen(NonZeroUsize::MIN);
+        assert!(as_reader(async { topic.publish(1) }).await.is_none());
+        assert!(as_reader(async { topic.relay(1, |_| true) }).await.is_none());
+        topic.publish(2).unwrap();
+        assert_eq!(listener.next().await, Some(2));
+
+        let sender = || node.reliable_sender::<u8>("jobs", SenderOptions::in_order());
+        let receiver = || node.reliable_receiver::<u8>("jobs", ReceiverOptions::one_at_a_time());
+        assert!(as_reader(sender()).await.is_none());
+        let sender = sender().await.unwrap();
+        assert!(as_reader(sender.send(1)).await.is_none());
+        sender.send(2).await.unwrap();
+        assert!(as_reader(receiver()).await.is_none());
+        let mut receiver = receiver().await.unwrap();
+        assert!(as_reader(receiver.next()).await.is_none());
+        assert_eq!(*receiver.next().await.unwrap(), 2);
+    });
+}
+
+#[test]
+fn locks_names_instances_and_documents_refuse_a_reader() {
+    run(async |gateway| {
+        let node = &gateway.node;
+        let lock = node.lock("report").await.unwrap();
+        assert!(as_reader(node.try_lock("report")).await.is_none());
+        let release = async {
+            lock.release().await;
+            Ok::<_, ()>(())
+        };
+        assert!(as_reader(release).await.is_some());
+        assert!(as_reader(node.lock("report")).await.is_none());
+
+        let manual = node.spawn("manual", || Manual).await.unwrap().reference::<ManualApi>();
+        assert!(as_reader(node.register("first", &manual)).await.is_none());
+        node.register("first", &manual).await.unwrap();
+        assert!(as_reader(async { node.unregister("first").then_some(()).ok_or(()) }).await.is_none());
+        assert!(node.unregister("first"));
+
+        let registry = Registry::of(node).unwrap();
+        assert!(as_reader(registry.register(Instance::new("stock", "one"))).await.is_none());
+        assert!(as_reader(registry.heartbeat("one", Health::Passing, "")).await.is_none());
+        assert!(as_reader(registry.deregister("one")).await.is_none());
+        let (centre, document) =
+            (ConfigCentre::of(node).unwrap(), Document::from_bytes(None, b"tea = 1").unwrap());
+        assert!(as_reader(centre.put("prices", document, WriteOptions::new())).await.is_none());
+    });
+}
+
+#[test]
+fn caches_load_for_a_reader_and_keep_their_values() {
+    run(async |gateway| {
+        let cache = gateway.node.cache::<u8, u8>("prices", CacheOptions::default()).unwrap();
+        cache.ready().await.unwrap();
+        cache.insert(1, 1).await.unwrap();
+        assert_eq!(as_reader(cache.insert(1, 1)).await, Some(()));
+        assert_eq!(as_reader(cache.insert(1, 2)).await, None);
+        assert_eq!(as_reader(cache.invalidate(&1_u8)).await, None);
+        assert_eq!(as_reader(cache.invalidate_all()).await, None);
+        assert_eq!(as_reader(cache.insert(2, 2)).await, Some(()));
+        assert_eq!(as_reader(cache.get_with(&3_u8, Zeros.load(&3))).await, Some(0));
+        for (key, value) in [(1_u8, Some(1)), (2, None), (3, Some(0))] {
+            assert_eq!(cache.get(&key).await.unwrap(), value);
+        }
+        let backed = BackedCache::new(Cache::<u8, u8>::builder().build(), Zeros, WriteMode::Through);
+        assert_eq!(as_reader(backed.put(1, 1)).await, None);
+        assert_eq!(as_reader(backed.get(&1_u8)).await, Some(0));
     });
 }

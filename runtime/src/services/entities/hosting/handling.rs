@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 use bytes::Bytes;
 use synod_protocols::shard::{Arrival, MessageId, Receipts};
 
-use crate::actor::number_of;
+use crate::actor::{CallEffect, number_of};
 use crate::error::Cause;
 use crate::services::entities::entity::EntityTurn;
 use crate::services::entities::erasure::reports::ErasureError;
@@ -225,7 +225,10 @@ impl Region {
         let limit = system.core.settings.limits.message_bytes_max;
         let received = IncomingMessage { work, decoder: &mut self.decoder, limit };
         let indexes = if self.indexes.is_some() { kinds.indexes(kind_of(name)) } else { &[] };
+        // A publication or a tell cannot be undone with the turn.
+        let restricted = self.ruled.rules.restriction().map(CallEffect::enter);
         let mut ran = run_turn(resident, received, turn, indexes, self.settings.round_bytes_max);
+        drop(restricted);
         self.rows.end_turn(name, sort, ran.as_mut().err());
         if matches!(ran, Err(Failed { why: Unhandled::Paged, .. })) {
             self.host.metrics.reruns.inc();
