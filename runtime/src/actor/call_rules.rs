@@ -136,6 +136,11 @@ impl CallRules {
         Self::check_write().map_err(|_| error("this request may only read".to_owned()))
     }
 
+    /// Whether the request may only read, and has met a refusal. Other callers must not get its results then.
+    pub(crate) fn has_refused_reader() -> bool {
+        with_state(|(rules, refusal, _)| rules.is_read_only() && refusal.is_some()) == Some(true)
+    }
+
     /// The effect that also binds the message's handler, if the request may only read.
     pub(crate) fn restriction(self) -> Option<CallEffect> {
         self.is_read_only().then_some(self.effect)

@@ -12,6 +12,7 @@ use super::loading::LoadOutcome;
 use super::table::lifespan::Freshness;
 use super::table::store::CacheStore;
 use super::{CacheStatistics, LoadError, refresh, sweeper};
+use crate::actor::CallRules;
 
 /// A bounded cache in the memory of this process, for any number of threads. Clones share the entries.
 ///
@@ -125,6 +126,9 @@ where
             }
             let begun = self.store.options.time.now();
             let result = loader.await.map_err(LoadError::new);
+            if CallRules::has_refused_reader() {
+                return result;
+            }
             *load_lock =
                 Some(LoadOutcome { fresh_until: call.finish(&result, begun), result: result.clone() });
             sweeper::start(&self.store);

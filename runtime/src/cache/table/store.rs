@@ -17,6 +17,7 @@ use super::lifespan::Lifespan;
 use super::row::{RowFinder, StoredValue};
 use super::segment::Segment;
 use super::spinning;
+use crate::actor::{CallEffect, CallRules};
 use crate::cache::RemovalCause;
 use crate::cache::loading::LoadLock;
 use crate::cache::options::LocalCacheOptions;
@@ -199,6 +200,8 @@ impl<K: Hash + Eq + Clone, V: Clone> CacheStore<K, V> {
     pub(crate) fn tell(&self, removed: impl IntoIterator<Item = RemovedEntry<K, V>>) {
         let Some(listener) = &self.options.listener else { return };
         for (key, value, cause) in removed {
+            // A reader can evict another caller's entry, which the listener may have to save.
+            let _unrestricted = CallRules::of_reader().map(|_| CallEffect::Write.enter());
             listener(key, value, cause);
         }
     }

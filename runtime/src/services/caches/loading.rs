@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use synod_protocols::coherence::{Mutation, Request, Response, Route, Stamp, VALUE_BYTES_MAX};
 use tokio::time::{sleep, timeout};
 
+use crate::actor::CallRules;
 use crate::services::caches::engine::CacheEngine;
 use crate::services::caches::error::CacheError;
 
@@ -67,6 +68,9 @@ impl LoadQueues {
         // A later caller may have invalidated the key first. It asks the owner again.
         let earlier = queue.arrivals.load(Ordering::SeqCst);
         let result = acquire(engine, key, loader).await;
+        if CallRules::has_refused_reader() {
+            return result;
+        }
         let covered = if result.is_ok() { earlier } else { queue.arrivals.load(Ordering::SeqCst) };
         *last = Some((covered, result.clone()));
         result
@@ -100,7 +104,10 @@ async fn acquire(
     };
     let mut ticket = LoadTicket { engine, key, stamp };
     let result = timeout(time_limit, loader).await.unwrap_or(Err(CacheError::LoadTimeout));
-    let value = result.as_ref().ok().filter(|value| value.len() <= VALUE_BYTES_MAX);
+    let value = result
+        .as_ref()
+        .ok()
+        .filter(|value| value.len() <= VALUE_BYTES_MAX && !CallRules::has_refused_reader());
     let is_stored = match value.and_then(|value| ticket.fill(Some(value.clone()))) {
         Some(fill) => matches!(engine.call(Route::Owner, fill).await, Ok(Response::Done)),
         None => false,

@@ -1,4 +1,6 @@
 //! [`Lock`]: a name that one owner in the cluster has at a time.
+//!
+//! A request that may only read can take and release one, because a consistent read may need it. It holds no data.
 
 use std::fmt;
 use std::ops::Deref;
@@ -31,7 +33,8 @@ impl Node {
     /// [`LockError`]. While the cluster has no majority, the call waits.
     #[boxed]
     pub async fn lock(&self, name: &str) -> Result<Lock, LockError> {
-        let claim = Leaseholder::of(self)?.claim_when_free(&format!("{LOCKS}{name}"), "").await?;
+        let (holder, key) = (Leaseholder::of(self)?, format!("{LOCKS}{name}"));
+        let claim = CallRules::default().around(pin!(holder.claim_when_free(&key, ""))).await.0?;
         Ok(Lock { claim })
     }
 
@@ -41,7 +44,8 @@ impl Node {
     /// [`LockError`].
     #[boxed]
     pub async fn try_lock(&self, name: &str) -> Result<Option<Lock>, LockError> {
-        let claim = Leaseholder::of(self)?.claim(&format!("{LOCKS}{name}"), "").await?;
+        let (holder, key) = (Leaseholder::of(self)?, format!("{LOCKS}{name}"));
+        let claim = CallRules::default().around(pin!(holder.claim(&key, ""))).await.0?;
         Ok(claim.map(|claim| Lock { claim }))
     }
 }
@@ -50,7 +54,6 @@ impl Lock {
     /// Releases the lock. Completes when another node can own it.
     #[boxed]
     pub async fn release(self) {
-        // A request that may only read could also drop it.
         CallRules::default().around(pin!(self.claim.release())).await;
     }
 }

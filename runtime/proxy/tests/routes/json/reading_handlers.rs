@@ -218,17 +218,17 @@ fn topics_and_queues_refuse_a_reader() {
 }
 
 #[test]
-fn locks_names_instances_and_documents_refuse_a_reader() {
+fn a_reader_takes_locks_and_changes_no_name_instance_or_document() {
     run(async |gateway| {
         let node = &gateway.node;
-        let lock = node.lock("report").await.unwrap();
-        assert!(as_reader(node.try_lock("report")).await.is_none());
+        let lock = as_reader(node.lock("report")).await.unwrap();
+        assert!(as_reader(node.try_lock("report")).await.unwrap().is_none());
         let release = async {
             lock.release().await;
             Ok::<_, ()>(())
         };
         assert!(as_reader(release).await.is_some());
-        assert!(as_reader(node.lock("report")).await.is_none());
+        assert!(as_reader(node.try_lock("report")).await.unwrap().is_some());
 
         let manual = node.spawn("manual", || Manual).await.unwrap().reference::<ManualApi>();
         assert!(as_reader(node.register("first", &manual)).await.is_none());
@@ -264,5 +264,26 @@ fn caches_load_for_a_reader_and_keep_their_values() {
         let backed = BackedCache::new(Cache::<u8, u8>::builder().build(), Zeros, WriteMode::Through);
         assert_eq!(as_reader(backed.put(1, 1)).await, None);
         assert_eq!(as_reader(backed.get(&1_u8)).await, Some(0));
+    });
+}
+
+#[test]
+fn shared_caches_pass_no_refusal_to_other_callers() {
+    run(async |gateway| {
+        let cluster = gateway.node.cache::<u8, bool>("rights", CacheOptions::default()).unwrap();
+        cluster.ready().await.unwrap();
+        let local =
+            Cache::<u8, bool>::builder().on_removal(|_, _, _| CallRules::check_write().unwrap()).build();
+        let load = || async { Ok::<_, String>(CallRules::check_write().is_ok()) };
+        local.insert(2, true);
+        let reader = Box::pin(async {
+            CallRules::forbid_writes();
+            local.invalidate(&2_u8);
+            assert!(!local.get_with(&1_u8, load()).await.unwrap());
+            assert!(!cluster.get_with(&1_u8, load()).await.unwrap());
+        });
+        CallRules::default().around(reader).await;
+        assert!(local.get_with(&1_u8, load()).await.unwrap());
+        assert!(cluster.get_with(&1_u8, load()).await.unwrap());
     });
 }
