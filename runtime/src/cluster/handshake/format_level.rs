@@ -18,7 +18,7 @@ const LEVELS: [(Capability, &str); 3] = [
     (Capability::SortedRows, "collections, indexes and transactions of entities"),
     (
         Capability::FormatLevel3,
-        "new keys for the calls of a workflow whose id is used again; \
+        "new keys for the calls of a workflow whose id is used again, if the earlier one ends after the finish; \
      retries of transactions over several pools after a change of their messages; \
      strict routes and their new keys",
     ),

@@ -52,13 +52,13 @@ impl TransactionKey {
     }
 }
 
-/// The reply to a repetition, or a conflict. `None` if these records of a link leave the key free. `own` is the key that the link would keep.
+/// The reply to a repetition, or a conflict. `None` if these records of a link do not decide. `own` is the key that the link would keep.
 ///
 /// Keys belong to entities. So an unrelated request under the key is a conflict only at the entity of the first message.
 pub(super) fn earlier_reply(
     turn: &dyn ShardTurn,
     keys: &IdempotencyKeys,
-    chain: &TransactionChain,
+    chain: &mut TransactionChain,
     own: Option<&TransactionKey>,
     records: &[String],
 ) -> Result<Option<TransactionReply>, Unhandled> {
@@ -78,8 +78,11 @@ pub(super) fn earlier_reply(
         }
         // A client must not get the kept messages.
         let may_compare = !chain.is_foreign && turn.shard().system.may_write_level_3();
-        match compare(&all_calls(chain), &kept, turn.shard().kinds) {
+        let found = compare(&all_calls(chain), &kept, turn.shard().kinds);
+        match found {
             RetryMatch::Unrelated => {}
+            // It must not run, but another of its entities may still have its first answers.
+            RetryMatch::Unknown => chain.refusal = Some(TransactionReply::Conflict),
             RetryMatch::Same { order, unverified } if is_readable => {
                 let reply = reordered(reply()?, &order).ok_or(Cause::Decode)?;
                 if unverified.is_empty() {

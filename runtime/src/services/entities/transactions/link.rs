@@ -89,7 +89,7 @@ impl ChainLink {
         intents_bytes: usize,
     ) -> Result<(), LinkObstacle> {
         self.admit(turn, intents_bytes)?;
-        let earlier = earlier_reply(turn, keys, &self.chain, self.key.as_ref(), &self.records);
+        let earlier = earlier_reply(turn, keys, &mut self.chain, self.key.as_ref(), &self.records);
         if let Some(reply) = earlier.map_err(|it| obstacle(LinkVote::Stopped, &self.calls[0], it))? {
             self.key = None;
             return Err(LinkObstacle::Vote(LinkVote::Stopped, reply));

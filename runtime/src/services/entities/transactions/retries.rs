@@ -25,6 +25,8 @@ pub(super) enum RetryMatch {
     Unrelated,
     /// It has other arguments, or another order within one entity.
     Different,
+    /// The key has too little of its transaction to tell.
+    Unknown,
     Same {
         /// For each position of the first attempt, that of the retry.
         order: Vec<usize>,
@@ -123,7 +125,6 @@ fn compare_fingerprint(
     kept: &KeptAnswer,
     rewriter_of: &dyn Fn(&TransactionCall) -> Option<Rewriter>,
 ) -> RetryMatch {
-    let mut steps = 0;
     for is_encoded_anew in [false, true] {
         if !(1..=SEARCHED_MAX).contains(&calls.len()) {
             break;
@@ -135,17 +136,18 @@ fn compare_fingerprint(
                 hashes.push(Vec::from_iter(bodies.iter().map(|body| hash_at(position, call, *body))));
             }
         }
-        steps = STEPS_MAX;
+        let mut steps = STEPS_MAX;
         if complete_order(calls, &hashes, kept.fingerprint, &mut order, &mut steps) {
             return RetryMatch::Same { order, unverified: Vec::new() };
         }
     }
-    // If the search is incomplete, it may be a retry, which must not run again.
-    let is_complete = steps > 0 && calls.iter().all(|call| rewriter_of(call).is_some());
-    let reply = decode(kept.answer.as_deref().unwrap_or_default(), usize::MAX);
-    let may_repeat = matches!(reply, Ok(TransactionReply::Resolved))
-        || matches!(reply, Ok(TransactionReply::Done(answers)) if answers.len() == calls.len());
-    if may_repeat && !is_complete { RetryMatch::Different } else { RetryMatch::Unrelated }
+    // No search finds a parameter that the retry lacks, and the types of answers may have changed. Only the length rules a retry out.
+    let has_other_length = match decode(kept.answer.as_deref().unwrap_or_default(), usize::MAX) {
+        Ok(TransactionReply::Done(answers)) => answers.len() != calls.len(),
+        Ok(TransactionReply::Refused(position, _)) => usize::from(position) >= calls.len(),
+        Ok(_) | Err(_) => false,
+    };
+    if has_other_length { RetryMatch::Unrelated } else { RetryMatch::Unknown }
 }
 
 /// Adds the other calls to `order`, so that their hashes have the sum `rest`. `hashes` has those of each call at each position.
@@ -206,7 +208,29 @@ mod tests {
         };
         let rewriter = Some(Rewriter::of::<DepositWithMemo>());
         assert!(matches!(retry("bob", rewriter), RetryMatch::Same { order, .. } if order == [1, 0]));
-        assert!(matches!(retry("eve", rewriter), RetryMatch::Unrelated));
-        assert!(matches!(retry("bob", None), RetryMatch::Different), "the host lacks the types");
+        assert!(matches!(retry("eve", rewriter), RetryMatch::Unknown));
+        assert!(matches!(retry("bob", None), RetryMatch::Unknown), "the host lacks the types");
+    }
+
+    #[test]
+    fn only_its_length_rules_out_a_retry_that_no_search_finds() {
+        let first = json!({ "cents": 5, "tags": [1, 2] });
+        let hash = |it: TransactionCall| hash_at(it.position, &it, fingerprint(&it.body));
+        let sum = hash(call(0, "ann", &first)).wrapping_add(hash(call(1, "bob", &first)));
+        for (reply, may_run) in [
+            (TransactionReply::Done(vec![Bytes::new(); 2]), false),
+            (TransactionReply::Done(vec![Bytes::new(); 3]), true),
+            (TransactionReply::Refused(1, Bytes::new()), false),
+            (TransactionReply::Refused(2, Bytes::new()), true),
+            (TransactionReply::Resolved, false),
+        ] {
+            let answer = Some(encode_body(&reply));
+            let kept = KeptAnswer { message: 0, fingerprint: sum, answer, request: Bytes::new() };
+            for body in [json!({ "cents": 5 }), json!({ "cents": 5, "tags": [2, 1] })] {
+                let retry = [&call(0, "bob", &body), &call(1, "ann", &body)];
+                let found = compare_fingerprint(&retry, &kept, &|_| Some(Rewriter::of::<DepositWithMemo>()));
+                assert_eq!(matches!(found, RetryMatch::Unrelated), may_run, "{reply:?} {body}");
+            }
+        }
     }
 }
