@@ -19,7 +19,7 @@ const PARTS: u64 = 16;
 const CALLERS_PER_ADDRESS: u64 = 4;
 
 /// Names the shares of an HTTP client by hashes.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize, Wire)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
 pub struct CallerShare {
     pub(crate) caller: u64,
     /// Without it, a host applies shares only to strict kinds.

@@ -46,6 +46,7 @@ impl From<TransactionError> for HttpError {
             TransactionError::Failed { cause, .. } => return AskError::not_executed(cause).into(),
             TransactionError::Refused(_) => (StatusCode::CONFLICT, Outcome::NotExecuted),
             TransactionError::TooLarge | TransactionError::Key => return Self::bad_request(error),
+            TransactionError::OverShare => (StatusCode::TOO_MANY_REQUESTS, Outcome::NotExecuted),
             TransactionError::Conflict => (StatusCode::UNPROCESSABLE_ENTITY, Outcome::NotExecuted),
             _ => (StatusCode::SERVICE_UNAVAILABLE, error.outcome()),
         };

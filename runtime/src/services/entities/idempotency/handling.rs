@@ -96,8 +96,7 @@ impl IdempotencyKeys {
             return Ok(outcome);
         }
         if let Some(share) = share {
-            let bytes = record.len() + kept.request.len() + kept.answer.as_ref().map_or(0, Bytes::len);
-            KeptShares::of(&turn.shard().kinds.settings).add(share, bytes);
+            KeptShares::of(&turn.shard().kinds.settings).add(share, record.len() + kept.size());
         }
         self.staged.insert(record, (turn.last_round(), kept));
         Ok(outcome)

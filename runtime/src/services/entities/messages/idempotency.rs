@@ -41,3 +41,9 @@ pub(crate) struct KeptAnswer {
     #[serde(skip)]
     pub(crate) request: Bytes,
 }
+
+impl KeptAnswer {
+    pub(crate) fn size(&self) -> usize {
+        self.request.len() + self.answer.as_ref().map_or(0, Bytes::len)
+    }
+}

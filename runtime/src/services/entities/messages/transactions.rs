@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 use synod_protocols::shard::transaction::{ChainRank, OutboxTraffic};
 
-use crate::actor::number_of;
+use crate::actor::{CallerShare, number_of};
 use crate::error::Cause;
 use crate::services::entities::strict::is_error;
 use crate::wire::{Encodable, WireId, encode_named};
@@ -55,6 +55,9 @@ pub(crate) struct TransactionRequest {
     pub(crate) calls: Vec<TransactionCall>,
     pub(crate) key: Option<String>,
     pub(crate) limit_ms: u64,
+    /// The caller for which the key counts. It needs format level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) share: Option<CallerShare>,
 }
 
 /// A transaction on its way to its next link.
@@ -108,6 +111,8 @@ pub(crate) struct TransactionKey {
     /// In an intent: the encoded [`KeptCall`] of each position.
     #[serde(default, skip_serializing_if = "Bytes::is_empty")]
     pub(crate) calls: Bytes,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) share: Option<CallerShare>,
 }
 
 /// Ends an intent. The answer says whether there was one.
@@ -136,6 +141,8 @@ pub(crate) enum TransactionReply {
     Resolved,
     /// An encoded reply, if the calls at these positions repeat the kept ones. The key's host lacks their types. It needs format level 3.
     IfRepeated(Bytes, Vec<(u8, KeptCall)>),
+    /// Only for a request with a share.
+    OverShare,
 }
 
 /// Asks the host of a shard for its intents: all, or those of one transaction. `None` if the node is not the host.

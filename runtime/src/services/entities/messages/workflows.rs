@@ -18,7 +18,7 @@ use crate::wire::{WireId, encode_body};
 pub(crate) struct WorkflowRequest {
     pub(crate) id: String,
     pub(crate) operation: WorkflowOperation,
-    /// Only routes set it. Requests travel with the names of their fields, so earlier releases ignore it.
+    /// A route's request has the names of its fields, so earlier releases ignore it. In an outbox it needs format level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) share: Option<CallerShare>,
 }
@@ -64,6 +64,12 @@ pub(crate) enum WorkflowOperation {
         reason: String,
     },
     ForceResume,
+}
+
+impl WorkflowRequest {
+    pub(crate) fn addressed_to(&self, entity: &str) -> OutboxMessage {
+        OutboxMessage { to: entity.to_owned(), message: number_of(Self::ID), body: encode_body(self) }
+    }
 }
 
 impl WorkflowOperation {
@@ -156,6 +162,5 @@ pub(crate) enum AwaitReply {
 
 /// A request as an outbox stores it.
 pub(crate) fn request_to(entity: &str, id: &str, operation: WorkflowOperation) -> OutboxMessage {
-    let body = encode_body(&WorkflowRequest { id: id.to_owned(), operation, share: None });
-    OutboxMessage { to: entity.to_owned(), message: number_of(WorkflowRequest::ID), body }
+    WorkflowRequest { id: id.to_owned(), operation, share: None }.addressed_to(entity)
 }

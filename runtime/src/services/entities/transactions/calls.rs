@@ -9,7 +9,7 @@ use synod_macros::boxed;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::actor::{ActorSystem, CallEffect, CallRules, Core, EntityEnvelope, EntityRouter};
+use crate::actor::{ActorSystem, CallEffect, CallRules, CallerShare, Core, EntityEnvelope, EntityRouter};
 use crate::error::{AskError, Cause};
 use crate::node::Node;
 use crate::scope::AnyNode;
@@ -127,6 +127,7 @@ impl TransactionOptions {
             let limit = self.deadline.unwrap_or(core.settings.limits.ask_timeout);
             let system = ActorSystem::around(core);
             let is_keyed = self.key.is_some();
+            list.share = CallerShare::current().filter(|_| is_keyed && system.may_write_level_3());
             let sent = std::mem::take(&mut list.sent);
             let reply = send(&system, list, self.key, limit.min(Duration::from_millis(LIMIT_MAX_MS))).await;
             let answers = reply.and_then(|reply| verified(reply, &sent).into_answers());

@@ -47,6 +47,9 @@ pub enum TransactionError {
     /// An operator has committed the transaction after the loss of a shard.
     #[error("an operator has committed the transaction, and its answers are lost")]
     Resolved,
+    /// The caller of the route is above its share of kept answers.
+    #[error("the caller has too many idempotency keys: try again later")]
+    OverShare,
 }
 
 /// The message whose handler returned an `Err`.
@@ -68,6 +71,7 @@ impl TransactionError {
             | Self::Unavailable
             | Self::TooLarge
             | Self::Key
+            | Self::OverShare
             | Self::Conflict => Outcome::NotExecuted,
         }
     }
@@ -82,6 +86,7 @@ impl TransactionError {
             | Self::TooLarge
             | Self::Key
             | Self::Conflict
+            | Self::OverShare
             | Self::Resolved => None,
         }
     }
@@ -107,6 +112,7 @@ impl TransactionReply {
             Self::Conflict | Self::IfRepeated(..) => TransactionError::Conflict,
             Self::Unavailable => TransactionError::Unavailable,
             Self::Resolved => TransactionError::Resolved,
+            Self::OverShare => TransactionError::OverShare,
         })
     }
 

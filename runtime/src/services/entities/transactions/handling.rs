@@ -148,7 +148,7 @@ impl Transactions {
         if request.len() > REQUEST_BYTES_MAX.min(shard.round_bytes_max / 8) {
             return Ok(context.reject(&caller, &TransactionReply::Failed(0, Cause::TooLarge.code())));
         }
-        let TransactionRequest { calls, key, limit_ms } =
+        let TransactionRequest { calls, key, limit_ms, share } =
             decode(request, usize::MAX).map_err(|_| Cause::Decode)?;
         let mut chain = TransactionChain {
             // A restored cluster may repeat its random numbers, but not a tenure.
@@ -159,8 +159,9 @@ impl Transactions {
             ..TransactionChain::default()
         };
         if let Some(key) = key {
-            chain.key =
-                Some(TransactionKey::new(&key, &chain).filter(|_| is_label(&key)).ok_or(Cause::Decode)?);
+            chain.key = Some(
+                TransactionKey::new(&key, &chain, share).filter(|_| is_label(&key)).ok_or(Cause::Decode)?,
+            );
             chain.search = Some(KeySearch { key, passed: Vec::new() });
         }
         self.run_link(context, chain, Some(caller))

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 
-use crate::actor::number_of;
+use crate::actor::{CallerShare, number_of};
 use crate::error::Cause;
+use crate::services::entities::caller_shares::KeptShares;
 use crate::services::entities::entity::millis;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::messages::idempotency::KeptAnswer;
@@ -24,31 +25,30 @@ const FOR_CLIENT: u32 = number_of("synod.transactions.RequestOfClient");
 
 impl TransactionKey {
     /// It does not depend on the order of the chain, which a later version of the program may change.
-    pub(super) fn new(key: &str, chain: &TransactionChain) -> Option<Self> {
+    pub(super) fn new(key: &str, chain: &TransactionChain, share: Option<CallerShare>) -> Option<Self> {
         let first = chain.calls.iter().find(|call| call.position == 0)?;
         let hashes = chain.calls.iter().map(|call| hash_at(call.position, call, fingerprint(&call.body)));
         let fingerprint = hashes.fold(0, u64::wrapping_add);
         let record = SideRecord::Answer.name(&first.entity, key);
-        Some(Self { record, fingerprint, is_foreign: chain.is_foreign, calls: Bytes::new() })
+        Some(Self { record, fingerprint, is_foreign: chain.is_foreign, calls: Bytes::new(), share })
     }
 
-    /// The record and its value. A failure leaves the key free.
-    pub(super) fn keep(self, reply: &TransactionReply) -> Option<(String, KeptAnswer)> {
+    /// The key with the value of its record. A failure leaves the key free.
+    pub(super) fn keep(self, reply: &TransactionReply) -> Option<(Self, KeptAnswer)> {
         match reply {
             TransactionReply::Done(_) | TransactionReply::Refused(..) | TransactionReply::Resolved => {}
             TransactionReply::Failed(..)
             | TransactionReply::Conflict
             | TransactionReply::Unavailable
+            | TransactionReply::OverShare
             | TransactionReply::IfRepeated(..) => {
                 return None;
             }
         }
         let (message, answer) =
             (if self.is_foreign { FOR_CLIENT } else { TRANSACT }, Some(encode_body(reply)));
-        Some((
-            self.record,
-            KeptAnswer { message, fingerprint: self.fingerprint, answer, request: self.calls },
-        ))
+        let kept = KeptAnswer { message, fingerprint: self.fingerprint, answer, request: self.calls.clone() };
+        Some((self, kept))
     }
 }
 
@@ -105,9 +105,14 @@ pub(super) fn stage_with_key(
     turn: &mut dyn LinkTurn,
     keys: &mut IdempotencyKeys,
     (turns, mut further): (Vec<TentativeTurn>, Vec<ShardChange>),
-    kept: Option<(String, KeptAnswer)>,
+    kept: Option<(TransactionKey, KeptAnswer)>,
 ) -> u64 {
-    let Some((record, kept)) = kept else { return turn.stage_turns(turns, further) };
+    let Some((TransactionKey { record, share, .. }, kept)) = kept else {
+        return turn.stage_turns(turns, further);
+    };
+    if let Some(share) = share {
+        KeptShares::of(&turn.shard().kinds.settings).add(share, record.len() + kept.size());
+    }
     further.extend(kept_for(&record, encode_body(&kept), millis(turn.shard().kinds.keys_kept())));
     if !kept.request.is_empty() {
         further.push(ShardChange::Entity {

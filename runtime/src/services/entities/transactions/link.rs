@@ -4,6 +4,7 @@ use synod_protocols::shard::MessageId;
 use synod_protocols::shard::transaction::{LinkPlace, LinkVote, LockClaim, is_expired, link_length};
 
 use crate::error::Cause;
+use crate::services::entities::caller_shares::{KEPT_ADVICE, KeptShares, OVER_SHARE};
 use crate::services::entities::entity::millis;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::messages::transactions::{
@@ -94,6 +95,7 @@ impl ChainLink {
             self.key = None;
             return Err(LinkObstacle::Vote(LinkVote::Stopped, reply));
         }
+        self.check_share(turn);
         if let Some(refusal) = self.chain.refusal.take() {
             return Err(LinkObstacle::Vote(LinkVote::Refused, refusal));
         }
@@ -129,6 +131,16 @@ impl ChainLink {
         }
         let is_ready = !is_blocked && turn.fetch(&claim.entities, &self.records);
         if is_ready { Ok(()) } else { Err(LinkObstacle::Wait) }
+    }
+
+    /// The chain goes on with the refusal, so a retry in another order still finds its answers.
+    fn check_share(&mut self, turn: &mut dyn LinkTurn) {
+        let (Some(key), entity) = (&mut self.key, &self.calls[0].entity) else { return };
+        key.share = key.share.filter(|it| it.applies(&turn.shard().kinds.settings, entity));
+        if key.share.is_some_and(|it| KeptShares::of(&turn.shard().kinds.settings).is_exceeded(it)) {
+            turn.warn(entity, OVER_SHARE, KEPT_ADVICE);
+            self.chain.refusal = Some(TransactionReply::OverShare);
+        }
     }
 
     /// A round has room for twice the changes, since a feed may repeat them, and for the request and four copies of the answers.

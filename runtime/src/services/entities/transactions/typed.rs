@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use synod_protocols::shard::transaction::chain_order;
 
-use crate::actor::{Accepts, Core, EntityTarget, Invocation, RemoteMessage, number_of};
+use crate::actor::{Accepts, CallerShare, Core, EntityTarget, Invocation, RemoteMessage, number_of};
 use crate::error::Cause;
 use crate::scope::AnyNode;
 use crate::services::entities::messages::transactions::{
@@ -42,6 +42,7 @@ pub struct TransactionCalls {
     pub(crate) is_foreign: bool,
     /// The body and the type of each call, by position.
     pub(super) sent: Vec<(Bytes, Rewriter)>,
+    pub(super) share: Option<CallerShare>,
 }
 
 /// The answers that are not decoded yet.
@@ -70,7 +71,7 @@ impl TransactionCalls {
             (call.rank(), (pool_of(call), shard_of(call.entity.as_bytes(), u32::MAX), call.entity.clone()))
         });
         let first = self.calls.first().map(|call| call.entity.clone()).unwrap_or_default();
-        let body = encode_body(&TransactionRequest { calls: self.calls, key, limit_ms });
+        let body = encode_body(&TransactionRequest { calls: self.calls, key, limit_ms, share: self.share });
         if body.len() > REQUEST_BYTES_MAX { Err(TransactionError::TooLarge) } else { Ok((first, body)) }
     }
 

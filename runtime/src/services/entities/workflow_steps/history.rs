@@ -9,6 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
+use crate::actor::CallerShare;
 use crate::scope::DecodeRefusals;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::repetition::equivalence::kept_request;
@@ -84,9 +85,12 @@ pub(crate) struct RunRecord {
     /// Whether the workflow took a caller when it got its input, so that no client has written that.
     #[serde(default)]
     pub(crate) has_verified_caller: bool,
-    /// `None` if it started before format level 3. A further field has to store it always.
+    /// `None` if it started before format level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) generation: Option<IdGeneration>,
+    /// The caller for which it counts. Only with a generation. A further field has to store both always.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) share: Option<CallerShare>,
     /// The date of the entries that are applied next.
     #[serde(skip)]
     pub(crate) now_ms: u64,

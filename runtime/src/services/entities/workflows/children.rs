@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::services::entities::messages::workflows::{WorkflowOperation, request_to};
+use crate::services::entities::messages::workflows::{WorkflowOperation, WorkflowRequest};
 use crate::services::entities::persistence::annotations::trace_of_sends;
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::side_records::SideRecord;
@@ -75,7 +75,8 @@ impl Execution {
 
     fn send_to_child(&mut self, entity: &str, step: &str, operation: WorkflowOperation) {
         let id = self.name.key(self.history.run.generation, self.history.run.number, step);
-        self.change(SideRecord::Open, EntityAction::Send(request_to(entity, &id, operation)));
+        let request = WorkflowRequest { id, operation, share: self.history.run.share };
+        self.change(SideRecord::Open, EntityAction::Send(request.addressed_to(entity)));
     }
 
     fn parent_step(&self, step: &str) -> Box<ParentStep> {

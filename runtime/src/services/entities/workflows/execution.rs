@@ -313,6 +313,9 @@ impl Execution {
         let future = future.map_err(|error| format!("this program cannot read its arguments: {error}"))?;
         let future = self.in_span(future);
         self.task = Some(WorkflowTask::new(scope, future, &self.history));
+        if self.share.is_none() {
+            self.share = self.history.run.share.map(|share| env.resources.running.charge(share, 1));
+        }
         Ok(())
     }
 

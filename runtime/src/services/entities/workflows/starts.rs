@@ -39,7 +39,7 @@ impl Executions {
             let run = RunRecord { is_observed, parent, ..RunRecord::default() };
             WorkflowHistory { run, started_ms: env.now_ms, ..WorkflowHistory::default() }
         };
-        let history = match operation {
+        let mut history = match operation {
             WorkflowOperation::Start { workflow, input } => {
                 WorkflowHistory { workflow, input, ..begun(None) }
             }
@@ -54,8 +54,11 @@ impl Executions {
             }
             _ => return Ok(Err(WorkflowReply::NotFound)),
         };
-        let share = share.filter(|it| it.applies(env.settings, name.entity()));
-        if let Some(advice) = share.and_then(|share| self.excess(share, env)) {
+        // A child only counts. Its refusal would fail work that was admitted.
+        let is_child = history.run.parent.is_some();
+        let share = share.filter(|it| is_child || it.applies(env.settings, name.entity()));
+        history.run.share = share.filter(|_| env.counts_uses);
+        if let Some(advice) = share.filter(|_| !is_child).and_then(|share| self.excess(share, env)) {
             turn.warn(name.entity(), OVER_SHARE, advice);
             return Ok(Err(WorkflowReply::OverShare));
         }
@@ -71,11 +74,16 @@ impl Executions {
         Ok(Ok(execution))
     }
 
-    /// The advice for the log, if the caller is above a share.
+    /// The advice for the log, if the caller is above a share. Each kind counts, because children may have any.
     fn excess(&self, share: CallerShare, env: &ExecutionEnv<'_>) -> Option<&'static str> {
-        let is_half_used = self.by_name.len() >= EXECUTIONS_MAX / 2
-            || env.resources.calls.available_permits() <= env.workflows.options.calls_max / 2;
-        if is_half_used && env.resources.running.0.lock().of(share.caller) >= RUNNING_SHARE {
+        let is_above = |kind: &str| {
+            let resources = self.host.resources(kind);
+            let calls_max = self.host.kinds.workflows(kind).options.calls_max;
+            let is_half_used = self.by_name.len() >= EXECUTIONS_MAX / 2
+                || resources.calls.available_permits() <= calls_max / 2;
+            is_half_used && resources.running.0.lock().of(share.caller) >= RUNNING_SHARE
+        };
+        if self.host.kinds.names().any(is_above) {
             return Some("if it needs so many running workflows, raise WorkflowOptions::calls_max");
         }
         KeptShares::of(env.settings).is_exceeded(share).then_some(KEPT_ADVICE)
