@@ -46,9 +46,10 @@ pub use form::Form;
 pub use form::JsonForm;
 pub(crate) use frame_row::{FrameRow, FrameRows, SharedSlice};
 pub(crate) use json::answer::{AnswerType, JsonAnswer, encode_answer};
-pub(crate) use json::codec::{JsonCodec, JsonRefusal, decode_any_json, marked_as_json};
+pub(crate) use json::codec::{JsonCodec, JsonRefusal, marked_as_json};
 #[doc(hidden)]
 pub use json::codec::{with_argument, with_literal_text};
+pub(crate) use json::signal::{check_arguments, decode_any_json};
 pub(crate) use json::untyped::widened;
 pub(crate) use json_schema::builder::SchemaBuilder;
 pub(crate) use json_schema::declared::JsonDirection;

@@ -30,6 +30,8 @@ pub(crate) struct JsonReading {
     asked: Cell<usize>,
     /// Whether such a type has taken a text for its bytes.
     pub(crate) has_misread: Cell<bool>,
+    /// The places of the hexadecimal texts that serde took without a type, with the bytes that they spell.
+    pub(crate) untyped_hex: RefCell<Vec<(Range<usize>, Vec<u8>)>>,
 }
 
 /// What replaces a part of the value.
@@ -44,8 +46,17 @@ pub(crate) enum StoredPart {
 
 impl JsonReading {
     pub(crate) fn new(form: JsonForm, value: &[u8]) -> Self {
-        let (changes, pairs, is_buffering, asked, has_misread) = Default::default();
-        Self { form, start: value.as_ptr().addr(), changes, pairs, is_buffering, asked, has_misread }
+        let (changes, pairs, is_buffering, asked, has_misread, untyped_hex) = Default::default();
+        Self {
+            form,
+            start: value.as_ptr().addr(),
+            changes,
+            pairs,
+            is_buffering,
+            asked,
+            has_misread,
+            untyped_hex,
+        }
     }
 
     pub(super) fn is_readable(&self, tokens: &Tokens<'_>) -> bool {
@@ -78,6 +89,13 @@ impl JsonReading {
                 if self.is_strict() =>
             {
                 return Err(refuse(tokens));
+            }
+            (Hint::Any, Some(Token::Text(text))) => {
+                if let Some(bytes) = self.hex_digits(text, tokens).and_then(from_hex) {
+                    let end = text.as_ptr().addr() + text.len() - self.start;
+                    self.untyped_hex.borrow_mut().push((tokens.address() - self.start..end, bytes));
+                }
+                return Ok(None);
             }
             _ => return Ok(None),
         };

@@ -13,7 +13,6 @@ use serde::de::DeserializeOwned;
 use serde::de::value::Error;
 use serde_json::{Map, Value};
 
-use crate::scope::DecodeRefusals;
 use crate::wire::encoding::codec::{Encodable, encode_body, encode_named};
 use crate::wire::encoding::json_reading::{JsonReading, StoredPart, TEXT_32, is_literal};
 use crate::wire::encoding::probe::{entries, is_map, map_header, text};
@@ -28,12 +27,11 @@ use crate::wire::json::untyped::json_of;
 use crate::wire::json_schema::parameters::takes;
 use crate::wire::json_schema::validation::{FieldError, REFUSED};
 
-/// Maximum memory of a value that is converted, and of a signal, in bytes. Their decoders have the same limits.
+/// Maximum memory of a value that is converted, in bytes. Its decoder has the same limit.
 const MEMORY_BYTES_MAX: usize = 512 << 20;
-const SIGNAL_BYTES_MAX: usize = 32 << 20;
 
-const ARRAY_32: u8 = 0xDD;
-const MAP_32: u8 = 0xDF;
+pub(super) const ARRAY_32: u8 = 0xDD;
+pub(super) const MAP_32: u8 = 0xDF;
 
 pub(crate) struct JsonCodec {
     decode: fn(&mut ValueReader<'_>) -> Result<Box<dyn Encodable>, Error>,
@@ -95,8 +93,7 @@ impl JsonCodec {
 
     /// A field that [`with_argument`] has marked, and that this version of the type lacks.
     pub(crate) fn unknown_argument<'a>(&self, form: JsonForm, json: &'a [u8]) -> Option<&'a str> {
-        let mut arguments = entries(json).filter_map(|(key, _)| text(key).filter(|_| is_literal(key)));
-        arguments.find(|name| !takes(&self.schema(form).root, name))
+        arguments_in(json).find(|name| !takes(&self.schema(form).root, name))
     }
 
     fn schema(&self, form: JsonForm) -> &RequestSchema {
@@ -128,7 +125,7 @@ impl JsonCodec {
 
 /// Gives JSON the longest header, which changes neither its value nor its fingerprint.
 ///
-/// Only with it does [`decode_any_json`] prefer the forms of JSON. So a signal that an earlier release has stored keeps its meaning.
+/// Only with it is a signal first read in the forms of JSON. So one that an earlier release has stored keeps its meaning.
 pub(crate) fn marked_as_json(json: &[u8]) -> Bytes {
     let mut tokens = Tokens::new(json);
     let (marker, length, content) = match tokens.take() {
@@ -152,41 +149,17 @@ pub fn with_argument(message: &Bytes, name: &str) -> Bytes {
     with_marked(message, entries(message).map(|it| it.0).find(|key| text(key) == Some(name)))
 }
 
+pub(super) fn arguments_in(json: &[u8]) -> impl Iterator<Item = &str> {
+    entries(json).filter_map(|(key, _)| text(key).filter(|_| is_literal(key)))
+}
+
 fn with_marked(message: &Bytes, field: Option<&[u8]>) -> Bytes {
     let Some(field) = field else { return message.clone() };
     let (before, rest) = message.split_at(field.as_ptr().addr() - message.as_ptr().addr());
     [before, &marked_as_json(field)[..], &rest[field.len()..]].concat().into()
 }
 
-/// Reads a value that was stored before its type was known, as a signal is. It may be JSON of either form.
-pub(crate) fn decode_any_json<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    let mut value = None;
-    try_forms(bytes, &mut |reader| T::deserialize(reader).map(|read| value = Some(read)).is_ok());
-    value
-}
-
-fn try_forms(bytes: &[u8], decode: &mut dyn FnMut(&mut ValueReader<'_>) -> bool) {
-    if DecodeRefusals::current().json_forms || check_nesting(bytes).is_err() {
-        return;
-    }
-    if !matches!(bytes, [TEXT_32 | ARRAY_32 | MAP_32, ..]) {
-        let is_read =
-            catch_unwind(AssertUnwindSafe(|| decode(&mut ValueReader::new(bytes, SIGNAL_BYTES_MAX))));
-        if matches!(is_read, Ok(true)) {
-            return;
-        }
-    }
-    for form in [JsonForm::Loose, JsonForm::Strict] {
-        let reading = JsonReading::new(form, bytes);
-        let is_read =
-            catch_unwind(AssertUnwindSafe(|| decode(&mut reader_of(bytes, &reading, SIGNAL_BYTES_MAX))));
-        if matches!(is_read, Ok(true)) && !reading.has_misread.get() {
-            return;
-        }
-    }
-}
-
-fn reader_of<'a>(bytes: &'a [u8], json: &'a JsonReading, budget: usize) -> ValueReader<'a> {
+pub(super) fn reader_of<'a>(bytes: &'a [u8], json: &'a JsonReading, budget: usize) -> ValueReader<'a> {
     let mut reader = ValueReader::new(bytes, budget);
     reader.json = Some(json);
     reader

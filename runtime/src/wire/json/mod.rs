@@ -5,4 +5,5 @@
 pub(crate) mod answer;
 mod buffered;
 pub(crate) mod codec;
+pub(crate) mod signal;
 pub(crate) mod untyped;

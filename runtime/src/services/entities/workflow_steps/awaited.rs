@@ -80,7 +80,7 @@ impl<'a> AwaitedStep<'a> {
     pub(crate) fn signalled<T: DeserializeOwned>(&self, bytes: &[u8]) -> Option<T> {
         let mut node = Some(self.scope.node.clone());
         let _bound = DecodeGuard::enter(&mut node, None);
-        DecodeRefusals::CALLERS.during(|| decode_any_json(bytes))
+        DecodeRefusals::CALLERS.during(|| decode_any_json(bytes)).ok().flatten()
     }
 
     pub(crate) async fn decoded<T: DeserializeOwned>(&self, bytes: &[u8], refusals: DecodeRefusals) -> T {

@@ -28,7 +28,7 @@ use crate::services::entities::workflow_steps::pending::{
     CancelMode, ChangeFn, SharedScope, StepAction, StepPolicy, StepTimer,
 };
 use crate::telemetry::TraceSpan;
-use crate::wire::{DecodeError, Decoder, decode_any_json};
+use crate::wire::{DecodeError, Decoder, check_arguments, decode_any_json};
 
 /// A running workflow of an entity of type `E`. Each step has a name of its own, and its result is stored under that name.
 ///
@@ -173,7 +173,7 @@ impl<E: Entity> Workflow<E> {
         name: impl Into<String>,
         deadline: Duration,
     ) -> Result<Option<T>, StepError> {
-        let check = |bytes: &Bytes| match decode_any_json::<T>(bytes) {
+        let check = |bytes: &Bytes| match check_arguments::<T>(bytes).and(decode_any_json::<T>(bytes))? {
             Some(_) => Ok(()),
             None => decode_foreign::<T>(Arc::new(()), bytes).map(drop).map_err(|it| it.to_string()),
         };
