@@ -1,11 +1,13 @@
 //! Only a caller above its share of a half-used budget is refused.
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use synod::actor::{CallRules, CallerShare};
 use synod::prelude::*;
-use synod::services::entities::{Entities, GatewayAccess, IdempotencyError, WorkflowOptions};
+use synod::services::entities::{
+    Entities, GatewayAccess, IdempotencyError, TransactionError, WorkflowOptions,
+};
 use synod::sim::SimCluster;
 use tokio::time::sleep;
 
@@ -13,6 +15,8 @@ use crate::entities::repetitions::host;
 use crate::entities::world::TIMEOUT;
 
 const KEPT: Duration = Duration::from_secs(32);
+/// A workflow leaves memory in this time.
+const REST: Duration = Duration::from_secs(5);
 const NO_FIELDS: Bytes = Bytes::from_static(b"\x80");
 
 #[derive(Default, Serialize, Deserialize)]
@@ -32,16 +36,35 @@ impl Printer {
     }
 }
 
-fn run(test: impl AsyncFnOnce(Arc<Entities>)) {
+#[derive(Default, Serialize, Deserialize)]
+struct PrintShop;
+
+#[entity("shop")]
+impl PrintShop {
+    fn apply(&mut self, (): ()) {}
+
+    pub(crate) fn bill(shop: &mut Live<Self>) {
+        shop.persist(());
+    }
+
+    pub(crate) async fn spread(flow: Workflow<Self>) -> Result<(), StepError> {
+        flow.sleep("rest", REST).await?;
+        let children = (0..50).map(|at| flow.child(format!("child {at}"), Printer::at("shared").stall()));
+        try_join_all(children).await.map(drop)
+    }
+}
+
+fn run(test: impl AsyncFnOnce(Node)) {
     let start = |boot| {
         let mut options = WorkflowOptions::default();
         options.calls_max = 80;
-        let kinds = Kinds::default().entity::<Printer>().with_workflow_options("printer", options);
+        let kinds = Kinds::default()
+            .entity::<Printer>()
+            .entity::<PrintShop>()
+            .with_workflow_options("printer", options);
         host(boot, kinds.with_keys_kept(KEPT).with_kept_answers_budget(960_000))
     };
-    SimCluster::run(1, &["a"], start, async |cluster| {
-        test(cluster.node("a").await.entities().unwrap()).await
-    });
+    SimCluster::run(1, &["a"], start, async |cluster| test(cluster.node("a").await).await);
 }
 
 fn strict(caller: &str) -> CallerShare {
@@ -66,7 +89,8 @@ async fn stall(entities: &Entities, caller: &str, id: u32) -> Result<(), Workflo
 
 #[test]
 fn kept_answers_have_shares() {
-    run(async |entities| {
+    run(async |node| {
+        let entities = node.entities().unwrap();
         let print = async |caller: &str, key: u32| {
             let (key, entity) = (key.to_string(), ("printer", caller));
             let call = entities.call_once_with(
@@ -92,7 +116,8 @@ fn kept_answers_have_shares() {
 
 #[test]
 fn running_workflows_have_shares() {
-    run(async |entities| {
+    run(async |node| {
+        let entities = node.entities().unwrap();
         for (caller, count) in [("hog", 40), ("ann", 32)] {
             for id in (0..count).chain([0]) {
                 stall(&entities, caller, id).await.unwrap();
@@ -107,5 +132,42 @@ fn running_workflows_have_shares() {
         );
         entities.workflow("printer", "ann", "0").kill().await.unwrap();
         assert_eq!(stall(&entities, "ann", 32).await, Ok(()));
+    });
+}
+
+#[test]
+fn keys_of_transactions_have_shares() {
+    run(async |node| {
+        node.finish_upgrade().await.unwrap();
+        let printer = node.entities_of::<Printer>().unwrap().get("1");
+        let shop = node.entities_of::<PrintShop>().unwrap().get("1");
+        let order = async |share: CallerShare, key: u32| {
+            let order = node.transact((printer.print(), shop.bill())).idempotent(&key.to_string());
+            in_share(share, order.into_future()).await.map(drop)
+        };
+        for key in 0..10 {
+            order(strict("hog"), key).await.unwrap();
+        }
+        assert_eq!(order(strict("hog"), 10).await, Err(TransactionError::OverShare));
+        let reordered = node.transact((shop.bill(), printer.print())).idempotent("9");
+        in_share(strict("hog"), reordered.into_future()).await.unwrap();
+        assert_eq!(order(strict("ann"), 10).await, Ok(()));
+        assert_eq!(order(CallerShare::of("hog"), 11).await, Ok(()), "neither kind nor route is strict");
+    });
+}
+
+#[test]
+fn children_count_for_the_caller_of_their_parent() {
+    run(async |node| {
+        node.finish_upgrade().await.unwrap();
+        let entities = node.entities().unwrap();
+        let spread = async |caller: &str, id: &str| {
+            let workflow = entities.workflow("shop", caller, id);
+            in_share(strict(caller), workflow.start("shop.Spread", NO_FIELDS)).await
+        };
+        spread("hog", "first").await.unwrap();
+        sleep(REST + Duration::from_secs(3)).await;
+        assert_eq!(spread("hog", "second").await, Err(WorkflowError::OverShare));
+        assert_eq!(spread("ann", "first").await, Ok(()));
     });
 }

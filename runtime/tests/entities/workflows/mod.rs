@@ -7,5 +7,6 @@ mod generated;
 mod inputs;
 pub(crate) mod job;
 mod reused_ids;
+mod route_signals;
 mod steps;
 mod sweep;
