@@ -1,12 +1,16 @@
 //! Retries of a transaction in another order, or from another version of the program.
 
+use bytes::BytesMut;
 use futures_util::future::join;
+use serde_json::json;
+use synod::address::stable_hash;
 use synod::prelude::*;
-use synod::services::entities::{Resolution, ResolveError, TransactionError};
+use synod::services::entities::{GatewayAccess, Resolution, ResolveError, TransactionError};
+use synod::wire::{Form, encode};
 use tokio::time::sleep;
 
-use super::accounts::{Lacks, SECOND, id, run};
-use crate::entities::world::NAMES;
+use super::accounts::{Bank, Lacks, SECOND, id, run};
+use crate::entities::world::{NAMES, TIMEOUT};
 use crate::sim_nodes::named;
 
 /// The shards of two accounts.
@@ -98,4 +102,40 @@ fn an_operator_cannot_commit_a_refusal_that_is_looking_for_its_key() {
         assert_eq!(pools.resolve_transaction(&id, Resolution::Commit).await, Err(ResolveError::Refused));
         assert_eq!(running.await.unwrap().unwrap_err().refusal(), Some(Lacks(4)));
     });
+}
+
+#[test]
+fn an_old_key_stops_a_possible_retry_unless_another_entity_has_its_answers() {
+    run(1, |bank| async move {
+        for (from, to) in PAIRS {
+            let (ann, bob, eve) =
+                (bank.account("ann", from), bank.account("bob", to), bank.account("eve", to));
+            let first = || vec![bob.deposit(1), ann.deposit(2)];
+            assert_eq!(bank.transact(first()).idempotent("key").await, Ok(vec![1, 2]));
+            deposit_with_old_key(&bank, &id("ann", from)).await;
+            for (messages, expected) in [
+                (first(), Ok(vec![1, 2])),
+                (vec![eve.deposit(1), ann.deposit(2)], Err(TransactionError::Conflict)),
+                (vec![eve.deposit(0), ann.deposit(0), bob.deposit(0)], Ok(vec![0, 12, 1])),
+            ] {
+                assert_eq!(bank.transact(messages).idempotent("key").await, expected);
+            }
+        }
+        assert_eq!(bank.open().await, []);
+    });
+}
+
+/// Passes on a chain of two deposits of 5 as a host of release 0.2.1 does, so that its key keeps only a fingerprint.
+async fn deposit_with_old_key(bank: &Bank, id: &str) {
+    let (entity, message) = (format!("account/{id}"), stable_hash(b"account.Deposit") as u32);
+    let calls = [0, 1].map(|position| json!([position, entity, message, b"\x81\xA5cents\x05", false, false]));
+    let key = json!([format!("#:k/{entity}\nkey"), 1, false]);
+    let mut chain = BytesMut::new();
+    encode(&json!([1, calls, [], [], key, null, 0, false]), Form::Compact, &mut chain).unwrap();
+    let tellers = bank.core().reach_pools().of_kind("account").await.unwrap();
+    let prepare = "synod.transactions.Prepare";
+    tellers
+        .call_with(GatewayAccess::Member, ("account", id), prepare, chain.freeze(), TIMEOUT)
+        .await
+        .unwrap();
 }

@@ -111,6 +111,7 @@ pub(crate) struct TransactionKey {
     /// In an intent: the encoded [`KeptCall`] of each position.
     #[serde(default, skip_serializing_if = "Bytes::is_empty")]
     pub(crate) calls: Bytes,
+    /// Only a chain with a search has it, so it is never stored by position.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) share: Option<CallerShare>,
 }
