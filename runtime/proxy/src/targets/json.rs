@@ -9,7 +9,7 @@ use synod::services::entities::json_of;
 use synod::wire::{Form, encode, parameter, with_argument, with_literal_text};
 
 use crate::document::signature::{REQUEST_TYPES, alternatives, resolved};
-use crate::document::target::{Argument, MessageRule};
+use crate::document::target::{Argument, MessageRule, RouteTarget};
 use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
@@ -51,6 +51,9 @@ pub(super) fn encoded(value: &Value, rule: &MessageRule, call: RouteCall<'_>) ->
     let mut out = BytesMut::new();
     encode(value, Form::Named, &mut out).map_err(|error| bad_json(&format!("is no message: {error}")))?;
     let mut message = out.freeze();
+    // No check of a route knows the fields of a signal, so a released program would lose early ones without a warning.
+    let target = &call.route.targets[call.position].target;
+    let is_signal = matches!(target, RouteTarget::Entity(it) if it.signal().is_some());
     for (name, argument) in &rule.arguments {
         if let Argument::Text(template) = argument
             && value[name].as_str().is_some_and(|text| text.starts_with("0x"))
@@ -60,7 +63,9 @@ pub(super) fn encoded(value: &Value, rule: &MessageRule, call: RouteCall<'_>) ->
         {
             message = with_literal_text(&message, name);
         }
-        message = with_argument(&message, name);
+        if call.route.is_strict || !is_signal {
+            message = with_argument(&message, name);
+        }
     }
     Ok(message)
 }

@@ -97,6 +97,10 @@ impl Note {
         flow.wait_for(SEEN, HOUR).await.map(drop)
     }
 
+    pub(crate) async fn witness(flow: Workflow<Self>) -> Result<(), StepError> {
+        flow.signal::<Renamed>("seen", HOUR).await.map(drop)
+    }
+
     #[index]
     fn by_owner(&self) -> String {
         self.0.clone()
@@ -260,5 +264,20 @@ fn parameters_may_be_optional_but_not_misspelt_and_a_signal_cancels_nothing() {
             route("a", "PUT", "workflow = 'note.Review', run = '1', per_caller = true, signal = 'seen'");
         gateway.apply(&signal.replace("methods = ['PUT']", "")).await;
         assert_eq!(send("DELETE /a").await.status, 405);
+    });
+}
+
+#[test]
+fn only_a_strict_route_needs_a_field_for_each_argument_of_a_signal() {
+    with_notes(async |gateway, _| {
+        let to = "workflow = 'note.Witness', run = '1', per_caller = true";
+        let signal = format!("{to}, signal = 'seen', arguments.user = 'ann'");
+        let routes = route("start", "PUT", to) + &route("mark", "POST", &signal);
+        gateway.apply(&format!("strict = true\n{routes}")).await;
+        assert_eq!(gateway.send("PUT /start", &[ANN]).await.status, 202);
+        let mark = async || gateway.post("/mark", &[ANN], r#"{"owner": "bob"}"#).await.status;
+        eventually("the step refuses it", async || mark().await == 400).await;
+        gateway.apply(&routes).await;
+        assert_eq!(mark().await, 202);
     });
 }

@@ -12,7 +12,7 @@ use serde::de::{DeserializeOwned, Error as _, Unexpected};
 use crate::scope::DecodeRefusals;
 use crate::wire::encoding::codec::encode_body;
 use crate::wire::encoding::json_reading::{JsonReading, TEXT_32};
-use crate::wire::encoding::scan::check_nesting;
+use crate::wire::encoding::scan::{check_nesting, parts};
 use crate::wire::encoding::value_reader::ValueReader;
 use crate::wire::form::JsonForm;
 use crate::wire::json::codec::{ARRAY_32, MAP_32, arguments_in, reader_of};
@@ -21,6 +21,8 @@ use crate::wire::json::codec::{ARRAY_32, MAP_32, arguments_in, reader_of};
 const MEMORY_BYTES_MAX: usize = 32 << 20;
 /// Maximum size of a signal times the number of its texts that are probed.
 const PROBED_BYTES_MAX: usize = 4 << 20;
+/// Above that maximum, an array or map in which more parts have texts is judged by its first two.
+const SAMPLED_PARTS_MAX: usize = 16;
 /// `[true, {}]`. Only a type that takes any JSON accepts it, and bytes fail at its first element.
 const PROBE: &[u8] = b"\x92\xC3\x80";
 
@@ -33,7 +35,7 @@ pub(crate) fn decode_any_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<Optio
     Ok(value)
 }
 
-/// Fails if the type is a struct that lacks an argument of the route. A replay does not check that.
+/// Fails if the type is a struct that lacks an argument of a strict route. A replay does not check that.
 pub(crate) fn check_arguments<T: DeserializeOwned>(bytes: &[u8]) -> Result<(), String> {
     check_fields(bytes, &mut |reader| T::deserialize(reader).map(drop))
 }
@@ -91,13 +93,19 @@ fn read_hidden_bytes(
     if read_with(&Vec::from_iter(texts.iter().map(|(place, _)| (place.clone(), PROBE.to_vec())))).is_ok() {
         texts.clear();
     }
-    if texts.len().saturating_mul(json.len()) > PROBED_BYTES_MAX {
-        return Err("it has too many texts that may be bytes".to_owned());
+    let probes_max = PROBED_BYTES_MAX / json.len();
+    let is_sample = texts.len() > probes_max;
+    if is_sample {
+        texts = sample(json, json.as_ptr().addr(), &texts);
+        texts.truncate(probes_max);
     }
     let mut arrays = Vec::new();
     for (place, bytes) in texts {
         let Err(error) = read_with(&[(place.clone(), PROBE.to_vec())]) else { continue };
         if error == Error::invalid_type(Unexpected::Bool(true), &"u8") {
+            if is_sample {
+                return Err("it has bytes among too many texts: send bytes as an array".to_owned());
+            }
             let mut array = [&[ARRAY_32][..], &(bytes.len() as u32).to_be_bytes()].concat();
             bytes.iter().for_each(|byte| array.extend_from_slice(&[0xCC, *byte]));
             arrays.push((place, array));
@@ -110,6 +118,24 @@ fn read_hidden_bytes(
         }
     }
     read_with(&arrays).map_err(|error| error.to_string())
+}
+
+/// Some of the texts in a part that has any. `start` is the address of the signal.
+fn sample(value: &[u8], start: usize, texts: &[(Range<usize>, Vec<u8>)]) -> Vec<(Range<usize>, Vec<u8>)> {
+    let first_in = |part: &[u8]| {
+        let at = part.as_ptr().addr() - start;
+        let next = texts.get(texts.partition_point(|(place, _)| place.start < at));
+        next.filter(|(place, _)| place.start < at + part.len())
+    };
+    let mut inner: Vec<&[u8]> = parts(value).filter(|&part| first_in(part).is_some()).collect();
+    if inner.len() > SAMPLED_PARTS_MAX {
+        inner.truncate(2);
+    }
+    let mut found = Vec::from_iter(first_in(value).filter(|_| inner.is_empty()).cloned());
+    for part in inner {
+        found.append(&mut sample(part, start, texts));
+    }
+    found
 }
 
 fn guarded(decode: DecodeSignal<'_>, mut reader: ValueReader<'_>) -> Result<(), Error> {
@@ -136,7 +162,7 @@ mod tests {
     #[serde(tag = "type")]
     enum TaggedUpload {
         One(Upload),
-        Names { names: Vec<String> },
+        Names { names: Vec<String>, seal: Option<Bytes> },
     }
 
     #[derive(Debug, PartialEq, Deserialize)]
@@ -175,7 +201,10 @@ mod tests {
         let text = sent(&json!("0x41"));
         assert!(decode_any_json::<TextOr<Bytes>>(&text).is_err());
         assert_eq!(decode_any_json(&text), Ok(Some(TextOr::<u8>::Text("0x41".to_owned()))));
-        let many = json!({ "type": "Names", "names": vec!["0x41"; 1_000] });
+        let names = vec!["0x41".to_owned(); 1_000];
+        let mut many = json!({ "type": "Names", "names": names });
+        assert_eq!(decode_any_json(&sent(&many)), Ok(Some(TaggedUpload::Names { names, seal: None })));
+        many["seal"] = "0x41".into();
         assert!(decode_any_json::<TaggedUpload>(&sent(&many)).is_err());
         assert_eq!(decode_any_json::<Value>(&sent(&many)), Ok(Some(many)));
     }

@@ -1,4 +1,4 @@
-//! A signal with an argument of its route.
+//! A signal with an argument of a strict route.
 
 use std::time::Duration;
 
