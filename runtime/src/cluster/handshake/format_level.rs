@@ -18,8 +18,9 @@ const LEVELS: [(Capability, &str); 3] = [
     (Capability::SortedRows, "collections, indexes and transactions of entities"),
     (
         Capability::FormatLevel3,
-        "new keys for the calls of a workflow whose id is used again; \
+        "new keys for the calls of a workflow whose id is used again, if the earlier one ends after the finish; \
      retries of transactions over several pools after a change of their messages; \
+     shares of callers for transactions and child workflows; \
      strict routes and their new keys",
     ),
 ];
