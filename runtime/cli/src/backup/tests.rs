@@ -1,4 +1,4 @@
-//! Backups from nodes that die, refuse, or send something else.
+//! Backups from nodes that die, refuse, or send something else. A test in which the command prints runs `alone`.
 
 use std::path::{Path, PathBuf};
 
@@ -7,6 +7,7 @@ use synod::address::MachineId;
 use synod::protocols::log::SnapshotMeta;
 use synod::protocols::{LogIndex, LogTime, Term};
 use synod::storage::{BackupHeader, Disk, SimDisk, write_backup};
+use synod_testkit::alone;
 
 use super::BackupCommand;
 use crate::fake_node::{FakeNode, FakeReply};
@@ -69,33 +70,37 @@ impl Place {
 
 #[test]
 fn when_a_node_dies_in_the_middle_the_next_one_gives_a_backup_of_its_own() {
-    let bytes = whole();
-    let (cut, good) = (bytes.clone(), bytes.clone());
-    let dying = FakeNode::start(move |_| FakeReply::Cut(cut.clone(), 2 << 20));
-    let silent = FakeNode::start(|_| FakeReply::Hang);
-    let alive = FakeNode::start(move |_| FakeReply::Answer(200, Vec::new(), good.clone()));
-    let place = Place::new();
-    let file = place.file();
-    let addresses = [&dying, &silent, &alive].map(|node| node.address.clone()).join(",");
-    run(&[file.to_str().unwrap(), "--addr", &addresses]).unwrap();
-    assert_eq!(std::fs::read(&file).unwrap(), bytes);
-    assert_eq!(place.names(), ["a.backup"]);
-    assert_eq!((dying.asked().len(), alive.asked().len()), (1, 1));
-    run(&[file.to_str().unwrap(), "--check"]).unwrap();
-    let again = run(&[file.to_str().unwrap(), "--addr", &addresses]).unwrap_err();
-    assert!(again.ends_with("a.backup: it is there already, and a backup replaces nothing"), "{again}");
+    alone(|| {
+        let bytes = whole();
+        let (cut, good) = (bytes.clone(), bytes.clone());
+        let dying = FakeNode::start(move |_| FakeReply::Cut(cut.clone(), 2 << 20));
+        let silent = FakeNode::start(|_| FakeReply::Hang);
+        let alive = FakeNode::start(move |_| FakeReply::Answer(200, Vec::new(), good.clone()));
+        let place = Place::new();
+        let file = place.file();
+        let addresses = [&dying, &silent, &alive].map(|node| node.address.clone()).join(",");
+        run(&[file.to_str().unwrap(), "--addr", &addresses]).unwrap();
+        assert_eq!(std::fs::read(&file).unwrap(), bytes);
+        assert_eq!(place.names(), ["a.backup"]);
+        assert_eq!((dying.asked().len(), alive.asked().len()), (1, 1));
+        run(&[file.to_str().unwrap(), "--check"]).unwrap();
+        let again = run(&[file.to_str().unwrap(), "--addr", &addresses]).unwrap_err();
+        assert!(again.ends_with("a.backup: it is there already, and a backup replaces nothing"), "{again}");
+    });
 }
 
 #[test]
 fn what_does_not_verify_is_no_backup_and_leaves_no_file() {
-    let mut damaged = whole();
-    damaged[2 << 20] ^= 1;
-    let node = FakeNode::start(move |_| FakeReply::Answer(200, Vec::new(), damaged.clone()));
-    let place = Place::new();
-    let refusal =
-        run(&[place.file().to_str().unwrap(), "--addr", &node.address, "--timeout", "1"]).unwrap_err();
-    assert!(refusal.contains("the backup is damaged: chunk 1"), "{refusal}");
-    assert!(place.names().is_empty());
+    alone(|| {
+        let mut damaged = whole();
+        damaged[2 << 20] ^= 1;
+        let node = FakeNode::start(move |_| FakeReply::Answer(200, Vec::new(), damaged.clone()));
+        let place = Place::new();
+        let refusal =
+            run(&[place.file().to_str().unwrap(), "--addr", &node.address, "--timeout", "1"]).unwrap_err();
+        assert!(refusal.contains("the backup is damaged: chunk 1"), "{refusal}");
+        assert!(place.names().is_empty());
+    });
 }
 
 #[test]
@@ -126,27 +131,35 @@ fn a_node_is_told_to_take_no_longer_than_the_command_may() {
 
 #[test]
 fn a_node_of_an_earlier_release_gives_no_map_in_place_of_everything() {
-    let old = FakeNode::start(|asked| match asked.line.split([' ', '?']).nth(1) {
-        Some("/backup") => FakeReply::Answer(200, Vec::new(), whole()),
-        _ => FakeReply::Answer(404, Vec::new(), br#"{"error":"there is nothing at /backup/all"}"#.to_vec()),
+    alone(|| {
+        let old = FakeNode::start(|asked| match asked.line.split([' ', '?']).nth(1) {
+            Some("/backup") => FakeReply::Answer(200, Vec::new(), whole()),
+            _ => {
+                FakeReply::Answer(404, Vec::new(), br#"{"error":"there is nothing at /backup/all"}"#.to_vec())
+            }
+        });
+        let confused = FakeNode::start(|_| FakeReply::Answer(200, Vec::new(), whole()));
+        let place = Place::new();
+        for (node, cause) in [(old, "upgrade the node"), (confused, "no backup of a whole cluster")] {
+            let refusal =
+                run(&[place.file().to_str().unwrap(), "--all", "--addr", &node.address]).unwrap_err();
+            assert!(refusal.contains(cause) && place.names().is_empty(), "{refusal}");
+        }
     });
-    let confused = FakeNode::start(|_| FakeReply::Answer(200, Vec::new(), whole()));
-    let place = Place::new();
-    for (node, cause) in [(old, "upgrade the node"), (confused, "no backup of a whole cluster")] {
-        let refusal = run(&[place.file().to_str().unwrap(), "--all", "--addr", &node.address]).unwrap_err();
-        assert!(refusal.contains(cause) && place.names().is_empty(), "{refusal}");
-    }
 }
 
 #[test]
 fn a_full_backup_that_breaks_off_begins_again_and_ends_with_the_cause() {
-    let cause = b"cannot back up service/stock";
-    let frames = [&[0; 5][..], &[0, 3, 0, 0, 0], b"syn", &[1, cause.len() as u8, 0, 0, 0], cause].concat();
-    let cut = frames.clone();
-    let failing = FakeNode::start(move |_| FakeReply::Answer(200, Vec::new(), frames.clone()));
-    let dying = FakeNode::start(move |_| FakeReply::Cut(cut.clone(), 12));
-    let (place, addresses) = (Place::new(), format!("{},{}", failing.address, dying.address));
-    let refusal = run(&[place.file().to_str().unwrap(), "--all", "--addr", &addresses]).unwrap_err();
-    assert!(refusal.ends_with("cannot back up service/stock") && place.names().is_empty(), "{refusal}");
-    assert_eq!((failing.asked().len(), dying.asked().len()), (2, 1));
+    alone(|| {
+        let cause = b"cannot back up service/stock";
+        let frames =
+            [&[0; 5][..], &[0, 3, 0, 0, 0], b"syn", &[1, cause.len() as u8, 0, 0, 0], cause].concat();
+        let cut = frames.clone();
+        let failing = FakeNode::start(move |_| FakeReply::Answer(200, Vec::new(), frames.clone()));
+        let dying = FakeNode::start(move |_| FakeReply::Cut(cut.clone(), 12));
+        let (place, addresses) = (Place::new(), format!("{},{}", failing.address, dying.address));
+        let refusal = run(&[place.file().to_str().unwrap(), "--all", "--addr", &addresses]).unwrap_err();
+        assert!(refusal.ends_with("cannot back up service/stock") && place.names().is_empty(), "{refusal}");
+        assert_eq!((failing.asked().len(), dying.asked().len()), (2, 1));
+    });
 }
