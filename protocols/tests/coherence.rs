@@ -9,11 +9,9 @@ use std::ops::Range;
 
 use world::World;
 
-const QUICK: Range<u64> = 0..100;
+use crate::seeds::seeds_or;
 
-fn seeds() -> Range<u64> {
-    crate::seeds::seeds_or(QUICK)
-}
+const QUICK: Range<u64> = 0..100;
 
 #[test]
 fn the_first_seeds_pass() {
@@ -26,14 +24,14 @@ fn the_first_seeds_pass() {
 #[ignore = "slow"]
 fn no_seed_reads_a_value_that_it_must_not() {
     let mut reached = BTreeMap::<&str, u64>::new();
-    for seed in seeds() {
+    for seed in seeds_or(QUICK) {
         println!("SYNOD_SEEDS={seed}..{} replays this", seed + 1);
         for (path, count) in World::new(seed).run() {
             *reached.entry(path).or_default() += count;
         }
     }
     println!("{reached:?}");
-    if seeds().count() >= QUICK.count() {
+    if seeds_or(QUICK).count() >= QUICK.count() {
         for path in ["copy", "stale copy", "gap", "filled", "fill refused", "swapped", "cleared", "unknown"] {
             assert!(reached.get(path).is_some_and(|count| *count > 20), "{path} is rare: {reached:?}");
         }

@@ -4,18 +4,13 @@
 //! Three machines are pumped on one thread, and time stands still: what is said beside the work itself, such as heartbeats, is not counted
 //! because it must not be there.
 
-use std::collections::{BTreeSet, VecDeque};
+use synod_protocols::raft::{Command, Config, Message, Raft, Record};
+use synod_protocols::{Effect, LogWork};
 
-use bytes::Bytes;
-use synod_protocols::raft::{Command, Config, Message, Raft, Record, Reply, Role};
-use synod_protocols::{
-    Effect, Input, LogWork, NodeId, Outbox, Protocol, Recovered, SessionId, Timestamp, Token,
-};
+use crate::pumped_group::{Group, Meter};
 
-const LEADER: usize = 0;
 /// Entries in an append.
 const MOST: usize = 1_000;
-const NOW: Timestamp = Timestamp(1_000_000_000);
 
 /// What all three nodes did.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -33,128 +28,43 @@ struct Costs {
     cells: usize,
 }
 
-struct Group {
-    machines: Vec<Raft>,
-    outboxes: Vec<Outbox<Raft>>,
-    wire: VecDeque<(usize, usize, Message)>,
-    tokens: u64,
-    applied: usize,
-    costs: Costs,
-}
-
-impl Group {
-    fn elected() -> Self {
-        let ids: BTreeSet<NodeId> = (1..=3).map(NodeId).collect();
-        let machine = |&id: &NodeId| {
-            let (snapshot_entries, max_append_entries) = (u64::MAX, MOST);
-            let config = Config { snapshot_entries, max_append_entries, ..Config::lan(id, ids.clone()) };
-            Raft::restore(config.into(), id.0, Recovered::default())
-        };
-        let mut group = Self {
-            machines: ids.iter().map(machine).collect(),
-            outboxes: ids.iter().map(|_| Outbox::default()).collect(),
-            wire: VecDeque::new(),
-            tokens: 0,
-            applied: 0,
-            costs: Costs::default(),
-        };
-        group.command(Command::Campaign);
-        group.settle();
-        assert_eq!(group.machines[LEADER].role(), Role::Leader);
-        group
-    }
-
-    fn command(&mut self, command: Command) {
-        self.tokens += 1;
-        self.step(LEADER, Input::Command { token: Token(self.tokens), command });
-    }
-
-    /// Lets everything happen that follows, with writes that are durable at once.
-    fn settle(&mut self) {
-        loop {
-            while let Some((from, to, message)) = self.wire.pop_front() {
-                let from = NodeId(from as u64 + 1);
-                self.step(to, Input::Message { from, session: SessionId(1), message });
-            }
-            let due = (0..3).find(|&node| self.machines[node].next_deadline().is_some_and(|at| at <= NOW));
-            match due {
-                Some(node) => self.step(node, Input::Timeout),
-                None => return,
-            }
-        }
-    }
-
-    fn step(&mut self, node: usize, input: Input<Raft>) {
-        let mut inputs = VecDeque::from([input]);
-        while let Some(input) = inputs.pop_front() {
-            self.machines[node].handle(NOW, input, &mut self.outboxes[node]);
-            for effect in self.outboxes[node].take() {
-                inputs.extend(self.carry_out(node, effect));
-            }
-        }
-    }
-
-    fn carry_out(&mut self, node: usize, effect: Effect<Raft>) -> Option<Input<Raft>> {
+impl Meter for Costs {
+    fn count(&mut self, effect: &Effect<Raft>) {
         match effect {
-            Effect::Send { to, message, .. } => {
-                self.count_message(&message);
-                self.wire.push_back((node, to.0 as usize - 1, message));
+            Effect::Send { message: Message::Append { entries, .. }, .. } => {
+                self.appends += 1;
+                self.carried += entries.len();
             }
-            Effect::Persist { id, records } => {
-                self.costs.writes += 1;
+            Effect::Send { message: Message::AppendReply { .. }, .. } => self.answers += 1,
+            Effect::Send { .. } => self.other_messages += 1,
+            Effect::Persist { records, .. } => {
+                self.writes += 1;
                 let entries = records.iter().filter(|record| matches!(**record, Record::Entry(_))).count();
-                self.costs.written += entries;
-                self.costs.cells += records.len() - entries;
-                return Some(Input::Persisted(id));
+                self.written += entries;
+                self.cells += records.len() - entries;
             }
-            Effect::Truncate { id, .. } | Effect::Compact { id, .. } => {
-                self.costs.writes += 1;
-                return Some(Input::Persisted(id));
-            }
-            Effect::Log(LogWork::Apply { entries }) => {
-                let results = entries.iter().map(|entry| (entry.index, Bytes::new())).collect();
-                return Some(Input::Applied { upto: entries.last()?.index, results, wake: None });
-            }
-            Effect::Reply { reply, .. } => {
-                self.applied += usize::from(matches!(reply, Reply::Applied { .. }))
-            }
-            Effect::Emit { .. } => {}
+            Effect::Truncate { .. } | Effect::Compact { .. } => self.writes += 1,
+            Effect::Log(LogWork::Apply { .. }) | Effect::Reply { .. } | Effect::Emit { .. } => {}
             other => panic!("nothing else is asked for: {other:?}"),
         }
-        None
     }
+}
 
-    fn count_message(&mut self, message: &Message) {
-        match message {
-            Message::Append { entries, .. } => {
-                self.costs.appends += 1;
-                self.costs.carried += entries.len();
-            }
-            Message::AppendReply { .. } => self.costs.answers += 1,
-            _ => self.costs.other_messages += 1,
-        }
+/// A group that has warmed up, with the costs of `count` entries that were proposed at once.
+fn after(count: usize) -> Group<Costs> {
+    let mut group = Group::<Costs>::elected(|config| Config { max_append_entries: MOST, ..config });
+    for _ in 0..3 {
+        group.costs = Costs::default();
+        group.commit(count);
     }
-
-    /// What `count` entries cost that are proposed at once, when the group has warmed up.
-    fn of(&mut self, count: usize) -> Costs {
-        for _ in 0..3 {
-            (self.costs, self.applied) = (Costs::default(), 0);
-            for _ in 0..count {
-                let payload = Bytes::from_static(b"0123456789abcdef");
-                self.command(Command::Propose { session: None, payload });
-            }
-            self.settle();
-            assert_eq!(self.applied, count, "every proposal took effect");
-        }
-        self.costs
-    }
+    group
 }
 
 /// One append to each follower and its answer; one write on each disk. That an entry is committed, followers hear with the next one.
 #[test]
 fn an_entry_costs_two_appends_two_answers_and_one_write_on_each_disk() {
     let expected = Costs { appends: 2, answers: 2, carried: 2, writes: 3, written: 3, ..Costs::default() };
-    assert_eq!(Group::elected().of(1), expected);
+    assert_eq!(after(1).costs, expected);
 }
 
 #[test]
@@ -162,7 +72,7 @@ fn entries_that_are_proposed_together_cost_as_many_messages_and_writes_as_one() 
     for count in [2, 64, MOST] {
         let together = Costs { appends: 2, answers: 2, writes: 3, ..Costs::default() };
         let expected = Costs { carried: 2 * count, written: 3 * count, ..together };
-        assert_eq!(Group::elected().of(count), expected, "{count} at once");
+        assert_eq!(after(count).costs, expected, "{count} at once");
     }
 }
 
@@ -171,7 +81,7 @@ fn entries_that_are_proposed_together_cost_as_many_messages_and_writes_as_one() 
 fn a_backlog_is_cut_into_as_few_messages_as_hold_it() {
     let count = 4_000;
     let appends = 2 * count / MOST;
-    let costs = Group::elected().of(count);
+    let costs = after(count).costs;
     assert_eq!((costs.carried, costs.written), (2 * count, 3 * count));
     assert_eq!((costs.appends, costs.answers), (appends, appends));
     assert_eq!(costs.writes, 1 + appends, "one of the leader, one for each append of a follower");
@@ -182,8 +92,7 @@ fn a_backlog_is_cut_into_as_few_messages_as_hold_it() {
 #[test]
 fn reads_that_wait_together_share_one_round_and_no_write() {
     for count in [1, 64] {
-        let mut group = Group::elected();
-        group.of(1);
+        let mut group = after(1);
         group.costs = Costs::default();
         for _ in 0..count {
             group.command(Command::Read);

@@ -21,4 +21,5 @@ mod store;
 mod transactions;
 
 // What the tests share.
+mod pumped_group;
 mod seeds;

@@ -5,11 +5,9 @@
 use synod_protocols::paxos::registers::simulation::{Options, Outcome, run};
 use synod_protocols::sim::{FaultKind, Profile, Report};
 
-const QUICK: std::ops::Range<u64> = 0..60;
+use crate::seeds::seeds_or;
 
-fn seeds() -> std::ops::Range<u64> {
-    crate::seeds::seeds_or(QUICK)
-}
+const QUICK: std::ops::Range<u64> = 0..60;
 
 fn run_seed(seed: u64, options: &Options) -> Outcome {
     let outcome = run(seed, options);
@@ -30,7 +28,7 @@ fn the_first_seeds_pass() {
 #[ignore = "slow"]
 fn no_seed_breaks_a_rule_and_every_fault_strikes() {
     let mut report = Report::default();
-    for seed in seeds() {
+    for seed in seeds_or(QUICK) {
         let it = run_seed(seed, &Options::default());
         report.add(it.simulated, it.events, it.commands, &it.faults, &it.reached);
     }

@@ -13,6 +13,8 @@ use synod_protocols::shard::{
 };
 use synod_protocols::{LogIndex, LogTime};
 
+use crate::seeds::seeds_or;
+
 const QUICK: std::ops::Range<u64> = 0..400;
 const NODES: usize = 3;
 const ENTITIES: u64 = 3;
@@ -356,14 +358,10 @@ impl World {
     }
 }
 
-fn seeds() -> std::ops::Range<u64> {
-    crate::seeds::seeds_or(QUICK)
-}
-
 #[test]
 fn each_letter_takes_effect_once_and_owners_say_only_what_is_true() {
     let (mut answered, mut repeated) = (0, 0);
-    for seed in seeds() {
+    for seed in seeds_or(QUICK) {
         println!("SYNOD_SEEDS={seed}..{} replays this", seed + 1);
         let mut world = World::new(seed);
         for _ in 0..STEPS {
@@ -373,7 +371,7 @@ fn each_letter_takes_effect_once_and_owners_say_only_what_is_true() {
         answered += world.answered;
         repeated += world.repeated;
     }
-    if seeds().count() >= QUICK.count() {
+    if seeds_or(QUICK).count() >= QUICK.count() {
         assert!(answered > 1_000 && repeated > 10, "{answered} answers, {repeated} of them from the log");
     }
 }

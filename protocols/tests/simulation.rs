@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 use synod_protocols::raft::simulation::{Failure, Options, Outcome, RARE_PATHS, run};
 use synod_protocols::sim::{FaultKind, Profile, Report};
 
+use crate::seeds::seeds_or;
+
 const QUICK: std::ops::Range<u64> = 0..25;
 
 /// Rare paths that need more than a simulated world brings about.
@@ -36,10 +38,6 @@ fn profile(name: &str) -> Profile {
         "wan" => Profile::Wan,
         other => panic!("{other:?} is no profile"),
     }
-}
-
-fn seeds() -> std::ops::Range<u64> {
-    crate::seeds::seeds_or(QUICK)
 }
 
 fn kept_seeds() -> Vec<(u64, Profile)> {
@@ -84,7 +82,7 @@ fn no_seed_breaks_an_invariant_and_every_fault_strikes() {
     let mut report = Report::default();
     report.expect(&RARE_PATHS);
     let started = Instant::now();
-    for seed in seeds() {
+    for seed in seeds_or(QUICK) {
         let outcome = run_seed(seed, &options);
         assert!(outcome.simulated >= options.duration, "seed {seed} ended early");
         assert!(outcome.commands.total() >= options.commands, "seed {seed} asked too little");

@@ -5,5 +5,7 @@ mod config;
 mod consul;
 #[cfg(feature = "dns")]
 mod dns;
+#[path = "../../app/tests/app/real_node.rs"]
+mod real_node;
 mod registry;
 mod world;

@@ -1,20 +1,18 @@
 //! The header `traceparent` at the HTTP gateway of a real node, and the sampling of requests.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use synod::prelude::*;
-use synod::services::kv::KvLimits;
 use synod::telemetry::{TraceContext, TraceSampler};
-use synod::transport::Role;
-use synod_gateway::{Config, Gateway, HttpResult, Member, Right, Route, RouteRequest};
+use synod_gateway::{Config, Gateway, HttpResult, Right, Route, RouteRequest};
 use synod_traces::Exporter;
 use tracing_subscriber::prelude::*;
 
 use crate::actors::{LOOK, Looking, Observer};
 use crate::collector::{Collector, TIMEOUT, attribute, exporting, hexadecimal};
+use crate::real_node::{certified, start_member};
 
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const SAMPLED: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
@@ -26,26 +24,9 @@ async fn look(request: RouteRequest) -> HttpResult<String> {
 }
 
 async fn serve(directory: &Path) -> (Node, Gateway) {
-    let (name, authority) =
-        (PeerName::new("a").unwrap(), Authority::create("test", Validity::days(1)).unwrap());
-    let credential = authority.issue(&name, Role::Member, Validity::days(1)).unwrap();
-    let builder = Node::builder("test", "a").tls(Identity::from_credential(&credential).unwrap());
-    let node = builder.bind(([127, 0, 0, 1], 0).into()).directory(directory).start().await.unwrap();
+    let node = certified("a").bind(([127, 0, 0, 1], 0).into()).directory(directory).start().await.unwrap();
     node.spawn("observer", Observer::default).await.unwrap();
-    let kv = node.kv("kv", ["a"]).await.unwrap();
-    let member = Member {
-        node: name,
-        cluster: "test".to_owned(),
-        peers: BTreeMap::new(),
-        groups: Groups::start(&node, kv.clone(), [], KvLimits::default()),
-        members: Cluster::start(&node, kv.clone()).await.unwrap(),
-        kv,
-        registers: BTreeMap::new(),
-        metrics: node.metrics().clone(),
-        transport: node.system().transport().clone(),
-        set_aside: node.set_aside(),
-        started: tokio::time::Instant::now(),
-    };
+    let member = start_member(&node, &["a"]).await;
     let routes = vec![Route::get("/look/{id}", Right::client(), look)];
     let gateway = Gateway::start_with(Config::loopback(0), Arc::new(member), routes).await.unwrap();
     (node, gateway)

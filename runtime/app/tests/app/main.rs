@@ -16,6 +16,7 @@ mod other_systems;
 #[cfg(feature = "sim")]
 mod overload;
 mod process;
+mod real_node;
 mod registration;
 #[cfg(feature = "sim")]
 mod routes;

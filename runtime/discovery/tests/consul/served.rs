@@ -1,24 +1,21 @@
 //! A real node with the registry and Consul's routes, on ports that the operating system chose.
 
-use std::collections::BTreeMap;
 use std::net::UdpSocket;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
-use synod::node::{Groups, Node};
-use synod::services::kv::KvLimits;
-use synod::services::members::Cluster;
-use synod::transport::{Authority, Identity, PeerName, Role, Validity};
+use synod::node::Node;
 use synod_discovery::consul::routes;
 use synod_discovery::registry::{Instance, Registry};
-use synod_gateway::{Config, Gateway, Member, token_hash};
+use synod_gateway::{Config, Gateway, token_hash};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 use ureq::Agent;
 use ureq::http::Request;
+
+use crate::real_node::{certified, start_member};
 
 pub(crate) struct Served {
     pub(crate) node: Node,
@@ -56,28 +53,12 @@ impl Served {
     async fn among(voters: &[&str], mut config: Config, clients: &[(&str, &str)]) -> Self {
         let (directory, absent) = (tempfile::tempdir().unwrap(), UdpSocket::bind("127.0.0.1:0").unwrap());
         config.tokens = (!clients.is_empty()).then(|| write_clients(&directory, clients));
-        let name = PeerName::new("only").unwrap();
-        let authority = Authority::create("test", Validity::days(1)).unwrap();
-        let credential = authority.issue(&name, Role::Member, Validity::days(1)).unwrap();
-        let mut builder = Node::builder("test", "only").tls(Identity::from_credential(&credential).unwrap());
+        let mut builder = certified("only");
         if let Some(other) = voters.get(1) {
             builder = builder.peer(other, absent.local_addr().unwrap().to_string()).unwrap();
         }
         let node = builder.directory(directory.path().join("data")).start().await.unwrap();
-        let kv = node.kv("kv", voters).await.unwrap();
-        let member = Member {
-            node: name,
-            cluster: "test".to_owned(),
-            peers: BTreeMap::new(),
-            groups: Groups::start(&node, kv.clone(), [], KvLimits::default()),
-            members: Cluster::start(&node, kv.clone()).await.unwrap(),
-            kv,
-            registers: BTreeMap::new(),
-            metrics: node.metrics().clone(),
-            transport: node.system().transport().clone(),
-            set_aside: node.set_aside(),
-            started: Instant::now(),
-        };
+        let member = start_member(&node, voters).await;
         let registry = Registry::start(&node).await.unwrap();
         let gateway = Gateway::start_with(config, Arc::new(member), routes()).await.unwrap();
         Self { node, registry, gateway: Some(gateway), directory, _absent: absent }

@@ -12,7 +12,7 @@ mod oversized_frame;
 mod protocol_costs;
 mod put_costs;
 
-// What the tests share, also with the suites of the runtime and the transport.
+// What the tests share, also with the suites of the runtime, the protocols and the transport.
 #[path = "../../services/counter.rs"]
 mod counter;
 #[path = "../../../../transport/tests/dialling.rs"]
@@ -20,6 +20,8 @@ mod dialling;
 mod isolation;
 #[path = "../../../../transport/tests/members.rs"]
 mod members;
+#[path = "../../../../protocols/tests/pumped_group.rs"]
+mod pumped_group;
 #[expect(dead_code, reason = "the transport's tests use the rest")]
 #[path = "../../../../transport/tests/recorder.rs"]
 mod recorder;

@@ -1,25 +1,24 @@
 //! The gateway of a real node, alone in its cluster: its log on a real disk, its HTTP on a port the operating system chose.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use synod::Wire;
-use synod::node::{Groups, Node, NodeBuilder};
+use synod::node::Node;
 use synod::services::entities::{
     Entity, EntityKind, EntityOptions, FeedBatch, Kinds, Live, Projection, Receive,
 };
-use synod::services::kv::KvLimits;
-use synod::services::members::Cluster;
-use synod::transport::{Address, Authority, Identity, PeerName, Role, Validity};
-use synod_gateway::{Config, Gateway, Member, Route, Shards, SnapshotTaken, Status, StepResult, Transacted};
+use synod::transport::{Address, Authority, PeerName, Validity};
+use synod_gateway::{Config, Gateway, Route, Shards, SnapshotTaken, Status, StepResult, Transacted};
 use synod_testkit::eventually;
 use synod_testkit::silent_address;
-use tokio::time::Instant;
 use ureq::http::{Request, Response};
 use ureq::{Agent, Body};
+
+use crate::real_node::{certified, start_member};
 
 pub(crate) struct Served {
     pub(crate) node: Node,
@@ -49,30 +48,12 @@ impl Served {
         config: Config,
         routes: Vec<Route>,
     ) -> Self {
-        let name = PeerName::new("only").unwrap();
-        let authority = Authority::create("test", Validity::days(1)).unwrap();
-        let credential = authority.issue(&name, Role::Member, Validity::days(1)).unwrap();
-        let builder: NodeBuilder = Node::builder("test", "only");
-        let builder = builder.tls(Identity::from_credential(&credential).unwrap()).directory(directory);
+        let builder = certified("only").directory(directory);
         let others = members.iter().filter(|member| **member != "only");
         let builder = others.fold(builder, |builder, other| builder.peer(other, silent_address()).unwrap());
         let node = builder.start().await.unwrap();
-        let kv = node.kv("kv", members).await.unwrap();
-        let groups = Groups::start(&node, kv.clone(), [], KvLimits::default());
-        let cluster = Cluster::start(&node, kv.clone()).await.unwrap();
-        let member = Member {
-            node: name,
-            cluster: "test".to_owned(),
-            peers: BTreeMap::new(),
-            kv,
-            members: cluster,
-            registers: [("default".to_owned(), node.registers("default", members).await.unwrap())].into(),
-            groups,
-            metrics: node.metrics().clone(),
-            transport: node.system().transport().clone(),
-            set_aside: node.set_aside(),
-            started: Instant::now(),
-        };
+        let mut member = start_member(&node, members).await;
+        member.registers.insert("default".to_owned(), node.registers("default", members).await.unwrap());
         let gateway = Gateway::start_with(config, Arc::new(member), routes).await.unwrap();
         let config = Agent::config_builder().http_status_as_error(false).proxy(None);
         let agent = config.timeout_global(Some(Duration::from_secs(30))).build().new_agent();

@@ -8,16 +8,17 @@ mod scripts;
 use std::path::Path;
 use std::time::Duration;
 
-use synod::node::{Groups, Node, NodeBuilder, RedisConfig};
+use synod::node::{Groups, Node, RedisConfig};
 use synod::services::caches::CacheOptions;
 use synod::services::kv::{Call, Consistency, Kv, KvLimits, Put};
 use synod::services::members::Cluster;
-use synod::transport::{Authority, Identity, PeerName, Role, Validity};
 use synod_gateway::{RedisError, RedisListener, token_hash};
 use synod_testkit::silent_address;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+
+use crate::real_node::certified;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -43,11 +44,7 @@ fn config() -> RedisConfig {
 
 impl Served {
     async fn start(directory: &Path, members: &[&str], config: &RedisConfig) -> Self {
-        let name = PeerName::new("only").unwrap();
-        let authority = Authority::create("test", Validity::days(1)).unwrap();
-        let credential = authority.issue(&name, Role::Member, Validity::days(1)).unwrap();
-        let builder: NodeBuilder = Node::builder("test", "only");
-        let builder = builder.tls(Identity::from_credential(&credential).unwrap()).directory(directory);
+        let builder = certified("only").directory(directory);
         let others = members.iter().filter(|member| **member != "only");
         let builder = others.fold(builder, |builder, other| builder.peer(other, silent_address()).unwrap());
         let node = builder.start().await.unwrap();

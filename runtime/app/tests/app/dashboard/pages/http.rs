@@ -1,21 +1,16 @@
 //! The routes on a real node: files, tokens, parameters, and a program that uses the same paths.
 
-use std::collections::BTreeMap;
 use std::net::UdpSocket;
 use std::path::Path;
 use std::sync::Arc;
 
 use serde_json::Value;
-use synod::node::{Groups, Node};
-use synod::services::kv::KvLimits;
-use synod::services::members::Cluster;
-use synod::transport::{Authority, Identity, PeerName, Role, Validity};
-use synod_gateway::{Config, Gateway, HttpResult, Member, Right, Route, RouteRequest, token_hash};
-use tokio::time::Instant;
+use synod_gateway::{Config, Gateway, HttpResult, Right, Route, RouteRequest, token_hash};
 use ureq::Agent;
 use ureq::http::Response;
 
 use super::world::{PAGES, each, seconds};
+use crate::real_node::{certified, start_member};
 
 /// Each client has its name for a token.
 const CLIENTS: [(&str, &str); 2] = [("reader", "read = ['stores/carts/']"), ("nobody", "")];
@@ -53,27 +48,10 @@ fn without_majority(own_routes: Vec<Route>, test: impl FnOnce(Client) + Send + '
     std::fs::write(config.tokens.insert(directory.path().join("tokens")), CLIENTS.map(client).concat())
         .unwrap();
     actix_rt::System::new().block_on(async {
-        let name = PeerName::new("only").unwrap();
-        let authority = Authority::create("test", Validity::days(1)).unwrap();
-        let credential = authority.issue(&name, Role::Member, Validity::days(1)).unwrap();
-        let builder = Node::builder("test", "only").tls(Identity::from_credential(&credential).unwrap());
-        let builder = builder.peer("other", absent.local_addr().unwrap().to_string()).unwrap();
+        let builder = certified("only").peer("other", absent.local_addr().unwrap().to_string()).unwrap();
         let builder = builder.bind(([127, 0, 0, 1], 0).into()).directory(directory.path().join("data"));
         let node = builder.start().await.unwrap();
-        let kv = node.kv("kv", ["only", "other"]).await.unwrap();
-        let member = Member {
-            node: name,
-            cluster: "test".to_owned(),
-            peers: BTreeMap::new(),
-            groups: Groups::start(&node, kv.clone(), [], KvLimits::default()),
-            members: Cluster::start(&node, kv.clone()).await.unwrap(),
-            kv,
-            registers: BTreeMap::new(),
-            metrics: node.metrics().clone(),
-            transport: node.system().transport().clone(),
-            set_aside: node.set_aside(),
-            started: Instant::now(),
-        };
+        let member = start_member(&node, &["only", "other"]).await;
         synod_dashboard::start(&node).await.unwrap();
         let bytes = node.metrics().gauges("synod_store_bytes", "");
         bytes.get_or_create(&vec![("store", "carts".to_owned())]).set(1);

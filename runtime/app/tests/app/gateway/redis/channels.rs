@@ -3,7 +3,8 @@
 use std::num::NonZeroUsize;
 
 use bytes::Bytes;
-use synod::transport::Address;
+use synod::node::NodeBuilder;
+use synod::transport::{Address, Authority, Identity, PeerName, Role, Validity};
 
 use super::*;
 
