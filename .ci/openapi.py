@@ -55,27 +55,21 @@ def main() -> None:
     auction, node_bin, seed, enums = sys.argv[1:]
     with sandbox() as box:
         # Below the ports that the kernel gives out.
-        box.start("auction", [auction, "--port", str(random.randrange(20_000, 30_000, 10)), "--json", SET_TRIAL])
-        try:
-            address = box.until("the auction", lambda: gateway_of(box))
-            cookie = place_bid(address)
-            (box.folder / "openapi.json").write_bytes(request(address, "GET /openapi.json")[1])
-            check_answers(box, address, cookie, seed)
-        finally:
-            # It stops its nodes.
-            box.processes["auction"].terminate()
-            box.processes["auction"].wait(60)
+        box.start_parent("auction", [auction, "--port", str(random.randrange(20_000, 30_000, 10)), "--json", SET_TRIAL])
+        address = box.until("the auction", lambda: gateway_of(box))
+        cookie = place_bid(address)
+        (box.folder / "openapi.json").write_bytes(request(address, "GET /openapi.json")[1])
+        check_answers(box, address, cookie, seed)
+        box.stop("auction", 60)
         check_document(box, Path(node_bin))
         generate_python(box, box.folder / "openapi.json", "auction")
         check_enums(box, Path(node_bin), Path(enums).resolve())
 
 
 def gateway_of(box: Sandbox) -> str | None:
-    lines = (box.folder / "auction.log").read_text().split("\n")[:-1]
-    events = [json.loads(line) for line in lines if line.startswith("{")]
-    if not any(it.get("event") == "ready" for it in events):
+    if not box.events("auction", "ready"):
         return None
-    address = next(str(it["gateway"]) for it in events if it.get("gateway")).removeprefix("http://")
+    address = next(str(it["gateway"]) for it in box.events("auction", "started") if it.get("gateway")).removeprefix("http://")
     assert address.startswith("127."), address
     return address if all(request(address, f"GET {path}")[0] == 200 for path in ("/api/lots", "/openapi.json")) else None
 

@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import http.server
+import json
 import os
 import random
 import signal
@@ -16,7 +17,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 T = TypeVar("T")
 HOST = "127.0.0.1"
@@ -30,6 +31,7 @@ class Sandbox:
         self.env = {"PATH": os.environ["PATH"], "HOME": str(folder), "NO_COLOR": "1", "GOGC": "400"}
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.parents: set[str] = set()
+        self.jobs: set[str] = set()
         self.network = f"127.{random.randint(100, 250)}.{random.randint(0, 250)}"
         self.hosts: dict[str, str] = {}
 
@@ -47,14 +49,27 @@ class Sandbox:
         self.parents.add(name)
         self.start(name, command, **env)
 
+    def start_job(self, name: str, command: list[str], **env: str) -> None:
+        """Starts a process that may end by itself, with success."""
+        self.jobs.add(name)
+        self.start(name, command, **env)
+
     def log(self, name: str) -> str:
         return (self.folder / f"{name}.log").read_text()
 
-    def stop(self, name: str) -> None:
-        self.processes[name].terminate()
-        code = self.processes[name].wait(TIMEOUT_SECONDS)
+    def events(self, name: str, event: str) -> list[Any]:
+        """The events of one kind that a program with `--json` has printed so far."""
+        printed = (json.loads(line) for line in self.log(name).split("\n")[:-1] if line.startswith("{"))
+        return [it for it in printed if it.get("event") == event]
+
+    def wait(self, name: str, seconds: float = TIMEOUT_SECONDS) -> None:
+        code = self.processes[name].wait(seconds)
         assert code == 0, f"{name} ended with {code}"
         del self.processes[name]
+
+    def stop(self, name: str, seconds: float = TIMEOUT_SECONDS) -> None:
+        self.processes[name].terminate()
+        self.wait(name, seconds)
 
     def kill(self, *names: str) -> None:
         for name in names:
@@ -67,8 +82,9 @@ class Sandbox:
             process.wait()
 
     def ended(self) -> list[str]:
-        """The processes that ended by themselves. Other threads may start and kill some meanwhile."""
-        return [name for name, it in self.processes.copy().items() if it.poll() is not None and self.processes.get(name) is it]
+        """The processes that ended unexpectedly. Other threads may start and kill some meanwhile."""
+        ended = [(name, it) for name, it in self.processes.copy().items() if it.poll() is not None]
+        return [name for name, it in ended if self.processes.get(name) is it and (it.returncode or name not in self.jobs)]
 
     def attempt(self, command: str | list[str], stdin: str = "", /, **env: str) -> subprocess.CompletedProcess[str]:
         words = command.split() if isinstance(command, str) else command
@@ -85,19 +101,19 @@ class Sandbox:
         done = self.attempt(command, **env)
         assert done.returncode == 1 and cause in done.stderr, (cause, done)
 
-    def until(self, what: str, check: Callable[[], T | None]) -> T:
-        end, pause = time.monotonic() + TIMEOUT_SECONDS, 0.1
+    def until(self, what: str, check: Callable[[], T | None], seconds: float = TIMEOUT_SECONDS, pause_max: float = 1) -> T:
+        end, pause = time.monotonic() + seconds, 0.1
         while not (found := check()):
             ended = self.ended()
             assert not ended, f"{ended} ended during the wait for {what}"
-            assert time.monotonic() < end, f"waited {TIMEOUT_SECONDS} s for {what}"
-            time.sleep(pause := min(pause * 1.5, 1))
+            assert time.monotonic() < end, f"waited {seconds} s for {what}"
+            time.sleep(pause := min(pause * 1.5, pause_max))
         return found
 
-    def succeeds(self, command: str, /, **env: str) -> None:
-        """Repeats a command that may fail at first."""
+    def succeeds(self, command: str | list[str], text: str = "", /, **env: str) -> None:
+        """Repeats a command that may fail at first, until it succeeds and prints the text."""
         try:
-            self.until(command, lambda: self.attempt(command, **env).returncode == 0)
+            self.until(str(command), lambda: (done := self.attempt(command, **env)).returncode == 0 and text in done.stdout)
         except AssertionError:
             print(self.attempt(command, **env))
             raise
@@ -202,3 +218,22 @@ def free_ports(count: int) -> list[int]:
                 continue
             ports.append(tcp.getsockname()[1])
     return ports
+
+
+def consecutive_ports(count: int) -> range:
+    """Free TCP ports, below those that the system hands out."""
+    while True:
+        first = random.randrange(25_000, 25_900)
+        with contextlib.suppress(OSError):
+            for port in range(first, first + count):
+                socket.create_server((HOST, port)).close()
+            return range(first, first + count)
+
+
+def given_or_built(synod: str | None) -> str:
+    """The absolute path of the command `synod`. Builds it if none is given."""
+    if synod:
+        return str(Path(synod).resolve(strict=True))
+    root = Path(__file__).resolve().parent.parent
+    subprocess.run("cargo build --release --locked --package synod-cli".split(), cwd=root, check=True)
+    return str(root / os.environ.get("CARGO_TARGET_DIR", "target") / "release/synod")

@@ -98,9 +98,7 @@ class Shop:
 
     def nodes(self) -> dict[int, str]:
         """The operator's address of each node, by the id of its latest process."""
-        lines = self.box.log("shop").splitlines()
-        starts = [json.loads(line) for line in lines if '"started"' in line]
-        return dict({it["node"]: (it["pid"], it["http"]) for it in starts}.values())
+        return dict({it["node"]: (it["pid"], it["http"]) for it in self.box.events("shop", "started")}.values())
 
     def await_nodes(self) -> None:
         self.box.until("three nodes", lambda: [request(it, "GET /readyz")[0] for it in self.nodes().values()] == [200] * 3)

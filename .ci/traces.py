@@ -5,23 +5,15 @@ Usage: traces.py SHOP
 The receiver decodes each request with the OpenTelemetry project's Python package `opentelemetry-proto`.
 """
 
-import http.server
 import importlib
-import json
-import random
-import socket
-import subprocess
 import sys
-import threading
-import time
-import urllib.error
-import urllib.request
 from dataclasses import dataclass
+from pathlib import Path
+
+from sandbox import HOST, TIMEOUT_SECONDS, Handler, Sandbox, consecutive_ports, request, sandbox, serve
 
 # By name, because mypy runs without this package.
 OTLP = importlib.import_module("opentelemetry.proto.collector.trace.v1.trace_service_pb2")
-HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-TIMEOUT_SECONDS = 120
 PROCESSES = 11
 CALLER = ("4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7")
 
@@ -63,7 +55,7 @@ class Span:
 SPANS: list[Span] = []
 
 
-class Receiver(http.server.BaseHTTPRequestHandler):
+class Receiver(Handler):
     protocol_version = "HTTP/1.1"
 
     def do_POST(self) -> None:
@@ -76,37 +68,18 @@ class Receiver(http.server.BaseHTTPRequestHandler):
                 trace, own, parent = span.trace_id.hex(), span.span_id.hex(), span.parent_span_id.hex()
                 times = (span.start_time_unix_nano, span.end_time_unix_nano)
                 SPANS.append(Span(trace, own, parent, service, span.name, *times))
-        self.send_response(200 if is_otlp else 400)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
-
-    def log_message(self, format: str, *args: object) -> None:
-        pass
+        self.reply(b"", 200 if is_otlp else 400)
 
 
-def free_ports(count: int) -> int:
-    """The first of consecutive free ports, below those that the system hands out."""
-    while True:
-        first = random.randrange(25_000, 25_900)
-        try:
-            for port in range(first, first + count):
-                socket.create_server(("127.0.0.1", port)).close()
-            return first
-        except OSError:
-            continue
-
-
-def post(url: str, headers: dict[str, str]) -> str:
+def post(box: Sandbox, port: int, path: str, **headers: str) -> str:
     """Repeats a request until the services answer it. Gives the id of its trace."""
-    until = time.monotonic() + TIMEOUT_SECONDS
-    while True:
-        try:
-            with HTTP.open(urllib.request.Request(url, b"", headers), timeout=TIMEOUT_SECONDS) as answer:
-                return str(answer.headers["traceparent"]).split("-")[1]
-        except urllib.error.HTTPError as error:
-            if error.code < 500 or time.monotonic() > until:
-                raise
-            time.sleep(0.2)
+
+    def trace() -> str | None:
+        status, body, answered = request(f"{HOST}:{port}", f"POST {path}", headers=headers)
+        assert status // 100 in (2, 5), (path, status, body)
+        return answered["traceparent"].split("-")[1] if status < 500 else None
+
+    return box.until(path, trace, 120)
 
 
 def paths(spans: list[Span], parent: str, above: str = "") -> set[str]:
@@ -137,30 +110,26 @@ def faults(trace: str, root: str, tree: str) -> list[str]:
     return found + [f"not expected: {path}" for path in sorted(seen - expected)]
 
 
-def run_shop(shop: str, endpoint: str) -> str:
+def run_shop(box: Sandbox, shop: str, endpoint: str) -> str:
     """Runs the shop for a checkout and a request without `traceparent`, and stops it at once. Gives the trace of the latter."""
-    port = free_ports(PROCESSES)
+    port = consecutive_ports(PROCESSES)[0]
     settings = [f"traces.endpoint={endpoint}", "traces.share=1", "traces.headers={ x-key = 'secret' }"]
     # Eleven processes of a debug build share a loaded machine.
     settings += ["raft.election_timeout_ms=2000", "raft.heartbeat_ms=500"]
     command = [shop, "--split", "--json", "--exit-with-stdin", f"--port={port}", *(f"--set={it}" for it in settings)]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
-        assert process.stdin and process.stdout
-        if not any(json.loads(line)["event"] == "ready" for line in process.stdout):
-            sys.exit("the shop did not start")
-        url = f"http://127.0.0.1:{port}"
-        for path in ["stock/batch_init/1/100/10", "payment/batch_init/1/1000", "orders/batch_init/9/1/1/10"]:
-            post(f"{url}/{path}", {})
-        post(f"{url}/orders/checkout/0", {"traceparent": "00-{}-{}-01".format(*CALLER)})
-        begun = post(f"{url}/stock/add/0/1", {})
-        process.communicate()
+    box.start_parent("shop", command)
+    box.until("the shop", lambda: box.events("shop", "ready"))
+    for path in ["/stock/batch_init/1/100/10", "/payment/batch_init/1/1000", "/orders/batch_init/9/1/1/10"]:
+        post(box, port, path)
+    post(box, port, "/orders/checkout/0", traceparent="00-{}-{}-01".format(*CALLER))
+    begun = post(box, port, "/stock/add/0/1")
+    box.processes["shop"].communicate(timeout=TIMEOUT_SECONDS)
     return begun
 
 
 def main() -> None:
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Receiver) as receiver:
-        threading.Thread(target=receiver.serve_forever, daemon=True).start()
-        begun = run_shop(sys.argv[1], f"http://127.0.0.1:{receiver.server_port}")
+    with sandbox() as box:
+        begun = run_shop(box, str(Path(sys.argv[1]).resolve()), f"http://{HOST}:{serve(Receiver)}")
     if found := faults(*CALLER, CHECKOUT) + faults(begun, "", ADDITION):
         sys.exit("\n".join(found))
     print(f"The checkout is this trace:\n{CHECKOUT}")
