@@ -5,6 +5,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::{Either, LocalBoxFuture, join, select, try_join};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use synod::prelude::*;
 use synod::services::entities::{TestEntity, TestWorkflow, WorkflowStatus};
 
@@ -153,6 +155,95 @@ fn a_loser_that_was_awaited_later_does_not_overtake_a_longer_winner() {
     run.complete("job", ());
     deploy(&mut run, "warning");
     assert_eq!(run.status(), WorkflowStatus::Paused);
+}
+
+#[test]
+fn a_longer_pinned_winner_pauses_although_both_arms_wait_in_the_same_step() {
+    let mut run = start(|flow| {
+        Box::pin(async move {
+            let mut paid = pin!(async {
+                call(&flow, "pay").await?;
+                if EDIT.get().is_empty() { Ok(()) } else { call(&flow, "check").await }
+            });
+            let mut deadline = pin!(flow.sleep("deadline", HOUR));
+            if matches!(select(&mut paid, &mut deadline).await, Either::Right(_)) {
+                flow.sleep("rest", HOUR).await?;
+                return effect(&flow, "refund").await;
+            }
+            let waits = async {
+                deadline.await?;
+                flow.sleep("rest", HOUR).await
+            };
+            try_join(call(&flow, "ship"), waits).await.map(drop)
+        })
+    });
+    run.complete("pay", ());
+    run.advance(HOUR).unwrap();
+    deploy(&mut run, "check");
+    run.advance(HOUR).unwrap();
+    assert_eq!((effects(&mut run).as_str(), run.status()), ("", WorkflowStatus::Paused));
+}
+
+/// The stream is not polled for two hours after its first item. Each edit adds a check before the charge.
+async fn stream(flow: Flow) -> Result<(), StepError> {
+    let charge = async {
+        if !EDIT.get().is_empty() && call(&flow, "check").await.is_err() {
+            return effect(&flow, "reject").await;
+        }
+        call(&flow, "charge").await
+    };
+    let items = [charge.boxed_local(), call(&flow, "pack").boxed_local(), call(&flow, "label").boxed_local()];
+    let mut items: FuturesUnordered<_> = items.into_iter().collect();
+    let _first =
+        if EDIT.get() == "no wait" { items.next().now_or_never().flatten() } else { items.next().await };
+    if flow.sleep("rest", HOUR).await.is_err() {
+        return effect(&flow, "undo").await;
+    }
+    select(pin!(flow.sleep("soon", HOUR)), pin!(flow.sleep("late", 2 * HOUR))).await;
+    if EDIT.get() == "drop" {
+        items.clear();
+    }
+    while let Some(result) = items.next().await {
+        result?;
+    }
+    effect(&flow, "ship").await
+}
+
+fn edited_stream(results: [&str; 3], edit: &'static str) -> Run {
+    let mut run = start(|it| Box::pin(stream(it)));
+    for step in results {
+        run.complete(step, ());
+    }
+    for _ in 0..2 {
+        deploy(&mut run, edit);
+        run.advance(HOUR).unwrap();
+    }
+    run
+}
+
+#[test]
+fn a_step_added_to_an_unpolled_stream_does_not_pause() {
+    let mut run = edited_stream(["pack", "charge", "label"], "check");
+    run.fail("check", CallError::retry("busy"));
+    run.advance(HOUR).unwrap();
+    run.complete("check", ());
+    assert_eq!((effects(&mut run).as_str(), run.status()), ("ship", WorkflowStatus::Done(())));
+}
+
+#[test]
+fn a_step_added_to_an_unpolled_stream_hides_no_effect() {
+    let mut refused = edited_stream(["pack", "charge", "label"], "check");
+    refused.fail("check", CallError::permanent("refused"));
+    let dropped = edited_stream(["pack", "charge", "label"], "drop");
+    let overtaken = edited_stream(["charge", "pack", "label"], "no wait");
+    let mut cancelled = start(|it| Box::pin(stream(it)));
+    cancelled.complete("pack", ());
+    deploy(&mut cancelled, "check");
+    cancelled.cancel().unwrap();
+    for mut run in [refused, dropped, overtaken, cancelled] {
+        assert!(run.pause_reason().unwrap().contains("has reached step \"charge\""));
+        assert_eq!(effects(&mut run), "");
+    }
 }
 
 async fn saga(flow: Flow) -> Result<(), StepError> {
