@@ -1,5 +1,6 @@
 //! Entities that exceed their memory budget: their shards' snapshots are tables on the disk.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -23,6 +24,11 @@ pub(super) const MEMORY: &str = "synod_entity_memory_bytes";
 const UNMERGED: &str = "synod_entity_unmerged_bytes";
 const TABLE: &str = "synod_entity_table_bytes";
 
+thread_local! {
+    /// How often the handler of [`Edit`] has run.
+    static RUNS: Cell<u64> = const { Cell::new(0) };
+}
+
 #[derive(Default, Serialize, Deserialize)]
 struct Text(String);
 
@@ -44,6 +50,7 @@ impl Entity for Text {
 
 impl Receive<Edit> for Text {
     fn receive(text: &mut Live<'_, Self>, Edit(pieces): Edit) -> (String, u64) {
+        RUNS.set(RUNS.get() + 1);
         let before = (text.0.clone(), text.event_number());
         pieces
             .into_iter()
@@ -240,7 +247,10 @@ fn a_host_that_cannot_merge_hands_its_shards_over_and_takes_no_more_entries() {
 fn writers_wait_while_changes_cannot_be_merged_and_readers_do_not() {
     run_on(&["a"], LogOptions::sim(), 1, async |world| {
         exhaust(&world, SnapshotTrouble::Garbles).await;
-        let [one, other] = ["one", "other"].map(|name| id_in("text", name, 0));
+        let [first, one, other] = ["first", "one", "other"].map(|name| id_in("text", name, 0));
+        // It passes, unless an earlier one has shown the shard that such messages write.
+        let _ = text(&world, &first).ask(Edit(vec!["x".into()])).deadline(Duration::from_secs(1)).await;
+        RUNS.set(0);
         let (mut model, edits) = (Model::default(), vec![(one.clone(), vec!["x".into()]), (one, Vec::new())]);
         let meanwhile = async {
             seconds(2).await;
@@ -254,6 +264,7 @@ fn writers_wait_while_changes_cannot_be_merged_and_readers_do_not() {
             assert_eq!(*world.disk("a").trouble.lock(), SnapshotTrouble::None);
         };
         join(writing, meanwhile).await;
+        assert_eq!(RUNS.get(), 3, "each handler runs once");
         assert!(!has_problem(&world, "a", "writes to entities wait").await);
     });
 }

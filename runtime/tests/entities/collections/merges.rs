@@ -10,6 +10,7 @@ use synod::storage::LogOptions;
 
 use super::shelf::{ShelfModel, Step, kinds, shelf};
 use crate::entities::beyond_memory::has_problem;
+use crate::entities::snapshot_disk::SnapshotTrouble;
 use crate::entities::workflows::job::seconds;
 use crate::entities::world::{NAMES, World, id_in, run_on};
 use crate::sim_nodes::named;
@@ -33,6 +34,15 @@ fn set_merge_speed(world: &World, bytes_per_second: u64) {
 
 fn set_free_bytes(world: &World, node: &str, bytes: u64) {
     *world.disk(node).free_bytes.lock() = Some(bytes);
+}
+
+/// Leaves a node no room for a merge. It warns, and takes writes until it needs one.
+async fn use_up_room(world: &World, node: &str, id: &str, model: &mut ShelfModel) {
+    set_free_bytes(world, node, 50_000);
+    *world.disk(node).trouble.lock() = SnapshotTrouble::Full;
+    seconds(2).await;
+    assert!(has_problem(world, node, "will soon refuse").await);
+    model.send(world, id, &[vec![Step::Put(100, 170, 1_000)]]).await;
 }
 
 #[test]
@@ -98,8 +108,12 @@ fn a_nearly_full_disk_takes_reads_and_deletes_and_then_writes_again() {
     run_on(&["a"], LogOptions::sim(), 1, async |world| {
         set_free_bytes(&world, "a", 1 << 30);
         let (id, mut model) = fill(&world).await;
-        set_free_bytes(&world, "a", 50_000);
-        seconds(2).await;
+        let start = async |run: &str| shelf(&world, &id).run_as_step(Vec::new()).run(run).await.is_ok();
+        assert!(start("early").await);
+        use_up_room(&world, "a", &id, &mut model).await;
+        seconds(1).await;
+        assert!(start("early").await, "a repeated start only reads");
+        assert!(!start("late").await);
         let (large, node) = (shelf(&world, &id), world.node("writer"));
         let write = || large.run(vec![Step::Mark, Step::Put(0, 1, 1)]);
         assert_eq!(write().await, Err(AskError::not_executed(Cause::MailboxFull)));
@@ -108,6 +122,7 @@ fn a_nearly_full_disk_takes_reads_and_deletes_and_then_writes_again() {
         assert!(world.gauge("a", "synod_entity_refused_writes_total") >= 3);
         assert!(has_problem(&world, "a", "no room").await);
         model.check(&world, &id).await;
+        *world.disk("a").trouble.lock() = SnapshotTrouble::None;
         model.send(&world, &id, &[vec![Step::Clear]]).await;
         seconds(3).await;
         assert_eq!(world.gauge("a", ROWS), 0);
@@ -122,7 +137,7 @@ fn a_host_with_a_nearly_full_disk_hands_over_and_refuses_nothing() {
         NAMES.iter().for_each(|name| set_free_bytes(&world, name, 1 << 30));
         let (id, mut model) = fill(&world).await;
         let host = world.entities().shards().await[0].host.clone().unwrap();
-        set_free_bytes(&world, &host, 50_000);
+        use_up_room(&world, &host, &id, &mut model).await;
         for _ in 0..4 {
             seconds(1).await;
             model.send(&world, &id, &[vec![Step::Mark]]).await;

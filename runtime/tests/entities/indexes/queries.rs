@@ -167,7 +167,8 @@ fn a_page_costs_one_request_for_each_host_and_few_blocks_of_each_shard_at_any_si
         for numbers in [0..12, 12..120] {
             let offers = |number: i64| Vec::from_iter((0..250).map(|it| offer("ann", it * 1_000 + number)));
             join_all(numbers.map(async |it| set(&world, &it.to_string(), &offers(it)).await)).await;
-            sleep(Duration::from_secs(10)).await;
+            // The search for dead bytes has ended by then.
+            sleep(Duration::from_secs(13)).await;
             items(&world).index(ItemByCount).await.unwrap();
             let before = costs();
             let page =

@@ -21,6 +21,8 @@ use crate::storage::Store;
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(10);
 /// So many measurements in a row have to lack room. Logs and replaced snapshots take a moment to free theirs.
 const SHORTAGES_MIN: u32 = 3;
+/// With so much room to spare, the disk is measured less often.
+const AMPLE_BYTES: u64 = 2 << 30;
 
 impl TableUpkeep {
     /// Merges the shards with the most changes, until the rest fits.
@@ -69,7 +71,7 @@ impl TableUpkeep {
         let mut searched = Instant::now();
         loop {
             sleep(PAUSE).await;
-            if searched.elapsed() < RECLAIM_INTERVAL && !self.gate.lacks_room() {
+            if searched.elapsed() < RECLAIM_INTERVAL && !self.is_short.load(Ordering::Relaxed) {
                 continue;
             }
             for (.., journal) in self.shards() {
@@ -99,12 +101,12 @@ impl TableUpkeep {
             self.needed_room.set(needed as i64);
             self.free_bytes.store(free, Ordering::Relaxed);
             self.is_short.store(shortages == SHORTAGES_MIN, Ordering::Relaxed);
-            sleep(POLL_INTERVAL).await;
+            sleep(if free > needed + AMPLE_BYTES { RETRY_DELAY } else { POLL_INTERVAL }).await;
         }
         self.is_short.store(false, Ordering::Relaxed);
     }
 
-    /// Merges a shard, however long that takes. `None` if the replica is stuck, or after the end of a merge that was already running.
+    /// Merges a shard, however long that takes. `None` if the replica is stuck or does not begin, or after the end of a merge that was already running.
     pub(super) async fn merge(&self, journal: &Replicated<Journal>) -> Option<Result<(), ReplicaError>> {
         let (began, running) = (Instant::now(), journal.inspect(|it| it.table().last_merge()));
         if running.strong_count() > 1 {
@@ -115,12 +117,16 @@ impl TableUpkeep {
             self.pace.lock().note_merge(began.elapsed());
             return None;
         }
-        let mut snapshot = pin!(journal.snapshot());
+        let (mut snapshot, mut idle_polls) = (pin!(journal.snapshot()), 0);
         let result = loop {
-            match timeout(RETRY_DELAY, &mut snapshot).await {
-                Ok(result) => break result,
-                Err(_) if is_stuck(journal) => return None,
-                Err(_) => {}
+            if let Ok(result) = timeout(RETRY_DELAY, &mut snapshot).await {
+                break result;
+            }
+            // A replica that installs a snapshot does not answer, and other shards need their turn.
+            let is_merging = journal.inspect(|it| it.table().last_merge().strong_count() > 1);
+            idle_polls = if is_merging { 0 } else { idle_polls + 1 };
+            if idle_polls == 2 || is_stuck(journal) {
+                return None;
             }
         };
         if result.is_ok() {
@@ -139,7 +145,8 @@ impl TableUpkeep {
         estimate_dead_bytes(pages, &journal).await;
         let space = journal.inspect(Journal::space);
         let is_due = if self.is_short.load(Ordering::Relaxed) {
-            space.can_make_room(self.free_bytes.load(Ordering::Relaxed))
+            (self.gate.lacks_room() || space.is_wasteful())
+                && space.can_make_room(self.free_bytes.load(Ordering::Relaxed))
         } else {
             space.is_wasteful()
         };

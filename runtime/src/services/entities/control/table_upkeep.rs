@@ -36,6 +36,8 @@ pub(super) const PAUSE: Duration = Duration::from_secs(1);
 pub(super) const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Names of one shard that are read in one step to make its counts exact.
 const CONFIRMED_MAX: usize = 128;
+/// So many bytes of changes are taken without any free space, because the log has reserved some.
+const UNMERGED_BYTES_MIN: u64 = 4 << 20;
 
 /// One for all pools of a host.
 pub(crate) struct TableUpkeep {
@@ -189,6 +191,10 @@ impl TableUpkeep {
             );
             return Some(Problem::new("shards", text));
         }
+        if self.is_short.load(Ordering::Relaxed) {
+            let text = "this node will soon refuse writes to entities, because its disk has no room to merge their shards: delete data, or enlarge the volume";
+            return Some(Problem::new("shards", text));
+        }
         let text = "writes to entities are slowed, because merges fall behind: if this lasts, raise entities.memory_budget_bytes, or add hosts";
         self.pace.lock().is_behind().then(|| Problem::new("shards", text).of_kind(ProblemKind::CopyBehind))
     }
@@ -223,11 +229,12 @@ impl TableUpkeep {
     /// Shrinks the caches to the memory that is left, and sets the gate. Gives the bytes of the changes that can be merged, and of the others.
     pub(super) fn measure(&self, shards: &[KeptShard]) -> (usize, usize) {
         let (mut changes, mut stuck, mut cached, mut pinned, mut on_disk) = (0, 0, 0, 0, 0);
-        let (mut largest, mut dead) = (0_u64, 0_u64);
+        let (mut largest, mut dead, mut unmerged) = (0_u64, 0_u64, 0_u64);
         for (.., journal) in shards {
             let (usage, file_bytes, space) =
                 journal.inspect(|it| (it.usage(), it.table().file_bytes(), it.space()));
             (largest, dead) = (largest.max(space.stored), dead + space.dead);
+            unmerged += space.unmerged;
             pinned += journal.inspect(|it| it.outbox().reminder_bytes());
             // A replica that cannot merge must not hold the writers of other shards.
             *(if is_stuck(journal) { &mut stuck } else { &mut changes }) += usage.changes;
@@ -244,7 +251,7 @@ impl TableUpkeep {
             };
             cached = shards.iter().map(|(.., journal)| journal.inspect(shrink)).sum();
         }
-        self.set_gate(changes, largest);
+        self.set_gate(changes, largest, unmerged);
         let rows: u64 = shards.iter().map(|(.., journal)| journal.inspect(|it| it.rows().file_bytes())).sum();
         let values = [
             total as i64,
@@ -259,7 +266,7 @@ impl TableUpkeep {
     }
 
     /// Tells the regions how far writers may go.
-    fn set_gate(&self, changes: usize, largest_bytes: u64) {
+    fn set_gate(&self, changes: usize, largest_bytes: u64, unmerged_bytes: u64) {
         let (gate, part, now) = (&self.gate, self.budget.part(), Instant::now());
         let (mut failures, mut pace, was_blocked) =
             (self.failures.lock(), self.pace.lock(), gate.is_blocked());
@@ -275,7 +282,11 @@ impl TableUpkeep {
         gate.ceiling.store(ceiling.unwrap_or(usize::MAX), Ordering::Relaxed);
         gate.has_failed_merges.store(!failures.is_empty(), Ordering::Relaxed);
         let found_no_room = gate.holds_writers() && failures.values().any(|it| it.lacks_room);
-        gate.lacks_room.store(found_no_room || self.is_short.load(Ordering::Relaxed), Ordering::Relaxed);
+        // Until memory or the log needs a merge, its lack of room harms no write.
+        let needs_merge = changes > part
+            || unmerged_bytes > UNMERGED_BYTES_MIN.max(self.free_bytes.load(Ordering::Relaxed) / 4);
+        let expects_no_room = needs_merge && self.is_short.load(Ordering::Relaxed);
+        gate.lacks_room.store(found_no_room || expects_no_room, Ordering::Relaxed);
         if gate.is_blocked() != was_blocked {
             self.blockage_changed.notify_one();
         }

@@ -11,6 +11,7 @@ use crate::services::entities::entity::EntityTurn;
 use crate::services::entities::erasure::reports::ErasureError;
 use crate::services::entities::hosting::receipts::{STILL_OPEN, is_keeping, refused};
 use crate::services::entities::hosting::region::{HeldReply, HostContext, Region};
+use crate::services::entities::hosting::region_parts::WriteShape;
 use crate::services::entities::hosting::reminders::Validity;
 use crate::services::entities::hosting::reply_batch::Ticket;
 use crate::services::entities::hosting::side_messages::SideHandler;
@@ -177,6 +178,8 @@ impl Region {
         name: &str,
         call: &EntityCall,
     ) -> Result<(CallResult, Changed), Unhandled> {
+        let shape = WriteShape { types: (call.message, call.message), bytes: call.body.len() };
+        self.admit_turn(letter.id.sender, shape)?;
         let ran = self.run_entity(name, EntityWork::Message(call.message, &call.body));
         if matches!(ran, Err(Failed { why: Unhandled::Refused(TurnRefusal::Skipped), .. }))
             && is_keeping(letter.id.sender)
@@ -190,7 +193,7 @@ impl Region {
             if !changed.actions.is_empty() {
                 changed.actions.push(self.receipt(letter, &call.entity, &answer));
                 self.admit(letter.id.sender, &changed.actions)?;
-                self.admit_write(letter.id.sender, &changed.actions)?;
+                self.admit_write(letter.id.sender, shape, &changed.actions)?;
             }
             Ok((answer, changed))
         });

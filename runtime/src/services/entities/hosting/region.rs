@@ -249,7 +249,9 @@ impl Region {
             self.outbox.sender = self.host.outbox_sender(self.settings.shard);
             self.go_on(Vec::new());
         }
-        if self.with_workflows(Executions::tick) {
+        // Nothing else wakes the workflows that have waited for merges.
+        let advanced = self.advance_workflows();
+        if self.with_workflows(Executions::tick) || advanced > 0 {
             self.work();
         }
         self.with_keys(|keys, turn| keys.tick(turn));

@@ -30,6 +30,16 @@ pub(super) struct OwnerProgress {
     pub(super) is_misfit: bool,
     /// The senders whose writes were paced lately, each with the first time.
     pub(super) delayed: Vec<(u64, Timestamp)>,
+    /// Of each type, the shortest messages that wrote while merges were behind, and whether they deleted.
+    pub(super) write_shapes: Vec<(WriteShape, bool)>,
+}
+
+/// The facts from which a region predicts that a message writes. If one type reads and writes, its reads are usually shorter.
+#[derive(Clone, Copy)]
+pub(super) struct WriteShape {
+    /// The numbers of the call and of the message in it. A read with a key is a write.
+    pub(super) types: (u32, u32),
+    pub(super) bytes: usize,
 }
 
 /// It is empty except while the region handles a bundle of messages.

@@ -99,7 +99,7 @@ impl LinkTurn for Region {
     }
 
     fn admit_sends(&self, sender: u64, changes: &[ShardChange]) -> Result<(), Unhandled> {
-        self.admit(sender, changes).and_then(|()| self.admit_link(changes)).map_err(|failed| failed.why)
+        self.admit(sender, changes).and_then(|()| self.check_room(changes)).map_err(|failed| failed.why)
     }
 
     fn stage_turns(&mut self, mut turns: Vec<TentativeTurn>, further: Vec<ShardChange>) -> u64 {

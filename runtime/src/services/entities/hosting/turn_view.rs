@@ -7,6 +7,7 @@ use bytes::Bytes;
 use synod_protocols::shard::OwnerEpoch;
 
 use crate::services::entities::hosting::region::Region;
+use crate::services::entities::hosting::region_parts::WriteShape;
 use crate::services::entities::kinds::registry::EntityWork;
 use crate::services::entities::messages::idempotency::KeyedReply;
 use crate::services::entities::name::kind_of;
@@ -128,6 +129,9 @@ impl ShardTurn for Region {
         work: EntityWork<'_>,
         wrap: AnswerWrapper<'_>,
     ) -> Result<CallOutcome, Unhandled> {
+        let inner = if let EntityWork::Message(number, _) = &work { *number } else { 0 };
+        let shape = WriteShape { types: (call.message, inner), bytes: call.body.len() };
+        self.admit_turn(origin.id.sender, shape)?;
         self.ensure_awake(entity)?;
         let began = self.host.system.core.now();
         let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
@@ -141,7 +145,7 @@ impl ShardTurn for Region {
             changed.actions.extend(further);
             changed.actions.push(self.receipt(origin, &call.entity, &answer));
             self.admit(origin.id.sender, &changed.actions)?;
-            self.admit_write(origin.id.sender, &changed.actions)?;
+            self.admit_write(origin.id.sender, shape, &changed.actions)?;
             Ok((answer, changed))
         });
         let ran = ran.map_err(|failed| self.undo(entity, failed));

@@ -1,7 +1,7 @@
 //! Delays or refuses writes while the host's merges are behind or lack room.
 //!
-//! Only a handler's run shows whether its message writes. A delayed write is undone, and waits at its sender as if its entity were locked. So
-//! the sender's messages to other entities go on, and those to this entity keep their order.
+//! Only a handler's run shows whether its message writes, and its tells cannot be undone. So the first write of a type passes, and similar
+//! messages wait before their handlers run. They wait at their sender, as if their entity were locked. Its messages to other entities go on.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -11,72 +11,93 @@ use synod_protocols::shard::MessageId;
 use crate::error::Cause;
 use crate::services::entities::hosting::receipts::is_keeping;
 use crate::services::entities::hosting::region::Region;
+use crate::services::entities::hosting::region_parts::WriteShape;
 use crate::services::entities::messages::transactions::{TRANSACT, TRANSACT_STEP};
 use crate::services::entities::messages::workflows::{WorkflowOperation, WorkflowRequest};
 use crate::services::entities::persistence::annotations::is_counter;
-use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange, size_of_all};
+use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange};
 use crate::services::entities::persistence::erasure::erases;
 use crate::services::entities::persistence::rows::keys::RowSpace;
+use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::routing::packing::{CallResult, EntityCall};
-use crate::services::entities::shard_turn::{CallOutcome, SideMessage, side_body};
+use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, side_body};
 use crate::services::entities::turn_failure::{Failed, Unhandled};
 use crate::services::entities::write_gate::WritePressure;
 
 /// A paced sender gets one small write through after this time, so that busier ones cannot starve it.
 const STARVATION_DELAY: Duration = Duration::from_millis(500);
-/// Maximum size of such a write, and of what a delete may add.
+/// Maximum size of its message, and of what a delete may add.
 const SMALL_BYTES_MAX: usize = 16 << 10;
 
 impl Region {
-    /// Whether a message may make these changes now.
-    pub(super) fn admit_write(&mut self, sender: u64, changes: &[ShardChange]) -> Result<(), Failed> {
-        match self.pressure() {
-            WritePressure::Open => Ok(()),
-            WritePressure::Paced if self.ends_starvation(sender, size_of_all(changes)) => Ok(()),
-            WritePressure::HandingOver | WritePressure::Full if is_delete(changes) => Ok(()),
-            // Later sends would overtake a refused one.
-            WritePressure::Full if !is_keeping(sender) => Err(self.refuse_write()),
-            WritePressure::Paced
-            | WritePressure::Stopped
-            | WritePressure::HandingOver
-            | WritePressure::Full => {
-                self.bundle.awaits_merge = true;
-                Err(Failed { why: Unhandled::Paged, is_torn: true, reason: None })
-            }
+    /// Whether the handler of a message may run now.
+    pub(super) fn admit_turn(&mut self, sender: u64, shape: WriteShape) -> Result<(), Unhandled> {
+        let is_similar = |(known, deletes): &(WriteShape, bool)| {
+            known.types == shape.types
+                && known.bytes <= shape.bytes
+                && !(*deletes && self.host.gate.lacks_room())
+        };
+        if self.progress.write_shapes.iter().any(is_similar) {
+            self.pace(sender, shape.bytes)
+        } else {
+            Ok(())
         }
     }
 
-    /// The same for the start of a workflow, or a signal. Other requests read, or bring a workflow nearer to its end.
-    pub(super) fn admit_request(&mut self, message: SideMessage<'_>) -> Result<(), Unhandled> {
-        use WorkflowOperation::{Signal, Start};
-        if self.pressure() == WritePressure::Open
-            || !matches!(side_body::<WorkflowRequest>(message.call)?.operation, Start { .. } | Signal { .. })
-        {
+    /// Whether the disk has room for the changes of a handler that has run. Under pressure, similar messages wait from now on.
+    pub(super) fn admit_write(
+        &mut self,
+        sender: u64,
+        shape: WriteShape,
+        changes: &[ShardChange],
+    ) -> Result<(), Failed> {
+        if self.pressure() == WritePressure::Open {
             return Ok(());
         }
-        self.admit_write(message.origin.id.sender, &[]).map_err(|failed| failed.why)
+        let (shapes, deletes) = (&mut self.progress.write_shapes, is_delete(changes));
+        match shapes.iter_mut().find(|it| it.0.types == shape.types && it.1 == deletes) {
+            Some((known, _)) => known.bytes = known.bytes.min(shape.bytes),
+            None => shapes.push((shape, deletes)),
+        }
+        // Later sends would overtake a refused one.
+        if is_keeping(sender) { Ok(()) } else { self.check_room(changes) }
+    }
+
+    /// Both for the start of a new workflow, or a signal. Other requests read, or bring a workflow nearer to its end.
+    pub(super) fn admit_request(&mut self, message: SideMessage<'_>) -> Result<(), Unhandled> {
+        if self.pressure() == WritePressure::Open {
+            return Ok(());
+        }
+        let WorkflowRequest { id, operation, .. } = side_body(message.call)?;
+        let is_write = if matches!(operation, WorkflowOperation::Start { .. }) {
+            self.record(&SideRecord::Open.name(message.entity, &id))?.is_none()
+                && self.record(&SideRecord::Ended.name(message.entity, &id))?.is_none()
+        } else {
+            matches!(operation, WorkflowOperation::Signal { .. })
+        };
+        if !is_write {
+            return Ok(());
+        }
+        let sender = message.origin.id.sender;
+        self.pace(sender, message.call.body.len())?;
+        if is_keeping(sender) { Ok(()) } else { self.check_room(&[]).map_err(|failed| failed.why) }
     }
 
     /// A transaction waits only before its first link, where it holds no lock.
     pub(super) fn delays_transaction(&mut self, SideMessage { origin, call, .. }: SideMessage<'_>) -> bool {
-        if !matches!(call.message, TRANSACT | TRANSACT_STEP) || self.transactions.has_begun(origin.id) {
-            return false;
-        }
-        match self.pressure() {
-            WritePressure::Open => false,
-            WritePressure::Paced => !self.ends_starvation(origin.id.sender, call.body.len()),
-            WritePressure::Stopped | WritePressure::HandingOver => true,
-            WritePressure::Full => is_keeping(origin.id.sender),
-        }
+        matches!(call.message, TRANSACT | TRANSACT_STEP)
+            && !self.transactions.has_begun(origin.id)
+            && self.has_to_wait(origin.id.sender, call.body.len())
     }
 
-    /// Whether the disk has room for one turn of a transaction.
-    pub(super) fn admit_link(&self, changes: &[ShardChange]) -> Result<(), Failed> {
-        if self.pressure() == WritePressure::Full && !is_delete(changes) {
-            Err(self.refuse_write())
-        } else {
-            Ok(())
+    /// Refuses the changes of one turn if the disk has no room for them.
+    pub(super) fn check_room(&self, changes: &[ShardChange]) -> Result<(), Failed> {
+        if self.pressure() != WritePressure::Full || is_delete(changes) {
+            return Ok(());
         }
+        self.host.gate.refused.inc();
+        let reason = "the disk is nearly full: delete data, or enlarge the volume";
+        Err(Failed::at_limit(Cause::MailboxFull, reason.to_owned()))
     }
 
     /// Returns a message that has to wait for a merge to its sender.
@@ -105,6 +126,23 @@ impl Region {
     pub(super) fn forget_delayed_senders(&mut self) {
         let now = self.host.system.core.now();
         self.progress.delayed.retain(|(_, since)| now.since(*since) < 4 * STARVATION_DELAY);
+        if self.progress.delayed.is_empty() && self.pressure() == WritePressure::Open {
+            self.progress.write_shapes.clear();
+        }
+    }
+
+    fn pace(&mut self, sender: u64, bytes: usize) -> Result<(), Unhandled> {
+        self.bundle.awaits_merge = self.has_to_wait(sender, bytes);
+        if self.bundle.awaits_merge { Err(Unhandled::Paged) } else { Ok(()) }
+    }
+
+    fn has_to_wait(&mut self, sender: u64, bytes: usize) -> bool {
+        match self.pressure() {
+            WritePressure::Open => false,
+            WritePressure::Paced => !self.ends_starvation(sender, bytes),
+            WritePressure::Stopped | WritePressure::HandingOver => true,
+            WritePressure::Full => is_keeping(sender),
+        }
     }
 
     fn pressure(&self) -> WritePressure {
@@ -123,14 +161,6 @@ impl Region {
             delayed.swap_remove(at);
         }
         passes
-    }
-
-    fn refuse_write(&self) -> Failed {
-        self.host.gate.refused.inc();
-        Failed::at_limit(
-            Cause::MailboxFull,
-            "the disk is nearly full: delete data, or enlarge the volume".to_owned(),
-        )
     }
 }
 
