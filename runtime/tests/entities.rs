@@ -14,6 +14,7 @@ mod feeds;
 mod idempotency;
 mod indexes;
 mod inspection;
+mod large_shards;
 pub(crate) mod ledger;
 mod limits;
 mod live;

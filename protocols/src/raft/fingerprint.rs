@@ -207,6 +207,8 @@ fn hash_snapshots(snapshots: &SnapshotState, naming: Naming<'_>, into: &mut impl
     let SnapshotState {
         index,
         bytes,
+        // It matters only beside snapshots of megabytes, which no model has.
+        log_bytes: _,
         counted_from,
         counted_since,
         spares,

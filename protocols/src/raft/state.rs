@@ -134,6 +134,8 @@ pub(crate) struct SnapshotState {
     pub(crate) index: LogIndex,
     /// How many bytes the last one had that was taken here; 0 before the first.
     pub(crate) bytes: u64,
+    /// Estimated bytes of the applied entries that are still in the log.
+    pub(crate) log_bytes: u64,
     /// From where the policy counts entries.
     pub(crate) counted_from: LogIndex,
     /// From which log time on it counts.

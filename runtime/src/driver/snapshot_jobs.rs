@@ -101,6 +101,7 @@ impl<P: Protocol> Driver<P> {
             to,
             message: encoded.freeze(),
             held: hosted.transfers().listen(to),
+            resumption: hosted.transfers().resumption(to),
             throttle: self.throttle.clone(),
         };
         let task = spawn_boxed(async move {
@@ -115,6 +116,7 @@ impl<P: Protocol> Driver<P> {
                 index: known.get(),
                 delivered: sent.is_ok(),
             });
+            shipment.resumption.expire().await;
         });
         hosted.transfers().begin(Direction::Outgoing, to, task);
     }
@@ -155,7 +157,9 @@ impl<P: Protocol> Driver<P> {
         let Some(hosted) = self.machines.get_mut(&machine) else {
             return self.meters.dropped("no_such_machine");
         };
-        if hosted.has_snapshot_of(from) {
+        // A sender begins again if the disk is slow to store the end of its stream. That must not discard all that has come.
+        let is_repeated = mark.offset == 0 && hosted.transfers().is_storing(from);
+        if is_repeated || hosted.has_snapshot_of(from) {
             // The sender finds its stream closed, and tries again if the machine still needs it.
             return self.meters.dropped("snapshot_pending");
         }
@@ -177,10 +181,11 @@ impl<P: Protocol> Driver<P> {
             spawn_boxed(async move { drop(tell_held(courier, protocol, from, held).await) });
         }
         let whole = hosted.transfers().expect(from);
+        let storing = hosted.transfers().watch_storing(from);
         let (instance, inputs) = (hosted.instance, Arc::clone(&self.inputs));
         let (meters, peer) = (self.meters.clone(), self.links.name_of(from));
         let task = spawn_boxed(async move {
-            match receive(receiver, stream, &whole, left).await {
+            match receive(receiver, stream, &whole, &storing, left).await {
                 Ok(meta) => inputs.push(DriverInput::SnapshotReceived { instance, from, message, meta }),
                 Err(error) => {
                     whole.set(false);

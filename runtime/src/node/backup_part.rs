@@ -19,6 +19,8 @@ pub struct BackupPart {
 
 impl BackupPart {
     /// A part whose bytes come from `data`. The stream is read later and perhaps slowly, so it must not keep the service waiting.
+    ///
+    /// The backup fails after 20 s without an item. During long work, yield empty ones.
     pub fn new(
         name: impl Into<String>,
         data: impl Stream<Item = io::Result<Bytes>> + Send + 'static,

@@ -318,13 +318,12 @@ impl NodeBuilder {
 
     async fn open(&self, env: &Env, metrics: &Metrics) -> Result<Option<Drivers>, StartError> {
         let Some(disk) = env.disk.clone() else { return Ok(None) };
-        let log_worker = env.spawner.worker("log").map_err(StartError::Threads)?;
-        let snapshot_worker = env.spawner.worker("snapshots").map_err(StartError::Threads)?;
+        let worker = |name: &str| env.spawner.worker(name).map_err(StartError::Threads);
         let request = OpenStore {
             options: self.log.clone().unwrap_or_else(|| disk.log_options()),
             disk: disk.clone(),
-            log_worker,
-            snapshot_worker,
+            log_worker: worker("log")?,
+            snapshot_worker: worker("snapshots")?,
             damaged: self.damaged,
             seed: env.seed,
             metrics: metrics.clone(),
@@ -333,6 +332,7 @@ impl NodeBuilder {
         let opened = Store::opened(request).await;
         let (store, report) =
             opened.map_err(|source| StartError::Store { directory: directory.clone(), source })?;
+        store.snapshots().set_transfer_worker(worker("transfers")?);
         self.tell(&directory, &store, &report);
         let drivers = Drivers::new(OpenedDisk::new(store, disk, self.damaged, report), metrics, self.raft);
         let usual = if self.links == LinkThread::WithProtocols { 1 } else { env.spawner.places() / 4 };

@@ -121,6 +121,7 @@ impl Raft {
         self.applying.issued_time = last.time;
         let bytes = entries.bytes() as u64;
         self.applying.bytes += bytes;
+        self.snapshots.log_bytes += bytes;
         self.applying.tail.extend(last.index, bytes, self.config.keep_bytes);
         out.apply(entries);
     }

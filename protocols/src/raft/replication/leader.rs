@@ -97,7 +97,7 @@ impl Raft {
         out: &mut Outbox<Self>,
     ) {
         let last = self.log.last().index;
-        let timeout = self.config.election_timeout;
+        let (timeout, storing_timeout) = (self.config.election_timeout, self.storing_timeout());
         let Self { standing: RoleState::Leader(lead), log, .. } = self else { return };
         let Some(progress) = lead.progress.get_mut(&from) else { return };
         if progress.epoch != epoch {
@@ -124,7 +124,7 @@ impl Raft {
                 progress.probe(index.next(), true);
             }
             AppendResult::Conflict { rejected, hint } => {
-                if !progress.is_current_conflict(rejected, now, timeout) {
+                if !progress.is_current_conflict(rejected, now, storing_timeout) {
                     return;
                 }
                 // Where the follower's hint lies below the log, or contradicts all of it, only a snapshot helps.

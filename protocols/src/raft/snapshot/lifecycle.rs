@@ -28,6 +28,7 @@ impl SnapshotState {
         Self {
             index,
             bytes: 0,
+            log_bytes: 0,
             counted_from: index,
             counted_since: time,
             spares: false,
@@ -202,6 +203,7 @@ impl Raft {
         }
         self.snapshots.installing = None;
         self.snapshots.index = meta.index;
+        self.snapshots.log_bytes = 0;
         self.snapshots.counted_from = meta.index;
         self.snapshots.counted_since = meta.time;
         self.applying.applied = meta.index;
@@ -238,6 +240,7 @@ impl Raft {
         };
         let forgets = upto > self.log.base().index && self.snapshots.installing.is_none();
         if forgets {
+            self.snapshots.log_bytes = self.log_bytes_after(upto);
             self.log.compact(upto);
             self.configurations.compact(upto);
             out.compact(upto);
@@ -249,9 +252,10 @@ impl Raft {
     /// this node for its next snapshot would be sent one after the other, and never follow.
     fn spare_newcomers(&mut self, now: Timestamp, upto: LogIndex, out: &mut Outbox<Self>) -> LogIndex {
         let (base, timeout) = (self.log.base().index, self.config.election_timeout);
+        let by_size = self.needed_by_peers(now, upto);
         let RoleState::Leader(lead) = &mut self.standing else { return upto };
         let there = lead.progress.iter_mut().filter(|(_, peer)| now.since(peer.contact) < timeout);
-        let needed = there.filter_map(|(_, peer)| peer.spare(base, upto)).min();
+        let needed = there.filter_map(|(_, peer)| peer.spare(base, upto)).chain(by_size).min();
         self.snapshots.spares = needed.is_some();
         if self.snapshots.spares {
             out.reached("log kept for a peer that takes a snapshot");

@@ -2,3 +2,4 @@
 
 pub(crate) mod lending;
 pub(crate) mod lifecycle;
+mod retention;

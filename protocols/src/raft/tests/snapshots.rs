@@ -366,3 +366,47 @@ fn a_snapshot_with_an_unreadable_configuration_is_reported_and_dropped() {
     let rejected = Event::Rejected { from: n(1), reason: Rejection::BadSnapshot };
     assert!(cluster.node(3).events.contains(&rejected));
 }
+
+/// Lets the leader take eight snapshots of a mebibyte.
+fn take_large_snapshots(cluster: &mut Cluster) {
+    cluster.node(1).snapshot_bytes = 1 << 20;
+    for _ in 0..8 {
+        fill(cluster, 1, 5);
+        cluster.command(1, Command::Snapshot);
+        cluster.settle();
+    }
+}
+
+#[test]
+fn a_large_snapshot_is_sent_once_however_many_follow_it() {
+    let mut cluster = Cluster::with(3, eager).elect(1);
+    cluster.isolate(3);
+    fill(&mut cluster, 1, 30);
+    cluster.cut.clear();
+    cluster.node(3).stalled = true;
+    cluster.run(Duration::from_millis(500));
+    take_large_snapshots(&mut cluster);
+    cluster.sync(3);
+    cluster.run(Duration::from_secs(1));
+    assert_eq!(cluster.agreed().len(), 70);
+    let installed = cluster.node(3).events.iter().filter(|it| matches!(it, Event::SnapshotInstalled { .. }));
+    assert_eq!(installed.count(), 1);
+    assert!(cluster.raft(1).status().first_index > LogIndex(60), "the log is compacted afterwards");
+}
+
+#[test]
+fn a_large_snapshot_keeps_the_log_of_a_peer_until_that_is_silent_or_too_far_behind() {
+    for (silence_ms, large_entries, is_kept) in [(0, 50, true), (0, 70, false), (1_000, 0, false)] {
+        let mut cluster = Cluster::with(3, eager).elect(1);
+        cluster.isolate(3);
+        take_large_snapshots(&mut cluster);
+        for _ in 0..large_entries {
+            cluster.propose(1, &"x".repeat(32 << 10));
+            cluster.settle();
+        }
+        cluster.command(1, Command::Snapshot);
+        cluster.run(Duration::from_millis(silence_ms));
+        let first = cluster.raft(1).status().first_index;
+        assert_eq!(first < LogIndex(5), is_kept, "{silence_ms} ms, {large_entries} entries: {first:?}");
+    }
+}

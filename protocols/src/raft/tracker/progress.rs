@@ -32,7 +32,7 @@ pub(crate) enum ReplicationMode {
     },
 }
 
-/// How often a log is kept for a peer that takes a snapshot, in snapshots of the leader.
+/// How often a log is kept for a peer that takes a snapshot, in snapshots of the leader. For a large one, `snapshot::retention` keeps it longer.
 const SPARED_MAX: u8 = 4;
 
 /// One peer as its leader sees it.

@@ -2,6 +2,7 @@
 
 pub(crate) mod frozen;
 pub(crate) mod installation;
+pub(crate) mod resumption;
 pub(crate) mod thaw;
 pub(crate) mod throttle;
 pub(crate) mod transfer;

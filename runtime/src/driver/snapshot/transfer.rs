@@ -15,6 +15,7 @@ use synod_protocols::{LogIndex, NodeId};
 use synod_transport::{BulkReceiver, BulkSender, LinkError};
 use tokio::task::JoinHandle;
 
+use super::resumption::Resumption;
 use super::throttle::Throttle;
 use crate::address::{MachineId, ProtocolId};
 use crate::cluster::Courier;
@@ -37,6 +38,9 @@ pub(crate) struct Transfers {
     whole: VecMap<NodeId, Rc<Cell<bool>>>,
     /// What a peer says it holds of the snapshot that is sent to it.
     held: VecMap<NodeId, Rc<Cell<Option<SnapshotPosition>>>>,
+    resumptions: VecMap<NodeId, Resumption>,
+    /// Whether the stream from a peer waits for the disk.
+    storing: VecMap<NodeId, Rc<Cell<bool>>>,
     left: PartialSnapshot,
 }
 
@@ -76,6 +80,7 @@ pub(crate) struct OutgoingTransfer {
     /// The encoded message that goes with it.
     pub(crate) message: Bytes,
     pub(crate) held: Rc<Cell<Option<SnapshotPosition>>>,
+    pub(crate) resumption: Resumption,
     pub(crate) throttle: Throttle,
 }
 
@@ -116,6 +121,17 @@ impl Transfers {
         whole
     }
 
+    /// Where a new transfer from a peer notes that it waits for the disk.
+    pub(crate) fn watch_storing(&mut self, from: NodeId) -> Rc<Cell<bool>> {
+        let storing = Rc::new(Cell::new(false));
+        self.storing.insert(from, Rc::clone(&storing));
+        storing
+    }
+
+    pub(crate) fn is_storing(&self, from: NodeId) -> bool {
+        self.storing.get(&from).is_some_and(|storing| storing.get())
+    }
+
     /// Whether a whole snapshot from a peer is on its way to the machine.
     pub(crate) fn is_whole(&self, from: NodeId) -> bool {
         self.whole.get(&from).is_some_and(|whole| whole.get())
@@ -131,6 +147,10 @@ impl Transfers {
         let held = Rc::new(Cell::new(None));
         self.held.insert(to, Rc::clone(&held));
         held
+    }
+
+    pub(crate) fn resumption(&mut self, to: NodeId) -> Resumption {
+        self.resumptions.entry(to, Resumption::default).clone()
     }
 
     /// A peer says what it holds.
@@ -191,22 +211,31 @@ impl PartialSnapshot {
 }
 
 impl OutgoingTransfer {
-    /// Sends the machine's newest snapshot; gives its index as soon as it is known.
-    pub(crate) async fn send(self, known: &Cell<LogIndex>) -> Result<(), TransferFault> {
+    /// Sends the snapshot of a broken transfer, or else the machine's newest. Gives its index as soon as it is known.
+    pub(crate) async fn send(&self, known: &Cell<LogIndex>) -> Result<(), TransferFault> {
+        let sent = self.send_streams(known).await;
+        if !matches!(sent, Err(TransferFault::Link(_))) {
+            self.resumption.end();
+        }
+        sent
+    }
+
+    async fn send_streams(&self, known: &Cell<LogIndex>) -> Result<(), TransferFault> {
         let _turn = self.snapshots.turn().await;
-        let mut start = SnapshotPosition { machine: self.machine, index: LogIndex::ZERO, offset: 0 };
+        let source = match self.resumption.source() {
+            Some(source) => source,
+            None => self.snapshots.read(self.machine).await?,
+        };
+        let mut start = SnapshotPosition { machine: self.machine, index: source.meta().index, offset: 0 };
+        known.set(start.index);
         loop {
-            let mut reader = self.snapshots.read(self.machine).await?;
-            let index = reader.meta().index;
-            known.set(index);
-            if start.index == index && start.offset > 0 {
+            let mut reader = source.duplicate();
+            if start.offset > 0 {
                 reader.skip_to(start.offset).await?;
-            } else {
-                start = SnapshotPosition { index, offset: 0, ..start };
             }
             let header = start.header(BULK_SNAPSHOT, &self.message);
             let mut stream = self.courier.open_bulk(self.to, self.protocol, header).await?;
-            match self.pour(&mut reader, &mut *stream, start).await? {
+            match self.pour(&source, reader, &mut *stream, start).await? {
                 None => return Ok(stream.finish().await?),
                 Some(held) => start = held,
             }
@@ -216,7 +245,8 @@ impl OutgoingTransfer {
     /// Sends what there is to send, or stops where the peer says that it holds more. It is believed once.
     async fn pour(
         &self,
-        reader: &mut SnapshotReader,
+        source: &SnapshotReader,
+        mut reader: SnapshotReader,
         stream: &mut dyn BulkSender,
         start: SnapshotPosition,
     ) -> Result<Option<SnapshotPosition>, TransferFault> {
@@ -231,6 +261,7 @@ impl OutgoingTransfer {
             self.throttle.pass(piece.len()).await;
             sent += piece.len() as u64;
             stream.write(piece).await?;
+            self.resumption.advance(source, sent);
         }
         Ok(None)
     }
@@ -252,11 +283,17 @@ pub(crate) async fn receive(
     mut receiver: SnapshotReceiver,
     mut stream: Box<dyn BulkReceiver>,
     whole: &Cell<bool>,
+    storing: &Cell<bool>,
     left: PartialSnapshot,
 ) -> Result<SnapshotMeta, TransferFault> {
     loop {
         match stream.read().await {
-            Ok(Some(piece)) => receiver.write(piece).await?,
+            Ok(Some(piece)) => {
+                storing.set(true);
+                let written = receiver.write(piece).await;
+                storing.set(false);
+                written?;
+            }
             Ok(None) => break,
             // Only the end of the stream is missing.
             Err(_) if receiver.is_whole() => break,

@@ -5,7 +5,7 @@ use std::thread::{ThreadId, current};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use synod_protocols::log::Entries;
+use synod_protocols::log::{Entries, SnapshotMeta};
 use synod_protocols::{LogIndex, NodeId, SessionId};
 use tokio::time::sleep;
 
@@ -311,6 +311,62 @@ fn a_snapshot_whose_stream_broke_goes_on_where_it_stopped() {
             );
         });
     }
+}
+
+/// Two linked drivers, of which the first has a snapshot with the sum 5. Gives the state of the second.
+async fn linked() -> (Node, Node, MachineId, Sum) {
+    let (near, far) = (Node::new().await, Node::new().await);
+    let ((a, _), (_, sum)) = (near.machine("a").await, far.machine("a").await);
+    *near.post.far.lock().unwrap() = Some(far.post.inbox());
+    *far.post.far.lock().unwrap() = Some(near.post.inbox());
+    *far.post.own.lock().unwrap() = Some(NodeId(2));
+    for command in [Command::Append(5), Command::Apply, Command::Take] {
+        near.driver.command(a, command, 8).await.unwrap();
+    }
+    (near, far, a, sum)
+}
+
+#[test]
+fn a_broken_transfer_goes_on_with_its_replaced_snapshot_for_a_minute() {
+    for (pause, expected_sum, expected_chunks, kept_files) in [(50, 2, 2, 1), (70, 3, 3, 0)] {
+        run(async move {
+            let (near, _far, a, sum) = linked().await;
+            let take = async |number: u64| {
+                let snapshots = near.store.snapshots();
+                let meta = SnapshotMeta { index: LogIndex(number), ..snapshots.newest(a).unwrap() };
+                let state = number.to_le_bytes().repeat(1 << 18);
+                snapshots.take(a, meta, move |out| out.write_all(&state), drop);
+                sleep(JOB * 5).await;
+            };
+            take(2).await;
+            let files = near.disk.open_files();
+            *near.post.breaks_after.lock().unwrap() = Some(2);
+            assert_eq!(near.driver.command(a, Command::Send, 0).await, Ok(Reply::Failed), "it breaks");
+            take(3).await;
+            sleep(std::time::Duration::from_secs(pause)).await;
+            assert_eq!(near.disk.open_files(), files + kept_files);
+            assert_eq!(near.driver.command(a, Command::Send, 0).await, Ok(Reply::Done));
+            sleep(JOB * 100).await;
+            assert_eq!(sum.0.lock().unwrap().0 % 1000, expected_sum);
+            let chunks = near.post.pieces.lock().unwrap().iter().filter(|size| **size > 1 << 20).count();
+            assert_eq!((chunks, near.disk.open_files()), (expected_chunks, files));
+        });
+    }
+}
+
+#[test]
+fn a_repeated_transfer_does_not_discard_one_that_waits_for_the_disk() {
+    run(async {
+        let (near, far, a, sum) = linked().await;
+        for _ in 0..30 {
+            far.store.snapshots().submit(|| {});
+        }
+        assert_eq!(near.driver.command(a, Command::Send, 0).await, Ok(Reply::Done));
+        *near.post.breaks_after.lock().unwrap() = Some(0);
+        assert_eq!(near.driver.command(a, Command::Send, 0).await, Ok(Reply::Failed));
+        sleep(JOB * 100).await;
+        assert_eq!(sum.0.lock().unwrap().0 % 1000, 5);
+    });
 }
 
 #[test]

@@ -113,6 +113,7 @@ impl ClusterBackup {
                     encoder.is_moment |= is_moment;
                     encoder.section(&SectionHeader { part, section })
                 }
+                Some(ExportPiece::Data { bytes }) if bytes.is_empty() => continue,
                 Some(ExportPiece::Data { bytes }) => encoder.data(&bytes),
                 Some(ExportPiece::Silent { mut members }) => {
                     members.retain(|member| !self.listing.silent.contains(member));

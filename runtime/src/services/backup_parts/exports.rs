@@ -105,8 +105,10 @@ impl Export {
                 return Ok(ExportPiece::Data { bytes: rest.split_to(rest.len().min(bytes_max)) });
             }
             self.rest = part.data.next().await.transpose().map_err(|error| error.to_string())?;
-            if self.rest.is_none() {
-                self.parts.pop_front();
+            match &self.rest {
+                None => drop(self.parts.pop_front()),
+                Some(item) if item.is_empty() => return Ok(ExportPiece::Data { bytes: Bytes::new() }),
+                Some(_) => {}
             }
         }
         Ok(ExportPiece::End)

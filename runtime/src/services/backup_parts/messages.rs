@@ -50,6 +50,7 @@ pub(crate) enum ExportPiece {
         #[serde(default)]
         is_moment: bool,
     },
+    /// Without bytes, it only shows progress. Earlier releases add nothing to the file for it.
     Data {
         #[serde(with = "synod::wire::slice")]
         bytes: Bytes,

@@ -156,6 +156,7 @@ impl SimDisk {
     }
 
     /// Bytes read and written so far.
+    #[cfg(feature = "sim")]
     pub(crate) fn bytes_moved(&self) -> u64 {
         let state = self.state.lock();
         state.bytes_read + state.costs.bytes
@@ -240,10 +241,6 @@ impl State {
         Ok(())
     }
 
-    fn wait_for_files(&mut self) {
-        self.costs.waits += u64::from(self.refuses_files);
-    }
-
     fn forget_unused(&mut self) {
         let Self { names, handles, files, .. } = self;
         files.retain(|id, _| names.uses(*id) || handles.contains_key(id));
@@ -261,7 +258,8 @@ impl Disk for SimDisk {
     }
 
     fn open(&self, path: &Path, create: bool) -> io::Result<Box<dyn DiskFile>> {
-        self.state.lock().wait_for_files();
+        let waits = u64::from(self.state.lock().refuses_files);
+        self.state.lock().costs.waits += waits;
         self.open_file(path, create)
     }
 

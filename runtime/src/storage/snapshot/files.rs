@@ -18,10 +18,11 @@ use crate::storage::snapshot::inventory::{SnapshotInventory, directory};
 use crate::storage::snapshot::reader::SnapshotReader;
 use crate::storage::snapshot::receiver::SnapshotReceiver;
 use crate::storage::snapshot::survey::SnapshotSurvey;
+use crate::storage::snapshot::workers::SnapshotLane;
 use crate::storage::worker::Worker;
 use crate::telemetry::Metrics;
 
-/// The snapshots of a node; clones share them. Nothing here blocks: all `done`s run on the snapshots' worker,
+/// The snapshots of a node; clones share them. Nothing here blocks: all `done`s run on a worker of the snapshots,
 /// unless said otherwise.
 #[derive(Clone)]
 pub struct Snapshots {
@@ -42,6 +43,11 @@ impl Snapshots {
             inventory: Arc::new(SnapshotInventory::new(disk, worker, whole, partial, indexed, metrics)),
             log,
         }
+    }
+
+    /// Gives transfers a worker of their own. Call it once, before the first job.
+    pub(crate) fn set_transfer_worker(&self, worker: Arc<dyn Worker>) {
+        assert!(self.inventory.workers.transfers.set(worker).is_ok(), "transfers have one worker");
     }
 
     /// All machines' newest snapshots.
@@ -73,7 +79,10 @@ impl Snapshots {
         done: impl FnOnce(Result<(SnapshotMeta, u64), SnapshotFault>) + Send + 'static,
     ) {
         let inventory = Arc::clone(&self.inventory);
-        self.submit(move || inventory.take(machine, meta, frozen, read_back, done));
+        // Each backup needs a snapshot of the first map. It overtakes no job of its own machine, which takes none during an installation.
+        let lane = if read_back.is_some() { SnapshotLane::Ordered } else { SnapshotLane::Transfers };
+        let take = move || inventory.take(lane, machine, meta, frozen, read_back, done);
+        self.inventory.workers.submit(lane, Box::new(take));
     }
 
     /// What the newest durable snapshot of a machine says of itself.
@@ -124,7 +133,7 @@ impl Snapshots {
         Some(SnapshotReceiver::resumed(Arc::clone(&self.inventory), machine, partial))
     }
 
-    /// Removes what had come of a machine's snapshot when the node went down, before any later job.
+    /// Removes what had come of a machine's snapshot when the node went down, before any later ordered job.
     pub(crate) fn drop_left(&self, machine: MachineId) {
         let snapshots = self.clone();
         self.submit(move || snapshots.forget_left(|it| it == machine));
@@ -163,8 +172,8 @@ impl Snapshots {
             if earlier.is_err() {
                 return done(Err(SnapshotFault::LogFailed));
             }
-            let worker = Arc::clone(&inventory.worker);
-            worker.submit(Box::new(move || {
+            let workers = Arc::clone(&inventory.workers);
+            let install = move || {
                 if let Err(fault) = put_in_place(&inventory, machine, from, &meta) {
                     return done(Err(fault));
                 }
@@ -172,7 +181,8 @@ impl Snapshots {
                 log.write_patiently(forget, move |forgotten| {
                     done(forgotten.map_err(|_| SnapshotFault::LogFailed))
                 });
-            }));
+            };
+            workers.submit(SnapshotLane::Ordered, Box::new(install));
         });
     }
 
@@ -186,9 +196,7 @@ impl Snapshots {
         done: impl FnOnce(Result<(SnapshotMeta, SnapshotBody), SnapshotFault>) + Send + 'static,
     ) {
         let inventory = Arc::clone(&self.inventory);
-        self.inventory.worker.submit(Box::new(move || {
-            done(load(&inventory, machine).inspect_err(|fault| inventory.count(fault)));
-        }));
+        self.submit(move || done(load(&inventory, machine).inspect_err(|fault| inventory.count(fault))));
     }
 
     /// Lets `read` go through the newest snapshot, and verifies all of it unless it has an index. Blocks, so call it in a [job](Snapshots::submit).
@@ -220,12 +228,12 @@ impl Snapshots {
 
     /// Runs a job after everything asked for before.
     pub(crate) fn submit(&self, job: impl FnOnce() + Send + 'static) {
-        self.inventory.worker.submit(Box::new(job));
+        self.inventory.workers.submit(SnapshotLane::Ordered, Box::new(job));
     }
 
-    /// Ends the calling job, as [`Worker::conclude_job`] does.
+    /// Ends a [job](Snapshots::submit), as [`Worker::conclude_job`] does.
     pub(crate) fn conclude_job(&self, end: Box<dyn FnOnce() + Send>) {
-        self.inventory.worker.conclude_job(end);
+        self.inventory.workers.conclude_job(SnapshotLane::Ordered, end);
     }
 
     /// Removes the newest snapshot of a machine, after everything asked for before.
@@ -249,7 +257,8 @@ impl Snapshots {
     /// Forgets what was received from `from` and not installed.
     pub fn drop_received(&self, machine: MachineId, from: NodeId) {
         let inventory = Arc::clone(&self.inventory);
-        self.inventory.worker.submit(Box::new(move || {
+        // In the lane of transfers, or it could remove the peer's next snapshot.
+        self.inventory.submit_transfer(Box::new(move || {
             if let Some(received) = inventory.take_received(machine, from) {
                 inventory.remove_part(&received.path);
             }

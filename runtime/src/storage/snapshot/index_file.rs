@@ -14,8 +14,8 @@ use crate::storage::snapshot::open_file::PageChecksums;
 use crate::wire::{decode, encode_body};
 
 const MAGIC: &[u8; 8] = b"synodix2";
-/// A larger file is not read.
-const BYTES_MAX: u64 = 1 << 30;
+/// A file that exceeds its snapshot by more is not read.
+const EXCESS_BYTES_MAX: u64 = 1 << 30;
 
 /// `None` unless the file is whole, and belongs to the snapshot with this manifest.
 pub(super) fn read_index(
@@ -24,7 +24,8 @@ pub(super) fn read_index(
     manifest: &Manifest,
 ) -> Option<(PageChecksums, Bytes)> {
     let file = disk.open(path, false).ok()?;
-    let mut bytes = vec![0; file.length().ok().filter(|length| *length <= BYTES_MAX)? as usize];
+    let bytes_max = manifest.bytes.saturating_add(EXCESS_BYTES_MAX);
+    let mut bytes = vec![0; file.length().ok().filter(|length| *length <= bytes_max)? as usize];
     file.read_at(0, &mut bytes).ok()?;
     let (checksum, body) = bytes.strip_prefix(MAGIC)?.split_first_chunk()?;
     if crc32c::crc32c(body) != u32::from_le_bytes(*checksum) {

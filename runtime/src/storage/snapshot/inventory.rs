@@ -20,6 +20,7 @@ use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::index_file::{read_index, write_index};
 use crate::storage::snapshot::partial::Partial;
+use crate::storage::snapshot::workers::{SnapshotLane, SnapshotWorkers};
 use crate::storage::snapshot::writer::SnapshotWriter;
 use crate::storage::worker::Worker;
 use crate::telemetry::{Counter, Metrics};
@@ -30,7 +31,7 @@ const SENT_AT_ONCE: usize = 16;
 /// What the handles of a node's snapshots share.
 pub(super) struct SnapshotInventory {
     pub(super) disk: Arc<dyn Disk>,
-    pub(super) worker: Arc<dyn Worker>,
+    pub(super) workers: Arc<SnapshotWorkers>,
     pub(super) bytes: Counter,
     pub(super) damaged: Counter,
     pub(super) turns: Semaphore,
@@ -101,7 +102,7 @@ impl SnapshotInventory {
         let parts = left.values().map(|partial| partial.number).max().unwrap_or(0);
         Self {
             disk,
-            worker,
+            workers: SnapshotWorkers::new(worker),
             bytes: metrics.counter("synod_snapshot_bytes", "Bytes of snapshots written"),
             damaged: metrics.counter("synod_snapshot_corruptions", "Snapshots found damaged"),
             turns: Semaphore::new(SENT_AT_ONCE),
@@ -109,9 +110,15 @@ impl SnapshotInventory {
         }
     }
 
+    /// Runs a job of a transfer, which waits for no merge.
+    pub(super) fn submit_transfer(&self, job: Box<dyn FnOnce() + Send>) {
+        self.workers.submit(SnapshotLane::Transfers, job);
+    }
+
     /// Writes a snapshot and puts it in the machine's place.
     pub(super) fn take(
         self: &Arc<Self>,
+        lane: SnapshotLane,
         machine: MachineId,
         meta: SnapshotMeta,
         frozen: impl FnOnce(&mut dyn io::Write) -> io::Result<()>,
@@ -137,17 +144,20 @@ impl SnapshotInventory {
             Ok((length, read.unzip()))
         });
         let inventory = Arc::clone(self);
-        self.worker.conclude_job(Box::new(move || {
-            let placed = verified.and_then(|(length, (index, then))| {
-                // The old index must not stay, because it may name erased records.
-                inventory.store_index(machine, index.flatten())?;
-                inventory.place(machine, &path, &meta)?;
-                then.into_iter().for_each(|then| then());
-                Ok((meta, length))
-            });
-            inventory.note(machine, placed.as_ref().err());
-            done(placed.inspect_err(|_| inventory.remove_part(&path)));
-        }));
+        self.workers.conclude_job(
+            lane,
+            Box::new(move || {
+                let placed = verified.and_then(|(length, (index, then))| {
+                    // The old index must not stay, because it may name erased records.
+                    inventory.store_index(machine, index.flatten())?;
+                    inventory.place(machine, &path, &meta)?;
+                    then.into_iter().for_each(|then| then());
+                    Ok((meta, length))
+                });
+                inventory.note(machine, placed.as_ref().err());
+                done(placed.inspect_err(|_| inventory.remove_part(&path)));
+            }),
+        );
     }
 
     fn read_back(

@@ -16,6 +16,7 @@ mod reader;
 mod reassembler;
 mod receiver;
 mod survey;
+mod workers;
 mod writer;
 
 pub use body::SnapshotBody;

@@ -32,9 +32,15 @@ impl SnapshotReader {
         let (sender, receiver) = oneshot::channel();
         let opener = Arc::clone(&inventory);
         // Whoever dropped the future does not want to know.
-        inventory.worker.submit(Box::new(move || drop(sender.send(open(&opener, machine)))));
+        inventory.submit_transfer(Box::new(move || drop(sender.send(open(&opener, machine)))));
         let (cursor, meta, length) = receiver.await.unwrap_or(Err(SnapshotFault::Stopped))?;
         Ok(Self { inventory, machine, meta, length, cursor: Some(cursor), begun: false })
+    }
+
+    /// A second reader at the same place of the same file.
+    pub(crate) fn duplicate(&self) -> Self {
+        let (inventory, meta, cursor) = (Arc::clone(&self.inventory), self.meta.clone(), self.cursor.clone());
+        Self { inventory, meta, cursor, ..*self }
     }
 
     /// What the snapshot says of itself.
@@ -62,7 +68,7 @@ impl SnapshotReader {
     pub async fn skip_to(&mut self, offset: u64) -> Result<(), SnapshotFault> {
         let mut cursor = self.cursor.take().ok_or(SnapshotFault::Different)?;
         let (sender, receiver) = oneshot::channel();
-        self.inventory.worker.submit(Box::new(move || {
+        self.inventory.submit_transfer(Box::new(move || {
             // Whoever dropped the future does not want to know.
             drop(sender.send(cursor.skip_to(offset).map(|()| cursor)));
         }));
@@ -80,7 +86,7 @@ impl SnapshotReader {
         let (sender, receiver) = oneshot::channel();
         let begun = std::mem::replace(&mut self.begun, true);
         let inventory = Arc::clone(&self.inventory);
-        self.inventory.worker.submit(Box::new(move || {
+        self.inventory.submit_transfer(Box::new(move || {
             let read = read(&mut cursor, begun).inspect_err(|fault| inventory.count(fault));
             // Whoever dropped the future does not want to know.
             drop(sender.send(read.map(|(piece, more)| (piece, more.then_some(cursor)))));

@@ -64,7 +64,7 @@ impl SnapshotReceiver {
         let mut arriving = self.arriving.take().ok_or_else(|| self.broken())?;
         let (sender, receiver) = oneshot::channel();
         let (inventory, path, machine) = (Arc::clone(&self.inventory), self.path.clone(), self.machine);
-        self.inventory.worker.submit(Box::new(move || {
+        self.inventory.submit_transfer(Box::new(move || {
             let written = arriving.write(&inventory, &path, machine, &bytes);
             // Whoever dropped the future does not want to know.
             drop(sender.send(written.map(|()| arriving)));
@@ -83,7 +83,7 @@ impl SnapshotReceiver {
         let (inventory, path) = (Arc::clone(&self.inventory), self.path.clone());
         let (machine, from) = (self.machine, self.from);
         self.finished = true;
-        self.inventory.worker.submit(Box::new(move || {
+        self.inventory.submit_transfer(Box::new(move || {
             let finished = arriving.finish(&inventory, &path, machine, from);
             if finished.is_err() {
                 inventory.remove_part(&path);
@@ -193,7 +193,7 @@ impl Drop for SnapshotReceiver {
     fn drop(&mut self) {
         if !self.finished && !self.inventory.is_ending() {
             let (inventory, path) = (Arc::clone(&self.inventory), self.path.clone());
-            self.inventory.worker.submit(Box::new(move || inventory.remove_part(&path)));
+            self.inventory.submit_transfer(Box::new(move || inventory.remove_part(&path)));
         }
     }
 }

@@ -1,11 +1,10 @@
 //! The section of one shard in a backup: its index, term and log time as three `u64`, then the snapshot of its journal.
 
-use std::future::ready;
 use std::io::{self, Read};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt, TryStreamExt, stream};
+use futures_util::{Stream, StreamExt, stream};
 use synod_protocols::log::Position;
 use synod_protocols::{LogIndex, LogTime, Term};
 
@@ -14,6 +13,8 @@ use crate::services::entities::persistence::pages::Pages;
 use crate::services::replicated::Replicated;
 
 /// Freezes a journal now. The stream still works after the shard has left this node.
+///
+/// Its pieces are empty while it counts the records. They show progress to the reader, whose timeout is for one piece.
 pub(crate) fn export(
     journal: &Replicated<Journal>,
     pages: Arc<Pages>,
@@ -31,7 +32,7 @@ pub(crate) fn export(
         let (piece, frozen) = read.ok_or_else(|| io::Error::other("the node shuts down"))?;
         Ok(piece?.map(|piece| (Bytes::from(piece), (frozen, pages))))
     });
-    stream::iter([Ok(head)]).chain(body.try_filter(|piece| ready(!piece.is_empty())))
+    stream::iter([Ok(head)]).chain(body)
 }
 
 /// Reads the numbers before the snapshot.

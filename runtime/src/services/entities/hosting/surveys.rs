@@ -36,6 +36,7 @@ impl RegionHandler<AskReplica> for Region {
                 has_voice: membership.member(status.id).is_some() && !status.flaws.contains_key(&status.id),
                 knows_leader: status.leader.is_some(),
                 is_impaired,
+                snapshot_bytes: journal.inspect(|it| it.records().file()).map_or(0, |file| file.length()),
             })
         })
     }

@@ -34,6 +34,9 @@ pub(crate) struct ReplicaReport {
     /// Whether its snapshot is damaged, or its host cannot merge. Release 8216cee neither sends nor reads this.
     #[serde(default)]
     pub(crate) is_impaired: Option<bool>,
+    /// The size of its snapshot. Zero if it does not run, and up to release 20efa77.
+    #[serde(default)]
+    pub(crate) snapshot_bytes: u64,
 }
 
 /// Asks a node to read all of its snapshot of a shard. The answer says whether it is whole.

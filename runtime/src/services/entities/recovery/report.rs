@@ -22,6 +22,7 @@ impl Handler<AskStoredReplica> for PlacementServer {
                 has_voice: false,
                 knows_leader: false,
                 is_impaired: None,
+                snapshot_bytes: 0,
             }))
         })
     }

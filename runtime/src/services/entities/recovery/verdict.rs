@@ -174,7 +174,14 @@ mod tests {
         let end = (term, index);
         (
             NodeId(node),
-            ReplicaReport { end, membership, has_voice: index > 0, knows_leader: false, is_impaired: None },
+            ReplicaReport {
+                end,
+                membership,
+                has_voice: index > 0,
+                knows_leader: false,
+                is_impaired: None,
+                snapshot_bytes: 0,
+            },
         )
     }
 
