@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::thaw::{Thaw, ThawAttempt, ThawFault, Thawed};
 use crate::address::MachineId;
 use crate::retry::Backoff;
-use crate::storage::{SnapshotFault, Snapshots};
+use crate::storage::{SnapshotFault, SnapshotLane, Snapshots};
 
 /// The pauses between attempts.
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(100), Duration::from_secs(10));
@@ -66,7 +66,8 @@ fn try_once(
 ) {
     let installed = snapshots.clone();
     let Some((from, meta)) = received else { return thaw.read_newest(snapshots, machine, Box::new(done)) };
-    snapshots.install(machine, from, meta, move |result| match result {
+    let lane = if thaw.open.is_some() { SnapshotLane::Ordered } else { SnapshotLane::Transfers };
+    snapshots.install_in(lane, machine, from, meta, move |result| match result {
         Ok(()) => thaw.read_newest(&installed, machine, Box::new(done)),
         Err(fault) => done(Err((fault, thaw))),
     });

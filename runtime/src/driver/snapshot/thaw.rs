@@ -61,15 +61,13 @@ impl Thaw {
         without_panic(|| (self.read)(meta, reader))
     }
 
-    /// Reads a machine's newest snapshot. `done` runs on the snapshots' worker.
+    /// Reads a machine's newest snapshot. `done` runs on a worker of the snapshots.
     pub(crate) fn read_newest(
         self,
         snapshots: &Snapshots,
         machine: MachineId,
         done: Box<dyn FnOnce(ThawAttempt) + Send>,
     ) {
-        let files = snapshots.clone();
-        let done = move |attempt: ThawAttempt| files.conclude_job(Box::new(move || done(attempt)));
         if self.open.is_none() {
             return snapshots.load(machine, move |loaded| {
                 done(match loaded {
@@ -81,10 +79,11 @@ impl Thaw {
         let files = snapshots.clone();
         snapshots.submit(move || {
             let open = self.open.as_ref().expect("it was there");
-            done(match files.stream(machine, |meta, content| without_panic(|| open(meta, content))) {
+            let attempt = match files.stream(machine, |meta, content| without_panic(|| open(meta, content))) {
                 Ok((meta, thawed)) => Ok(thawed.map(|thawed| (meta, thawed))),
                 Err(fault) => Err((fault, self)),
-            });
+            };
+            files.conclude_job(Box::new(move || done(attempt)));
         });
     }
 }

@@ -79,7 +79,7 @@ impl Snapshots {
         done: impl FnOnce(Result<(SnapshotMeta, u64), SnapshotFault>) + Send + 'static,
     ) {
         let inventory = Arc::clone(&self.inventory);
-        // Each backup needs a snapshot of the first map. It overtakes no job of its own machine, which takes none during an installation.
+        // Each backup needs a snapshot of the first map, so states in memory must not wait for a merge.
         let lane = if read_back.is_some() { SnapshotLane::Ordered } else { SnapshotLane::Transfers };
         let take = move || inventory.take(lane, machine, meta, frozen, read_back, done);
         self.inventory.workers.submit(lane, Box::new(take));
@@ -166,6 +166,18 @@ impl Snapshots {
         meta: SnapshotMeta,
         done: impl FnOnce(Result<(), SnapshotFault>) + Send + 'static,
     ) {
+        self.install_in(SnapshotLane::Ordered, machine, from, meta, done);
+    }
+
+    /// The same in the lane in which the machine's own snapshots are written.
+    pub(crate) fn install_in(
+        &self,
+        lane: SnapshotLane,
+        machine: MachineId,
+        from: NodeId,
+        meta: SnapshotMeta,
+        done: impl FnOnce(Result<(), SnapshotFault>) + Send + 'static,
+    ) {
         let (inventory, log) = (Arc::clone(&self.inventory), self.log.clone());
         // The empty batch lets the machine's earlier writes become durable before the snapshot does.
         self.log.write(Vec::new(), move |earlier| {
@@ -182,7 +194,7 @@ impl Snapshots {
                     done(forgotten.map_err(|_| SnapshotFault::LogFailed))
                 });
             };
-            workers.submit(SnapshotLane::Ordered, Box::new(install));
+            workers.submit(lane, Box::new(install));
         });
     }
 
@@ -196,7 +208,10 @@ impl Snapshots {
         done: impl FnOnce(Result<(SnapshotMeta, SnapshotBody), SnapshotFault>) + Send + 'static,
     ) {
         let inventory = Arc::clone(&self.inventory);
-        self.submit(move || done(load(&inventory, machine).inspect_err(|fault| inventory.count(fault))));
+        self.inventory.submit_transfer(Box::new(move || {
+            let loaded = load(&inventory, machine).inspect_err(|fault| inventory.count(fault));
+            inventory.workers.conclude_job(SnapshotLane::Transfers, Box::new(move || done(loaded)));
+        }));
     }
 
     /// Lets `read` go through the newest snapshot, and verifies all of it unless it has an index. Blocks, so call it in a [job](Snapshots::submit).

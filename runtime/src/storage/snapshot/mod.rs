@@ -29,4 +29,5 @@ pub(crate) use open_file::{SnapshotCheck, SnapshotFile};
 pub use reader::SnapshotReader;
 pub use receiver::SnapshotReceiver;
 pub(super) use survey::{SnapshotSurvey, survey};
+pub(crate) use workers::SnapshotLane;
 pub(super) use writer::SnapshotWriter;

@@ -8,8 +8,8 @@ use crate::storage::worker::Worker;
 
 /// Where a job runs.
 #[derive(Clone, Copy)]
-pub(super) enum SnapshotLane {
-    /// After all earlier jobs: merges, installations and removals.
+pub(crate) enum SnapshotLane {
+    /// After all earlier jobs: merges, installations of shards, and removals.
     Ordered,
     /// Beside those: pieces of transfers, and snapshots of states in memory.
     Transfers,
