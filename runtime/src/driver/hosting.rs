@@ -99,6 +99,10 @@ impl<P: Protocol> Driver<P> {
 
     /// Reports a full disk and then the truth, with no input between them.
     pub(crate) fn free_space(&mut self, now: Timestamp, machine: MachineId) {
+        if let Some(hosted) = self.machines.get_mut(&machine) {
+            // A replaced snapshot takes room, and may have erased data.
+            hosted.end_resumptions();
+        }
         for available in [false, self.room.is_available()] {
             self.step(now, machine, Input::Space { available });
         }

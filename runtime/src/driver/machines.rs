@@ -61,6 +61,13 @@ impl<P: Protocol> Hosted<P> {
         self.transfers.get_or_insert_default()
     }
 
+    /// Closes the snapshots that are kept for broken transfers.
+    pub(crate) fn end_resumptions(&mut self) {
+        if let Some(transfers) = &mut self.transfers {
+            transfers.end_resumptions();
+        }
+    }
+
     /// Whether the machine has neither written nor begun to receive a snapshot since it was hosted.
     pub(crate) fn is_untouched(&self) -> bool {
         self.core.last_write() == WriteId::ZERO && self.transfers.is_none() && !self.core.has_failed()

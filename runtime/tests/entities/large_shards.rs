@@ -29,6 +29,8 @@ const SHARD_BYTES: u64 = 1_600_000;
 const LONG: Duration = Duration::from_secs(60);
 /// A step that takes longer counts as endless.
 const STEP_TIMEOUT: Duration = Duration::from_secs(1_200);
+/// The default deadline of an ask.
+const USUAL_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const ROW_BYTES: &str = "synod_entity_row_bytes";
 
@@ -98,6 +100,18 @@ async fn ends<T>(world: &World, step: &str, work: impl Future<Output = T>) -> T 
     ended.unwrap_or_else(|_| panic!("seed {}: {step} does not end", world.simulation.seed()))
 }
 
+/// Only a request that ends soon after the crash may miss the usual deadline.
+async fn in_time(world: &World, crashed: &Cell<Option<Instant>>, request: impl Future<Output = ()>) {
+    let began = Instant::now();
+    request.await;
+    let (took, follows_crash) = (began.elapsed(), crashed.get().is_some_and(|at| at.elapsed() <= TIMEOUT));
+    assert!(
+        took <= USUAL_TIMEOUT || follows_crash,
+        "seed {}: a request took {took:?}",
+        world.simulation.seed()
+    );
+}
+
 /// Waits for the end of a node's next merge.
 async fn merged(world: &World, node: &str) {
     let before = world.gauge(node, ROW_BYTES);
@@ -121,12 +135,18 @@ async fn moved(world: &World) {
 }
 
 /// Takes a backup, and moves the shard during a crash. Gives the backup, and how many lines it may have.
-async fn operate(world: &World, rng: &mut Prng, written: &Cell<u32>) -> (Vec<u8>, RangeInclusive<u32>) {
+async fn operate(
+    world: &World,
+    rng: &mut Prng,
+    written: &Cell<u32>,
+    crashed: &Cell<Option<Instant>>,
+) -> (Vec<u8>, RangeInclusive<u32>) {
     let (seed, node, began) = (world.simulation.seed(), world.node("writer"), Instant::now());
     sleep(rng.duration(LONG / 4, LONG / 2)).await;
     let before = written.get();
     let backup = ends(world, "the backup", back_up(&node, ClusterBackupOptions::default())).await;
     let backup = (backup.unwrap_or_else(|error| panic!("seed {seed}: {error}")), before..=written.get() + 1);
+    assert!(began.elapsed() < LONG, "seed {seed}: the backup waited for the merge");
     merged(world, "b").await;
     assert!(began.elapsed() > LONG, "seed {seed}: the merge was not slow");
 
@@ -134,6 +154,7 @@ async fn operate(world: &World, rng: &mut Prng, written: &Cell<u32>) -> (Vec<u8>
     sleep(rng.duration(Duration::ZERO, LONG / 2)).await;
     let victim = *rng.pick(&["b", "c", "d"]).expect("there are some");
     world.kill(victim);
+    crashed.set(Some(Instant::now()));
     seconds(rng.between(1, 5)).await;
     world.start(victim).await;
     ends(world, "the move", moved(world)).await;
@@ -178,17 +199,19 @@ fn each_backup_move_and_restore_ends_under_steady_writes() {
                 speed(&world, host).set_for("snapshots", 3 * SHARD_BYTES / rng.between(70, 90));
                 speed(&world, host).set_for("transfers", SHARD_BYTES / rng.between(2, 15));
             }
+            let crashed = Cell::new(None);
             let steady = async {
                 while !is_over.get() {
-                    write_line(&world, written.get()).await;
+                    in_time(&world, &crashed, write_line(&world, written.get())).await;
                     let count = written.get() + 1;
                     written.set(count);
-                    check_diary(&world, "writer", count * 7 % DIARIES, count..=count).await;
+                    let read = check_diary(&world, "writer", count * 7 % DIARIES, count..=count);
+                    in_time(&world, &crashed, read).await;
                     sleep(Duration::from_millis(500)).await;
                 }
             };
             let operating = async {
-                let backup = operate(&world, &mut rng, &written).await;
+                let backup = operate(&world, &mut rng, &written, &crashed).await;
                 is_over.set(true);
                 backup
             };

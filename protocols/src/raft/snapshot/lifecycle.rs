@@ -11,6 +11,7 @@ use crate::raft::config::Config;
 use crate::raft::configuration::Membership;
 use crate::raft::message::{AppendResult, Message};
 use crate::raft::replication::follower::LeaderHeader;
+use crate::raft::snapshot::retention::SILENCE_MAX;
 use crate::raft::state::{Raft, RoleState, SnapshotState};
 use crate::raft::status::{Event, Rejection};
 use crate::raft::tracker::progress::Progress;
@@ -263,10 +264,11 @@ impl Raft {
         needed.unwrap_or(upto)
     }
 
-    /// Gives back what was kept of the log for peers that have caught up since.
+    /// Gives back what was kept of the log for peers that have caught up since, or are gone.
     pub(crate) fn spare_nobody(&mut self, now: Timestamp, out: &mut Outbox<Self>) {
         let RoleState::Leader(lead) = &self.standing else { return };
-        if self.snapshots.spares && !lead.progress.values().any(Progress::is_spared) {
+        let is_awaited = |peer: &Progress| peer.is_spared() && now.since(peer.contact) < SILENCE_MAX;
+        if self.snapshots.spares && !lead.progress.values().any(is_awaited) {
             self.forget_contained(now, out);
         }
     }

@@ -13,7 +13,7 @@ const LARGE_BYTES: u64 = 1 << 20;
 /// Maximum backlog of a peer, in sizes of the snapshot.
 const BACKLOG_MAX: u64 = 2;
 /// How long the receiver of a snapshot may be silent, as during a restart.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// Maximum number of further election timeouts for storing a delivered snapshot.
 const STORING_TIMEOUTS_MAX: u64 = 16;
 

@@ -377,8 +377,8 @@ fn take_large_snapshots(cluster: &mut Cluster) {
     }
 }
 
-#[test]
-fn a_large_snapshot_is_sent_once_however_many_follow_it() {
+/// Node 3 has yet to store a snapshot, and large ones have followed it.
+fn with_slow_receiver() -> Cluster {
     let mut cluster = Cluster::with(3, eager).elect(1);
     cluster.isolate(3);
     fill(&mut cluster, 1, 30);
@@ -386,6 +386,22 @@ fn a_large_snapshot_is_sent_once_however_many_follow_it() {
     cluster.node(3).stalled = true;
     cluster.run(Duration::from_millis(500));
     take_large_snapshots(&mut cluster);
+    cluster
+}
+
+#[test]
+fn a_large_snapshot_keeps_the_log_of_a_silent_receiver_for_a_minute() {
+    let mut cluster = with_slow_receiver();
+    cluster.isolate(3);
+    for (seconds, is_kept) in [(50, true), (15, false)] {
+        cluster.run(Duration::from_secs(seconds));
+        assert_eq!(cluster.raft(1).status().first_index < LogIndex(40), is_kept);
+    }
+}
+
+#[test]
+fn a_large_snapshot_is_sent_once_however_many_follow_it() {
+    let mut cluster = with_slow_receiver();
     cluster.sync(3);
     cluster.run(Duration::from_secs(1));
     assert_eq!(cluster.agreed().len(), 70);

@@ -153,6 +153,11 @@ impl Transfers {
         self.resumptions.entry(to, Resumption::default).clone()
     }
 
+    /// Lets all later attempts send the newest snapshot, also those after a stream that still runs.
+    pub(crate) fn end_resumptions(&mut self) {
+        std::mem::take(&mut self.resumptions).values().for_each(Resumption::end);
+    }
+
     /// A peer says what it holds.
     pub(crate) fn holds(&self, peer: NodeId, mark: SnapshotPosition) {
         if let Some(held) = self.held.get(&peer) {

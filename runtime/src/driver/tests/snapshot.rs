@@ -327,8 +327,9 @@ async fn linked() -> (Node, Node, MachineId, Sum) {
 }
 
 #[test]
-fn a_broken_transfer_goes_on_with_its_replaced_snapshot_for_a_minute() {
-    for (pause, expected_sum, expected_chunks, kept_files) in [(50, 2, 2, 1), (70, 3, 3, 0)] {
+fn a_broken_transfer_goes_on_with_its_replaced_snapshot_for_a_minute_or_until_a_purge() {
+    let cases = [(50, false, 2, 2, 1), (70, false, 3, 3, 0), (1, true, 3, 3, 0)];
+    for (pause, is_purged, expected_sum, expected_chunks, kept_files) in cases {
         run(async move {
             let (near, _far, a, sum) = linked().await;
             let take = async |number: u64| {
@@ -343,6 +344,9 @@ fn a_broken_transfer_goes_on_with_its_replaced_snapshot_for_a_minute() {
             *near.post.breaks_after.lock().unwrap() = Some(2);
             assert_eq!(near.driver.command(a, Command::Send, 0).await, Ok(Reply::Failed), "it breaks");
             take(3).await;
+            if is_purged {
+                near.driver.free_space(a);
+            }
             sleep(std::time::Duration::from_secs(pause)).await;
             assert_eq!(near.disk.open_files(), files + kept_files);
             assert_eq!(near.driver.command(a, Command::Send, 0).await, Ok(Reply::Done));
