@@ -60,7 +60,7 @@ impl TableUpkeep {
                     None => {}
                 }
                 self.measure(&self.shards());
-                // Snapshots that are sent or received need the same worker, for one piece at a time.
+                // Installing or erasing a shard takes several jobs of the same worker.
                 sleep(began.elapsed() / 4).await;
             }
         }
