@@ -198,6 +198,28 @@ fn what_waits_for_a_large_message_keeps_nobody_else_waiting() {
 }
 
 #[test]
+fn the_end_of_an_actor_waits_for_a_large_message_that_is_held_up() {
+    run(async {
+        let stage = Fixture::new().await;
+        let source = stage.a.spawn("source", Recorder::default).await.unwrap();
+        let watched: ActorRef<Press> = stage.b.lookup("source").await.unwrap();
+        stage.weather.set(Faults { large: true, ..Faults::default() });
+        let sender = async {
+            stage.there.try_tell(pack(0, true)).unwrap();
+            sleep(Duration::from_millis(100)).await;
+            source.stop();
+            sleep(Duration::from_secs(1)).await;
+            stage.weather.set(Faults::default());
+        };
+        let watcher = async {
+            stage.b.watch(&watched).await;
+            assert_eq!(stage.noted().await, [0]);
+        };
+        tokio::join!(watcher, sender);
+    });
+}
+
+#[test]
 fn a_large_message_that_is_refused_lets_the_rest_go_and_comes_back_once() {
     run(async {
         let world = World::new();
