@@ -226,7 +226,8 @@ fn moves(plan: &ShardPlan) -> String {
 }
 
 fn waiting(plan: &ShardPlan) -> String {
-    let advice = |node| format!("Only repairs begin while {node} is unreachable: start, drain or remove it.\n");
+    let advice =
+        |node| format!("Only repairs begin while {node} is unreachable: start, drain or remove it.\n");
     plan.waiting_for.iter().map(advice).collect()
 }
 

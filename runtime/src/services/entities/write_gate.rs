@@ -1,4 +1,4 @@
-//! Whether a host's merges leave memory and disk for further writes. Its upkeep sets this, and its regions obey.
+//! Tells whether a host's merges leave memory and disk for further writes. Its upkeep sets this, and its regions obey.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

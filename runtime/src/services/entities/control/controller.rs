@@ -3,6 +3,7 @@
 //! Every host runs it, and the first one that is up also begins moves. Each step is a compare-and-set, so two of those do no harm.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
@@ -85,18 +86,41 @@ pub(crate) async fn control(replicas: &LocalReplicas, cluster: &Cluster) {
 impl Controller<'_> {
     /// Says whether shards move.
     async fn look(&mut self) -> Result<bool, PlacementError> {
+        let replicas = self.replicas;
+        let placement = self.amend().await?;
+        // Opening or erasing a replica can wait for a long merge, which must not hold up the moves of other shards.
+        let deciding = async {
+            loop {
+                sleep(POLL_INTERVALS.1).await;
+                // The next look reports an error that lasts.
+                let _ = self.amend().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            adjusted = Self::adjust_replicas(replicas, &placement) => adjusted?,
+            () = deciding => {}
+        }
+        Ok(placement.is_moving())
+    }
+
+    async fn amend(&mut self) -> Result<Arc<Placement>, PlacementError> {
         let Self { replicas, cluster, .. } = *self;
+        replicas.host.placements.amend(|placement| self.decide(placement, &cluster.view())).await
+    }
+
+    /// Opens and erases this node's replicas, as the placement asks.
+    async fn adjust_replicas(replicas: &LocalReplicas, placement: &Placement) -> Result<(), PlacementError> {
         let (placements, node, own) = (&replicas.host.placements, replicas.node.name(), replicas.node.id());
-        let placement = placements.amend(|placement| self.decide(placement, &cluster.view())).await?;
-        if let Err(error) = replicas.open_missing(&placement).await {
+        if let Err(error) = replicas.open_missing(placement).await {
             tracing::error!(%node, %error, "a shard does not run on this node");
         }
         for damaged in replicas.damaged().iter().filter(|it| it.needs_other_replica) {
-            leave_damaged(replicas, &placement, damaged).await?;
+            leave_damaged(replicas, placement, damaged).await?;
         }
         let mut erased = Vec::new();
         let leftovers = placement.hosts.get(&own).map(|host| host.leftovers.clone()).unwrap_or_default();
-        let checks = stream::iter(leftovers).map(|shard| spare(replicas, &placement, shard));
+        let checks = stream::iter(leftovers).map(|shard| spare(replicas, placement, shard));
         for shard in checks.buffered(CONCURRENT_MAX).collect::<Vec<_>>().await.into_iter().flatten() {
             match replicas.erase(shard).await {
                 Ok(()) => erased.push(shard),
@@ -112,7 +136,7 @@ impl Controller<'_> {
             };
             placements.amend(report).await?;
         }
-        Ok(placement.is_moving())
+        Ok(())
     }
 
     /// How often to read the placement while shards move.
