@@ -21,7 +21,7 @@ async fn costs(bank: &Bank, work: impl Future) -> [u64; 3] {
     [entries().await - first, after.0 - before.0, after.1 - before.1]
 }
 
-/// The frames vary by about 25 with the seed's timing. Odd seeds keep the accounts in memory.
+/// The frames vary by about 25 with the seed's timing.
 #[test]
 fn transfers_share_commits_and_frames() {
     let frames = Cell::new(0);
