@@ -50,7 +50,7 @@ impl Raft {
             founding,
             prng: Prng::fork(seed, config.id.0),
             timers: Timers::default(),
-            repair,
+            repair: repair.map(Box::new),
             started: false,
             dead: false,
             space: true,
@@ -94,7 +94,7 @@ impl Raft {
         if let Some(upto) = self.repair.take() {
             out.reached("log on disk made to follow the snapshot");
             out.truncate(LogIndex(1));
-            out.compact(upto);
+            out.compact(*upto);
         }
         self.arm_election(now);
         if self.voters().len() == 1 && self.may_lead() && !self.is_bound_by_lease(now) {

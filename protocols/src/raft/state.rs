@@ -37,7 +37,7 @@ pub struct Raft {
     pub(crate) prng: Prng,
     pub(crate) timers: Timers<Timer>,
     /// Where the disk has to be told to forget, because the snapshot found there is ahead of the log or contradicts it.
-    pub(crate) repair: Option<LogIndex>,
+    pub(crate) repair: Option<Box<LogIndex>>,
     pub(crate) started: bool,
     pub(crate) dead: bool,
     pub(crate) space: bool,
