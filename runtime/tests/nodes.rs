@@ -5,6 +5,7 @@ mod backpressure;
 mod bonds;
 mod caches;
 mod cluster;
+mod former_voters;
 mod halted_disk;
 mod membership;
 mod named;

@@ -156,6 +156,11 @@ impl LocalView {
         self.state.lock().core.clone()
     }
 
+    /// Whether the source of [`LocalView::core`] also named a leader.
+    pub(crate) fn knows_leader(&self) -> bool {
+        self.state.lock().leader.is_some()
+    }
+
     /// The other voters of the first map to which a link is up.
     pub(crate) fn linked_voters(&self) -> Vec<PeerName> {
         let linked = self.core().voters.into_iter().filter_map(|voter| self.system.core.links.member(&voter));

@@ -11,7 +11,7 @@ use crate::address::node_id;
 use crate::services::kv::{Consistency, MEMBER_KEYS, receives_entries};
 use crate::services::members::local_view::LocalView;
 use crate::services::members::rows;
-use crate::services::members::server::next_view;
+use crate::services::members::server::{DIRECT_TIMEOUT, ask, next_view};
 use crate::services::members::view::{MemberState, View};
 
 /// How long to wait for a change before looking whether this node still receives changes.
@@ -20,10 +20,13 @@ const POLL_INTERVAL: Duration = Duration::from_secs(3);
 const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to wait when nobody could be asked.
 const PAUSE: Duration = Duration::from_millis(200);
+/// After so many answers in a row without a leader, a node checks whether the votes have moved. An answer without news takes seconds.
+const LEADERLESS_ANSWERS: u32 = 2;
 
 /// Follows the views until the node ends.
 pub(crate) async fn follow(local: Arc<LocalView>) {
     let mut rng = Prng::fork(local.system.env().seed, node_id(local.system.name()).0);
+    let mut leaderless = 0;
     loop {
         // Before the look, so that no change falls between the two.
         let changes = local.map.watch(MEMBER_KEYS, None).ok();
@@ -45,6 +48,11 @@ pub(crate) async fn follow(local: Arc<LocalView>) {
         if let Some(view) = view {
             local.learn(view);
             connect(&local);
+            leaderless = if told || local.knows_leader() { 0 } else { leaderless + 1 };
+        }
+        if leaderless == LEADERLESS_ANSWERS {
+            leaderless = 0;
+            let _silent = timeout(DIRECT_TIMEOUT, find_new_voters(&local, &mut rng)).await;
         }
         match changes {
             Some(mut changes) if told => drop(timeout(POLL_INTERVAL, changes.next()).await),
@@ -75,6 +83,33 @@ async fn ask_around(local: &LocalView, rng: &mut Prng) -> Option<View> {
     let candidates = if voters.is_empty() { local.system.members() } else { voters };
     let last = candidates.len().checked_sub(1)?;
     next_view(local, &candidates[usize::try_from(rng.between(0, last as u64)).unwrap_or_default()]).await
+}
+
+/// Asks a member that is not known as a voter, and then a new voter that it names.
+///
+/// A node starts with the founders as its voters. If none of them votes any more, they would otherwise ask only each other.
+async fn find_new_voters(local: &LocalView, rng: &mut Prng) {
+    if local.linked_voters().is_empty() {
+        // `ask_around` asks any member already.
+        return;
+    }
+    let (known, mut candidates) = (local.core().founders().voters, local.system.members());
+    for _ in 0..2 {
+        candidates.retain(|name| !known.contains(name));
+        let Some(peer) = rng.pick(&candidates) else { return };
+        let Some(reply) = ask(&local.system, peer, 0).await else { return };
+        candidates = reply.core.founders().voters;
+        if candidates.iter().all(|name| known.contains(name)) {
+            return;
+        }
+        // The view has the addresses of the new voters.
+        local.learn(reply.view());
+        connect(local);
+        // A list without a leader may be older than this node's.
+        if reply.leader.is_some() {
+            return local.set_core(reply.core, reply.leader);
+        }
+    }
 }
 
 /// Keeps links to all members, and to none that was removed and has gone. An address that was configured stays.
