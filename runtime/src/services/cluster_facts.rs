@@ -16,6 +16,8 @@ pub struct ClusterFacts {
     pub(crate) nodes: Vec<SurveyedNode>,
     /// What the view and the placements list, so that data is missed when all its nodes are silent.
     pub(crate) listed: Vec<CopySet>,
+    /// The voters that those are to have, as known after the last answer. Copies can move while a member is silent.
+    pub(crate) planned: Vec<CopySet>,
     pub(crate) lacks_placements: bool,
     /// The fenced members, as the asking node knows them.
     pub(crate) fenced: BTreeSet<String>,

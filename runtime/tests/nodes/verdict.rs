@@ -307,6 +307,53 @@ impl Service for Stuck {
 }
 
 #[test]
+fn a_move_that_begins_while_a_member_is_late_needs_its_target() {
+    run(&["a", "b", "c", "w", "x", "y", "z"], async |cluster, node| {
+        let host = cluster.node("z").await.0;
+        let pool = host.entities().unwrap();
+        pool.drain("w").await.unwrap();
+        sleep(8 * SECOND).await;
+        cluster.node("x").await.0.add_service(Arc::new(Stuck));
+        assert_eq!(node.verdict().await.may_stop(&["w"], Permanent), Ok(()));
+
+        let begin_move = async {
+            pool.undrain("w").await.unwrap();
+            pool.drain("y").await.unwrap();
+        };
+        // Only the host follows the placement.
+        let (of_voter, of_host, ()) = tokio::join!(node.verdict(), host.verdict(), begin_move);
+        for (verdict, absence) in [(of_voter, Temporary), (of_host, Permanent)] {
+            let reasons = verdict.may_stop(&["w"], absence).unwrap_err();
+            assert!(reasons[0].contains("would have no quorum after a move"), "{reasons:?}");
+        }
+    });
+}
+
+#[test]
+fn table_of_moves_to_a_node_that_is_to_stop() {
+    let facts = json!({ "sets": [{ "name": "the shard", "quorums": [[VOTERS, 2]], "own": "current" }] });
+    for (planned, silent, absent, may_stop) in [
+        (["a", "b", "c"], &["a"][..], &["x"][..], true),
+        (["a", "b", "x"], &["a"], &["x"], false),
+        (["b", "c", "x"], &["a"], &["x"], true),
+        (["a", "b", "x"], &["a", "x"], &["x"], true),
+        (["a", "b", "x"], &["a", "b"], &["x"], true),
+        (["a", "b", "x"], &[], &["x"], true),
+        (["a", "b", "x"], &[], &["a", "x"], false),
+        (["a", "x", "y"], &[], &["x"], true),
+    ] {
+        let nodes = ["a", "b", "c", "x", "y"].map(|name| match name {
+            _ if silent.contains(&name) => json!({ "name": name, "contact": "down" }),
+            "x" | "y" => json!({ "name": name }),
+            _ => json!({ "name": name, "facts": facts }),
+        });
+        let all = json!({ "nodes": nodes, "planned": [{ "name": "the shard", "quorums": [[planned, 2]] }] });
+        let answer = serde_json::from_value::<ClusterFacts>(all).unwrap().judge().may_stop(absent, Temporary);
+        assert_eq!(answer.is_ok(), may_stop, "{planned:?} {silent:?} {absent:?}");
+    }
+}
+
+#[test]
 fn late_facts_are_unknown_however_many_problems_come_with_them() {
     run(&VOTERS, async |cluster, node| {
         cluster.node("c").await.0.add_service(Arc::new(Stuck));

@@ -36,6 +36,23 @@ pub(crate) async fn placed_shards(node: &Node, limit: Duration) -> Option<Vec<Co
     Some(sets)
 }
 
+/// All shards, with the voters that they have once their moves end. Only a node that follows no placement has to read.
+pub(crate) async fn planned_shards(node: &Node, limit: Duration) -> Vec<CopySet> {
+    let placements = match remembered(node) {
+        Some(placements) => placements,
+        None => timeout(limit, stored_placements(node)).await.ok().flatten().unwrap_or_default(),
+    };
+    let mut sets = Vec::new();
+    for (pool, placement) in &placements {
+        for (shard, place) in (0..).zip(&placement.shards) {
+            let mut set = CopySet::of_shard(pool.as_str(), shard);
+            set.add_majority(place.voters().map(|voter| placement.name_of(voter).to_owned()).collect());
+            sets.push(set);
+        }
+    }
+    sets
+}
+
 /// Reads any replica of the first map, so it needs no majority.
 pub(crate) async fn stored_placements(node: &Node) -> Option<PoolPlacements> {
     let (cluster, mut placements, mut after) = (node.cluster().ok()?, VecMap::new(), None);

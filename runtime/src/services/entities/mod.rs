@@ -85,7 +85,7 @@ pub use collections::range::RowRange;
 pub use entity::{EVENT_BYTES_MAX, Entity, Live, Receive};
 pub use erasure::reports::{ErasureError, ErasurePage, PurgeReport};
 pub use error::PlacementError;
-pub(crate) use facts::{placed_shards, stored_placements};
+pub(crate) use facts::{placed_shards, planned_shards, stored_placements};
 pub use feeds::batch::{FeedBatch, FeedChange, FeedItem};
 pub use feeds::offset::{FeedOffset, ParseOffsetError};
 pub use feeds::projection::Projection;

@@ -20,6 +20,10 @@ pub(super) struct MergedSet {
     pub(super) reported: VecMap<String, CopyState>,
     pub(super) last_copies: BTreeSet<String>,
     pub(super) links: Arc<LinkGraph>,
+    /// The voters after a move, and how many of them are needed.
+    planned: (BTreeSet<String>, usize),
+    /// Those of them that are well, and had no vote when the nodes reported. They may have one by now.
+    arriving: Vec<String>,
 }
 
 /// A copy, judged together with its node.
@@ -47,6 +51,17 @@ pub(super) fn merge(facts: &ClusterFacts, links: &Arc<LinkGraph>) -> Vec<MergedS
         if links.is_cut_off(&it.name) { Some(CopyCondition::Unknown) } else { condition_of_node(it) }
     };
     let nodes: VecMap<&str, _> = facts.nodes.iter().map(|it| (&*it.name, condition(it))).collect();
+    for plan in &facts.planned {
+        let key = (plan.service.as_str(), plan.name.as_str(), plan.variant);
+        let (Some(moved), Some(quorum)) = (merged.get_mut(&key), plan.quorums.first()) else { continue };
+        for member in &quorum.0 {
+            let votes = moved.set.quorums.iter().any(|(voters, _)| voters.contains(member));
+            if !votes && matches!(nodes.get(&member.as_str()), Some(None)) {
+                moved.arriving.push(member.clone());
+            }
+        }
+        moved.planned.clone_from(quorum);
+    }
     let mut merged: Vec<MergedSet> = merged.into_values().collect();
     for MergedSet { set, copies, reported, .. } in &mut merged {
         let voters = set.quorums.iter().flat_map(|(members, _)| members);
@@ -101,6 +116,18 @@ impl MergedSet {
             |member: &String| !self.links.fenced.contains(member) && !self.set.witnesses.contains(member);
         self.margin(&counts)
             .filter(|_| self.copies.iter().any(|(it, copy)| counts(it, *copy) && may_lead(it)))
+    }
+
+    /// Whether a copy moves to a node in `absent`, and the new voters have no quorum without those nodes.
+    pub(super) fn needs_after_move(&self, absent: &[&str]) -> bool {
+        if !self.arriving.iter().any(|it| absent.contains(&it.as_str())) || self.lacks_quorum() {
+            return false;
+        }
+        let ((voters, needed), unconnected) = (&self.planned, self.unconnected(absent));
+        let has_copy =
+            |it: &String| self.arriving.contains(it) || self.copies.get(it).is_some_and(|copy| copy.counts());
+        let stays = |it: &String| !absent.contains(&it.as_str()) && !unconnected.contains(it);
+        voters.iter().filter(|it| has_copy(it) && stays(it)).count() < *needed
     }
 
     /// The members whose copies do not count for lack of links, once the nodes in `absent` have stopped.

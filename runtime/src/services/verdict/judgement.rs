@@ -111,7 +111,8 @@ impl Verdict {
         for merged in &self.sets {
             let keeps =
                 |it: &&str| merged.copies.lookup(*it).is_some() || merged.reported.lookup(*it).is_some();
-            if (is_final || nodes.iter().any(keeps)) && merged.spare(nodes).is_none() {
+            let is_weak = (is_final || nodes.iter().any(keeps)) && merged.spare(nodes).is_none();
+            if is_weak || merged.needs_after_move(nodes) {
                 weak.entry((&merged.set.service, &merged.set.pool), Vec::new).push(merged);
             }
         }
@@ -157,6 +158,9 @@ fn causal_rank(finding: &Finding) -> u8 {
 fn too_few(sets: &[&MergedSet], absent: &[&str]) -> String {
     let unconnected: BTreeSet<String> = sets.iter().flat_map(|it| it.unconnected(absent)).collect();
     let mut reason = format!("{} would have no quorum", subject(sets));
+    if sets.iter().all(|it| it.spare(absent).is_some()) {
+        reason.push_str(" after a move that has begun");
+    }
     for (cause, nodes) in [
         ("links are missing at", unconnected.into_iter().collect()),
         ("no current copy is on", members(sets, |it| !it.counts() && it != CopyCondition::Unknown)),

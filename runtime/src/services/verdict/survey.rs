@@ -17,7 +17,7 @@ use crate::boxed_join::join_all;
 use crate::error::{AskError, Cause};
 use crate::node::{CopySet, Node, Service};
 use crate::services::cluster_facts::{ClusterFacts, Contact, NodeFacts, SurveyedNode};
-use crate::services::entities::placed_shards;
+use crate::services::entities::{placed_shards, planned_shards};
 use crate::services::members::facts_server::{ACTOR, AskFacts, FactsApi, wall_ms};
 use crate::services::members::{ClusterStatus, MemberState};
 use crate::services::verdict::judgement::Verdict;
@@ -48,7 +48,17 @@ impl Node {
     #[doc(hidden)]
     #[boxed]
     pub async fn verdict_within(&self, limit: Duration) -> Verdict {
-        survey(self, limit.min(TIMEOUT)).await.judge()
+        let (start, limit) = (Instant::now(), limit.min(TIMEOUT));
+        let mut facts = survey(self, limit).await;
+        if facts.listed.iter().any(|set| set.pool.is_some()) {
+            // A silent member uses up the limit.
+            let left = (limit + limit / 16).saturating_sub(start.elapsed());
+            facts.planned = planned_shards(self, left).await;
+        }
+        if let Ok(cluster) = self.cluster() {
+            facts.planned.push(listed_first_map(&cluster.known_status()));
+        }
+        facts.judge()
     }
 
     /// A verdict that callers share, within a second. Do not stop nodes by it.
@@ -73,18 +83,23 @@ async fn survey(node: &Node, limit: Duration) -> ClusterFacts {
     let names =
         status.view.members.keys().map(|name| (node_id(name).to_string(), name.to_string())).collect_map();
     nodes.iter_mut().flat_map(|it| &mut it.facts.sets).for_each(|set| resolve_numbers(set, &names));
-    let mut first_map = CopySet::of_first_map();
-    if !status.voters.is_empty() {
-        first_map
-            .add_majority(status.voters.iter().chain(&status.witnesses).map(ToString::to_string).collect());
-    }
+    let first_map = listed_first_map(&status);
     let lacks_placements = shards.is_none();
     let listed = shards.into_iter().flatten().chain([first_map]).collect();
     let fenced = node.cluster().map(|cluster| cluster.fenced()).unwrap_or_default();
     let fenced = fenced.iter().map(ToString::to_string).collect();
     let is_unfounded = status.view.number == 0
         && node.system().core.greetings.with(|it| it.may_hold_back() && it.origin().identity.is_none());
-    ClusterFacts { nodes, listed, lacks_placements, fenced, is_unfounded }
+    ClusterFacts { nodes, listed, planned: Vec::new(), lacks_placements, fenced, is_unfounded }
+}
+
+fn listed_first_map(status: &ClusterStatus) -> CopySet {
+    let mut first_map = CopySet::of_first_map();
+    if !status.voters.is_empty() {
+        first_map
+            .add_majority(status.voters.iter().chain(&status.witnesses).map(ToString::to_string).collect());
+    }
+    first_map
 }
 
 /// The members, and the linked nodes that the view does not list yet. Each is silent until it answers.
