@@ -18,6 +18,7 @@ use crate::address::node_id;
 use crate::boxed_join::join_all;
 use crate::node::{Node, Problem, Service, Serving};
 use crate::services::backup_parts::pending::read_pending_row;
+use crate::services::entities::control::fenced_shards::FencedShards;
 use crate::services::entities::routing::locator::status_on;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::replicated::QUORUM_GRACE;
@@ -43,6 +44,8 @@ struct Findings {
     has_served_callers: bool,
     /// A shard that has no host on this side of a broken link, and since when.
     severed: Option<(u32, Instant)>,
+    /// Whether each break of a link separates this node from a shard, which may have a host in between.
+    is_separated: bool,
 }
 
 impl Service for HostProbe {
@@ -76,7 +79,7 @@ impl Service for HostProbe {
 
 impl HostProbe {
     fn check_serving(&self) -> Result<(), Problem> {
-        if self.0.lock().severed.is_some_and(|(_, since)| since.elapsed() >= GRACE) {
+        if self.0.lock().lacks_shard() {
             let text = "a broken link separates this node from a shard: `synod status` names it";
             return Err(Problem::new("shards", self.1.pool.label(text)));
         }
@@ -114,6 +117,10 @@ impl HostProbe {
 }
 
 impl Findings {
+    fn lacks_shard(&self) -> bool {
+        self.is_separated || self.severed.is_some_and(|(_, since)| since.elapsed() >= GRACE)
+    }
+
     fn late(&self) -> Vec<String> {
         let late = self.hostless.iter().filter(|(_, since)| since.elapsed() >= GRACE);
         late.map(|(shard, _)| shard.to_string()).collect()
@@ -133,10 +140,11 @@ pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl 
     };
     async move {
         let (mut turn, started) = (0, Instant::now());
-        let (mut severed, mut round) = (None, 0);
+        let (mut severed, mut fenced_shards, mut round) = (None, FencedShards::default(), 0);
         while placements.cluster.is_some() {
             round += 1;
-            severed = find_severed(&system, &placements, severed, round).await;
+            severed = find_severed(&system, &placements, &mut fenced_shards, severed, round).await;
+            let is_separated = fenced_shards.is_separated();
             let (index, placement) = placements.known();
             let others: Vec<u32> =
                 (0..).zip(&placement.shards).filter(|(_, it)| !keeps(it)).map(|(shard, _)| shard).collect();
@@ -162,7 +170,8 @@ pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl 
             let was_new = probe.0.lock().is_new;
             let is_new = may_be_new && (was_new || is_pool_new(&placements).await);
             let has_served_callers = probe.0.lock().has_served_callers;
-            *probe.0.lock() = Findings { served, hostless, is_new, has_served_callers, severed };
+            *probe.0.lock() =
+                Findings { served, hostless, is_new, has_served_callers, severed, is_separated };
             sleep(if served.is_none() && !may_be_new { INTERVALS.0 } else { INTERVALS.1 }).await;
         }
     }
@@ -172,21 +181,32 @@ pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl 
 async fn find_severed(
     system: &ActorSystem,
     placements: &PlacementStore,
+    fenced_shards: &mut FencedShards,
     before: Option<(u32, Instant)>,
     round: usize,
 ) -> Option<(u32, Instant)> {
     // Otherwise one host with a bad network would close all other nodes.
-    let cluster = placements.cluster.as_ref().filter(|it| it.local.is_disadvantaged())?;
+    let Some(cluster) = placements.cluster.as_ref().filter(|it| it.local.is_disadvantaged()) else {
+        *fenced_shards = FencedShards::default();
+        return None;
+    };
     let (broken, placement) = (cluster.broken_links(), placements.known().1);
     let mut exposed = Vec::new();
     for (shard, place) in (0_u32..).zip(&placement.shards) {
         if broken.iter().any(|peer| place.on(node_id(peer)).is_some()) {
-            exposed.push(shard);
+            exposed.push((shard, place.voters().collect::<Vec<_>>()));
         }
     }
-    let next = (exposed[round.checked_rem(exposed.len())?], Instant::now());
-    let (shard, since) = before.filter(|(shard, _)| exposed.contains(shard)).unwrap_or(next);
-    (!has_host(system, placements, shard, &broken).await).then_some((shard, since))
+    let ids = |names: &[PeerName]| names.iter().map(node_id).collect::<Vec<_>>();
+    let (now, own) = (Instant::now(), node_id(system.name()));
+    fenced_shards.update(now, &exposed, own, &ids(&broken), &ids(&cluster.fenced()));
+    let next = (fenced_shards.next_probe(&exposed, round)?, now);
+    let (shard, since) = before.filter(|(shard, _)| exposed.iter().any(|it| it.0 == *shard)).unwrap_or(next);
+    if has_host(system, placements, shard, &broken).await {
+        return None;
+    }
+    fenced_shards.record_outage(now, shard, since);
+    Some((shard, since))
 }
 
 async fn has_host(
