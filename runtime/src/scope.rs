@@ -15,7 +15,7 @@ use bytes::Bytes;
 
 thread_local! {
     static SCOPE: RefCell<CallScope> =
-        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, may_have_ignored: false, successor: None, spare: None, trace: None, work: None, rules: None }) };
+        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, may_have_ignored: false, expectations: None, successor: None, spare: None, trace: None, work: None, rules: None }) };
 }
 
 struct CallScope {
@@ -23,6 +23,7 @@ struct CallScope {
     frame: Option<Bytes>,
     refusals: DecodeRefusals,
     may_have_ignored: bool,
+    expectations: Option<Vec<String>>,
     successor: Option<Box<dyn Any>>,
     spare: Option<Box<dyn Any>>,
     trace: Option<TraceIds>,
@@ -50,6 +51,11 @@ pub(crate) fn note_untyped() {
 /// Whether that has happened since the last [`DecodeRefusals::enter`].
 pub(crate) fn may_have_ignored() -> bool {
     SCOPE.with_borrow(|scope| scope.may_have_ignored)
+}
+
+/// Sets the list of what a decode has expected in place of a probe, and gives the previous one.
+pub(crate) fn replace_expectations(list: Option<Vec<String>>) -> Option<Vec<String>> {
+    SCOPE.try_with(|scope| mem::replace(&mut scope.try_borrow_mut().ok()?.expectations, list)).ok()?
 }
 
 /// The ids of a trace and of a span in it.

@@ -77,7 +77,7 @@ fn check_within(bytes: &[u8], limit: usize) -> Result<(), DecodeError> {
 }
 
 #[cold]
-fn failure(reader: &ValueReader<'_>, budget: usize, error: serde::de::value::Error) -> DecodeError {
+fn failure(reader: &ValueReader<'_>, budget: usize, error: super::value_error::Error) -> DecodeError {
     if reader.is_over_budget() {
         DecodeError::TooLarge { limit: budget }
     } else {

@@ -2,7 +2,8 @@
 
 use rmp_serde::decode::Error::{LengthMismatch, TypeMismatch};
 use serde::de::Error as _;
-use serde::de::value::Error;
+
+use crate::wire::encoding::value_error::Error;
 
 /// Why bytes are not a value of the type asked for. Nothing was taken from them.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

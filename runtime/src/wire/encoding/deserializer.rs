@@ -4,7 +4,6 @@
 //! and there is one type for each of serde's traits. With `rmp_serde`'s deserializer, decoding is a third of this crate's code.
 //! The most copied functions avoid `?`, which takes 300 bytes without optimisation.
 
-use serde::de::value::Error;
 use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error as _, MapAccess, SeqAccess, Unexpected, VariantAccess,
     Visitor,
@@ -13,6 +12,7 @@ use serde::de::{
 use crate::scope::note_untyped;
 use crate::wire::encoding::codec_error::{wrong_length, wrong_marker};
 use crate::wire::encoding::tokens::{EMPTY_ARRAY, Hint, Scalar, Token};
+use crate::wire::encoding::value_error::Error;
 use crate::wire::encoding::value_reader::ValueReader;
 
 /// The elements of an array or the entries of a map.

@@ -6,10 +6,10 @@ use std::cell::{Cell, RefCell};
 use std::ops::Range;
 
 use serde::de::Error as _;
-use serde::de::value::Error;
 
 use crate::wire::encoding::scan::{first_value, parts};
 use crate::wire::encoding::tokens::{Hint, NIL, Scalar, Token, Tokens};
+use crate::wire::encoding::value_error::Error;
 use crate::wire::form::JsonForm;
 
 const PAIR: u8 = 0x92;
@@ -90,7 +90,7 @@ impl JsonReading {
             {
                 return Err(refuse(tokens));
             }
-            (Hint::Any, Some(Token::Text(text))) => {
+            (Hint::Any | Hint::Name, Some(Token::Text(text))) => {
                 if let Some(bytes) = self.hex_digits(text, tokens).and_then(from_hex) {
                     let end = text.as_ptr().addr() + text.len() - self.start;
                     self.untyped_hex.borrow_mut().push((tokens.address() - self.start..end, bytes));

@@ -4,12 +4,12 @@
 //! type, also when it is inside another part, so the limit has to be ample. The content of texts and byte fields costs nothing.
 
 use rmp_serde::MSGPACK_EXT_STRUCT_NAME;
-use serde::de::value::Error;
 
 use crate::wire::encoding::codec_error::{over_budget, wrong_length, wrong_marker};
 use crate::wire::encoding::declaration::DeclarationSink;
 use crate::wire::encoding::json_reading::JsonReading;
 use crate::wire::encoding::tokens::{Hint, NIL, SHORT_BYTES, Scalar, Token, Tokens};
+use crate::wire::encoding::value_error::Error;
 
 /// Reads one value that [`crate::wire::encoding::scan`] has checked.
 pub(crate) struct ValueReader<'de> {

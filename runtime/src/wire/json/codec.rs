@@ -10,7 +10,6 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::de::value::Error;
 use serde_json::{Map, Value};
 
 use crate::wire::encoding::codec::{Encodable, encode_body, encode_named};
@@ -18,6 +17,7 @@ use crate::wire::encoding::json_reading::{JsonReading, StoredPart, TEXT_32, is_l
 use crate::wire::encoding::probe::{entries, is_map, map_header, text};
 use crate::wire::encoding::scan::{check_nesting, parts};
 use crate::wire::encoding::tokens::{Token, Tokens};
+use crate::wire::encoding::value_error::Error;
 use crate::wire::encoding::value_reader::ValueReader;
 use crate::wire::fingerprint::json_type::JsonTypeFn;
 use crate::wire::fingerprint::schema::Wire;

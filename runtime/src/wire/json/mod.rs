@@ -5,5 +5,6 @@
 pub(crate) mod answer;
 mod buffered;
 pub(crate) mod codec;
+mod hidden_bytes;
 pub(crate) mod signal;
 pub(crate) mod untyped;

@@ -1,30 +1,20 @@
 //! Reads a signal, which is stored before its type is known. It may be JSON of either form.
-//!
-//! Its type has only `Deserialize`, and no schema. So this lets the type read edited copies, to find the bytes that serde hides.
 
-use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use bytes::Bytes;
-use serde::de::value::Error;
-use serde::de::{DeserializeOwned, Error as _, Unexpected};
+use serde::de::{DeserializeOwned, Error as _};
 
 use crate::scope::DecodeRefusals;
-use crate::wire::encoding::codec::encode_body;
 use crate::wire::encoding::json_reading::{JsonReading, TEXT_32};
-use crate::wire::encoding::scan::{check_nesting, parts};
+use crate::wire::encoding::scan::check_nesting;
+use crate::wire::encoding::value_error::Error;
 use crate::wire::encoding::value_reader::ValueReader;
 use crate::wire::form::JsonForm;
 use crate::wire::json::codec::{ARRAY_32, MAP_32, arguments_in, reader_of};
+use crate::wire::json::hidden_bytes::read_hidden_bytes;
 
 /// Maximum memory of a signal, in bytes. Its decoder has the same limit.
 const MEMORY_BYTES_MAX: usize = 32 << 20;
-/// Maximum size of a signal times the number of its texts that are probed.
-const PROBED_BYTES_MAX: usize = 4 << 20;
-/// Above that maximum, an array or map in which more parts have texts is judged by its first two.
-const SAMPLED_PARTS_MAX: usize = 16;
-/// `[true, {}]`. Only a type that takes any JSON accepts it, and bytes fail at its first element.
-const PROBE: &[u8] = b"\x92\xC3\x80";
 
 type DecodeSignal<'a> = &'a mut dyn FnMut(&mut ValueReader<'_>) -> Result<(), Error>;
 
@@ -66,76 +56,14 @@ fn try_forms(bytes: &[u8], decode: DecodeSignal<'_>) -> Result<(), String> {
         if guarded(decode, reader_of(bytes, &reading, MEMORY_BYTES_MAX)).is_ok() && !reading.has_misread.get()
         {
             let texts = reading.untyped_hex.take();
-            return if texts.is_empty() { Ok(()) } else { read_hidden_bytes(bytes, form, texts, decode) };
+            let mut read = |copy: &[u8]| {
+                let reading = JsonReading::new(form, copy);
+                guarded(decode, reader_of(copy, &reading, MEMORY_BYTES_MAX))
+            };
+            return if texts.is_empty() { Ok(()) } else { read_hidden_bytes(bytes, &texts, &mut read) };
         }
     }
     Ok(())
-}
-
-/// Reads the signal again, with an array for each of these texts that stands for bytes.
-fn read_hidden_bytes(
-    json: &[u8],
-    form: JsonForm,
-    mut texts: Vec<(Range<usize>, Vec<u8>)>,
-    decode: DecodeSignal<'_>,
-) -> Result<(), String> {
-    let mut read_with = |edits: &[(Range<usize>, Vec<u8>)]| {
-        let (mut copy, mut copied) = (Vec::new(), 0);
-        for (place, part) in edits {
-            copy.extend_from_slice(&json[copied..place.start]);
-            copy.extend_from_slice(part);
-            copied = place.end;
-        }
-        copy.extend_from_slice(&json[copied..]);
-        let reading = JsonReading::new(form, &copy);
-        guarded(decode, reader_of(&copy, &reading, MEMORY_BYTES_MAX))
-    };
-    if read_with(&Vec::from_iter(texts.iter().map(|(place, _)| (place.clone(), PROBE.to_vec())))).is_ok() {
-        texts.clear();
-    }
-    let probes_max = PROBED_BYTES_MAX / json.len();
-    let is_sample = texts.len() > probes_max;
-    if is_sample {
-        texts = sample(json, json.as_ptr().addr(), &texts);
-        texts.truncate(probes_max);
-    }
-    let mut arrays = Vec::new();
-    for (place, bytes) in texts {
-        let Err(error) = read_with(&[(place.clone(), PROBE.to_vec())]) else { continue };
-        if error == Error::invalid_type(Unexpected::Bool(true), &"u8") {
-            if is_sample {
-                return Err("it has bytes among too many texts: send bytes as an array".to_owned());
-            }
-            let mut array = [&[ARRAY_32][..], &(bytes.len() as u32).to_be_bytes()].concat();
-            bytes.iter().for_each(|byte| array.extend_from_slice(&[0xCC, *byte]));
-            arrays.push((place, array));
-            continue;
-        }
-        // An untagged enum hides that error, and may have a text in another variant.
-        let no_text = encode_body(&Bytes::from(vec![0xFF_u8; bytes.len().max(1)]));
-        if read_with(&[(place, no_text.to_vec())]).is_ok() {
-            return Err("a text in it may be bytes: send bytes as an array".to_owned());
-        }
-    }
-    read_with(&arrays).map_err(|error| error.to_string())
-}
-
-/// Some of the texts in a part that has any. `start` is the address of the signal.
-fn sample(value: &[u8], start: usize, texts: &[(Range<usize>, Vec<u8>)]) -> Vec<(Range<usize>, Vec<u8>)> {
-    let first_in = |part: &[u8]| {
-        let at = part.as_ptr().addr() - start;
-        let next = texts.get(texts.partition_point(|(place, _)| place.start < at));
-        next.filter(|(place, _)| place.start < at + part.len())
-    };
-    let mut inner: Vec<&[u8]> = parts(value).filter(|&part| first_in(part).is_some()).collect();
-    if inner.len() > SAMPLED_PARTS_MAX {
-        inner.truncate(2);
-    }
-    let mut found = Vec::from_iter(first_in(value).filter(|_| inner.is_empty()).cloned());
-    for part in inner {
-        found.append(&mut sample(part, start, texts));
-    }
-    found
 }
 
 fn guarded(decode: DecodeSignal<'_>, mut reader: ValueReader<'_>) -> Result<(), Error> {
@@ -145,10 +73,14 @@ fn guarded(decode: DecodeSignal<'_>, mut reader: ValueReader<'_>) -> Result<(), 
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
+    use bytes::Bytes;
     use serde::Deserialize;
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::wire::encoding::codec::encode_body;
     use crate::wire::json::codec::{marked_as_json, with_argument, with_literal_text};
 
     #[derive(Debug, PartialEq, Deserialize)]
@@ -166,16 +98,20 @@ mod tests {
     }
 
     #[derive(Debug, PartialEq, Deserialize)]
-    struct FlatUpload {
+    struct Flattened<T> {
         #[serde(flatten)]
-        upload: Upload,
+        inner: T,
     }
 
     #[derive(Debug, PartialEq, Deserialize)]
     #[serde(untagged)]
-    enum TextOr<T> {
-        Text(String),
-        Other(T),
+    enum FirstOf<A, B> {
+        First(A),
+        Second(B),
+    }
+
+    fn received<T: DeserializeOwned>(value: &Value) -> T {
+        decode_any_json(&sent(value)).unwrap().unwrap()
     }
 
     fn sent(value: &Value) -> Bytes {
@@ -188,7 +124,9 @@ mod tests {
         for (text, data) in [("0x01ff", &[1_u8, 255][..]), ("0x41", &b"A"[..]), ("0x", &b""[..])] {
             let value = json!({ "type": "One", "data": text, "name": "0x41", "ignored": "0x02" });
             assert_eq!(decode_any_json(&sent(&value)), Ok(Some(TaggedUpload::One(upload(data)))));
-            assert_eq!(decode_any_json(&sent(&value)), Ok(Some(FlatUpload { upload: upload(data) })));
+            assert_eq!(decode_any_json(&sent(&value)), Ok(Some(Flattened { inner: upload(data) })));
+            assert_eq!(received::<Flattened<Option<Upload>>>(&value).inner, Some(upload(data)));
+            assert_eq!(received::<FirstOf<String, Upload>>(&value), FirstOf::Second(upload(data)));
             // As an earlier release stored it, and as an argument of a route.
             for letters in [encode_body(&value), with_literal_text(&sent(&value), "data")] {
                 assert_eq!(decode_any_json(&letters), Ok(Some(TaggedUpload::One(upload(text.as_bytes())))));
@@ -197,16 +135,43 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_refused_only_if_it_may_be_bytes() {
-        let text = sent(&json!("0x41"));
-        assert!(decode_any_json::<TextOr<Bytes>>(&text).is_err());
-        assert_eq!(decode_any_json(&text), Ok(Some(TextOr::<u8>::Text("0x41".to_owned()))));
-        let names = vec!["0x41".to_owned(); 1_000];
-        let mut many = json!({ "type": "Names", "names": names });
-        assert_eq!(decode_any_json(&sent(&many)), Ok(Some(TaggedUpload::Names { names, seal: None })));
-        many["seal"] = "0x41".into();
-        assert!(decode_any_json::<TaggedUpload>(&sent(&many)).is_err());
-        assert_eq!(decode_any_json::<Value>(&sent(&many)), Ok(Some(many)));
+    fn a_text_stays_if_a_variant_may_take_it() {
+        let text = json!("0x41");
+        assert_eq!(received::<FirstOf<String, Bytes>>(&text), FirstOf::First("0x41".to_owned()));
+        assert_eq!(received::<FirstOf<Bytes, String>>(&text), FirstOf::First(Bytes::from("0x41")));
+        assert_eq!(received::<FirstOf<u8, Bytes>>(&text), FirstOf::Second(Bytes::from("A")));
+        let nameless = json!({ "data": "0x41" });
+        assert_eq!(received::<FirstOf<Upload, Value>>(&nameless), FirstOf::Second(nameless));
+    }
+
+    #[test]
+    fn keys_of_a_flattened_map_follow_their_type() {
+        let map = json!({ "0x41": "0x42" });
+        let by_bytes = received::<Flattened<BTreeMap<Bytes, String>>>(&map).inner;
+        assert_eq!(Vec::from_iter(by_bytes), [(Bytes::from("A"), "0x42".to_owned())]);
+        let by_text = received::<Flattened<BTreeMap<String, Bytes>>>(&map).inner;
+        assert_eq!(Vec::from_iter(by_text), [("0x41".to_owned(), Bytes::from("B"))]);
+    }
+
+    #[test]
+    fn bytes_are_found_anywhere_in_a_long_list() {
+        let mut list = vec![json!({ "type": "Names", "names": ["0x41"] }); 1_000];
+        list[700] = json!({ "type": "Names", "names": vec!["0x41"; 1_000], "seal": "0x41" });
+        let list = Value::Array(list);
+        let expected = (0..1_000).map(|at| TaggedUpload::Names {
+            names: vec!["0x41".to_owned(); if at == 700 { 1_000 } else { 1 }],
+            seal: (at == 700).then(|| Bytes::from("A")),
+        });
+        assert_eq!(received::<Vec<TaggedUpload>>(&list), Vec::from_iter(expected));
+        assert_eq!(received::<Value>(&list), list);
+    }
+
+    #[test]
+    fn an_unfinished_search_refuses_only_bytes() {
+        let large = sent(&json!({ "list": vec!["0x41"; 100], "note": ["n".repeat(200_000)] }));
+        assert!(decode_any_json::<Flattened<BTreeMap<String, Vec<Bytes>>>>(&large).is_err());
+        let texts = decode_any_json::<Flattened<BTreeMap<String, Vec<String>>>>(&large);
+        assert_eq!(texts.unwrap().unwrap().inner["list"], ["0x41"; 100]);
     }
 
     #[test]
