@@ -12,6 +12,8 @@ use crate::scope::replace_expectations;
 pub(crate) const VALUE_PROBE: f64 = -7_305_918.264_173;
 /// Replaces a key. A struct refuses a float there.
 pub(crate) const KEY_PROBE: u64 = 0xF3A9_61C7_5D0B_8E24;
+/// Replaces a text that seems to be bytes.
+pub(crate) const BYTES_PROBE: &[u8] = b"\xFF\xA9\x61\xC7";
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
@@ -25,8 +27,10 @@ impl serde::de::Error for Error {
 
     #[cold]
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
-        if (found == Unexpected::Float(VALUE_PROBE) || found == Unexpected::Unsigned(KEY_PROBE))
-            && let Some(mut expectations) = replace_expectations(None)
+        if matches!(
+            found,
+            Unexpected::Float(VALUE_PROBE) | Unexpected::Unsigned(KEY_PROBE) | Unexpected::Bytes(BYTES_PROBE)
+        ) && let Some(mut expectations) = replace_expectations(None)
         {
             expectations.push(expected.to_string());
             replace_expectations(Some(expectations));

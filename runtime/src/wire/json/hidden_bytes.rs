@@ -10,17 +10,17 @@ use bytes::Bytes;
 use crate::wire::encoding::codec::encode_body;
 use crate::wire::encoding::probe::is_map;
 use crate::wire::encoding::scan::parts;
-use crate::wire::encoding::value_error::{Error, KEY_PROBE, VALUE_PROBE, expectations_during};
+use crate::wire::encoding::value_error::{BYTES_PROBE, Error, KEY_PROBE, VALUE_PROBE, expectations_during};
 use crate::wire::json::codec::{ARRAY_32, MAP_32};
 
-/// Maximum size of all copies of one signal, in bytes.
+/// Maximum size of all copies of one signal, in bytes. Each is read at most twice.
 const COPIED_BYTES_MAX: usize = 8 << 20;
 /// Serde has no longer tuple. So an array with more entries is a list, which a copy may shorten.
 const TUPLE_LENGTH_MAX: usize = 32;
 /// What `bytes` and `serde_bytes` expect. They also accept letters, so a conversion selects no other variant.
 const BYTES: &str = "byte array";
 /// What serde's own visitors expect if they accept no text. Those of structs have their names.
-const NO_TEXT: [&str; 14] = [
+const NO_TEXT: [&str; 16] = [
     "a boolean",
     "a map",
     "a sequence",
@@ -35,6 +35,8 @@ const NO_TEXT: [&str; 14] = [
     "i32",
     "i64",
     "isize",
+    "f32",
+    "f64",
 ];
 
 /// The place of a text in the signal, and the bytes that it spells.
@@ -53,7 +55,7 @@ pub(super) fn read_hidden_bytes(json: &[u8], texts: &[HexText], read: ReadCopy<'
         search.probe_among(&[], &[json], 1, &[]);
     }
     let mut found = Vec::from_iter(texts.iter().zip(&search.found).filter(|it| *it.1).map(|it| it.0.clone()));
-    // A variant that accepts the probe, as any JSON does, may be the one that has the text.
+    // A type may ask for bytes, and then accept only letters.
     let no_utf8 = replaced(json, &found, |it| encode_body(&Bytes::from(vec![0xFF_u8; it.len().max(1)])));
     if (search.read)(&no_utf8).is_err() {
         found.clear();
@@ -105,11 +107,19 @@ impl BytesSearch<'_, '_> {
             }
             let is_key = !(at + 1).is_multiple_of(width);
             let probe = if is_key { encode_body(&KEY_PROBE) } else { encode_body(&VALUE_PROBE) };
-            let copy = [&before[..], &probe[..], &after[..]].concat();
-            self.copied += copy.len();
-            let mut expected = expectations_during(|| drop((self.read)(&copy)));
-            expected.retain(|it| !NO_TEXT.contains(&it.as_str()) && !it.contains("struct "));
-            self.found[text] = !expected.is_empty() && expected.iter().all(|it| it == BYTES);
+            self.copied += before.len() + probe.len() + after.len();
+            let mut expected_for = |probe: Bytes| {
+                let copy = [&before[..], &probe[..], &after[..]].concat();
+                let mut expected = expectations_during(|| drop((self.read)(&copy)));
+                expected.retain(|it| !NO_TEXT.contains(&it.as_str()) && !it.contains("struct "));
+                expected
+            };
+            let expected = expected_for(probe);
+            let may_be_bytes = !expected.is_empty() && expected.iter().all(|it| it == BYTES);
+            // A variant that accepts a float, as any JSON does, may be the one that has the text.
+            let is_bytes =
+                may_be_bytes && expected_for(encode_body(&Bytes::from_static(BYTES_PROBE))).is_empty();
+            self.found[text] = is_bytes;
         }
     }
 

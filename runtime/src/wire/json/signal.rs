@@ -141,7 +141,11 @@ mod tests {
         assert_eq!(received::<FirstOf<Bytes, String>>(&text), FirstOf::First(Bytes::from("0x41")));
         assert_eq!(received::<FirstOf<u8, Bytes>>(&text), FirstOf::Second(Bytes::from("A")));
         let nameless = json!({ "data": "0x41" });
-        assert_eq!(received::<FirstOf<Upload, Value>>(&nameless), FirstOf::Second(nameless));
+        assert_eq!(received::<FirstOf<Upload, Value>>(&nameless), FirstOf::Second(nameless.clone()));
+        let both =
+            received::<Vec<FirstOf<Upload, Value>>>(&json!([nameless, { "data": "0x41", "name": "" }]));
+        let upload = Upload { data: Bytes::from("A"), name: String::new() };
+        assert_eq!(both, [FirstOf::Second(nameless), FirstOf::First(upload)]);
     }
 
     #[test]
