@@ -24,6 +24,7 @@ const SKIPPED_EPOCHS: u64 = 1 << 16;
 pub struct Members {
     epoch: u64,
     /// Those that decide. Disks are zero in the first epoch, where nodes find out about each other's disks by themselves.
+    /// Later, zero marks a founder that has been silent since. It has no vote until it returns, like a member that lost its disk.
     now: BTreeMap<NodeId, StoreId>,
     /// Those that decided before, while members change. Zero for one that has lost its disk since: it counts as silent.
     before: BTreeMap<NodeId, StoreId>,

@@ -19,7 +19,7 @@ use crate::quorum::Tally;
 use crate::small_code::CollectMap;
 use crate::types::{NodeId, Outcome, StoreId, Timestamp, Token};
 
-/// How often a node is asked before members that are known may change without its answer.
+/// How often a node is asked before the members may change without its answer.
 const TRIES: u32 = 3;
 
 impl Registers {
@@ -166,14 +166,21 @@ impl Registers {
         }
     }
 
-    /// The disks of the next members, if all of them are known. One that is silent may stay with the disk by which it was chosen.
+    /// The disks of the next members, once a majority and all new ones have answered. A silent member stays with its last known disk.
     fn next_disks(&self) -> Option<BTreeMap<NodeId, StoreId>> {
         let transition = self.maintenance.transition.as_ref()?;
-        let disk = |node: NodeId| match transition.present.get(&node) {
-            Some(presence) => Some(presence.store),
-            None => self.members.disk(node).filter(|store| *store != StoreId::ZERO),
-        };
         let wanted = self.wanted();
+        let lacks_vote = |node: &NodeId| transition.present.get(node).is_some_and(|presence| !presence.votes);
+        let will_copy = !self.members.nodes().eq(wanted.iter().copied()) || wanted.iter().any(lacks_vote);
+        let disk = |node: NodeId| match (transition.present.get(&node), self.members.disk(node)) {
+            (Some(presence), _) => Some(presence.store),
+            // A founder whose disk no epoch names. It does not count among the members before, so a wrong disk is safe here.
+            // With a wrong or zero disk it deletes its registers later, so the others have to copy theirs.
+            (None, Some(StoreId::ZERO)) => {
+                (will_copy && node != self.config.id).then(|| self.disk_of(node).unwrap_or(StoreId::ZERO))
+            }
+            (None, chosen) => chosen,
+        };
         let present = wanted.iter().filter(|node| transition.present.contains_key(node)).count();
         let disks: Option<BTreeMap<_, _>> = wanted.iter().map(|node| Some((*node, disk(*node)?))).collect();
         // Without a majority they could not take over, and the present ones could not go on without them.

@@ -45,6 +45,8 @@ impl Registers {
                 return self.begin_scan(now, ScanKind::Copy, out);
             }
             Some(Standing::Voter) => self.rng.duration(cleaning / 2, cleaning + cleaning / 2),
+            // A founder that was silent keeps its registers until the others have copied theirs.
+            Some(Standing::DiskLost) if is_used && self.members.is_changing() => return,
             Some(Standing::DiskLost) | None if is_used && self.members.epoch() > 0 => {
                 return self.begin_scan(now, ScanKind::Wipe, out);
             }

@@ -8,6 +8,8 @@ mod key_history;
 mod options;
 mod run;
 mod subject;
+#[cfg(test)]
+mod tests;
 
 pub use options::Options;
 pub use run::{Failure, Outcome, run};
