@@ -5,6 +5,7 @@ mod backup_advice;
 mod backup_moment;
 mod beyond_memory;
 mod caller_shares;
+mod changed_programs;
 mod collections;
 mod damaged_snapshots;
 mod duplicates;

@@ -205,6 +205,8 @@ impl ResponseError for Fault {
             Self::Entity(error) => match error.cause {
                 Cause::Unsupported => StatusCode::NOT_FOUND,
                 Cause::Denied => StatusCode::FORBIDDEN,
+                // The answer does not decode.
+                Cause::Decode if error.outcome == Outcome::Unknown => StatusCode::INTERNAL_SERVER_ERROR,
                 Cause::Decode | Cause::Encode => StatusCode::BAD_REQUEST,
                 Cause::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
                 Cause::Panicked => StatusCode::INTERNAL_SERVER_ERROR,

@@ -24,6 +24,7 @@ pub use encoding::codec_error::{DecodeError, EncodeError};
 pub(crate) use encoding::decoder::Decoder;
 pub(crate) use encoding::gather::{FIELD_BYTES_MIN, Gathered};
 pub(crate) use encoding::json_reading::{from_hex, whole_number};
+pub(crate) use encoding::kept_fields::with_unknown_fields;
 pub(crate) use encoding::probe::{Edit, Rewriter, Rewritten, edited, entries, is_map, rename, text};
 pub(crate) use encoding::renamed_fields::{check_decoded, check_names, check_names_within, without_renamed};
 pub use encoding::scan::DEPTH_LIMIT;
@@ -36,11 +37,14 @@ pub use envelope::{Call, Grant, Head, Reserved};
 pub use fields::EnvelopeError;
 #[doc(hidden)]
 pub use fingerprint::json_type::{JsonType, JsonTypeFn};
+pub(crate) use fingerprint::part_probe::{TraceFn, probe_type};
 pub use fingerprint::schema::{Schema, Shape, Wire, WireId};
 #[doc(hidden)]
 pub use fingerprint::schema::{WireProbe, WithoutWire, is_first};
+pub(crate) use fingerprint::schema_node::{SchemaNode, UNCHECKED};
 #[doc(hidden)]
 pub use fingerprint::trace::traced;
+pub(crate) use fingerprint::type_trace::{trace_key, trace_value};
 pub use form::Form;
 #[doc(hidden)]
 pub use form::JsonForm;

@@ -107,7 +107,7 @@ impl From<AskError> for HttpError {
     fn from(AskError { cause, outcome }: AskError) -> Self {
         let status = match (outcome, cause) {
             (Outcome::NotExecuted, Cause::TooLarge) => StatusCode::BAD_REQUEST,
-            (Outcome::NotExecuted, Cause::Panicked | Cause::Encode | Cause::Decode | Cause::Denied) => {
+            (_, Cause::Encode | Cause::Decode) | (Outcome::NotExecuted, Cause::Panicked | Cause::Denied) => {
                 StatusCode::INTERNAL_SERVER_ERROR
             }
             _ => StatusCode::SERVICE_UNAVAILABLE,
@@ -150,13 +150,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_call_without_effect_is_blamed_on_the_request_or_the_program() {
+    fn only_a_call_that_a_retry_cannot_mend_is_blamed_on_the_request_or_the_program() {
         for (error, status) in [
             (AskError::unknown(Cause::Timeout), 503),
             (AskError::unknown(Cause::TooLarge), 503),
             (AskError::not_executed(Cause::Unreachable), 503),
             (AskError::not_executed(Cause::TooLarge), 400),
             (AskError::not_executed(Cause::Panicked), 500),
+            (AskError::unknown(Cause::Decode), 500),
         ] {
             let answer = HttpError::from(error);
             assert_eq!((answer.status.as_u16(), answer.outcome), (status, error.outcome), "{error}");

@@ -90,6 +90,7 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
         methods: &methods,
         indexes: &indexes,
         hooks: &hooks,
+        rest: &block.items,
         constants,
     };
     let handlers = host.items()?;

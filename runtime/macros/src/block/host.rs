@@ -4,6 +4,7 @@ use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote};
 use syn::{Error, FnArg, Ident, ImplItemFn, Path, parse_quote};
 
+use crate::block::collections::declared_collections;
 use crate::block::index::IndexMethod;
 use crate::block::method::{Method, Parameter, message_name};
 use crate::block::options::{BlockOptions, Target};
@@ -20,6 +21,8 @@ pub(super) struct Host<'a> {
     pub(super) indexes: &'a [IndexMethod],
     /// The methods of the block that belong to `Entity` or `Actor`.
     pub(super) hooks: &'a [ImplItemFn],
+    /// All items that stay in the block.
+    pub(super) rest: &'a [syn::ImplItem],
     /// The constants of the block that belong to `Entity`.
     pub(super) constants: Vec<syn::ImplItemConst>,
 }
@@ -91,6 +94,7 @@ impl Host<'_> {
             }
         });
         let indexes = self.declared_indexes();
+        let collections = declared_collections(ty, self.options, self.rest)?;
         let is_strict = self.options.hosting.iter().any(|it| it.path().is_ident("strict"));
         Ok(quote! {
             #state
@@ -106,6 +110,7 @@ impl Host<'_> {
                 const IS_OPEN: bool = #is_open;
                 const IS_OPEN_TO_GATEWAY: bool = #is_for_gateway;
                 const IS_STRICT_KIND: bool = #is_strict;
+                #collections
                 #indexes
 
                 #[allow(unused_variables)]

@@ -4,6 +4,7 @@
 //! inherent `impl` both.
 
 mod caller;
+mod collections;
 mod expansion;
 mod host;
 mod index;

@@ -20,7 +20,7 @@ pub(super) struct BlockOptions {
     pub(super) messages: Vec<Path>,
     pub(super) derives: Vec<Path>,
     pub(super) transact_last: Option<Path>,
-    /// Options of the implementation: `clients`, `gateway`, `strict`, and those of `#[remote(…)]`.
+    /// Options of the implementation: `clients`, `gateway`, `strict`, `collections(…)`, and those of `#[remote(…)]`.
     pub(super) hosting: Vec<Meta>,
 }
 
@@ -83,6 +83,7 @@ impl BlockOptions {
             ("gateway" | "strict", Target::Entity) if matches!(option, Meta::Path(_)) => {
                 self.hosting.push(option)
             }
+            ("collections", Target::Entity) => self.hosting.push(option),
             ("transact_last", Target::Entity) => {
                 self.transact_last = Some(option.require_path_only()?.clone())
             }
@@ -91,7 +92,7 @@ impl BlockOptions {
             }
             (_, Target::Entity) => {
                 let cure = "write the kind in quotes, then `clients`, `gateway`, `strict`, `transact_last`, \
-                            `messages(…)` or `derive(…)`";
+                            `collections(…)`, `messages(…)` or `derive(…)`";
                 return Err(Error::new_spanned(option, cure));
             }
             (_, Target::Actor) => {

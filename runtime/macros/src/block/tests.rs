@@ -111,3 +111,21 @@ fn a_rejected_method_gives_one_error_and_leaves_the_other_items() {
     }
     assert!(!code.contains("serde (default)"), "{code}");
 }
+
+#[test]
+fn a_constant_counts_as_a_collection_only_if_its_name_holds_outside_its_method() {
+    for (body, found) in [
+        ("ROWS.get(it, 1); assert!(ROWS.range(..).first(it).is_some());", 1),
+        ("crate::tables::ROWS.clear(it); Self::ROWS.clear(it); Cart::ROWS.clear(it);", 3),
+        ("rows.get(1); it.ROWS.get(1); ROWS.len(); Other::ROWS.get(1); <T as U>::ROWS.get(1);", 0),
+        ("const ROWS: Rows = rows(); ROWS.clear(it);", 0),
+        ("use crate::tables; tables::ROWS.clear(it);", 0),
+        ("use tables::*; ROWS.clear(it);", 0),
+        ("#[cfg(test)] ROWS.clear(it);", 0),
+        ("return ::tables::ROWS.clear(it);", 0),
+    ] {
+        let block = format!("impl Cart {{ pub fn add(it: &mut Live<Self>) {{ {body} }} }}");
+        let code = expanded(Target::Entity, "\"cart\"", &block).unwrap();
+        assert_eq!(code.matches("CollectionProbe").count(), found, "{body}");
+    }
+}

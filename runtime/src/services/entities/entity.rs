@@ -56,7 +56,7 @@ pub trait Entity: Default + Serialize + DeserializeOwned + Send + 'static {
     /// What can happen to it.
     type Event: Serialize + DeserializeOwned + Send + 'static;
 
-    /// Fields that earlier versions stored in the state, events, messages or workflows, and that this one drops on purpose.
+    /// Collections, and fields of the state, events, rows, messages or workflows, that earlier versions stored and that this one drops on purpose.
     ///
     /// Any other stored field that this version does not know keeps it from saving the state, so that a roll-back loses nothing.
     const REMOVED: &'static [&'static str] = &[];

@@ -52,6 +52,7 @@ mod schemas;
 mod settings;
 mod shard_turn;
 mod state_version;
+mod stored_schema;
 mod strict;
 mod testing;
 mod transactions;
@@ -80,6 +81,8 @@ pub use admin::workflow_inspection::WorkflowQuery;
 pub use admin::workflow_reports::{StepReport, WorkflowPage, WorkflowReport};
 pub(crate) use backup::cut::EntityBackup;
 pub use collections::collection::Collection;
+#[doc(hidden)]
+pub use collections::collection::{CollectionProbe, WithoutCollection};
 pub use collections::page::{ParseRowCursorError, RowCursor, RowPage};
 pub use collections::range::RowRange;
 pub use entity::{EVENT_BYTES_MAX, Entity, Live, Receive};
@@ -135,6 +138,8 @@ pub use recovery::verdict::{LostShard, ShardFate, SurvivingReplica};
 pub use routing::handle::Entities;
 pub use routing::pools::Pools;
 pub use state_version::StateVersion;
+#[doc(hidden)]
+pub use stored_schema::declared::CollectionDefinition;
 pub use testing::sent_message::SentMessage;
 pub use testing::stored_state::StoredStateError;
 pub use testing::test_entity::TestEntity;

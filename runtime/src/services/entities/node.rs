@@ -285,6 +285,7 @@ impl Node {
             sends: SharedSender::new(self.system()),
             hosted: AtomicUsize::new(0),
             quarantine: resources.quarantine.clone(),
+            refusals: Default::default(),
         }
     }
 

@@ -4,8 +4,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::services::entities::entity::{Entity, encoded};
-use crate::services::entities::state_version::{PreviousVersion, Rebuilt, StateVersion, untagged};
-use crate::wire::{Rewriter, check_names, decode, has_wide_header, unknown_in};
+use crate::services::entities::state_version::{
+    PreviousVersion, Rebuilt, StateVersion, VersionTypes, untagged,
+};
+use crate::wire::{Rewriter, check_names, decode, has_wide_header, probe_type, unknown_in};
 
 impl<E: Entity> StateVersion<E> {
     /// The version that follows `P`. Maximum 255 versions.
@@ -24,12 +26,20 @@ impl<E: Entity> StateVersion<E> {
             event: |stored| {
                 encoded::<E::Event>(&event_of::<P>(stored)?.into()).map_err(|cause| cause.to_string())
             },
+            types: versions_of::<P>,
         };
         Self {
             number: P::STATE_VERSION.number.checked_add(1).expect("at most 255 versions"),
             previous: Some(previous),
         }
     }
+}
+
+/// The types of an entity's versions, the oldest first.
+pub(super) fn versions_of<E: Entity>() -> Vec<VersionTypes> {
+    let mut all = E::STATE_VERSION.previous.map_or_else(Vec::new, |previous| (previous.types)());
+    all.push(VersionTypes { state: probe_type::<E>, event: probe_type::<E::Event>, removed: E::REMOVED });
+    all
 }
 
 /// The state that a saved state and its events give.

@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 
+use crate::wire::TraceFn;
+
 /// Begins a state or an event from version 2 on. The number follows. MessagePack never uses this byte, so release 0.2.0 refuses the value.
 const TAG: u8 = 0xC1;
 
@@ -50,6 +52,16 @@ pub(super) struct PreviousVersion<E> {
     pub(super) state: RebuildFn<E>,
     /// Gives an event in the bytes of this version, without a tag.
     pub(super) event: fn(&[u8]) -> Result<Bytes, String>,
+    /// The oldest first.
+    pub(super) types: fn() -> Vec<VersionTypes>,
+}
+
+/// The stored types of one version.
+#[derive(Clone, Copy)]
+pub(crate) struct VersionTypes {
+    pub(crate) state: TraceFn,
+    pub(crate) event: TraceFn,
+    pub(crate) removed: &'static [&'static str],
 }
 
 type RebuildFn<E> = fn(Option<&[u8]>, &mut dyn Iterator<Item = &[u8]>) -> Rebuilt<E>;

@@ -21,6 +21,8 @@ pub(crate) enum TurnRefusal {
     Skipped,
     /// A signal's step was dropped, while another step runs. A loop may enter it again, so the sender repeats the signal.
     Undecided,
+    /// The entity has rows that this program would misread, lose or overlook.
+    Unreadable,
     /// The host only passes the cause on.
     Error(Cause),
 }
@@ -40,6 +42,7 @@ impl TurnRefusal {
         match self {
             Self::SetAside => Cause::Quarantined,
             Self::Skipped | Self::Undecided => Cause::Cancelled,
+            Self::Unreadable => Cause::Decode,
             Self::Error(cause) => cause,
         }
     }

@@ -11,9 +11,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Cause;
 use crate::services::entities::persistence::change::RowUpdate;
+use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::rows::keys::{RowSpace, RowSpan};
 use crate::services::entities::persistence::rows::layer::RowLayer;
 use crate::services::entities::persistence::rows::scan::{RowScan, RowView, ScannedRows};
+use crate::services::entities::stored_schema::collection_marks::{CollectionMark, CollectionMarks};
 use crate::services::entities::turn_failure::Unhandled;
 
 /// Maximum number of scans in a turn, and of the bytes that they give. Cached rows count too, so that tests meet the limits.
@@ -36,6 +38,9 @@ pub(crate) struct TurnRows {
     is_deleted: bool,
     reads: Mutex<TurnReads>,
     pub(crate) followed: Option<Arc<FollowedPage>>,
+    /// Those of the shard, and those that the turn adds.
+    pub(crate) marks: CollectionMarks,
+    pub(crate) new_marks: Vec<CollectionMark>,
 }
 
 /// The place of a live read that follows the page which a turn reads.
@@ -66,7 +71,7 @@ pub(crate) type RowFault = (Unhandled, Option<String>);
 struct TurnReads {
     scans: usize,
     bytes: usize,
-    /// The keys of rows with a field or variant that this version does not know, each with that name.
+    /// The keys of rows with a field or variant that this version does not know, each with its stored value.
     partly_read: BTreeMap<Bytes, Bytes>,
     fault: Option<RowFault>,
 }
@@ -81,6 +86,19 @@ impl TurnRows {
     /// `assumed` are earlier changes that `source` lacks.
     pub(crate) fn new(source: Arc<dyn RowSource>, assumed: RowLayer) -> Self {
         Self { source: Some(source), own: assumed, ..Self::default() }
+    }
+
+    /// For a journal that is in memory, and has all earlier turns.
+    pub(crate) fn of_journal(journal: &Journal) -> Self {
+        let rows = Self::new(Arc::new(journal.row_view().clone()), RowLayer::default());
+        Self { marks: CollectionMarks::stored_in(journal), ..rows }
+    }
+
+    /// Whether there were such rows before the turn.
+    pub(crate) fn had_any(&self, span: RowSpan) -> Result<bool, Unhandled> {
+        let Some(source) = &self.source else { return Ok(false) };
+        let found = source.scan(&RowLayer::default(), &RowScan { rows_max: 1, ..RowScan::all(span) });
+        Ok(!found.ok_or(Unhandled::Paged)?.rows.is_empty())
     }
 
     /// Sees the turn's own changes.
@@ -109,22 +127,18 @@ impl TurnRows {
     }
 
     pub(crate) fn write(&mut self, change: RowUpdate) {
-        if let RowUpdate::Put { key, .. } = &change
-            && let Some(name) = self.reads.get_mut().partly_read.get(key)
-        {
-            let name = String::from_utf8_lossy(name);
-            let reason = format!(
-                "a row would lose the stored field or variant {name:?}: run the version that wrote it, or list it in Entity::REMOVED"
-            );
-            return self.fail((Cause::Decode.into(), Some(reason)));
-        }
         self.own.apply(&change);
         self.changes.push(change);
     }
 
-    /// The turn has read a row without the field or variant of this name, and must not write it back.
-    pub(crate) fn note_unknown(&self, key: Bytes, name: String) {
-        self.reads.lock().partly_read.insert(key, name.into());
+    /// The turn has read a row with a field or variant that it does not know, and must not lose.
+    pub(crate) fn note_unknown(&self, key: Bytes, stored: Bytes) {
+        self.reads.lock().partly_read.insert(key, stored);
+    }
+
+    /// The stored value of such a row.
+    pub(crate) fn partly_read(&mut self, key: &Bytes) -> Option<&Bytes> {
+        self.reads.get_mut().partly_read.get(key)
     }
 
     /// The turn reads rows one by one. Without a page too, a follower would get them again and again.
@@ -140,6 +154,7 @@ impl TurnRows {
     pub(crate) fn delete(&mut self, entity: &str) {
         self.is_deleted = true;
         self.changes.clear();
+        self.reads.get_mut().partly_read.clear();
         if !self.own.is_empty() {
             self.own.remove(RowSpan::of_collections(entity));
         }

@@ -12,6 +12,7 @@ use crate::services::entities::kinds::index_definition::IndexDefinition;
 use crate::services::entities::kinds::registry::{Kinds, Reaches};
 use crate::services::entities::kinds::workflow_definition::WorkflowDefinition;
 use crate::services::entities::name::{id_of, kind_of};
+use crate::services::entities::stored_schema::declared::CollectionDefinition;
 use crate::services::error::ServiceError;
 
 /// A kind of entities, as callers see it. `#[entity]` implements it for the entity and for its interface.
@@ -48,6 +49,12 @@ pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
     const IS_OPEN_TO_GATEWAY: bool = false;
     /// Whether it is [strict](Kinds::strict).
     const IS_STRICT_KIND: bool = false;
+
+    #[doc(hidden)]
+    #[must_use]
+    fn declared_collections() -> Vec<CollectionDefinition> {
+        Vec::new()
+    }
 
     #[doc(hidden)]
     #[must_use]
@@ -113,6 +120,7 @@ impl Kinds {
     #[must_use]
     pub fn entity<E: HostedEntity>(self) -> Self {
         let kinds = self.with::<E, E::Api>(E::KIND).with_workflows(E::KIND, <E as HostedEntity>::workflows());
+        let kinds = kinds.with_collections(E::KIND, E::declared_collections());
         let kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
         let kinds = if E::IS_STRICT_KIND { kinds.strict(E::KIND) } else { kinds };
         let kinds = if E::IS_OPEN_TO_GATEWAY { kinds.open_to_gateway(E::KIND) } else { kinds };

@@ -1,6 +1,9 @@
-//! Fingerprints of the structure of types, by which two nodes agree on the compact form.
+//! Fingerprints of the structure of types, by which two nodes agree on the compact form, and the schemas of stored types.
 
 pub(crate) mod json_type;
+pub(crate) mod part_probe;
 pub(crate) mod schema;
+pub(crate) mod schema_node;
 pub(crate) mod standard_types;
 pub(crate) mod trace;
+pub(crate) mod type_trace;

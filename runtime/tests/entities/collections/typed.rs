@@ -123,7 +123,10 @@ fn values_change_as_states_do() {
 
     site.call(|it| it.note(2)).unwrap();
     assert_eq!(site.rows(PLAIN).unwrap()[1], (2, Plain { euros: 5 }));
-    assert_eq!(site.call(|it| it.raise(2)), refused, "it would lose the note");
+    for euros in [6, 7] {
+        site.call(|it| it.raise(2)).unwrap();
+        assert_eq!(site.rows(NOTED).unwrap()[1], (2, Noted { euros, note: "sale".to_owned() }));
+    }
 
     site.call(|it| it.set_cents(2)).unwrap();
     assert_eq!(site.rows(CONVERTED).unwrap(), [(1, Cents { cents: 100 }), (2, Cents { cents: 7 })]);

@@ -6,18 +6,21 @@ use std::ops::RangeBounds;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::services::entities::collections::compatibility::{check_key, mark_key};
 use crate::services::entities::collections::range::{RowRange, RowSelection};
 use crate::services::entities::collections::stored_form::{
     KEY_BYTES_MAX, StoredForm, abandon, checked_key, row_key,
 };
 use crate::services::entities::entity::{Entity, EntityTurn, Live};
-use crate::services::entities::keys::encoding::encode_key;
+use crate::services::entities::keys::encoding::{KeyOrder, encode_key, encode_key_in};
 use crate::services::entities::keys::parts::{KeyError, text_prefix};
 use crate::services::entities::keys::typed::{KeyLike, KeyTuple};
 use crate::services::entities::persistence::change::RowUpdate;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::scan::RowScan;
+use crate::services::entities::stored_schema::declared::CollectionDefinition;
 use crate::services::entities::turn_rows::RowFault;
+use crate::wire::{TraceFn, probe_type};
 
 /// Rows of one entity, sorted by their keys. They change together with the events of a message, or not at all.
 ///
@@ -78,13 +81,20 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
     #[must_use]
     pub fn get<E: Entity>(&self, entity: &Live<'_, E>, key: impl KeyLike<K>) -> Option<V> {
         let turn = &*entity.turn;
-        let row = find_row(turn, self.form.name, encode_key(&key)).transpose()?;
+        let row = find_row(turn, self.form.name, probe_type::<K>, encode_key(&key)).transpose()?;
         row.and_then(|row| self.form.value(turn, &row, E::REMOVED)).map_err(|fault| abandon(turn, fault)).ok()
     }
 
     /// Adds or replaces a row, without reading any. Maximum 1,024 bytes for the key, and 1 MiB for the value.
+    ///
+    /// If this message has read the row, it keeps the stored fields that `V` does not know.
     pub fn put<E: Entity>(&self, entity: &mut Live<'_, E>, key: K, value: V) {
-        match self.form.row(entity.turn, &key, &value) {
+        match mark_key(entity.turn, self.form.name, probe_type::<K>) {
+            Ok(true) => warn_of_order(self.form.name, encode_key_in(KeyOrder::Checked, &key)),
+            Ok(false) => {}
+            Err(fault) => return entity.turn.rows.fail(fault),
+        }
+        match self.form.row(entity.turn, &key, &value, E::REMOVED) {
             Ok((key, value)) => entity.turn.rows.write(RowUpdate::Put { key, value }),
             Err(fault) => entity.turn.rows.fail(fault),
         }
@@ -92,7 +102,7 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
 
     /// Removes the row with this key, if there is one. It reads none.
     pub fn remove<E: Entity>(&self, entity: &mut Live<'_, E>, key: impl KeyLike<K>) {
-        remove_row(entity.turn, self.form.name, encode_key(&key));
+        remove_row(entity.turn, self.form.name, probe_type::<K>, encode_key(&key));
     }
 
     /// Removes all rows. It reads none, and takes a few bytes of the log.
@@ -132,17 +142,47 @@ impl<K, V> Clone for Collection<K, V> {
 
 impl<K, V> Copy for Collection<K, V> {}
 
+/// Lets `#[entity]` name a constant that may be no collection: the inherent method hides that of [`WithoutCollection`].
+pub struct CollectionProbe<'a, T>(pub &'a T);
+
+impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> CollectionProbe<'_, Collection<K, V>> {
+    /// That of the collection.
+    #[must_use]
+    pub fn collection_definitions(&self) -> Vec<CollectionDefinition> {
+        vec![CollectionDefinition { name: self.0.form.name, key: probe_type::<K>, rows: self.0.form.types() }]
+    }
+}
+
+/// The fallback of [`CollectionProbe`].
+pub trait WithoutCollection {
+    /// None.
+    fn collection_definitions(&self) -> Vec<CollectionDefinition> {
+        Vec::new()
+    }
+}
+
+impl<T> WithoutCollection for CollectionProbe<'_, T> {}
+
+/// Only a strict kind refuses such a key, because released programs have stored some.
+fn warn_of_order(collection: &str, key: Result<Vec<u8>, KeyError>) {
+    if let Err(error) = key {
+        tracing::warn!(collection, %error, "a collection has an unsuitable key");
+    }
+}
+
 fn find_row(
     turn: &EntityTurn,
     collection: &str,
+    key_type: TraceFn,
     key: Result<Vec<u8>, KeyError>,
 ) -> Result<Option<SortedRow>, RowFault> {
+    check_key(turn, collection, key_type)?;
     let key = row_key(&turn.name, collection, &checked_key(collection, key)?);
     Ok(turn.rows.read(&RowScan::of_key(&key))?.rows.pop())
 }
 
-fn remove_row(turn: &mut EntityTurn, collection: &str, key: Result<Vec<u8>, KeyError>) {
-    match checked_key(collection, key) {
+fn remove_row(turn: &mut EntityTurn, collection: &str, key_type: TraceFn, key: Result<Vec<u8>, KeyError>) {
+    match check_key(turn, collection, key_type).and_then(|_| checked_key(collection, key)) {
         // No row has such a key.
         Ok(key) if key.len() > KEY_BYTES_MAX => {}
         Ok(key) => turn.rows.write(RowUpdate::Remove(row_key(&turn.name, collection, &key))),

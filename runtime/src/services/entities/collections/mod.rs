@@ -1,6 +1,7 @@
 //! Collections: typed, sorted rows that belong to one entity and change with its events. `persistence::rows` stores them.
 
 pub(crate) mod collection;
+pub(crate) mod compatibility;
 pub(crate) mod inspection;
 pub(crate) mod page;
 pub(crate) mod range;

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::services::entities::collections::compatibility::check_key;
 use crate::services::entities::collections::page::{RowCursor, RowPage};
 use crate::services::entities::collections::stored_form::{
     StoredForm, abandon, checked_key, row_key, split_row_key, unreadable,
@@ -18,6 +19,7 @@ use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
 use crate::services::entities::persistence::rows::scan::RowScan;
 use crate::services::entities::turn_rows::{PagesRead, RowFault};
+use crate::wire::{TraceFn, probe_type};
 
 /// A page ends with the row that takes it to this size.
 const PAGE_BYTES: usize = 256 << 10;
@@ -36,6 +38,7 @@ pub(super) struct RowSelection([Bound<Vec<u8>>; 2]);
 /// A range without its types.
 struct RawRowRange {
     collection: &'static str,
+    key_type: TraceFn,
     selection: Result<RowSelection, KeyError>,
     order: RowOrder,
     /// `None` at the end.
@@ -88,7 +91,8 @@ impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> RowRange<K, V> {
 
     pub(super) fn new(form: StoredForm<V>, selection: Result<RowSelection, KeyError>) -> Self {
         let (order, next) = (RowOrder::Ascending, Some(RowCursor::START));
-        Self { form, rows: RawRowRange { collection: form.name, selection, order, next }, key: PhantomData }
+        let rows = RawRowRange { collection: form.name, key_type: probe_type::<K>, selection, order, next };
+        Self { form, rows, key: PhantomData }
     }
 
     pub(crate) fn read_page(
@@ -162,6 +166,7 @@ impl RawRowRange {
 
     fn next_page(&mut self, turn: &EntityTurn, limit: usize) -> Result<Vec<SortedRow>, RowFault> {
         let Some(cursor) = self.next.take() else { return Ok(Vec::new()) };
+        check_key(turn, self.collection, self.key_type)?;
         let mut span = match &self.selection {
             Ok(selection) => selection.span(&turn.name, self.collection),
             Err(error) => return checked_key(self.collection, Err(error.clone())).map(|_| Vec::new()),

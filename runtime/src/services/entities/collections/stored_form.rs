@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use crate::error::Cause;
 use crate::scope::DecodeGuard;
-use crate::services::entities::entity::{EntityTurn, stored_record};
+use crate::services::entities::entity::{EVENT_BYTES_MAX, EntityTurn, stored_record};
 use crate::services::entities::keys::decoding::decode_key;
 use crate::services::entities::keys::encoding::{KeyOrder, encode_key_in};
 use crate::services::entities::keys::parts::KeyError;
@@ -19,7 +19,9 @@ use crate::services::entities::persistence::rows::keys::RowSpace;
 use crate::services::entities::rebuild::read;
 use crate::services::entities::state_version::{Rebuilt, StateVersion, untagged};
 use crate::services::entities::strict::is_strict;
+use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 use crate::services::entities::turn_rows::RowFault;
+use crate::wire::{Rewriter, TraceFn, probe_type, with_unknown_fields};
 
 /// Maximum size of an encoded key.
 pub(super) const KEY_BYTES_MAX: usize = 1_024;
@@ -33,6 +35,7 @@ pub(super) struct StoredForm<V> {
     version: u8,
     /// From version 1 on.
     earlier: [Option<ReadVersion<V>>; EARLIER_VERSIONS_MAX],
+    earlier_types: [Option<TraceFn>; EARLIER_VERSIONS_MAX],
 }
 
 impl<V> Clone for StoredForm<V> {
@@ -49,7 +52,12 @@ impl<V: Serialize + DeserializeOwned> StoredForm<V> {
             is_name(name.as_bytes()),
             "a collection's name has 1 to 63 letters, digits, dots, hyphens and underscores"
         );
-        Self { name, version: 1, earlier: [None; EARLIER_VERSIONS_MAX] }
+        Self {
+            name,
+            version: 1,
+            earlier: [None; EARLIER_VERSIONS_MAX],
+            earlier_types: [None; EARLIER_VERSIONS_MAX],
+        }
     }
 
     pub(super) const fn with_earlier<P: Serialize + DeserializeOwned + Into<V>>(mut self) -> Self {
@@ -60,16 +68,23 @@ impl<V: Serialize + DeserializeOwned> StoredForm<V> {
         self.earlier[self.version as usize - 1] = Some(|stored, version, removed| {
             read::<P>(stored, version, removed).map(|(value, unknown)| (value.into(), unknown))
         });
+        self.earlier_types[self.version as usize - 1] = Some(probe_type::<P> as TraceFn);
         self.version += 1;
         self
     }
 
-    /// Checks that both read back.
+    /// The types of its values, the oldest first.
+    pub(super) fn types(&self) -> Vec<TraceFn> {
+        self.earlier_types.iter().flatten().copied().chain([probe_type::<V> as TraceFn]).collect()
+    }
+
+    /// Checks that both read back. If the turn has read the row, it keeps the fields that this version does not know.
     pub(super) fn row<K: Serialize + DeserializeOwned>(
         &self,
         turn: &mut EntityTurn,
         key: &K,
         value: &V,
+        removed: &[&str],
     ) -> Result<SortedRow, RowFault> {
         let order =
             if is_strict(&turn.settings, &turn.name) { KeyOrder::Checked } else { KeyOrder::Unchecked };
@@ -79,10 +94,14 @@ impl<V: Serialize + DeserializeOwned> StoredForm<V> {
             return Err(fault(self.name, Cause::TooLarge, "a key has more than 1,024 bytes"));
         }
         let _bound = DecodeGuard::enter(&mut turn.node, None);
-        let (value, _) = stored_record(value)
+        let (mut value, _) = stored_record(value)
             .map_err(|cause| fault(self.name, cause, "a value has more than 1 MiB, or does not read back"))?;
+        let key = row_key(&turn.name, self.name, &key);
+        if let Some(stored) = turn.rows.partly_read(&key) {
+            value = merged((self.name, self.version), stored, &value, removed, Rewriter::of::<V>())?;
+        }
         let version = StateVersion::<()> { number: self.version, previous: None };
-        Ok((row_key(&turn.name, self.name, &key), version.tagged(value)))
+        Ok((key, version.tagged(value)))
     }
 
     /// `removed` are the fields that this version drops on purpose.
@@ -99,7 +118,9 @@ impl<V: Serialize + DeserializeOwned> StoredForm<V> {
             Some(None) | None => read(stored, self.version, removed),
         };
         let (value, unknown) = decoded.map_err(|reason| unreadable(self.name, &reason))?;
-        unknown.into_iter().for_each(|name| turn.rows.note_unknown(key.clone(), name));
+        if unknown.is_some() {
+            turn.rows.note_unknown(key.clone(), stored.clone());
+        }
         Ok(value)
     }
 }
@@ -119,7 +140,7 @@ pub(super) fn checked_key(collection: &str, key: Result<Vec<u8>, KeyError>) -> R
 }
 
 pub(super) fn unreadable(collection: &str, reason: &str) -> RowFault {
-    fault(collection, Cause::Decode, &format!("a row cannot be read: {reason}"))
+    fault(collection, TurnRefusal::Unreadable, &format!("a row cannot be read: {reason}"))
 }
 
 /// Fails the turn, and leaves its handler without a panic message. It returns only to a destructor that runs while the handler is being left.
@@ -130,8 +151,24 @@ pub(super) fn abandon(turn: &EntityTurn, fault: RowFault) {
     }
 }
 
-fn fault(collection: &str, cause: Cause, reason: &str) -> RowFault {
-    (cause.into(), Some(format!("the collection {collection:?}: {reason}")))
+pub(super) fn fault(collection: &str, why: impl Into<Unhandled>, reason: &str) -> RowFault {
+    (why.into(), Some(format!("the collection {collection:?}: {reason}")))
+}
+
+/// A new value with the unknown fields of the stored one.
+fn merged(
+    (collection, version): (&str, u8),
+    stored: &[u8],
+    new: &[u8],
+    removed: &[&str],
+    rewriter: Rewriter,
+) -> Result<Bytes, RowFault> {
+    let same_type = Some(untagged(stored)).filter(|(found, _)| *found == version);
+    let merged = same_type.and_then(|(_, stored)| with_unknown_fields(stored, new, removed, rewriter));
+    merged.filter(|it| it.len() <= EVENT_BYTES_MAX).map(Bytes::from).ok_or_else(|| {
+        let reason = "a row would lose a field that this program does not know: run the version that wrote it, or list the field in Entity::REMOVED";
+        fault(collection, TurnRefusal::Unreadable, reason)
+    })
 }
 
 const fn is_name(mut name: &[u8]) -> bool {

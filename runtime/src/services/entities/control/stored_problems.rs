@@ -1,4 +1,5 @@
-//! Reports stored data that needs an operator: transactions that stay open, and entities whose kind has got another placement key.
+//! Reports stored data that needs an operator: transactions that stay open, entities whose kind has got another placement key, and
+//! data that this program has refused.
 
 use std::sync::{Arc, Weak};
 
@@ -48,7 +49,8 @@ fn problems_of(replicas: &LocalReplicas) -> Vec<Problem> {
     // One that was passed on waits for a later shard than its next.
     let oldest = late.iter().max_by_key(|it| (!it.is_passed_on, it.age_ms));
     let waiting = oldest.map(|it| Problem::new("transactions", explain(replicas, it, late.len())));
-    waiting.into_iter().chain(misplaced.map(|text| Problem::new("shards", text))).collect()
+    let misplaced = misplaced.map(|text| Problem::new("shards", text));
+    waiting.into_iter().chain(misplaced).chain(replicas.host.refusals.problems()).collect()
 }
 
 /// Names no entity, because reading the status needs no right to see ids.

@@ -242,6 +242,12 @@ impl Region {
             return ran;
         }
         self.metrics.handled += 1;
+        if let Err(Failed {
+            why: Unhandled::Refused(TurnRefusal::Unreadable), reason: Some(reason), ..
+        }) = &ran
+        {
+            self.host.refusals.note_entity(kind_of(name), reason);
+        }
         let (answer, changed) = ran.inspect_err(|_| span.iter().for_each(TraceSpan::record_failure))?;
         drop(running);
         if changed.undone == Some(UndoneTurn::Torn) {

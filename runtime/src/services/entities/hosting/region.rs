@@ -14,6 +14,7 @@ use synod_protocols::raft::Role;
 use synod_protocols::shard::{MessageId, Owner, OwnerEpoch};
 
 use crate::actor::ActorSystem;
+use crate::error::Cause;
 use crate::services::entities::feeds::owned_feeds::OwnedFeeds;
 use crate::services::entities::hosting::backlog::Backlog;
 use crate::services::entities::hosting::guarded_cell::GuardedCell;
@@ -32,7 +33,7 @@ use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::live::watches::ShardWatches;
 use crate::services::entities::memory_budget::{AwakeBytes, MemoryBudget};
 use crate::services::entities::messages::placement::{AskStatus, ShardStatus};
-use crate::services::entities::name::EntityName;
+use crate::services::entities::name::{EntityName, kind_of};
 use crate::services::entities::options::EntityOptions;
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::journal::Journal;
@@ -43,6 +44,7 @@ use crate::services::entities::routing::outbox_sender::{OutboxSender, sender_of}
 use crate::services::entities::routing::packing::CallResult;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::shared_sender::SharedSender;
+use crate::services::entities::stored_schema::refusals::RecentRefusals;
 use crate::services::entities::transactions::handling::Transactions;
 use crate::services::entities::workflows::executions::{Executions, WorkflowHost};
 use crate::services::entities::write_gate::WriteGate;
@@ -56,6 +58,8 @@ pub(crate) const HELD_BYTES_MAX: usize = 4 << 20;
 pub(crate) const PAUSE: Duration = Duration::from_millis(20);
 /// How many ticks a node that does not lead keeps what it cannot settle.
 const DEPOSED_TICKS_MAX: u32 = 10;
+/// How many failing sends of a queue are looked at for the status.
+const REPORTED_SENDS_MAX: usize = 16;
 /// After so many senders a new tenure begins, which remembers none.
 const SENDERS_MAX: usize = 1 << 16;
 
@@ -72,6 +76,7 @@ pub(crate) struct HostContext {
     pub(crate) workflows: Arc<WorkflowHost>,
     pub(crate) indexes: Arc<IndexHost>,
     pub(crate) quarantine: Arc<WorkQuarantine>,
+    pub(crate) refusals: RecentRefusals,
     /// Counts the watches of live reads.
     pub(crate) watches: Gauge,
     /// Carries the messages of all outboxes.
@@ -263,6 +268,7 @@ impl Region {
         self.scan_reminders();
         self.forget_delayed_senders();
         self.publish_metrics();
+        self.report_unreadable_sends();
         self.replies.unrecorded.sweep(|sender| self.replies.in_flight.is_waiting(sender));
         let owner = &self.owner;
         self.progress.deposed =
@@ -281,6 +287,16 @@ impl Region {
         let failing = outbox.sender.queues().map(|queue| queue.retrying_count()).sum();
         journal.inspect(|journal| metrics.publish(owner.tenure().map(|_| journal.outbox()), failing));
         metrics.publish_workflows(owner.tenure().map(|_| journal.inspect(|it| it.table().counts().side())));
+    }
+
+    fn report_unreadable_sends(&self) {
+        for queue in self.outbox.sender.queues() {
+            for send in queue.failed(self.settings.shard, REPORTED_SENDS_MAX, |_| true) {
+                if [Cause::Unsupported, Cause::Decode].iter().any(|cause| send.cause == cause.as_str()) {
+                    self.host.refusals.note_send(kind_of(&send.entity));
+                }
+            }
+        }
     }
 
     /// Whether so many changes wait for the log that further messages are sent back.

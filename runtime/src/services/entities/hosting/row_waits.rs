@@ -17,6 +17,7 @@ use crate::services::entities::persistence::rows::scan::RowScan;
 use crate::services::entities::persistence::rows::table::{FetchedBlocks, UnreadRows};
 use crate::services::entities::quarantine::work::WorkSort;
 use crate::services::entities::row_access::{OwnerRows, add_changes};
+use crate::services::entities::stored_schema::collection_marks::CollectionMarks;
 use crate::services::entities::turn_failure::{Failed, Unhandled};
 use crate::services::entities::turn_rows::{FollowedPage, TURN_SCANS_MAX, TurnRows};
 use crate::services::replicated::Replicated;
@@ -31,6 +32,7 @@ const IDLE_TICKS_MAX: u32 = 5;
 /// Those of one tenure.
 pub(crate) struct RowWaits {
     pub(super) owned: Arc<OwnerRows>,
+    pub(super) marks: CollectionMarks,
     /// Changes that only the next turn sees.
     assumed: RowLayer,
     /// For the next turn, if a live read follows its page.
@@ -66,7 +68,9 @@ pub(super) type RowReadResult = (WaitingTurn, io::Result<FetchedBlocks>);
 impl RowWaits {
     pub(super) fn new(journal: Replicated<Journal>) -> Self {
         let (assumed, waits, reading, answered) = Default::default();
-        Self { owned: Arc::new(OwnerRows::new(journal)), assumed, followed: None, waits, reading, answered }
+        let marks = journal.inspect(|journal| CollectionMarks::stored_in(journal));
+        let owned = Arc::new(OwnerRows::new(journal));
+        Self { owned, marks, assumed, followed: None, waits, reading, answered }
     }
 
     /// Lets the next turn see changes that are not gathered yet.
@@ -77,6 +81,7 @@ impl RowWaits {
 
     pub(super) fn begin_turn(&mut self) -> TurnRows {
         let mut rows = TurnRows::new(self.owned.clone(), std::mem::take(&mut self.assumed));
+        rows.marks = self.marks.clone();
         rows.followed = self.followed.take();
         rows
     }

@@ -6,6 +6,7 @@ use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 
+use crate::services::entities::collections::compatibility::check_collections;
 use crate::services::entities::entity::{EntityTurn, millis};
 use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
@@ -18,6 +19,7 @@ use crate::services::entities::persistence::annotations::{changes_of, set_count,
 use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange};
 use crate::services::entities::persistence::erasure::erasure_of;
 use crate::services::entities::shard_turn::{Changed, UndoneTurn, check_size};
+use crate::services::entities::stored_schema::collection_marks::CollectionMark;
 use crate::services::entities::turn_failure::Failed;
 use crate::telemetry::TraceContext;
 
@@ -39,6 +41,7 @@ pub(crate) fn run_turn(
     saving.prepare(&**entity);
     turn.event_number = saving.event_number();
     let (answer, mut changed) = (entity.receive(call, &mut turn)?, Changed::default());
+    check_collections(&turn)?;
     if turn.is_refused && !turn.keeps_changes {
         let is_torn =
             turn.actions.iter().any(|it| matches!(it, EntityAction::Event(_) | EntityAction::Delete));
@@ -78,5 +81,6 @@ pub(crate) fn run_turn(
     }
     index_turn(indexes, &name, entity.as_any(), was_stored.then_some(&rows), &mut changed.actions)?;
     changed.actions.extend(rows.changes.into_iter().map(ShardChange::Row));
+    changed.actions.extend(rows.new_marks.iter().map(CollectionMark::change));
     Ok((answer, changed))
 }

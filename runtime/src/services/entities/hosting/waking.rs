@@ -20,6 +20,11 @@ impl Region {
         if self.host.kinds.find(kind_of(name)).is_none() {
             let reason = "this host has no such kind: check its spelling, or add it to the host's Kinds";
             self.complain(name, "a message to an entity fails", reason);
+            if self.journal.inspect(|journal| journal.table().counts().has_kind(kind_of(name))) {
+                self.host
+                    .refusals
+                    .note_entity(kind_of(name), "the kind is stored, and this program lacks it");
+            }
             return Err(Cause::Unsupported.into());
         }
         if id_of(name).len() > ID_BYTES_MAX {
@@ -44,6 +49,7 @@ impl Region {
         let entity = kind.wake(record).map_err(|reason| {
             tracing::error!(%node, entity = name, reason, "an entity cannot wake up with this version of the program");
             host.metrics.count_wake_failure(kind_of(name));
+            host.refusals.note_entity(kind_of(name), &reason);
             Cause::Decode
         })?;
         let saving = Saving::new(&*entity, record, counter.map_or(0, count_in));

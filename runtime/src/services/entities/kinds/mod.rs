@@ -5,6 +5,7 @@
 pub(crate) mod exposure;
 pub(crate) mod index_definition;
 pub(crate) mod kind_types;
+mod program_schema;
 pub(crate) mod registry;
 mod strict_kinds;
 pub(crate) mod workflow_definition;

@@ -19,8 +19,9 @@ use crate::services::entities::kinds::kind_types::{CallTypes, KindTypes};
 use crate::services::entities::kinds::workflow_definition::{KindWorkflows, WorkflowDefinition};
 use crate::services::entities::name::{KIND_RULE, is_kind};
 use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::rebuild::rebuilt;
+use crate::services::entities::rebuild::{rebuilt, versions_of};
 use crate::services::entities::settings::{EntitySettings, LiveSettings};
+use crate::services::entities::stored_schema::declared::DeclaredKind;
 use crate::services::entities::turn_failure::Failed;
 use crate::services::entities::workflow_steps::options::WorkflowOptions;
 use crate::services::entities::workflow_steps::pending::ChangeFn;
@@ -114,6 +115,7 @@ impl Kinds {
         if !is_kind(kind) {
             self.mistake.get_or_insert(format!("{kind:?} cannot name a kind of entities: {KIND_RULE}"));
         }
+        DeclaredKind::add(&mut self.settings, kind, versions_of::<E>());
         let receivers = I::receivers();
         self.exposures.entry(kind).messages.extend(receivers.iter().map(|it| (it.id, it.takes_caller)));
         receivers.iter().for_each(|it| self.exposures.add_ruled(kind, it.id, &it.ruled));

@@ -26,7 +26,6 @@ use crate::services::entities::persistence::annotations::set_count;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, ShardCommand};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::outbox::OutboxMessage;
-use crate::services::entities::persistence::rows::layer::RowLayer;
 use crate::services::entities::shard_turn::UndoneTurn;
 use crate::services::entities::state_version::untagged;
 use crate::services::entities::testing::sent_message::SentMessage;
@@ -95,6 +94,7 @@ impl<E: HostedEntity> TestEntity<E> {
     pub fn new(id: &str) -> Self {
         let entity = Self::with_interface::<E::Api>(E::KIND, id);
         let kinds = entity.kinds.with_indexes(E::KIND, E::declared_indexes());
+        let kinds = kinds.with_collections(E::KIND, E::declared_collections());
         Self { kinds: if E::IS_STRICT_KIND { kinds.strict(E::KIND) } else { kinds }, ..entity }
     }
 
@@ -348,7 +348,7 @@ impl<E: Entity> TestEntity<E> {
     }
 
     fn turn(&self) -> EntityTurn {
-        let rows = TurnRows::new(Arc::new(self.journal.row_view().clone()), RowLayer::default());
+        let rows = TurnRows::of_journal(&self.journal);
         let turn = EntityTurn::new(self.name.clone(), self.now(), self.kinds.settings.clone());
         EntityTurn { token: self.tenure, rows, ..turn }
     }

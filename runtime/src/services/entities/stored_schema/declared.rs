@@ -1,0 +1,78 @@
+//! The stored types of a program's kinds, before they are traced.
+
+use std::sync::Arc;
+
+use crate::services::entities::settings::EntitySettings;
+use crate::services::entities::state_version::VersionTypes;
+use crate::wire::{SchemaNode, TraceFn, UNCHECKED, trace_key, trace_value};
+
+/// A collection without its types.
+#[derive(Clone)]
+pub struct CollectionDefinition {
+    pub(crate) name: &'static str,
+    pub(crate) key: TraceFn,
+    /// The oldest type first.
+    pub(crate) rows: Vec<TraceFn>,
+}
+
+/// A list of them is among the settings of a pool.
+#[derive(Clone)]
+pub(crate) struct DeclaredKind {
+    name: String,
+    /// The oldest first.
+    versions: Vec<VersionTypes>,
+    /// `None` for a hand-written kind, which may use any.
+    collections: Option<Vec<CollectionDefinition>>,
+}
+
+impl DeclaredKind {
+    pub(crate) fn add(settings: &mut EntitySettings, kind: &str, versions: Vec<VersionTypes>) {
+        let mut all = settings.peek::<Vec<Self>>().cloned().unwrap_or_default();
+        all.push(Self { name: kind.to_owned(), versions, collections: None });
+        settings.insert(Arc::new(all));
+    }
+
+    pub(crate) fn set_collections(
+        settings: &mut EntitySettings,
+        kind: &str,
+        collections: Vec<CollectionDefinition>,
+    ) {
+        let mut all = settings.peek::<Vec<Self>>().cloned().unwrap_or_default();
+        if let Some(declared) = all.iter_mut().find(|it| it.name == kind) {
+            declared.collections = Some(collections);
+        }
+        settings.insert(Arc::new(all));
+    }
+
+    pub(crate) fn find<'a>(settings: &'a EntitySettings, kind: &str) -> Option<&'a Self> {
+        settings.peek::<Vec<Self>>()?.iter().find(|it| it.name == kind)
+    }
+
+    pub(crate) fn lacks_collection(&self, name: &str) -> bool {
+        self.collections.as_ref().is_some_and(|all| all.iter().all(|it| it.name != name))
+    }
+
+    pub(crate) fn has_removed(&self, name: &str) -> bool {
+        self.versions.iter().any(|version| version.removed.contains(&name))
+    }
+
+    /// The key of a collection, and then its rows. A part is unchecked if two constants of that name disagree on it.
+    pub(crate) fn collection_parts(&self, name: &str) -> Vec<SchemaNode> {
+        let mut parts = Vec::<SchemaNode>::new();
+        for definition in self.collections.iter().flatten().filter(|it| it.name == name) {
+            let rows = definition.rows.iter().enumerate().map(|(at, row)| trace_version("row", at, *row));
+            for (at, part) in std::iter::once(trace_key(definition.key)).chain(rows).enumerate() {
+                match parts.get_mut(at) {
+                    Some(known) if *known == part => {}
+                    Some(known) => *known = SchemaNode::new(&part.name, UNCHECKED, Vec::new()),
+                    None => parts.push(part),
+                }
+            }
+        }
+        parts
+    }
+}
+
+fn trace_version(role: &str, earlier: usize, trace: TraceFn) -> SchemaNode {
+    trace_value(&if earlier == 0 { role.to_owned() } else { format!("{role} v{}", earlier + 1) }, trace)
+}

@@ -1,0 +1,61 @@
+//! The stored data that a host has refused lately, for `synod status`.
+//!
+//! The texts name no entity and no value, because reading the status needs no right to see those.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::node::Problem;
+
+/// How long a refused entity is reported. A send is noted again each second.
+const ENTITY_PERIOD: Duration = Duration::from_secs(300);
+const SEND_PERIOD: Duration = Duration::from_secs(3);
+const REFUSALS_MAX: usize = 16;
+const TEXT_CHARS_MAX: usize = 500;
+/// The reasons that quote only names. Others of a decoder may quote a value.
+const WITHOUT_VALUES: [&str; 4] = ["unknown variant", "unknown field", "missing field", "it has "];
+
+/// Each text with the end of its report.
+#[derive(Default)]
+pub(crate) struct RecentRefusals(Mutex<Vec<(String, Instant)>>);
+
+impl RecentRefusals {
+    pub(crate) fn note_entity(&self, kind: &str, reason: &str) {
+        let reason = match reason.split_once(" cannot be read: ") {
+            Some((part, why)) if !WITHOUT_VALUES.iter().any(|start| why.starts_with(*start)) => {
+                format!("{part} cannot be read: see the log, and run the version that wrote it")
+            }
+            Some(_) | None => reason.chars().take(TEXT_CHARS_MAX).collect(),
+        };
+        self.note(
+            format!("this program has refused an entity of the kind {kind:?}: {reason}"),
+            ENTITY_PERIOD,
+        );
+    }
+
+    pub(crate) fn note_send(&self, kind: &str) {
+        let text = format!(
+            "a send or reminder to the kind {kind:?} keeps failing, because its host lacks the method or cannot read the data: \
+             give a renamed method its old #[wire(id)], or see `synod entities sends`"
+        );
+        self.note(text, SEND_PERIOD);
+    }
+
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        let (all, now) = (self.0.lock(), Instant::now());
+        all.iter()
+            .filter(|(_, until)| *until > now)
+            .map(|(text, _)| Problem::new("entities", text.clone()))
+            .collect()
+    }
+
+    fn note(&self, text: String, period: Duration) {
+        let (mut all, now) = (self.0.lock(), Instant::now());
+        all.retain(|(known, until)| *until > now && *known != text);
+        if all.len() < REFUSALS_MAX {
+            all.push((text, now + period));
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! A changed program reads what is stored, or refuses it and says why.
+
+use std::time::Duration;
+
+use synod::prelude::*;
+use synod::services::entities::{Collection, HostedEntity, Kinds, TestEntity};
+use synod::storage::LogOptions;
+
+use crate::entities::beyond_memory::has_problem;
+use crate::entities::workflows::job::seconds;
+use crate::entities::world::{TIMEOUT, World, id_in, run_on};
+
+/// A version of a program. A sale gives the seat's owner.
+macro_rules! hall {
+    ($module:ident, $name:literal, [$($field:ident),*], $removed:expr, $reminder:ident) => {
+        mod $module {
+            use super::*;
+
+            #[derive(Serialize, Deserialize)]
+            pub(crate) struct Seat {
+                $(pub(crate) $field: u32),*
+            }
+
+            pub(crate) const SEATS: Collection<Seat, String> = Collection::new($name);
+
+            #[derive(Default, Serialize, Deserialize)]
+            pub(crate) struct Hall;
+
+            #[entity("hall")]
+            impl Hall {
+                const REMOVED: &'static [&'static str] = $removed;
+
+                fn apply(&mut self, (): ()) {}
+
+                pub(crate) fn sell(hall: &mut Live<Self>, to: String) -> String {
+                    let owner = SEATS.get(hall, Seat { row: 1, number: 7 }).unwrap_or(to);
+                    SEATS.put(hall, Seat { row: 1, number: 7 }, owner.clone());
+                    owner
+                }
+
+                pub(crate) fn hold(hall: &mut Live<Self>) {
+                    hall.this().$reminder().remind(hall, Duration::from_secs(5));
+                }
+
+                pub(crate) fn $reminder(&self) {}
+            }
+        }
+    };
+}
+
+hall!(first, "seats", [row, number], &[], release);
+hall!(swapped, "seats", [number, row], &[], release);
+hall!(moved, "places", [number, row], &["seats"], free);
+
+/// Its block does not show its collection.
+#[derive(Default, Serialize, Deserialize)]
+struct Indirect;
+
+#[entity("hall")]
+impl Indirect {
+    fn apply(&mut self, (): ()) {}
+
+    pub(crate) fn fill(hall: &mut Live<Self>) {
+        fill_seat(hall);
+    }
+
+    pub(crate) fn look(&self) {}
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Listed;
+
+#[entity("hall", strict, collections(first::SEATS))]
+impl Listed {
+    fn apply(&mut self, (): ()) {}
+
+    pub(crate) fn fill(hall: &mut Live<Self>) {
+        fill_seat(hall);
+    }
+}
+
+fn fill_seat<E: HostedEntity>(hall: &mut Live<'_, E>) {
+    first::SEATS.put(hall, first::Seat { row: 2, number: 1 }, String::new());
+}
+
+fn kinds<E: HostedEntity>() -> Kinds {
+    Kinds::default().entity::<E>().with_memory_budget(0)
+}
+
+fn hall_at(world: &World, id: &str) -> first::HallRef {
+    world.node("writer").entities_of::<first::Hall>().unwrap().get(id)
+}
+
+async fn sell(world: &World, id: &str, to: &str) -> Result<String, Cause> {
+    hall_at(world, id).sell(to).deadline(TIMEOUT).await.map_err(|error| error.cause)
+}
+
+#[test]
+fn rows_with_another_key_are_refused() {
+    run_on(&["a"], LogOptions::sim(), 1, async |world| {
+        world.restart(Some(kinds::<first::Hall>())).await;
+        sell(&world, "one", "ann").await.unwrap();
+        seconds(3).await;
+        world.restart(Some(kinds::<swapped::Hall>())).await;
+        assert_eq!(sell(&world, "one", "bob").await, Err(Cause::Decode));
+        assert!(has_problem(&world, "a", "the stored key is (row u32, number u32)").await);
+        world.restart(Some(kinds::<first::Hall>())).await;
+        assert_eq!(sell(&world, "one", "bob").await.unwrap(), "ann");
+    });
+}
+
+#[test]
+fn only_an_entity_with_rows_in_an_unknown_collection_is_refused() {
+    run_on(&["a"], LogOptions::sim(), 1, async |world| {
+        let [one, other] = ["one", "other"].map(|name| id_in("hall", name, 0));
+        world.restart(Some(kinds::<moved::Hall>())).await;
+        sell(&world, &one, "ann").await.unwrap();
+        seconds(3).await;
+        world.restart(Some(kinds::<first::Hall>())).await;
+        assert_eq!(sell(&world, &one, "bob").await, Err(Cause::Decode));
+        assert_eq!(sell(&world, &other, "bob").await.unwrap(), "bob");
+        assert!(has_problem(&world, "a", "\"places\": this program lacks it").await);
+        world.restart(Some(kinds::<moved::Hall>())).await;
+        assert_eq!(sell(&world, &one, "eve").await.unwrap(), "ann");
+        assert_eq!(sell(&world, &other, "eve").await.unwrap(), "eve", "its seats are listed as removed");
+    });
+}
+
+#[test]
+fn an_undeclared_collection_works_unless_its_kind_is_strict() {
+    let (mut listed, mut indirect) = (TestEntity::<Listed>::new("1"), TestEntity::<Indirect>::new("1"));
+    listed.call(|it| it.fill()).unwrap();
+    indirect.restore(&listed.stored()).unwrap();
+    indirect.call(|it| it.fill()).unwrap();
+    indirect.restart().unwrap();
+    indirect.call(|it| it.look()).unwrap();
+    assert!(indirect.rows(first::SEATS).is_ok() && indirect.rows(swapped::SEATS).is_err());
+    let refused = TestEntity::<Indirect>::new("1").strict().call(|it| it.fill());
+    assert_eq!(refused, Err(AskError::not_executed(Cause::Encode)));
+}
+
+#[test]
+fn a_reminder_whose_method_was_renamed_is_a_problem() {
+    run_on(&["a"], LogOptions::sim(), 1, async |world| {
+        world.restart(Some(kinds::<first::Hall>())).await;
+        hall_at(&world, "one").hold().deadline(TIMEOUT).await.unwrap();
+        for (program, fails) in [(kinds::<moved::Hall>(), true), (kinds::<first::Hall>(), false)] {
+            world.restart(Some(program)).await;
+            seconds(15).await;
+            assert_eq!(has_problem(&world, "a", "reminder to the kind \"hall\" keeps failing").await, fails);
+        }
+    });
+}
