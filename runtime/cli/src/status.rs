@@ -81,6 +81,7 @@ impl StatusCommand {
                 text(&answers)
                     + &mends(&voteless, &options)
                     + &repair_notes(&answers)
+                    + &schema_notes(&answers)
                     + &upgrade_note(&answers).unwrap_or_default(),
             )?,
             Form::Programs => print_json(&answers)?,
@@ -272,6 +273,25 @@ fn repair_notes(answers: &[Answered]) -> String {
     let reports = answers.iter().flat_map(|answer| &answer.status);
     let notes = crate::repair::notes(&reports.filter_map(|it| it.services.get("repair")).collect::<Vec<_>>());
     notes.iter().map(|note| format!("note: {}\n", printable(note))).collect()
+}
+
+/// A line for each schema that a host runs, if its kind has had others.
+fn schema_notes(answers: &[Answered]) -> String {
+    let (reports, mut notes) = (answers.iter().flat_map(|answer| &answer.status), String::new());
+    for (kind, status) in reports.filter_map(|it| it.services.get("schemas")?.as_object()).flatten() {
+        let risks = status["roll_back_risks"].as_array().into_iter().flatten().filter_map(|it| it.as_str());
+        let way_back = match Vec::from_iter(risks).join(", ").as_str() {
+            _ if status["schema"] == 1 => String::new(),
+            "" => ". The one before reads all its data".to_owned(),
+            risks => format!(". A roll-back may refuse data such as {risks}"),
+        };
+        let text = format!("the kind {kind} runs with its schema number {}{way_back}", status["schema"]);
+        let note = format!("note: {}\n", printable(&text));
+        if !notes.contains(&note) {
+            notes.push_str(&note);
+        }
+    }
+    notes
 }
 
 /// Names the fixes that wait for the end of an upgrade.

@@ -277,6 +277,9 @@ export interface Routes {
   "/admin/actors": ActorList;
   "/admin/entities/entity": Entity;
   "/admin/entities/ids": { ids: string[]; next: string | null };
+  "/admin/entities/schemas": {
+    kinds: Record<string, { schemas: string[]; changes: { class: string; path: string; text: string }[] }>;
+  };
   "/admin/workflows": Workflows;
   "/admin/workflows/workflow": Workflow;
 }

@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
+use synod::node::RestoreOptions;
 use synod::prelude::*;
+use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::{Collection, HostedEntity, Kinds, TestEntity};
 use synod::storage::LogOptions;
 
+use crate::entities::backup::back_up;
 use crate::entities::beyond_memory::has_problem;
 use crate::entities::workflows::job::seconds;
-use crate::entities::world::{TIMEOUT, World, id_in, run_on};
+use crate::entities::world::{TIMEOUT, World, id_in, run_cluster, run_on};
 
 /// A version of a program. A sale gives the seat's owner.
 macro_rules! hall {
@@ -149,5 +152,43 @@ fn a_reminder_whose_method_was_renamed_is_a_problem() {
             seconds(15).await;
             assert_eq!(has_problem(&world, "a", "reminder to the kind \"hall\" keeps failing").await, fails);
         }
+    });
+}
+
+const MISREADS: &str = "would misread stored data: hall/collection seats/key";
+
+#[test]
+fn a_program_that_would_misread_hosts_nothing() {
+    run_cluster(&["a"], 1, async |world| {
+        world.restart(Some(kinds::<first::Hall>())).await;
+        sell(&world, "one", "ann").await.unwrap();
+        world.restart(Some(kinds::<swapped::Hall>())).await;
+        seconds(10).await;
+        assert!(has_problem(&world, "a", MISREADS).await && world.node("a").readiness().await.is_err());
+        world.restart(Some(kinds::<moved::Hall>())).await;
+        sell(&world, "other", "bob").await.unwrap();
+        let statuses = world.node("a").statuses().await;
+        assert_eq!(statuses["schemas"]["hall"]["schema"], 2, "the refused one is not kept");
+        assert_eq!(statuses["schemas"]["hall"]["roll_back_risks"][0], "hall/collection places");
+        let report = world.entities().stored_schemas().await.unwrap();
+        assert_eq!(report["hall"]["changes"][0]["class"], "one-way");
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn schemas_outlast_a_restore_until_an_operator_forgets_them() {
+    run_cluster(&["b"], 1, async |world| {
+        world.restart(Some(kinds::<first::Hall>())).await;
+        sell(&world, "one", "ann").await.unwrap();
+        world.rest().await;
+        let backup = back_up(&world.node("writer"), ClusterBackupOptions::default()).await.unwrap();
+        world.deploy(kinds::<swapped::Hall>());
+        let world = world.restore(&["e"], &["e"], &backup, &RestoreOptions::default()).await;
+        seconds(20).await;
+        assert!(has_problem(&world, "e", MISREADS).await);
+        assert_eq!(world.node("e").entities().unwrap().forget_schemas("hall").await, Ok(true));
+        world.restart(None).await;
+        assert_eq!(sell(&world, "one", "bob").await, Err(Cause::Decode), "the shard knows its key");
     });
 }

@@ -1,10 +1,11 @@
-// The state of one entity, or the ids of a kind. Both need the right to administer, and are read once.
+// The state of one entity, or the ids and the schema of a kind. They need the right to administer, and are read once.
 
 import { addressOf } from "../address.js";
 import { get, orRefusal, RequestError } from "../api.js";
 import { h } from "../dom.js";
 import { clock, count } from "../format.js";
 import { empty, section, submitted, verdict } from "../parts.js";
+import { table } from "../table.js";
 import { valueView } from "../value.js";
 
 /** @import { Entity, Routes } from "../routes.js" */
@@ -24,12 +25,15 @@ export const entity = {
       get("/ui/api/entities"),
       kind && (id ? readOne(kind, id) : readIds(kind, after)),
     ]);
+    const pool = pools?.find((it) => it.kinds.includes(kind ?? ""));
+    const schema = kind && !id && pool && (await readSchema(kind, pool.name));
     return () => [
       entityForm(
         (pools ?? []).flatMap((pool) => pool.kinds),
         query,
       ),
       content,
+      schema,
     ];
   },
 };
@@ -82,6 +86,31 @@ async function readOne(kind, id) {
 async function readIds(kind, after) {
   const page = await orRefusal(get("/admin/entities/ids", { kind, after, limit: IDS_PER_PAGE }));
   return page instanceof RequestError ? adminRefusal(page) : ids(kind, page);
+}
+
+/**
+ * @param {string} kind
+ * @param {string} pool
+ */
+async function readSchema(kind, pool) {
+  const answer = await orRefusal(get("/admin/entities/schemas", { pool }));
+  const found = answer instanceof RequestError ? undefined : answer.kinds[kind];
+  if (!found) return null;
+  const { schemas, changes } = found;
+  const wayBack = changes.every((change) => change.class === "safe")
+    ? "The one before reads all its data."
+    : "A roll-back may refuse the data of each change that is not safe.";
+  return section(
+    `Schema of ${kind}`,
+    schemas.length > 1 ? `This is the newest of ${count(schemas.length)}. ${wayBack}` : "The kind has had no other.",
+    changes.length > 0 &&
+      table("Changes", changes, [
+        { title: "Part", value: (row) => row.path },
+        { title: "Class", value: (row) => row.class },
+        { title: "Change", value: (row) => row.text },
+      ]),
+    h("pre.card.scalar", {}, schemas.at(-1)),
+  );
 }
 
 /**

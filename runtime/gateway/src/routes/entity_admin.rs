@@ -9,7 +9,7 @@ use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use serde::Serialize;
 use synod::protocols::Outcome;
-use synod::services::entities::{Entities, ErasureError, InspectError};
+use synod::services::entities::{Entities, ErasureError, InspectError, PlacementError};
 
 use crate::fault::Fault;
 use crate::request::query::Query;
@@ -26,6 +26,34 @@ pub(crate) async fn kinds(request: HttpRequest, state: Data<GatewayState>) -> Re
     let deadline = query.deadline(&request, &state.config)?;
     let pool = deadline.wait(chosen(&state, query.text("pool")?)).await??;
     Ok(answer(pool.kinds(deadline.left()).await)?)
+}
+
+/// `GET /admin/entities/schemas`
+pub(crate) async fn schemas(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["pool", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let pool = deadline.wait(chosen(&state, query.text("pool")?)).await??;
+    let kinds = deadline.wait(pool.stored_schemas()).await?.map_err(schemas_error)?;
+    Ok(HttpResponse::Ok().json(serde_json::json!({ "kinds": kinds })))
+}
+
+/// `DELETE /admin/entities/schemas`
+pub(crate) async fn forget_schemas(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["kind", "timeout_ms"])?;
+    let (deadline, kind) = (query.deadline(&request, &state.config)?, required(&query, "kind")?);
+    let pool = deadline.wait(pool_of(&state, &kind)).await??;
+    let forgotten = deadline.finish(pool.forget_schemas(&kind)).await?.map_err(schemas_error)?;
+    Ok(HttpResponse::Ok().json(serde_json::json!({ "forgotten": forgotten })))
+}
+
+fn schemas_error(error: PlacementError) -> HttpError {
+    let PlacementError::Map(error) = error else {
+        return HttpError::new(
+            StatusCode::CONFLICT,
+            "only a cluster keeps schemas, and this node is in none",
+        );
+    };
+    error.into()
 }
 
 /// `GET /admin/entities/ids`

@@ -71,13 +71,16 @@ fn of_a_map() -> [Route; 14] {
     ]
 }
 
-fn of_entity_admin() -> [Route; 13] {
+fn of_entity_admin() -> [Route; 15] {
+    let forget = Right::admin("lets schemas be forgotten");
     let erase = Right::admin("lets entities be erased");
     let (inspect, change) = (Right::INSPECT, Right::admin("lets sends be retried or dropped"));
     let resolve = Right::admin("lets transactions be resolved");
     let decide = Right::admin("lets work be quarantined, released or skipped");
     [
         Route::new(GET, "/admin/entities", inspect, entity_admin::kinds),
+        Route::new(GET, "/admin/entities/schemas", inspect, entity_admin::schemas),
+        Route::new(DELETE, "/admin/entities/schemas", forget, entity_admin::forget_schemas),
         Route::new(GET, "/admin/entities/ids", inspect, entity_admin::ids),
         Route::new(GET, "/admin/entities/entity", inspect, entity_admin::entity),
         Route::new(DELETE, "/admin/entities/entity", erase, entity_admin::erase),

@@ -140,6 +140,8 @@ pub use routing::pools::Pools;
 pub use state_version::StateVersion;
 #[doc(hidden)]
 pub use stored_schema::declared::CollectionDefinition;
+#[doc(hidden)]
+pub use stored_schema::difference::SchemaDifference;
 pub use testing::sent_message::SentMessage;
 pub use testing::stored_state::StoredStateError;
 pub use testing::test_entity::TestEntity;

@@ -127,7 +127,7 @@ impl Node {
         let names: Vec<String> = kinds.names().map(str::to_owned).collect();
         let store = self.drivers().ok_or(ServiceError::NoDirectory)?.store().clone();
         self.check_host(&placements, &names, &store).await?;
-        let claim = KindClaim::new(&placements, names.clone());
+        let claim = KindClaim::new(&placements, &kinds);
         // Founders start before the first map has a majority. Without an answer, the claim makes this check later.
         if let Some(claim) = &claim
             && let Ok(Err(ClaimObstacle::Refused(error))) = timeout(FIRST_READ_TIMEOUT, claim.check()).await

@@ -10,6 +10,7 @@ pub(crate) mod plan;
 pub(crate) mod reports;
 pub(crate) mod set_aside;
 pub(crate) mod status_and_calls;
+mod stored_schemas;
 pub(crate) mod workflow_export;
 pub(crate) mod workflow_inspection;
 pub(crate) mod workflow_reports;

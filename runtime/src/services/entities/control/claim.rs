@@ -1,10 +1,13 @@
 //! Enters a host's kinds into the directory before it opens any shard, so that no kind ever has entities in two pools.
+//!
+//! It also enters their schemas, so that no host misreads what another has stored.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, ready};
+use futures_util::future::{BoxFuture, join, ready};
 use parking_lot::Mutex;
+use serde_json::Value;
 use synod_protocols::LogIndex;
 use tokio::time::sleep;
 
@@ -14,11 +17,15 @@ use crate::retry::Backoff;
 use crate::services::backup_parts::pending::read_pending_row;
 use crate::services::entities::control::kind_survey::stored_kind;
 use crate::services::entities::error::PlacementError;
+use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::placement_key::changed_placement;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::directory::{KindDirectory, stored_placement};
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::stored_schema::pool_schemas::PoolSchemas;
+use crate::services::kv::{KvCause, KvError};
 use crate::services::members::Cluster;
+use crate::wire::SchemaNode;
 
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_millis(500));
 
@@ -27,6 +34,9 @@ pub(crate) struct KindClaim {
     cluster: Cluster,
     placements: Arc<PlacementStore>,
     kinds: Vec<String>,
+    schema: Vec<SchemaNode>,
+    /// How that stands to the earlier ones of the pool.
+    status: Mutex<Option<Value>>,
     /// Why the host has not started, for its readiness.
     problem: Mutex<Option<String>>,
 }
@@ -48,6 +58,10 @@ impl From<PlacementError> for ClaimObstacle {
 }
 
 impl Service for KindClaim {
+    fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
+        Box::pin(ready(self.status.lock().clone().map(|status| ("schemas", status))))
+    }
+
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         Box::pin(ready(self.problem.lock().clone().map_or(Ok(()), |text| Err(Problem::new("shards", text)))))
     }
@@ -55,9 +69,17 @@ impl Service for KindClaim {
 
 impl KindClaim {
     /// `None` outside a cluster.
-    pub(crate) fn new(placements: &Arc<PlacementStore>, kinds: Vec<String>) -> Option<Arc<Self>> {
+    pub(crate) fn new(placements: &Arc<PlacementStore>, kinds: &Kinds) -> Option<Arc<Self>> {
         let (cluster, placements) = (placements.cluster.clone()?, placements.clone());
-        Some(Arc::new(Self { cluster, placements, kinds, problem: Mutex::default() }))
+        let (schema, kinds) = (kinds.schema(), kinds.names().map(str::to_owned).collect());
+        Some(Arc::new(Self {
+            cluster,
+            placements,
+            kinds,
+            schema,
+            status: Mutex::default(),
+            problem: Mutex::default(),
+        }))
     }
 
     /// Tries until the kinds belong to the pool, or are refused. Says whether the node may open shards.
@@ -121,9 +143,23 @@ impl KindClaim {
     }
 
     async fn attempt(&self) -> Result<(), ClaimObstacle> {
-        let Some(directory) = self.check().await? else { return Ok(()) };
-        let is_written = directory.write(self.cluster.map()).await.unwrap_or(false);
-        if is_written { Ok(()) } else { Err(ClaimObstacle::Retry) }
+        let (map, pool) = (self.cluster.map(), &self.placements.pool);
+        let (directory, schemas) = join(self.check(), PoolSchemas::read(map, pool)).await;
+        let (directory, mut schemas) = (directory?, schemas?);
+        schemas.admit(&self.schema).map_err(|text| ClaimObstacle::Refused(pool.label(&text)))?;
+        let entering = async {
+            let Some(directory) = &directory else { return true };
+            directory.write(map).await.unwrap_or(false)
+        };
+        let written = join(entering, schemas.write(map)).await;
+        match written {
+            (true, Ok(true)) => *self.status.lock() = schemas.status(&self.schema),
+            (true, Err(error @ KvError { cause: KvCause::TooLarge { .. }, .. })) => {
+                tracing::warn!(%pool, %error, "the schema is not stored, so later programs are not compared with it");
+            }
+            _ => return Err(ClaimObstacle::Retry),
+        }
+        Ok(())
     }
 
     /// A node of release dea9174 sends everything to the default pool, and hosts kinds without a claim.

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use serde_json::Value;
 
 use crate::actor::RemoteMessage;
-use crate::wire::{AnswerType, JsonDirection, JsonForm, JsonTypeFn, SchemaBuilder};
+use crate::wire::{AnswerType, JsonDirection, JsonForm, JsonTypeFn, SchemaBuilder, TraceFn, probe_type};
 
 /// Maximum size of the schemas of one kind.
 pub(crate) const SCHEMA_BYTES_MAX: usize = 512 << 10;
@@ -15,6 +15,7 @@ pub(crate) const SCHEMA_BYTES_MAX: usize = 512 << 10;
 pub(crate) struct CallTypes {
     pub(super) id: &'static str,
     pub(super) request: JsonTypeFn,
+    pub(super) trace: TraceFn,
     pub(super) answer: AnswerType,
     /// Whether it is a method that takes `&mut Live`.
     pub(super) may_write: bool,
@@ -36,6 +37,7 @@ impl CallTypes {
         Self {
             id: M::ID,
             request: M::wire_json_type,
+            trace: probe_type::<M>,
             answer: AnswerType::of::<M::Result>(),
             may_write: false,
         }

@@ -2,8 +2,25 @@
 
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::stored_schema::declared::{CollectionDefinition, DeclaredKind};
+use crate::wire::{SchemaNode, trace_value};
 
 impl Kinds {
+    /// Traces each kind. Any message counts, because a send, a reminder or a workflow may keep it.
+    pub(crate) fn schema(&self) -> Vec<SchemaNode> {
+        let mut all = Vec::new();
+        for (kind, messages) in &self.message_types {
+            let mut schema =
+                DeclaredKind::find(&self.settings, kind).expect("each kind is declared").schema();
+            for call in messages.iter().chain(self.workflows(kind).definitions.values().map(|it| &it.types)) {
+                schema
+                    .parts
+                    .push(trace_value(&format!("message {}", SchemaNode::escaped(call.id)), call.trace));
+            }
+            all.push(schema);
+        }
+        all
+    }
+
     pub(crate) fn with_collections(mut self, kind: &str, collections: Vec<CollectionDefinition>) -> Self {
         DeclaredKind::set_collections(&mut self.settings, kind, collections);
         self

@@ -102,7 +102,7 @@ pub struct Kinds {
     pub(crate) settings: EntitySettings,
     workflows: VecMap<String, KindWorkflows>,
     pub(super) indexes: VecMap<String, Vec<IndexDefinition>>,
-    message_types: VecMap<String, Vec<CallTypes>>,
+    pub(super) message_types: VecMap<String, Vec<CallTypes>>,
     keys_kept: Option<Duration>,
     /// Names that are none, or are given twice.
     pub(crate) mistake: Option<String>,

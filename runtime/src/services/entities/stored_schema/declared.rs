@@ -56,6 +56,28 @@ impl DeclaredKind {
         self.versions.iter().any(|version| version.removed.contains(&name))
     }
 
+    /// Traces all but its messages.
+    pub(crate) fn schema(&self) -> SchemaNode {
+        let (mut kind, mut removed) = (SchemaNode::new(&self.name, "kind", Vec::new()), Vec::new());
+        for (at, version) in self.versions.iter().enumerate() {
+            kind.parts.push(trace_version("state", at, version.state));
+            kind.parts.push(trace_version("event", at, version.event));
+            for name in version.removed {
+                removed.push(SchemaNode::new(&SchemaNode::escaped(name), "name", Vec::new()));
+            }
+        }
+        for collection in self.collections.iter().flatten() {
+            let name = format!("collection {}", collection.name);
+            if kind.part(&name).is_none() {
+                kind.parts.push(SchemaNode::new(&name, "rows", self.collection_parts(collection.name)));
+            }
+        }
+        if !removed.is_empty() {
+            kind.parts.push(SchemaNode::new("removed", "names", removed));
+        }
+        kind
+    }
+
     /// The key of a collection, and then its rows. A part is unchecked if two constants of that name disagree on it.
     pub(crate) fn collection_parts(&self, name: &str) -> Vec<SchemaNode> {
         let mut parts = Vec::<SchemaNode>::new();

@@ -1,5 +1,17 @@
 //! A difference between a stored schema and that of a program.
 
+use std::fmt;
+
+use serde_json::{Value, json};
+
+/// A place in a kind, what has changed there, and what to do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SchemaDifference {
+    pub(super) class: DifferenceClass,
+    pub(super) path: String,
+    pub(super) text: String,
+}
+
 /// The mildest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum DifferenceClass {
@@ -11,4 +23,36 @@ pub(crate) enum DifferenceClass {
     Refuses,
     /// It stops a host, so it has to be certain.
     Misreads,
+}
+
+impl SchemaDifference {
+    /// Whether the program would refuse or misread stored data.
+    #[must_use]
+    pub fn is_breaking(&self) -> bool {
+        self.class >= DifferenceClass::Refuses
+    }
+
+    /// Its `class`, `path` and `text`.
+    #[must_use]
+    pub fn to_json(&self) -> Value {
+        json!({ "class": self.class.as_str(), "path": self.path, "text": self.text })
+    }
+}
+
+impl fmt::Display for SchemaDifference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:9}  {}: {}", self.class.as_str(), self.path, self.text)
+    }
+}
+
+impl DifferenceClass {
+    const fn as_str(self) -> &'static str {
+        match self {
+            Self::Safe => "safe",
+            Self::Unchecked => "unchecked",
+            Self::OneWay => "one-way",
+            Self::Refuses => "refuses",
+            Self::Misreads => "misreads",
+        }
+    }
 }

@@ -1,0 +1,38 @@
+//! Lets an operator read the schemas that a pool keeps, and forget those of a kind.
+
+use serde_json::Value;
+use synod_macros::boxed;
+
+use crate::services::entities::error::PlacementError;
+use crate::services::entities::routing::handle::Entities;
+use crate::services::entities::stored_schema::pool_schemas::PoolSchemas;
+
+impl Entities {
+    /// For each kind: the texts of its `schemas`, the oldest first, and the `changes` of the newest.
+    ///
+    /// # Errors
+    /// The node is in no cluster, or the first map did not answer.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn stored_schemas(&self) -> Result<Value, PlacementError> {
+        let cluster = self.placements().cluster.as_ref().ok_or(PlacementError::NoCluster)?;
+        Ok(PoolSchemas::read(cluster.map(), &self.placements().pool).await?.report())
+    }
+
+    /// The pool adopts the kind's schema from the next host that starts. Says whether it had any.
+    ///
+    /// # Errors
+    /// As [`Entities::stored_schemas`].
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn forget_schemas(&self, kind: &str) -> Result<bool, PlacementError> {
+        let cluster = self.placements().cluster.as_ref().ok_or(PlacementError::NoCluster)?;
+        loop {
+            let mut schemas = PoolSchemas::read(cluster.map(), &self.placements().pool).await?;
+            let had_any = schemas.forget(kind);
+            if schemas.write(cluster.map()).await? {
+                return Ok(had_any);
+            }
+        }
+    }
+}

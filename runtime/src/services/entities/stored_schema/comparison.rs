@@ -1,0 +1,245 @@
+//! Compares the schema of a program with stored ones, and gives each difference its class. It does no I/O.
+
+use crate::services::entities::stored_schema::difference::DifferenceClass::{
+    Misreads, OneWay, Refuses, Safe, Unchecked,
+};
+use crate::services::entities::stored_schema::difference::{DifferenceClass, SchemaDifference};
+use crate::services::entities::stored_schema::key_comparison::compare_keys;
+use crate::wire::{FieldPresence, SchemaNode, UNCHECKED};
+
+const NEW: &str = "it is new: the earlier program refuses the entities that use it";
+const LACKING: &str = "this program lacks it, and refuses the entities that have it";
+
+/// `program` has one tree for each kind. `stored` may have several, the oldest first.
+///
+/// Against all but a kind's newest schema, only breaking differences count.
+pub(crate) fn compare_schemas(stored: &[SchemaNode], program: &[SchemaNode]) -> Vec<SchemaDifference> {
+    let mut all = SchemaComparison::default();
+    for own in program {
+        // A roll-back always starts. Each later program was accepted against this one, so it can only fail to decode.
+        let worst = if stored.contains(own) { Refuses } else { Misreads };
+        for (age, old) in stored.iter().rev().filter(|it| it.name == own.name).enumerate() {
+            for it in compare_kind(old, own).iter().filter(|it| age == 0 || it.is_breaking()) {
+                all.add(it.class.min(worst), &it.path, &it.text);
+            }
+        }
+        if stored.iter().all(|it| it.name != own.name) {
+            all.add(OneWay, &own.name, NEW);
+        }
+    }
+    for old in stored.iter().filter(|old| program.iter().all(|own| own.name != old.name)) {
+        all.add(Refuses, &old.name, LACKING);
+    }
+    all.found
+}
+
+pub(super) fn compare_kind(stored: &SchemaNode, own: &SchemaNode) -> Vec<SchemaDifference> {
+    let mut comparison = SchemaComparison { removed: own.part("removed"), ..SchemaComparison::default() };
+    comparison.members(&own.name, stored, own);
+    comparison.found
+}
+
+#[derive(Default)]
+struct SchemaComparison<'a> {
+    /// Its parts are the names in `Entity::REMOVED`.
+    removed: Option<&'a SchemaNode>,
+    is_in_message: bool,
+    found: Vec<SchemaDifference>,
+}
+
+impl SchemaComparison<'_> {
+    fn add(&mut self, class: DifferenceClass, path: &str, text: &str) {
+        let mut difference = SchemaDifference { class, path: path.to_owned(), text: text.to_owned() };
+        if self.is_in_message && difference.is_breaking() {
+            let fact = text.split(": ").next().unwrap_or_default();
+            difference.class = Unchecked;
+            difference.text =
+                format!("{fact}: no caller, send, reminder or workflow may still have the old message");
+        }
+        if !self.found.contains(&difference) {
+            self.found.push(difference);
+        }
+    }
+
+    /// The parts of a kind or a collection.
+    fn members(&mut self, outer: &str, stored: &SchemaNode, own: &SchemaNode) {
+        for part in own.parts.iter().chain(lacking(stored, own)) {
+            let path = format!("{outer}/{}", part.name);
+            let (role, name) = part.name.split_once(' ').unwrap_or((part.name.as_str(), ""));
+            self.is_in_message = role == "message";
+            match (role, stored.part(&part.name), own.part(&part.name)) {
+                ("removed", ..) => {}
+                ("message", None, _) => {
+                    self.add(OneWay, &path, "it is new: the earlier program does not handle it")
+                }
+                (_, None, _) => self.add(OneWay, &path, NEW),
+                ("message", _, None) => self.add(Refuses, &path, "this program lacks it"),
+                ("collection", _, None) if self.is_removed(name) => {
+                    self.add(OneWay, &path, "it is removed: the earlier program would read outdated rows");
+                }
+                (_, _, None) => self.add(Refuses, &path, LACKING),
+                ("collection", Some(old), Some(new)) => self.members(&path, old, new),
+                ("key", Some(old), Some(new)) => {
+                    if let Some((class, text)) = compare_keys(old, new) {
+                        self.add(class, &path, &text);
+                    }
+                }
+                (_, Some(old), Some(new)) => self.value(&path, old, new),
+            }
+        }
+    }
+
+    fn value(&mut self, path: &str, stored: &SchemaNode, own: &SchemaNode) {
+        match ((stored.base(), &stored.parts[..]), (own.base(), &own.parts[..])) {
+            // The field of a `#[caller]` never changes.
+            _ if own.name == "@caller" => {}
+            ((UNCHECKED, _), _) | (_, (UNCHECKED, _)) => {
+                self.add(Unchecked, path, "its type cannot be traced")
+            }
+            _ if stored.form != own.form && (stored.is_custom() || own.is_custom()) => {
+                self.retype(Unchecked, path, stored, own)
+            }
+            (("struct", _), ("struct", _)) => self.fields(path, stored, own),
+            (("enum", _), ("enum", _)) => self.variants(path, stored, own),
+            ((_, old), (_, new)) if stored.form == own.form && old.len() == new.len() => {
+                for (old, new) in old.iter().zip(new) {
+                    self.value(&format!("{path}/{}", new.name), old, new);
+                }
+            }
+            (_, ("option", [content])) => {
+                self.retype(OneWay, path, stored, own);
+                self.value(path, stored, content);
+            }
+            (("option", [content]), _) => {
+                self.retype(Refuses, path, stored, own);
+                self.value(path, content, own);
+            }
+            _ => self.retype(class_of_new_form(stored, own), path, stored, own),
+        }
+    }
+
+    fn retype(&mut self, class: DifferenceClass, path: &str, stored: &SchemaNode, own: &SchemaNode) {
+        let effect = match class {
+            Safe | Unchecked => "test that it reads the stored values",
+            OneWay => "the earlier program refuses a value that does not fit",
+            Refuses => "it refuses a stored value that does not fit",
+            Misreads => "restore the type, or convert it by STATE_VERSION or Collection::with_earlier",
+        };
+        let other = if stored.form == own.form { "another " } else { "" };
+        self.add(
+            class,
+            path,
+            &format!("it is stored as {}, and this program has {other}{}: {effect}", stored.form, own.form),
+        );
+    }
+
+    fn variants(&mut self, outer: &str, stored: &SchemaNode, own: &SchemaNode) {
+        for part in own.parts.iter().chain(lacking(stored, own)) {
+            let path = format!("{outer}/{}", part.name);
+            match (stored.part(&part.name), own.part(&part.name)) {
+                (Some(old), Some(new)) => self.named(&path, old, new),
+                (None, _) => self.add(OneWay, &path, NEW),
+                (_, None) => self.add(Refuses, &path, LACKING),
+            }
+        }
+    }
+
+    fn fields(&mut self, outer: &str, stored: &SchemaNode, own: &SchemaNode) {
+        for part in own.parts.iter().chain(lacking(stored, own)) {
+            let path = format!("{outer}/{}", part.name);
+            match (stored.part(&part.name), own.part(&part.name)) {
+                (Some(old), Some(new)) => self.named(&path, old, new),
+                (None, _) => self.new_field(&path, part, stored, own),
+                _ if is_exact(own) => self.add(Refuses, &path, LACKING),
+                _ if part.presence != FieldPresence::Default => {
+                    self.add(OneWay, &path, "it is removed: the earlier program refuses a value without it");
+                }
+                _ if self.is_removed(&part.name) => self.add(Safe, &path, "it is removed"),
+                _ => self.add(
+                    Safe,
+                    &path,
+                    "this program lacks it, and keeps it until Entity::REMOVED lists it",
+                ),
+            }
+        }
+    }
+
+    /// A field or variant that both have.
+    fn named(&mut self, path: &str, stored: &SchemaNode, own: &SchemaNode) {
+        if stored.name.split('|').any(|name| !own.has_name(name)) {
+            self.add(Refuses, path, &format!("it may be stored as any of {}: keep the alias", stored.name));
+        } else if own.name.split('|').any(|name| !stored.has_name(name)) {
+            self.add(OneWay, path, "it has a new name, which the earlier program refuses");
+        }
+        if stored.presence == FieldPresence::Default && own.presence != FieldPresence::Default {
+            self.add(Unchecked, path, "it had a default: all stored values need to have it");
+        }
+        self.value(path, stored, own);
+    }
+
+    fn new_field(&mut self, path: &str, field: &SchemaNode, stored: &SchemaNode, own: &SchemaNode) {
+        let mut is_suspect = false;
+        for old in lacking(stored, own) {
+            let mut trial = SchemaComparison::default();
+            trial.value("", old, field);
+            let takes_value = trial.found.iter().all(|it| matches!(it.class, Safe | OneWay));
+            if takes_value && !self.is_removed(&old.name) {
+                let name = &old.name;
+                let text = format!(
+                    "it is new, and may be the stored field {name:?}: write #[serde(rename = {name:?})], or list that in Entity::REMOVED"
+                );
+                return self.add(Misreads, path, &text);
+            }
+            is_suspect |= trial.found.iter().all(|it| it.class != Misreads);
+        }
+        let (class, text) = match field.presence {
+            FieldPresence::Required => (Misreads, "it is new, and has no default: write #[serde(default)]"),
+            FieldPresence::Unknown => (Unchecked, "it is new: make sure that it has a default"),
+            FieldPresence::Default if is_suspect => {
+                (Unchecked, "it is new, and a host may take it for a renamed field")
+            }
+            FieldPresence::Default if is_exact(stored) => (OneWay, NEW),
+            FieldPresence::Default => (Safe, "it is new, and has a default"),
+        };
+        self.add(class, path, text);
+    }
+
+    fn is_removed(&self, name: &str) -> bool {
+        self.removed.is_some_and(|names| names.part(name).is_some())
+    }
+}
+
+/// The stored parts that the program does not have.
+fn lacking<'a>(stored: &'a SchemaNode, own: &'a SchemaNode) -> impl Iterator<Item = &'a SchemaNode> {
+    stored.parts.iter().filter(move |part| own.part(&part.name).is_none())
+}
+
+/// Whether a struct has `deny_unknown_fields`.
+fn is_exact(node: &SchemaNode) -> bool {
+    node.form.ends_with(" exact")
+}
+
+/// Follows the decoder, which also reads a struct from a list, a variant from its number, and a map's numeric key from a text.
+fn class_of_new_form(stored: &SchemaNode, own: &SchemaNode) -> DifferenceClass {
+    const KNOWN: [&str; 12] =
+        ["bool", "integer", "f32", "f64", "char", "text", "empty", "struct", "enum", "list", "tuple", "map"];
+    let [old, new] = [stored, own].map(|node| if node.integer().is_some() { "integer" } else { node.base() });
+    let has_empty_variant = |node: &SchemaNode| node.parts.iter().any(|variant| variant.form == "empty");
+    match (old, new) {
+        ("integer", "integer") if own.is_narrower_than(stored) => Refuses,
+        // A number of 128 bits is stored as bytes.
+        _ if stored.form.ends_with("128") => Unchecked,
+        ("integer", "integer" | "f64") | ("f32", "f64") | ("char", "text") => OneWay,
+        ("text", "char") => Refuses,
+        ("text", "integer" | "bool") if own.name == "key" => Unchecked,
+        ("integer" | "text" | "char", "enum") if has_empty_variant(own) => Unchecked,
+        ("enum", "text") if has_empty_variant(stored) => Unchecked,
+        ("tuple", "tuple") if own.parts.len() < stored.parts.len() => Misreads,
+        ("integer" | "f64", "f32")
+        | ("list" | "tuple", "list" | "tuple" | "struct")
+        | ("struct" | "enum", "map")
+        | ("map", "struct" | "enum") => Unchecked,
+        _ if KNOWN.contains(&old) && KNOWN.contains(&new) => Misreads,
+        _ => Unchecked,
+    }
+}

@@ -1,0 +1,93 @@
+//! The class of each change of a type.
+#![allow(dead_code, reason = "the types are only traced")]
+
+use bytes::Bytes;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::services::entities::stored_schema::comparison::compare_schemas;
+use crate::services::entities::stored_schema::difference::DifferenceClass::{
+    self, Misreads, OneWay, Refuses, Safe, Unchecked,
+};
+use crate::services::entities::stored_schema::key_comparison::compare_keys;
+use crate::wire::{SchemaNode, probe_type, trace_key, trace_value};
+
+macro_rules! types {
+    ($($item:item)*) => { $(#[derive(Deserialize)] $item)* };
+}
+
+types! {
+    struct OnlyRow { row: u32 }
+    struct RowAnd<T> { row: u32, number: T }
+    struct Swapped { number: u32, row: u32 }
+    struct Renamed { #[serde(default)] line: u32 }
+    struct Aliased { #[serde(alias = "row")] line: u32 }
+    struct WithGone { #[serde(default)] gone: u32 }
+    struct Wrapped(u32);
+    enum OneColour { Red }
+    enum TwoColours { Blue, Red }
+    enum OtherColour { Green }
+}
+
+fn kind<T: DeserializeOwned>(role: &str) -> SchemaNode {
+    let removed = SchemaNode::new("removed", "names", vec![SchemaNode::new("gone", "name", Vec::new())]);
+    SchemaNode::new("hall", "kind", vec![trace_value(role, probe_type::<T>), removed])
+}
+
+fn worst(stored: &[SchemaNode], own: SchemaNode) -> DifferenceClass {
+    compare_schemas(stored, &[own]).iter().map(|it| it.class).max().unwrap_or(Safe)
+}
+
+fn value<A: DeserializeOwned, B: DeserializeOwned>() -> DifferenceClass {
+    worst(&[kind::<A>("state")], kind::<B>("state"))
+}
+
+fn key<A: DeserializeOwned, B: DeserializeOwned>() -> DifferenceClass {
+    compare_keys(&trace_key(probe_type::<A>), &trace_key(probe_type::<B>)).map_or(Safe, |it| it.0)
+}
+
+#[test]
+fn values_go_by_name() {
+    assert_eq!(value::<RowAnd<u32>, Swapped>(), Safe);
+    assert_eq!(value::<u32, Wrapped>(), Safe);
+    assert_eq!(value::<OnlyRow, RowAnd<Option<u8>>>(), Safe);
+    assert_eq!(value::<RowAnd<Option<u8>>, OnlyRow>(), Safe);
+    assert_eq!(value::<RowAnd<Value>, RowAnd<Value>>(), Unchecked);
+    assert_eq!(value::<String, Bytes>(), Unchecked);
+    assert_eq!(value::<(), OnlyRow>(), Unchecked);
+    assert_eq!(value::<WithGone, Renamed>(), Unchecked);
+    assert_eq!(value::<OneColour, TwoColours>(), OneWay);
+    assert_eq!(value::<OnlyRow, Aliased>(), OneWay);
+    assert_eq!(value::<RowAnd<u8>, OnlyRow>(), OneWay);
+    assert_eq!(value::<Vec<u32>, Vec<Option<i64>>>(), OneWay);
+    assert_eq!(value::<TwoColours, OneColour>(), Refuses);
+    assert_eq!(value::<u32, i32>(), Refuses);
+    assert_eq!(value::<OnlyRow, RowAnd<u8>>(), Misreads);
+    assert_eq!(value::<OnlyRow, Renamed>(), Misreads);
+    assert_eq!(value::<(Value, u8), (Value, String)>(), Misreads);
+}
+
+#[test]
+fn keys_go_by_position() {
+    assert_eq!(key::<Swapped, Swapped>(), Safe);
+    assert_eq!(key::<Value, (u8, u8)>(), Unchecked);
+    assert_eq!(key::<OnlyRow, Renamed>(), OneWay);
+    assert_eq!(key::<(u8, u32), RowAnd<u64>>(), OneWay);
+    assert_eq!(key::<OneColour, String>(), OneWay);
+    assert_eq!(key::<TwoColours, OneColour>(), Refuses);
+    assert_eq!(key::<RowAnd<u32>, Swapped>(), Misreads);
+    assert_eq!(key::<(Wrapped, u32), (u32, Wrapped)>(), Misreads);
+    assert_eq!(key::<(u32, u64), (u64, u32)>(), Misreads);
+    assert_eq!(key::<u64, (u32, u64)>(), Misreads);
+    assert_eq!(key::<u64, String>(), Misreads);
+    assert_eq!(key::<OneColour, OtherColour>(), Misreads);
+}
+
+#[test]
+fn old_schemas_count_but_neither_a_roll_back_nor_a_message_stops_a_host() {
+    let stored = [kind::<RowAnd<u8>>("state"), kind::<OnlyRow>("state")];
+    assert_eq!(worst(&stored, kind::<RowAnd<Option<String>>>("state")), Misreads);
+    assert_eq!(worst(&stored, kind::<RowAnd<u8>>("state")), Refuses);
+    assert_eq!(worst(&[kind::<u8>("message a")], kind::<String>("message a")), Unchecked);
+}
