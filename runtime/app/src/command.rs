@@ -17,6 +17,7 @@ use crate::cli::restore::RestoreCommand;
 use crate::development::DevelopmentOptions;
 use crate::microservice::Microservice;
 use crate::process::{NodeOptions, run_node};
+use crate::schema_check::check_cluster;
 
 /// Runs one node with --config. Without it, runs a cluster on this machine for development.
 #[derive(Parser, Debug)]
@@ -43,6 +44,16 @@ struct Arguments {
 enum Offline {
     Backup(BackupCommand),
     Restore(RestoreCommand),
+    /// Compares this program's stored types with those of a running cluster, and prints each difference with its class.
+    ///
+    /// Exits with 1 if the program would refuse or misread stored data. It changes nothing.
+    Check {
+        /// The service to compare. Default: the whole program.
+        #[arg(long, value_name = "NAME")]
+        service: Option<String>,
+        #[command(flatten)]
+        connection: Connection,
+    },
     /// Makes one surviving node the only voter, after most voters were lost for good.
     ///
     /// Stop the node first, and copy its directory if you may want to go back. The command shows what the node has and what may be
@@ -93,6 +104,10 @@ impl Arguments {
         match (self.offline, self.config) {
             (Some(Offline::Backup(backup)), _) => backup.skipping(sections).run(form),
             (Some(Offline::Restore(restore)), _) => restore.skipping(sections).run(form),
+            (Some(Offline::Check { service, connection }), _) => match service {
+                Some(name) => check_cluster(&service_named(services, &name)?, &connection, form),
+                None => check_cluster(&app, &connection, form),
+            },
             (Some(Offline::Recover { options, connection }), _) => {
                 options.skipping(sections).run_with(form, |_| {
                     let nodes = connection.options(&GroupOption::default());
@@ -131,6 +146,7 @@ mod tests {
         {
             assert!(accepts(line), "{line}");
         }
+        assert!(accepts("a check --service s --addr 127.0.0.1:1 --json"));
         assert!(accepts("a recover --shards --addr 127.0.0.1:1"));
         assert!(accepts("a --split --port 1") && accepts("a --config f --service s"));
         assert!(

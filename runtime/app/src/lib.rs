@@ -58,6 +58,7 @@ pub mod prelude;
 #[doc(hidden)]
 pub mod process;
 mod request_metrics;
+mod schema_check;
 mod self_registration;
 mod server;
 mod settings;

@@ -65,6 +65,7 @@ pub fn interface(input: TokenStream) -> TokenStream {
 /// | `clients` | opens the kind to clients and to HTTP |
 /// | `gateway` | opens only what the routes of the API gateway name |
 /// | `transact_last` | puts the kind last in transactions, where it holds no lock |
+/// | `collections(A, B)` | declares collections that only code outside the block uses |
 /// | `messages(A, B)` | adds hand-written messages to the interface |
 /// | `derive(Clone)` | derives more traits for the generated messages |
 ///

@@ -192,3 +192,12 @@ fn schemas_outlast_a_restore_until_an_operator_forgets_them() {
         assert_eq!(sell(&world, "one", "bob").await, Err(Cause::Decode), "the shard knows its key");
     });
 }
+
+#[test]
+#[should_panic(expected = "misreads   hall/collection seats/key")]
+fn a_schema_file_follows_compatible_changes_and_fails_others() {
+    let folder = tempfile::tempdir().unwrap();
+    for program in [Kinds::default(), kinds::<Indirect>(), kinds::<first::Hall>(), kinds::<swapped::Hall>()] {
+        program.assert_schema(folder.path().join("schema.txt"));
+    }
+}

@@ -94,8 +94,8 @@ impl Host<'_> {
             }
         });
         let indexes = self.declared_indexes();
-        let collections = declared_collections(ty, self.options, self.rest)?;
         let is_strict = self.options.hosting.iter().any(|it| it.path().is_ident("strict"));
+        let collections = declared_collections(ty, self.options, self.rest)?;
         Ok(quote! {
             #state
             #(#receivers)*
@@ -107,10 +107,10 @@ impl Host<'_> {
             }
 
             impl #entities::HostedEntity for #ty {
+                #collections
                 const IS_OPEN: bool = #is_open;
                 const IS_OPEN_TO_GATEWAY: bool = #is_for_gateway;
                 const IS_STRICT_KIND: bool = #is_strict;
-                #collections
                 #indexes
 
                 #[allow(unused_variables)]

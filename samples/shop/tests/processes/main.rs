@@ -6,6 +6,7 @@ mod checkout;
 mod mock_provider;
 mod postgres;
 mod schedule;
+mod schema;
 mod site;
 mod split;
 

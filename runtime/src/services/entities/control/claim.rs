@@ -144,7 +144,7 @@ impl KindClaim {
 
     async fn attempt(&self) -> Result<(), ClaimObstacle> {
         let (map, pool) = (self.cluster.map(), &self.placements.pool);
-        let (directory, schemas) = join(self.check(), PoolSchemas::read(map, pool)).await;
+        let (directory, schemas) = join(Box::pin(self.check()), PoolSchemas::read(map, pool)).await;
         let (directory, mut schemas) = (directory?, schemas?);
         schemas.admit(&self.schema).map_err(|text| ClaimObstacle::Refused(pool.label(&text)))?;
         let entering = async {

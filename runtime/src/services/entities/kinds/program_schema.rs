@@ -1,10 +1,19 @@
 //! The schema of a program: all that its kinds store.
 
 use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::stored_schema::comparison::compare_schemas;
 use crate::services::entities::stored_schema::declared::{CollectionDefinition, DeclaredKind};
+use crate::services::entities::stored_schema::difference::SchemaDifference;
 use crate::wire::{SchemaNode, trace_value};
 
 impl Kinds {
+    /// The differences from the schemas in a text, of which a kind's oldest comes first. `None` if the text is malformed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn schema_differences(&self, stored: &str) -> Option<Vec<SchemaDifference>> {
+        Some(compare_schemas(&SchemaNode::parse(stored)?, &self.schema()))
+    }
+
     /// Traces each kind. Any message counts, because a send, a reminder or a workflow may keep it.
     pub(crate) fn schema(&self) -> Vec<SchemaNode> {
         let mut all = Vec::new();

@@ -1,0 +1,88 @@
+//! Compares a program's stored types with those of a cluster or of a file, before a deploy.
+
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use ureq::Agent;
+use ureq::http::Request;
+
+use crate::app::App;
+use crate::cli::connection::Connection;
+use crate::cli::failure::Failure;
+use crate::cli::output::{Form, note, print, print_json};
+use crate::cli::table::printable;
+
+/// How long each node may take.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+impl App {
+    /// For a test: compares the stored types with the schema in a file. It creates the file, and updates it after a compatible change.
+    ///
+    /// # Panics
+    /// If the program would refuse or misread data of that schema, or the file cannot be read or written.
+    #[track_caller]
+    pub fn assert_schema(&self, file: impl AsRef<Path>) {
+        self.program.kinds.clone().unwrap_or_default().assert_schema(file);
+    }
+}
+
+/// The command `check`.
+pub(crate) fn check_cluster(app: &App, connection: &Connection, form: Form) -> Result<(), Failure> {
+    let differences = match &app.program.kinds {
+        Some(kinds) => {
+            let stored =
+                stored_schemas(connection, app.program.pool.as_ref().map_or("default", |it| it.name))?;
+            kinds
+                .schema_differences(&stored)
+                .ok_or_else(|| Failure::new("the cluster's schemas cannot be read"))?
+        }
+        None => Vec::new(),
+    };
+    match form {
+        Form::People if differences.is_empty() => print("No stored type differs.\n")?,
+        Form::People => differences.iter().try_for_each(|it| print(printable(&it.to_string()) + "\n"))?,
+        Form::Programs => {
+            let all: Value = differences.iter().map(|it| it.to_json()).collect();
+            print_json(&json!({ "differences": all }))?;
+        }
+    }
+    if differences.iter().any(|it| it.is_breaking()) {
+        return Err(Failure::new("this program would refuse or misread stored data"));
+    }
+    Ok(())
+}
+
+/// The text of all schemas of a pool, from the first node that gives them.
+fn stored_schemas(connection: &Connection, pool: &str) -> Result<String, Failure> {
+    let (agent, mut errors) =
+        (connection.agent_with_timeout(connection.timeout.unwrap_or(TIMEOUT))?, Vec::new());
+    for endpoint in &connection.addr.0 {
+        match ask(&agent, endpoint.url(&format!("/admin/entities/schemas?pool={pool}"))) {
+            Ok(text) => return Ok(text),
+            Err(error) => errors.push(format!("{endpoint}: {}", printable(&error))),
+        }
+    }
+    Err(Failure::new(format!("no node gave the schemas: {}", errors.join("; "))))
+}
+
+fn ask(agent: &Agent, url: String) -> Result<String, String> {
+    let request = Request::get(url).body(()).map_err(|error| error.to_string())?;
+    let mut answer = agent.run(request).map_err(|error| error.to_string())?;
+    let body = answer.body_mut().read_to_string().map_err(|error| error.to_string())?;
+    let body: Value = serde_json::from_str(&body).unwrap_or_default();
+    let Some(kinds) = body["kinds"].as_object() else {
+        let (status, error) = (answer.status().as_u16(), body["error"].as_str().unwrap_or("no schemas"));
+        let hint = if status == 404 { " (an earlier release keeps no schemas)" } else { "" };
+        return Err(format!("status {status}: {error}{hint}"));
+    };
+    if kinds.is_empty() {
+        note("note: the pool has no schemas yet, so nothing is compared");
+    }
+    Ok(kinds
+        .values()
+        .filter_map(|kind| kind["schemas"].as_array())
+        .flatten()
+        .filter_map(Value::as_str)
+        .collect())
+}

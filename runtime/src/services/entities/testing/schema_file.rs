@@ -1,0 +1,41 @@
+//! Compares a program with a schema file in its repository.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::stored_schema::pool_schemas::text_of;
+
+impl Kinds {
+    /// For a test: compares the stored types with the schema in a file. It creates the file, and updates it after a compatible change.
+    ///
+    /// # Panics
+    /// If the program would refuse or misread data of that schema, or the file cannot be read or written.
+    #[track_caller]
+    pub fn assert_schema(&self, file: impl AsRef<Path>) {
+        if let Err(error) = self.compare_with_file(file.as_ref()) {
+            panic!("{}: {error}", file.as_ref().display());
+        }
+    }
+
+    fn compare_with_file(&self, file: &Path) -> Result<(), String> {
+        let stored = match std::fs::read_to_string(file) {
+            Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
+            read => read.map_err(|error| format!("cannot read the schema: {error}"))?,
+        };
+        let differences = self.schema_differences(&stored).ok_or("this is no schema")?;
+        let breaking =
+            Vec::from_iter(differences.iter().filter(|it| it.is_breaking()).map(ToString::to_string));
+        if !breaking.is_empty() {
+            return Err(format!(
+                "correct the program, or delete the file if no cluster has such data:\n{}",
+                breaking.join("\n")
+            ));
+        }
+        let own = text_of(&self.schema());
+        if own.lines().eq(stored.lines()) {
+            return Ok(());
+        }
+        std::fs::write(file, own).map_err(|error| format!("cannot write the schema: {error}"))
+    }
+}
