@@ -52,12 +52,6 @@ pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
 
     #[doc(hidden)]
     #[must_use]
-    fn declared_collections() -> Vec<CollectionDefinition> {
-        Vec::new()
-    }
-
-    #[doc(hidden)]
-    #[must_use]
     fn workflows() -> Vec<WorkflowDefinition> {
         Vec::new()
     }
@@ -65,6 +59,12 @@ pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
     #[doc(hidden)]
     #[must_use]
     fn declared_indexes() -> Vec<IndexDefinition> {
+        Vec::new()
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    fn declared_collections() -> Vec<CollectionDefinition> {
         Vec::new()
     }
 }
