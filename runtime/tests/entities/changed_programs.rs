@@ -67,6 +67,10 @@ impl Indirect {
         fill_seat(hall);
     }
 
+    pub(crate) fn fill_unlisted(hall: &mut Live<Self>) {
+        Collection::<u8, u8>::new("unlisted").put(hall, 1, 1);
+    }
+
     pub(crate) fn look(&self) {}
 }
 
@@ -79,6 +83,10 @@ impl Listed {
 
     pub(crate) fn fill(hall: &mut Live<Self>) {
         fill_seat(hall);
+    }
+
+    pub(crate) fn fill_unlisted(hall: &mut Live<Self>) {
+        Collection::<u8, u8>::new("unlisted").put(hall, 1, 1);
     }
 }
 
@@ -134,12 +142,20 @@ fn an_undeclared_collection_works_unless_its_kind_is_strict() {
     let (mut listed, mut indirect) = (TestEntity::<Listed>::new("1"), TestEntity::<Indirect>::new("1"));
     listed.call(|it| it.fill()).unwrap();
     indirect.restore(&listed.stored()).unwrap();
+    indirect.call(|it| it.look()).expect("its code has only moved out of the block");
     indirect.call(|it| it.fill()).unwrap();
     indirect.restart().unwrap();
     indirect.call(|it| it.look()).unwrap();
     assert!(indirect.rows(first::SEATS).is_ok() && indirect.rows(swapped::SEATS).is_err());
-    let refused = TestEntity::<Indirect>::new("1").strict().call(|it| it.fill());
-    assert_eq!(refused, Err(AskError::not_executed(Cause::Encode)));
+    assert_eq!(listed.call(|it| it.fill_unlisted()), Err(AskError::not_executed(Cause::Encode)));
+}
+
+#[test]
+fn a_roll_back_notices_the_rows_that_code_outside_a_block_has_written() {
+    let (mut new, mut old) = (TestEntity::<Indirect>::new("1"), TestEntity::<first::Hall>::new("1"));
+    new.call(|it| it.fill_unlisted()).unwrap();
+    old.restore(&new.stored()).unwrap();
+    assert_eq!(old.call(|it| it.sell("bob")), Err(AskError::not_executed(Cause::Decode)));
 }
 
 #[test]
@@ -160,6 +176,8 @@ const MISREADS: &str = "would misread stored data: hall/collection seats/key";
 #[test]
 fn a_program_that_would_misread_hosts_nothing() {
     run_cluster(&["a"], 1, async |world| {
+        // A cluster that restarts before it has its format level would wait for `upgrade finish`.
+        seconds(3).await;
         world.restart(Some(kinds::<first::Hall>())).await;
         sell(&world, "one", "ann").await.unwrap();
         world.restart(Some(kinds::<swapped::Hall>())).await;
@@ -179,6 +197,7 @@ fn a_program_that_would_misread_hosts_nothing() {
 #[ignore = "slow"]
 fn schemas_outlast_a_restore_until_an_operator_forgets_them() {
     run_cluster(&["b"], 1, async |world| {
+        seconds(3).await;
         world.restart(Some(kinds::<first::Hall>())).await;
         sell(&world, "one", "ann").await.unwrap();
         world.rest().await;

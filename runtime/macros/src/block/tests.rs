@@ -117,15 +117,41 @@ fn a_constant_counts_as_a_collection_only_if_its_name_holds_outside_its_method()
     for (body, found) in [
         ("ROWS.get(it, 1); assert!(ROWS.range(..).first(it).is_some());", 1),
         ("crate::tables::ROWS.clear(it); Self::ROWS.clear(it); Cart::ROWS.clear(it);", 3),
-        ("rows.get(1); it.ROWS.get(1); ROWS.len(); Other::ROWS.get(1); <T as U>::ROWS.get(1);", 0),
+        ("rows.get(it); it.ROWS.get(it); ROWS.len(); Other::ROWS.get(it); <T as U>::ROWS.get(it);", 0),
         ("const ROWS: Rows = rows(); ROWS.clear(it);", 0),
         ("use crate::tables; tables::ROWS.clear(it);", 0),
         ("use tables::*; ROWS.clear(it);", 0),
         ("#[cfg(test)] ROWS.clear(it);", 0),
+        ("PRICES.get(1);", 0),
+        ("tables!(); ROWS.clear(it);", 0),
+        ("use crate::Tables; Self::ROWS.clear(it);", 0),
         ("return ::tables::ROWS.clear(it);", 0),
     ] {
         let block = format!("impl Cart {{ pub fn add(it: &mut Live<Self>) {{ {body} }} }}");
         let code = expanded(Target::Entity, "\"cart\"", &block).unwrap();
         assert_eq!(code.matches("CollectionProbe").count(), found, "{body}");
+    }
+}
+
+#[test]
+fn a_block_that_passes_its_entity_on_may_use_any_collection() {
+    for (body, is_complete) in [
+        ("ROWS.put(it, it.count, it.id()); ROWS.range(..).page(it, 1);", true),
+        ("it.this().add().send(it); Self::add(it);", true),
+        ("flow.change(step(1), move |cart| ROWS.clear(cart));", true),
+        ("flow.change(step(1), |cart| helper(cart));", false),
+        ("flow.change(step(1), helper);", false),
+        ("helper(it);", false),
+        ("Self::helper(it);", false),
+        ("it.helper();", false),
+        ("helper!(it);", false),
+        ("let other = it;", false),
+        ("rows().range(..).first(it);", false),
+        ("use tables::*; ROWS.clear(it);", false),
+    ] {
+        let block = format!("impl Cart {{ pub fn add(it: &mut Live<Self>) {{ {body} }} }}");
+        let code = expanded(Target::Entity, "\"cart\"", &block).unwrap();
+        let list = code.split_once("WithoutCollection").unwrap().1.split_once(']').unwrap().0;
+        assert_eq!(!list.contains("None"), is_complete, "{body}");
     }
 }

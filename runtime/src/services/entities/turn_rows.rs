@@ -154,6 +154,8 @@ impl TurnRows {
     pub(crate) fn delete(&mut self, entity: &str) {
         self.is_deleted = true;
         self.changes.clear();
+        // A mark goes only with rows, which wait until all hosts can keep both.
+        self.new_marks.clear();
         self.reads.get_mut().partly_read.clear();
         if !self.own.is_empty() {
             self.own.remove(RowSpan::of_collections(entity));

@@ -62,11 +62,21 @@ pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
         Vec::new()
     }
 
+    /// A `None` stands for any collections that code outside the block may use.
     #[doc(hidden)]
     #[must_use]
-    fn declared_collections() -> Vec<CollectionDefinition> {
-        Vec::new()
+    fn declared_collections() -> Vec<Option<CollectionDefinition>> {
+        vec![None]
     }
+}
+
+/// A strict kind may use only the declared ones.
+pub(crate) fn collections_of<E: HostedEntity>() -> Vec<Option<CollectionDefinition>> {
+    let mut all = E::declared_collections();
+    if E::IS_STRICT_KIND {
+        all.retain(Option::is_some);
+    }
+    all
 }
 
 /// The entities of one kind, as a node reaches them.
@@ -120,7 +130,7 @@ impl Kinds {
     #[must_use]
     pub fn entity<E: HostedEntity>(self) -> Self {
         let kinds = self.with::<E, E::Api>(E::KIND).with_workflows(E::KIND, <E as HostedEntity>::workflows());
-        let kinds = kinds.with_collections(E::KIND, E::declared_collections());
+        let kinds = kinds.with_collections(E::KIND, collections_of::<E>());
         let kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
         let kinds = if E::IS_STRICT_KIND { kinds.strict(E::KIND) } else { kinds };
         let kinds = if E::IS_OPEN_TO_GATEWAY { kinds.open_to_gateway(E::KIND) } else { kinds };

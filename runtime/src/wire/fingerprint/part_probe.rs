@@ -180,7 +180,8 @@ impl<'de> Deserializer<'de> for PartProbe<'_> {
         deserialize_unit: "unit", |_| visit_unit();
         deserialize_bytes deserialize_byte_buf: "bytes", |_| visit_bytes(&[1; 16]);
         deserialize_str deserialize_string: "text", |text| visit_str(text);
-        deserialize_any deserialize_ignored_any deserialize_identifier: UNCHECKED, |text| visit_str(text);
+        deserialize_ignored_any: "ignored", |_| visit_unit();
+        deserialize_any deserialize_identifier: UNCHECKED, |text| visit_str(text);
     }
 
     fn is_human_readable(&self) -> bool {

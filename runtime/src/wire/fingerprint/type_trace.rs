@@ -118,8 +118,9 @@ impl TypeTrace {
 }
 
 fn form_of(TracedForm { form, value, visitor, .. }: &TracedForm) -> String {
-    let is_of_serde =
-        visitor.is_empty() || visitor.contains("::de::impls::") || visitor.contains("::__Visitor");
+    let is_of_serde = matches!(*form, "empty" | "ignored")
+        || visitor.contains("::de::impls::")
+        || visitor.contains("::__Visitor");
     if is_of_serde { (*form).to_owned() } else { format!("{form} of {}", short_name(value)) }
 }
 

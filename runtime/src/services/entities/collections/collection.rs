@@ -148,16 +148,16 @@ pub struct CollectionProbe<'a, T>(pub &'a T);
 impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> CollectionProbe<'_, Collection<K, V>> {
     /// That of the collection.
     #[must_use]
-    pub fn collection_definitions(&self) -> Vec<CollectionDefinition> {
-        vec![CollectionDefinition { name: self.0.form.name, key: probe_type::<K>, rows: self.0.form.types() }]
+    pub fn collection_definition(&self) -> Option<CollectionDefinition> {
+        Some(CollectionDefinition { name: self.0.form.name, key: probe_type::<K>, rows: self.0.form.types() })
     }
 }
 
 /// The fallback of [`CollectionProbe`].
 pub trait WithoutCollection {
-    /// None.
-    fn collection_definitions(&self) -> Vec<CollectionDefinition> {
-        Vec::new()
+    /// `None`, because another type may wrap any collection.
+    fn collection_definition(&self) -> Option<CollectionDefinition> {
+        None
     }
 }
 

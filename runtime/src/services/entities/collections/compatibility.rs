@@ -77,9 +77,10 @@ pub(super) fn mark_key(turn: &mut EntityTurn, collection: &str, key: TraceFn) ->
 
 fn own_mark(turn: &EntityTurn, collection: &str, key: TraceFn) -> CollectionMark {
     let kind = kind_of(&turn.name).to_owned();
-    let declared = DeclaredKind::find(&turn.settings, &kind)
-        .and_then(|it| it.collection_parts(collection).into_iter().next());
-    let (is_declared, mut key) = (declared.is_some(), declared.unwrap_or_else(|| trace_key(key)).to_string());
+    let own = DeclaredKind::find(&turn.settings, &kind);
+    let is_declared = own.is_some_and(|it| !it.lacks_collection(collection));
+    let declared_key = own.and_then(|it| it.collection_parts(collection).into_iter().next());
+    let mut key = declared_key.unwrap_or_else(|| trace_key(key)).to_string();
     if key.len() > KEY_TEXT_BYTES_MAX {
         key = SchemaNode::new("key", UNCHECKED, Vec::new()).to_string();
     }

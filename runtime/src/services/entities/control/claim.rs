@@ -28,6 +28,9 @@ use crate::services::members::Cluster;
 use crate::wire::SchemaNode;
 
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_millis(500));
+/// Follows a refusal, which compares types and reads no data.
+const WITHOUT_DATA: &str =
+    ". If no such data exists, send `DELETE /admin/entities/schemas?kind=KIND` and restart this node";
 
 /// The kinds that a host wants for its pool.
 pub(crate) struct KindClaim {
@@ -146,7 +149,9 @@ impl KindClaim {
         let (map, pool) = (self.cluster.map(), &self.placements.pool);
         let (directory, schemas) = join(Box::pin(self.check()), PoolSchemas::read(map, pool)).await;
         let (directory, mut schemas) = (directory?, schemas?);
-        schemas.admit(&self.schema).map_err(|text| ClaimObstacle::Refused(pool.label(&text)))?;
+        schemas
+            .admit(&self.schema)
+            .map_err(|text| ClaimObstacle::Refused(pool.label(&text) + WITHOUT_DATA))?;
         let entering = async {
             let Some(directory) = &directory else { return true };
             directory.write(map).await.unwrap_or(false)
@@ -154,7 +159,8 @@ impl KindClaim {
         let written = join(entering, schemas.write(map)).await;
         match written {
             (true, Ok(true)) => *self.status.lock() = schemas.status(&self.schema),
-            (true, Err(error @ KvError { cause: KvCause::TooLarge { .. }, .. })) => {
+            // With a full disk, a host still has to serve reads and deletes.
+            (true, Err(error @ KvError { cause: KvCause::TooLarge { .. } | KvCause::NoSpace, .. })) => {
                 tracing::warn!(%pool, %error, "the schema is not stored, so later programs are not compared with it");
             }
             _ => return Err(ClaimObstacle::Retry),

@@ -69,7 +69,7 @@ impl KindTypes {
     fn schemas(&self, form: JsonForm) -> Value {
         let mut requests = SchemaBuilder::new(JsonDirection::Request, form);
         let (mut answers, mut all) = (SchemaBuilder::new(JsonDirection::Answer, form), self.rules.clone());
-        for CallTypes { id, request, answer, may_write } in &self.calls {
+        for CallTypes { id, request, answer, may_write, .. } in &self.calls {
             all["calls"][id]["may_write"] = (*may_write).into();
             all["calls"][id]["request"] = requests.in_place(request());
             all["calls"][id]["answer"] = answers.schema((answer.json_type)());

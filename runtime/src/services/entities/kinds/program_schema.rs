@@ -30,7 +30,11 @@ impl Kinds {
         all
     }
 
-    pub(crate) fn with_collections(mut self, kind: &str, collections: Vec<CollectionDefinition>) -> Self {
+    pub(crate) fn with_collections(
+        mut self,
+        kind: &str,
+        collections: Vec<Option<CollectionDefinition>>,
+    ) -> Self {
         DeclaredKind::set_collections(&mut self.settings, kind, collections);
         self
     }

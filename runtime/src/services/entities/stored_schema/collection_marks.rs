@@ -18,7 +18,7 @@ const MARKS_MAX: usize = 1_024;
 pub(crate) struct CollectionMark {
     pub(crate) kind: String,
     pub(crate) collection: String,
-    /// Whether the program that wrote it has the collection in its schema.
+    /// False if the program that wrote it seemed to lack the collection. Such a mark refuses no entity.
     pub(crate) is_declared: bool,
     /// The text of the key's schema.
     pub(crate) key: String,

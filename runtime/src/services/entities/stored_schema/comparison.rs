@@ -1,5 +1,6 @@
 //! Compares the schema of a program with stored ones, and gives each difference its class. It does no I/O.
 
+use crate::services::entities::stored_schema::declared::OPEN_KIND;
 use crate::services::entities::stored_schema::difference::DifferenceClass::{
     Misreads, OneWay, Refuses, Safe, Unchecked,
 };
@@ -72,10 +73,24 @@ impl SchemaComparison<'_> {
                 ("message", None, _) => {
                     self.add(OneWay, &path, "it is new: the earlier program does not handle it")
                 }
+                ("collection", None, _) if stored.form == OPEN_KIND => {
+                    self.add(
+                        Unchecked,
+                        &path,
+                        "the earlier program does not declare it, and may overlook its rows",
+                    );
+                }
                 (_, None, _) => self.add(OneWay, &path, NEW),
                 ("message", _, None) => self.add(Refuses, &path, "this program lacks it"),
                 ("collection", _, None) if self.is_removed(name) => {
                     self.add(OneWay, &path, "it is removed: the earlier program would read outdated rows");
+                }
+                ("collection", _, None) if own.form == OPEN_KIND => {
+                    self.add(
+                        Unchecked,
+                        &path,
+                        "this program does not declare it: name it in `collections(…)` or in Entity::REMOVED",
+                    );
                 }
                 (_, _, None) => self.add(Refuses, &path, LACKING),
                 ("collection", Some(old), Some(new)) => self.members(&path, old, new),

@@ -6,6 +6,9 @@ use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::state_version::VersionTypes;
 use crate::wire::{SchemaNode, TraceFn, UNCHECKED, trace_key, trace_value};
 
+/// The form of a kind that may use collections beside those in its schema.
+pub(super) const OPEN_KIND: &str = "kind with any collections";
+
 /// A collection without its types.
 #[derive(Clone)]
 pub struct CollectionDefinition {
@@ -21,25 +24,25 @@ pub(crate) struct DeclaredKind {
     name: String,
     /// The oldest first.
     versions: Vec<VersionTypes>,
-    /// `None` for a hand-written kind, which may use any.
-    collections: Option<Vec<CollectionDefinition>>,
+    /// With a `None`, the kind may use any other too.
+    collections: Vec<Option<CollectionDefinition>>,
 }
 
 impl DeclaredKind {
     pub(crate) fn add(settings: &mut EntitySettings, kind: &str, versions: Vec<VersionTypes>) {
         let mut all = settings.peek::<Vec<Self>>().cloned().unwrap_or_default();
-        all.push(Self { name: kind.to_owned(), versions, collections: None });
+        all.push(Self { name: kind.to_owned(), versions, collections: vec![None] });
         settings.insert(Arc::new(all));
     }
 
     pub(crate) fn set_collections(
         settings: &mut EntitySettings,
         kind: &str,
-        collections: Vec<CollectionDefinition>,
+        collections: Vec<Option<CollectionDefinition>>,
     ) {
         let mut all = settings.peek::<Vec<Self>>().cloned().unwrap_or_default();
         if let Some(declared) = all.iter_mut().find(|it| it.name == kind) {
-            declared.collections = Some(collections);
+            declared.collections = collections;
         }
         settings.insert(Arc::new(all));
     }
@@ -48,8 +51,9 @@ impl DeclaredKind {
         settings.peek::<Vec<Self>>()?.iter().find(|it| it.name == kind)
     }
 
+    /// Whether the kind surely does not use it.
     pub(crate) fn lacks_collection(&self, name: &str) -> bool {
-        self.collections.as_ref().is_some_and(|all| all.iter().all(|it| it.name != name))
+        self.collections.iter().all(|it| it.as_ref().is_some_and(|it| it.name != name))
     }
 
     pub(crate) fn has_removed(&self, name: &str) -> bool {
@@ -58,7 +62,8 @@ impl DeclaredKind {
 
     /// Traces all but its messages.
     pub(crate) fn schema(&self) -> SchemaNode {
-        let (mut kind, mut removed) = (SchemaNode::new(&self.name, "kind", Vec::new()), Vec::new());
+        let form = if self.collections.iter().all(Option::is_some) { "kind" } else { OPEN_KIND };
+        let (mut kind, mut removed) = (SchemaNode::new(&self.name, form, Vec::new()), Vec::new());
         for (at, version) in self.versions.iter().enumerate() {
             kind.parts.push(trace_version("state", at, version.state));
             kind.parts.push(trace_version("event", at, version.event));

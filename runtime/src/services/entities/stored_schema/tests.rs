@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 use crate::services::entities::stored_schema::comparison::compare_schemas;
@@ -51,6 +51,7 @@ fn key<A: DeserializeOwned, B: DeserializeOwned>() -> DifferenceClass {
 fn values_go_by_name() {
     assert_eq!(value::<RowAnd<u32>, Swapped>(), Safe);
     assert_eq!(value::<u32, Wrapped>(), Safe);
+    assert_eq!(value::<IgnoredAny, IgnoredAny>(), Safe, "a message without parameters");
     assert_eq!(value::<OnlyRow, RowAnd<Option<u8>>>(), Safe);
     assert_eq!(value::<RowAnd<Option<u8>>, OnlyRow>(), Safe);
     assert_eq!(value::<RowAnd<Value>, RowAnd<Value>>(), Unchecked);

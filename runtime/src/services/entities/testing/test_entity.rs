@@ -32,7 +32,7 @@ use crate::services::entities::testing::sent_message::SentMessage;
 use crate::services::entities::testing::stored_state::{StoredStateError, load};
 use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::turn_rows::TurnRows;
-use crate::services::entities::typed::{EntityKind, HostedEntity};
+use crate::services::entities::typed::{EntityKind, HostedEntity, collections_of};
 use crate::services::entities::unique_ids::UniqueIds;
 use crate::services::{Applied, StateMachine};
 use crate::wire::{Decoder, Form, decode, encode};
@@ -94,7 +94,7 @@ impl<E: HostedEntity> TestEntity<E> {
     pub fn new(id: &str) -> Self {
         let entity = Self::with_interface::<E::Api>(E::KIND, id);
         let kinds = entity.kinds.with_indexes(E::KIND, E::declared_indexes());
-        let kinds = kinds.with_collections(E::KIND, E::declared_collections());
+        let kinds = kinds.with_collections(E::KIND, collections_of::<E>());
         Self { kinds: if E::IS_STRICT_KIND { kinds.strict(E::KIND) } else { kinds }, ..entity }
     }
 
