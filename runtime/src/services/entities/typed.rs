@@ -12,6 +12,7 @@ use crate::services::entities::kinds::index_definition::IndexDefinition;
 use crate::services::entities::kinds::registry::{Kinds, Reaches};
 use crate::services::entities::kinds::workflow_definition::WorkflowDefinition;
 use crate::services::entities::name::{id_of, kind_of};
+use crate::services::entities::stored_schema::declared::CollectionDefinition;
 use crate::services::error::ServiceError;
 
 /// A kind of entities, as callers see it. `#[entity]` implements it for the entity and for its interface.
@@ -60,6 +61,22 @@ pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
     fn declared_indexes() -> Vec<IndexDefinition> {
         Vec::new()
     }
+
+    /// A `None` stands for any collections that code outside the block may use.
+    #[doc(hidden)]
+    #[must_use]
+    fn declared_collections() -> Vec<Option<CollectionDefinition>> {
+        vec![None]
+    }
+}
+
+/// A strict kind may use only the declared ones.
+pub(crate) fn collections_of<E: HostedEntity>() -> Vec<Option<CollectionDefinition>> {
+    let mut all = E::declared_collections();
+    if E::IS_STRICT_KIND {
+        all.retain(Option::is_some);
+    }
+    all
 }
 
 /// The entities of one kind, as a node reaches them.
@@ -113,6 +130,7 @@ impl Kinds {
     #[must_use]
     pub fn entity<E: HostedEntity>(self) -> Self {
         let kinds = self.with::<E, E::Api>(E::KIND).with_workflows(E::KIND, <E as HostedEntity>::workflows());
+        let kinds = kinds.with_collections(E::KIND, collections_of::<E>());
         let kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
         let kinds = if E::IS_STRICT_KIND { kinds.strict(E::KIND) } else { kinds };
         let kinds = if E::IS_OPEN_TO_GATEWAY { kinds.open_to_gateway(E::KIND) } else { kinds };
