@@ -60,6 +60,9 @@ impl FindArguments {
             }
             left = if page.next.is_some() { left.saturating_sub(page.entries.len()) } else { 0 };
             self.after = page.next;
+            if left == 0 && page.is_partial {
+                note("The index leaves out some entities: see `synod status`");
+            }
         }
         if let (Some(next), Form::People) = (self.after, client.form) {
             note(format!("There are more entries. To continue, add --after {next}"));

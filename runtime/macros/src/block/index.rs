@@ -19,6 +19,7 @@ pub(super) struct IndexMethod {
     visibility: Visibility,
     key: Type,
     has_one_key: bool,
+    has_body: bool,
     /// Its return type and its body, without spaces and comments.
     source: String,
 }
@@ -54,7 +55,8 @@ impl IndexMethod {
         }
         let (ident, key) = (signature.ident.clone(), member.unwrap_or(returned).clone());
         let source = spelled(quote!(#returned #body));
-        Ok(Self { ident, version, visibility, key, has_one_key: member.is_none(), source })
+        let has_body = !body.to_token_stream().is_empty();
+        Ok(Self { ident, version, visibility, key, has_one_key: member.is_none(), has_body, source })
     }
 
     /// The type by which callers name the index.
@@ -63,6 +65,11 @@ impl IndexMethod {
         let (synod, marker, name) = (root(), message_name(owner, ident), ident.unraw().to_string());
         let (api, doc) = (quote::format_ident!("{owner}Api"), format!("The index `{owner}::{name}`."));
         let version = self.version.as_ref().map_or_else(|| quote!(1), ToTokens::to_token_stream);
+        let option = quote!(::core::option::Option);
+        let source = self
+            .has_body
+            .then_some(&self.source)
+            .map(|source| quote! { const METHOD_SOURCE: #option<&'static str> = #option::Some(#source); });
         quote! {
             #[doc = #doc]
             #[derive(Clone, Copy, Debug)]
@@ -72,6 +79,7 @@ impl IndexMethod {
             impl #synod::services::entities::EntityIndex for #marker {
                 const NAME: &'static str = #name;
                 const VERSION: u32 = #version;
+                #source
                 type Api = #api;
                 type Key = #key;
             }

@@ -38,6 +38,7 @@ use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::quarantine::state::WorkQuarantine;
 use crate::services::entities::routing::handle::Entities;
+use crate::services::entities::routing::hosted_declarations::HostedDeclarations;
 use crate::services::entities::routing::placement_follower::follow;
 use crate::services::entities::routing::placement_server::PlacementServer;
 use crate::services::entities::routing::placement_store::PlacementStore;
@@ -142,6 +143,7 @@ impl Node {
         let shares = KeptShares::new(&kinds.settings, kinds.keys_kept());
         let kinds = kinds.with_settings(UniqueIds::new(self.env().seed, name)).with_settings(shares);
         Projections::host(self, &kinds);
+        HostedDeclarations::add(&pools, &kinds);
         resources.quarantine.watch_kinds(&kinds);
         let host = self.host_context(&resources, kinds, options, placements.clone());
         let replicas = Arc::new(LocalReplicas::new(self.clone(), Arc::new(host)));

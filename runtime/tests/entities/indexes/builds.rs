@@ -14,18 +14,18 @@ use tokio::time::sleep;
 
 use crate::entities::erasure::{SECRET, purge, traces};
 use crate::entities::indexes::items::{
-    Edited, Item, ItemByCount, ItemByOwner, Negated, Unindexed, assert_equal_to_scan, built, fill, items,
-    kinds, offer, pages, set, with_items,
+    Edited, EditedByCount, Item, ItemByCount, ItemByOwner, Negated, Unindexed, assert_equal_to_scan, built,
+    fill, items, kinds, offer, pages, set, with_items,
 };
 use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in};
 
 /// Fills shard 0, and gives the ids in the order in which a build reads them.
-async fn fill_one_shard(world: &World, count: i64) -> Vec<String> {
+pub(super) async fn fill_one_shard(world: &World, count: i64) -> Vec<String> {
     fill(world, (0..count).map(|it| (it, id_in("item", &it.to_string(), 0)))).await;
     world.entities().ids("item", None, 1_000, TIMEOUT).await.unwrap().ids
 }
 
-fn remaining(world: &World, host: &str) -> u64 {
+pub(super) fn remaining(world: &World, host: &str) -> u64 {
     world.gauge(host, r#"synod_index_remaining_entities{kind="item",index="by_owner"}"#)
 }
 
@@ -62,24 +62,29 @@ fn a_build_takes_in_the_writes_and_deletions_that_happen_meanwhile() {
 
 #[test]
 #[ignore = "slow"]
-fn a_build_names_an_entity_without_keys_and_resumes_there_after_a_failover() {
+fn a_build_resumes_after_a_failover_and_still_names_an_entity_without_keys() {
     with_items(0, kinds::<Unindexed>(), async |world| {
-        let ids = fill_one_shard(&world, 600).await;
-        set(&world, &ids[590], &[offer("panic", 0)]).await;
+        let ids = fill_one_shard(&world, 900).await;
+        set(&world, &ids[0], &[offer("panic", 0)]).await;
         world.restart(Some(kinds::<Item>())).await;
-        world.rest().await;
-        assert_eq!(items(&world).index(ItemByOwner).await, Err(IndexError::Stuck));
-        let host = world.entities().shards().await[0].host.clone().unwrap();
-        assert!(world.node(&host).problems().await.iter().any(|it| it.text.contains(&ids[590])));
-        world.kill(&host);
+        let host = loop {
+            match NAMES.into_iter().find(|host| (1..500).contains(&remaining(&world, host))) {
+                Some(host) => break host,
+                None => sleep(Duration::from_millis(1)).await,
+            }
+        };
+        world.kill(host);
         let left = || NAMES.iter().filter(|it| **it != host).map(|it| remaining(&world, it)).sum::<u64>();
         while left() == 0 {
             sleep(Duration::from_millis(1)).await;
         }
-        assert_eq!(left(), 10);
-        world.entities().erase("item", &ids[590], TIMEOUT).await.unwrap();
+        assert!(left() < 900);
+        assert_eq!(built(items(&world).index(ItemByOwner)).await.len(), 899);
         sleep(Duration::from_secs(2)).await;
-        assert_eq!((assert_equal_to_scan(&world).await, left()), (599, 0));
+        let host = world.entities().shards().await[0].host.clone().unwrap();
+        assert!(world.node(&host).problems().await.iter().any(|it| it.text.contains(&ids[0])));
+        world.entities().erase("item", &ids[0], TIMEOUT).await.unwrap();
+        assert_eq!((assert_equal_to_scan(&world).await, left()), (899, 0));
     });
 }
 
@@ -98,7 +103,8 @@ fn other_keys_under_the_same_version_are_built_anew() {
             assert!(is_none("checking"), "queries read the old keys during a check");
             sleep(Duration::from_millis(1)).await;
         }
-        assert_eq!(built(items.index(ItemByCount).range(2..)).await, [(3, ids[899].clone())]);
+        let edited = world.node("writer").entities_of::<Edited>().unwrap();
+        assert_eq!(built(edited.index(EditedByCount).range(2..)).await, [(3, ids[899].clone())]);
         world.restart(Some(kinds::<Negated>())).await;
         assert_eq!(
             built(items.index(ItemByOwner).prefix("ann")).await,

@@ -70,7 +70,7 @@ program!(
         }
 
         #[index]
-        fn by_count(&self) -> usize {
+        pub(crate) fn by_count(&self) -> usize {
             self.0.len() + usize::from(self.0.len() == 2)
         }
     }

@@ -4,3 +4,4 @@ mod builds;
 mod items;
 mod queries;
 mod sweep;
+mod versions;

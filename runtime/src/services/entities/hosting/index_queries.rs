@@ -46,6 +46,7 @@ impl Region {
         shards: Vec<QueriedShard>,
         source: CallSource,
     ) -> ResponseFuture<IndexReply> {
+        let hosted = self.host.indexes.source_of(&ask.selection.kind, &ask.selection.index);
         let host = shards.is_empty().then(|| self.host_elsewhere()).flatten();
         let mut reply = IndexReply { thread: self.settings.thread, host, ..IndexReply::default() };
         let read = if source == CallSource::Client && !self.host.kinds.is_open(&ask.selection.kind) {
@@ -57,7 +58,10 @@ impl Region {
             Ok(read) => return Box::pin(read.answer(shards, reply)),
             Err(_) if shards.is_empty() => {}
             Err(error) => {
-                (reply.answered, reply.found) = (shards.iter().map(|it| it.number).collect(), error.into())
+                // A key may fit only the version of its caller.
+                let hosted = hosted.filter(|_| matches!(error, IndexError::Invalid(_)));
+                (reply.answered, reply.found) = (shards.iter().map(|it| it.number).collect(), error.into());
+                reply.found.source = hosted;
             }
         }
         Box::pin(ready(reply))

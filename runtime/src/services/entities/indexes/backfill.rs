@@ -12,12 +12,14 @@ use std::time::Duration;
 use synod_protocols::shard::{CommitStatus, OwnerEpoch};
 use tokio::time::sleep;
 
-use crate::services::entities::indexes::comparison::{ComparedStep, KeyComparison};
+use crate::services::entities::indexes::comparison::{
+    ComparedStep, KeyComparison, KeyDifference, MissingKeys,
+};
 use crate::services::entities::indexes::host::{BackfillProgress, HostedIndex, IndexHost};
 use crate::services::entities::indexes::layout::{IndexHead, IndexPhase, IndexRows, touches};
 use crate::services::entities::indexes::upkeep::state_change;
 use crate::services::entities::name::kind_of;
-use crate::services::entities::persistence::change::ShardChange;
+use crate::services::entities::persistence::change::{ShardChange, size_of_all};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::rows::keys::RowSpan;
 use crate::services::entities::shard_turn::{ShardContext, ShardTurn, TurnAccess};
@@ -48,13 +50,6 @@ pub(super) struct Backfill {
     changed: RefCell<Option<BTreeSet<String>>>,
 }
 
-/// Why a step ended before its last entity.
-enum BackfillObstacle {
-    Locked,
-    /// The entity, and why it has no keys.
-    Failed(String),
-}
-
 impl Backfill {
     pub(super) fn new(
         shard: IndexedShard,
@@ -73,6 +68,23 @@ impl Backfill {
     }
 
     pub(super) async fn run(&self, mut head: IndexHead) -> Option<()> {
+        while head.phase != IndexPhase::Ready || head.has_gaps {
+            if head.phase == IndexPhase::Ready {
+                head = self.watch_gaps(head).await?;
+                self.shard.with(|turn| turn.stage(vec![self.index.rows().set_head(Some(&head))]))?;
+            } else {
+                head = self.compare_all(head).await?;
+            }
+        }
+        self.end();
+        Some(())
+    }
+
+    pub(super) fn end(&self) {
+        self.index.report(self.shard.number, None);
+    }
+
+    async fn compare_all(&self, mut head: IndexHead) -> Option<IndexHead> {
         self.report(&head, None);
         // Another program may have prepared these transactions, with other rows or none.
         self.shard.settle().await?;
@@ -96,32 +108,48 @@ impl Backfill {
                 sleep(RETRY_DELAY).await;
                 continue;
             };
-            let obstacle = self.shard.with(|turn| {
+            let is_locked = self.shard.with(|turn| {
                 let before = head.clone();
-                let obstacle = self.apply(turn, &mut head, step, &changed);
+                let is_locked = self.apply(turn, &mut head, step, &changed);
                 if !earlier.is_empty() && head.phase != IndexPhase::Building {
                     (head.phase, head.last, head.compared) = (IndexPhase::Checking, None, 1);
                 }
                 if head != before {
                     turn.stage(vec![self.index.rows().set_head(Some(&head))]);
                 }
-                obstacle
+                is_locked
             })?;
-            match obstacle {
-                None => self.report(&head, None),
-                Some(BackfillObstacle::Locked) => sleep(POLL_INTERVALS.1).await,
-                Some(BackfillObstacle::Failed(failure)) => {
-                    self.report(&head, Some(failure));
-                    sleep(RETRY_DELAY).await;
-                }
+            self.report(&head, None);
+            if is_locked {
+                sleep(POLL_INTERVALS.1).await;
             }
         }
-        self.end();
-        Some(())
+        Some(head)
     }
 
-    pub(super) fn end(&self) {
-        self.index.report(self.shard.number, None);
+    /// Reports the entities that are left out, until there are none or one needs another check. Gives the head for that.
+    async fn watch_gaps(&self, head: IndexHead) -> Option<IndexHead> {
+        self.shard.settle().await?;
+        loop {
+            match self.comparison.gaps(&self.shard.journal).await {
+                Some(gaps) if gaps.is_empty() => return Some(IndexHead { has_gaps: false, ..head }),
+                Some(gaps)
+                    if gaps.iter().any(|(entity, reason)| self.comparison.is_released(entity, reason)) =>
+                {
+                    return Some(IndexHead { phase: IndexPhase::Checking, compared: 1, ..head });
+                }
+                Some(gaps) => {
+                    let (entity, reason) = &gaps[0];
+                    let others = match gaps.len() - 1 {
+                        0 => String::new(),
+                        count => format!(", and at least {count} more entities of its shard"),
+                    };
+                    self.report(&head, Some(format!("{entity:?} ({reason}){others}")));
+                }
+                None => {}
+            }
+            sleep(RETRY_DELAY).await;
+        }
     }
 
     async fn read(&self, head: &IndexHead) -> Option<ComparedStep> {
@@ -133,41 +161,53 @@ impl Backfill {
         self.comparison.step(&self.shard.journal, head.last.clone()).await
     }
 
-    /// Stages the differences, and moves the head past the entities that are right then.
+    /// Stages the differences, and moves the head past the entities that are right then. `true` if it stops at a locked one.
     fn apply(
         &self,
         turn: &mut dyn ShardTurn,
         head: &mut IndexHead,
         step: ComparedStep,
         changed: &BTreeSet<String>,
-    ) -> Option<BackfillObstacle> {
-        let is_check = head.phase == IndexPhase::Checking;
-        for (entity, difference) in step.entities {
-            match difference {
+    ) -> bool {
+        let with_gaps = IndexHead { has_gaps: true, ..head.clone() };
+        for (entity, KeyDifference { changes, missing, was_left_out }) in step.entities {
+            let is_check = head.phase == IndexPhase::Checking && !was_left_out;
+            match missing {
                 _ if changed.contains(&entity) => {}
-                Ok(changes) if changes.is_empty() => {}
-                Ok(_) if is_check => {
+                _ if changes.is_empty() => {}
+                Some(MissingKeys::Unread(reason)) if is_check => {
+                    turn.warn(&entity, "an entity keeps its index keys unchecked", &reason)
+                }
+                None if is_check => {
                     tracing::warn!(
                         node = %turn.shard().system.name(), entity, index = self.index.definition.name,
                         "this program gives other keys than the stored ones, so the index is built anew: raise its version with such a change"
                     );
                     *head = IndexHead { phase: IndexPhase::Building, last: None, compared: 0, ..*head };
-                    return None;
+                    return false;
                 }
                 // The transaction holds changes that were made for the stored keys.
-                Ok(_) if turn.is_locked(&entity) => return Some(BackfillObstacle::Locked),
-                Ok(changes) => _ = turn.stage(changes),
-                Err(reason) if is_check => {
-                    turn.warn(&entity, "an entity keeps its index keys unchecked", &reason)
+                _ if turn.is_locked(&entity) => return true,
+                None => _ = turn.stage(changes),
+                Some(MissingKeys::Unread(reason) | MissingKeys::Refused(reason)) => {
+                    turn.warn(&entity, "an index leaves an entity out", &reason);
+                    // The head goes first, because a round may end before the step does.
+                    if !std::mem::replace(&mut head.has_gaps, true) {
+                        turn.stage(vec![self.index.rows().set_head(Some(&with_gaps))]);
+                    }
+                    // The entries may be from a time with larger rounds.
+                    let fits = size_of_all(&changes) <= turn.shard().round_bytes_max;
+                    for part in changes.rchunks(if fits { changes.len() } else { 2 }).rev() {
+                        turn.stage(part.to_vec());
+                    }
                 }
-                Err(reason) => return Some(BackfillObstacle::Failed(format!("{entity:?}: {reason}"))),
             }
             (head.last, head.compared) = (Some(entity), head.compared + 1);
         }
         if step.is_last {
             (head.phase, head.last) = (IndexPhase::Ready, None);
         }
-        None
+        false
     }
 
     fn report(&self, head: &IndexHead, failure: Option<String>) {

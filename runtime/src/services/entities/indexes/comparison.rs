@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use crate::services::entities::indexes::host::HostedIndex;
-use crate::services::entities::indexes::layout::count_of;
+use crate::services::entities::indexes::layout::{count_of, is_left_out};
 use crate::services::entities::kinds::index_definition::EncodedKeys;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::persistence::change::{ShardChange, size_of_all};
@@ -17,6 +17,7 @@ use crate::services::entities::persistence::rows::scan::{RowScan, RowView};
 use crate::services::entities::persistence::table::view::TableView;
 use crate::services::entities::quarantine::state::WorkQuarantine;
 use crate::services::entities::quarantine::work::UserWork;
+use crate::services::entities::row_access::read_rows;
 use crate::services::entities::shard_turn::ShardContext;
 use crate::services::replicated::Replicated;
 
@@ -24,6 +25,9 @@ use crate::services::replicated::Replicated;
 const ENTITIES_MAX: usize = 256;
 /// A step takes no further entity once its records and keys, or its changes, have so many bytes.
 const STEP_BYTES: usize = 256 << 10;
+/// Maximum number of a shard's gaps that one look reads.
+const GAPS_MAX: usize = 100;
+const SET_ASIDE: &str = "it is set aside";
 
 pub(super) struct KeyComparison {
     index: Arc<HostedIndex>,
@@ -33,11 +37,27 @@ pub(super) struct KeyComparison {
     round_bytes_max: usize,
 }
 
-/// Entities in the order of the records. Each has the changes that correct its rows, or the reason why it gives no keys.
-pub(super) struct ComparedStep<T = Vec<ShardChange>> {
-    pub(super) entities: Vec<(String, Result<T, String>)>,
+/// Entities in the order of the records.
+pub(super) struct ComparedStep<T = KeyDifference> {
+    pub(super) entities: Vec<(String, T)>,
     pub(super) is_last: bool,
 }
+
+pub(super) struct KeyDifference {
+    /// They correct the entity's rows, or leave it out.
+    pub(super) changes: Vec<ShardChange>,
+    pub(super) missing: Option<MissingKeys>,
+    pub(super) was_left_out: bool,
+}
+
+/// Why an entity gives no keys.
+pub(super) enum MissingKeys {
+    /// It did not wake, so its stored keys may be right.
+    Unread(String),
+    Refused(String),
+}
+
+type GivenKeys = Result<EncodedKeys, MissingKeys>;
 
 impl KeyComparison {
     pub(super) fn new(shard: ShardContext<'_>, index: Arc<HostedIndex>) -> Arc<Self> {
@@ -59,6 +79,26 @@ impl KeyComparison {
         self.step_in_part(journal, last, 1).await
     }
 
+    /// The first entities that are left out, each with the reason. `None` if the disk cannot be read.
+    pub(super) async fn gaps(&self, journal: &Replicated<Journal>) -> Option<Vec<(String, String)>> {
+        let (prefix, mut gaps) = (self.index.rows().gap(""), Vec::new());
+        let scan = RowScan { rows_max: GAPS_MAX, ..RowScan::all(RowSpan::of_prefix(&prefix)) };
+        let scanned = match journal.inspect(|it| it.rows().scan(&scan)) {
+            Ok(scanned) => scanned,
+            Err(unread) => read_rows(journal, &self.pages, unread).await.ok()?,
+        };
+        for (key, reason) in scanned.rows {
+            let entity = format!("{}/{}", self.index.kind, String::from_utf8_lossy(&key[prefix.len()..]));
+            gaps.push((entity, String::from_utf8_lossy(&reason).into_owned()));
+        }
+        Some(gaps)
+    }
+
+    /// Whether an entity was left out because it was set aside, and may wake again.
+    pub(super) fn is_released(&self, entity: &str, reason: &str) -> bool {
+        reason == SET_ASIDE && self.quarantine.admit(entity, UserWork::WAKE).is_ok()
+    }
+
     async fn step_in_part(
         self: &Arc<Self>,
         journal: &Replicated<Journal>,
@@ -75,7 +115,7 @@ impl KeyComparison {
     }
 
     /// Blocks.
-    fn compare(&self, read: ComparedStep<EncodedKeys>, stored: &RowView) -> Option<ComparedStep> {
+    fn compare(&self, read: ComparedStep<GivenKeys>, stored: &RowView) -> Option<ComparedStep> {
         let (rows, mut bytes) = (self.index.rows(), 0);
         let mut step = ComparedStep { entities: Vec::new(), is_last: read.is_last };
         let Some(((first, _), (last, _))) = read.entities.first().zip(read.entities.last()) else {
@@ -92,17 +132,25 @@ impl KeyComparison {
             let mut changes = keys.map(|keys| rows.replace(&entity, stored, &keys));
             let size = changes.as_deref().map_or(0, size_of_all);
             if size > self.round_bytes_max {
-                changes =
-                    Err(format!("its entries take {size} bytes, which exceeds raft.max_uncommitted_bytes"));
+                let reason = "its entries exceed raft.max_uncommitted_bytes";
+                changes = Err(MissingKeys::Refused(reason.to_owned()));
             }
-            bytes += size;
-            step.entities.push((entity, changes));
+            let (changes, missing) = match changes {
+                Ok(changes) => (changes, None),
+                Err(missing) => {
+                    let (MissingKeys::Unread(reason) | MissingKeys::Refused(reason)) = &missing;
+                    (rows.leave_out(&entity, stored, reason), Some(missing))
+                }
+            };
+            bytes += size_of_all(&changes);
+            step.entities
+                .push((entity, KeyDifference { changes, missing, was_left_out: is_left_out(stored) }));
         }
         Some(step)
     }
 
     /// Blocks.
-    fn read_keys(&self, table: &TableView, last: Option<&str>) -> io::Result<ComparedStep<EncodedKeys>> {
+    fn read_keys(&self, table: &TableView, last: Option<&str>) -> io::Result<ComparedStep<GivenKeys>> {
         let (mut entities, mut bytes) = (Vec::new(), 0);
         let next = table.scan(&format!("{}/", self.index.kind), last, &mut |found| {
             if entities.len() == ENTITIES_MAX || bytes >= STEP_BYTES {
@@ -110,20 +158,19 @@ impl KeyComparison {
             }
             let record = found.record()?;
             let keys = self.keys_of(found.name, &record);
-            // Each attempt of a stuck build then logs one panic.
-            let failure_bytes = if keys.is_err() { STEP_BYTES } else { 0 };
-            bytes +=
-                failure_bytes + record.bytes().len() + keys.iter().flatten().map(Vec::len).sum::<usize>();
+            bytes += record.bytes().len() + keys.iter().flatten().map(Vec::len).sum::<usize>();
             entities.push((found.name.to_owned(), keys));
             Ok(ControlFlow::Continue(()))
         })?;
         Ok(ComparedStep { entities, is_last: next.is_none() })
     }
 
-    fn keys_of(&self, entity: &str, record: &EntityRecord) -> Result<EncodedKeys, String> {
-        let _running = self.quarantine.admit(entity, UserWork::WAKE).map_err(|_| "it is set aside")?;
+    fn keys_of(&self, entity: &str, record: &EntityRecord) -> GivenKeys {
+        let admitted = self.quarantine.admit(entity, UserWork::WAKE);
+        let _running = admitted.map_err(|_| MissingKeys::Unread(SET_ASIDE.to_owned()))?;
         let kind = self.kinds.find(&self.index.kind).expect("a host has the kinds of its indexes");
-        let woken = kind.wake(Some(record)).map_err(|reason| format!("it cannot wake: {reason}"))?;
-        self.index.definition.keys_of(woken.as_any()).map_err(|(_, reason)| reason)
+        let woken =
+            kind.wake(Some(record)).map_err(|it| MissingKeys::Unread(format!("it cannot wake: {it}")))?;
+        self.index.definition.keys_of(woken.as_any()).map_err(|(_, reason)| MissingKeys::Refused(reason))
     }
 }

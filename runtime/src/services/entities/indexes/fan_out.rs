@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, FuturesUnordered};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -19,27 +18,28 @@ use crate::services::entities::routing::locator::{OwningThread, RegionRef, Shard
 const TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of shards whose owners a query looks for at a time.
 const SEARCHES_MAX: usize = 64;
-/// A query waits so long for a build with at most so many entities left, as in a new cluster.
-const SHORT_BUILD: (Duration, u64) = (Duration::from_secs(2), 1_000);
+/// A query waits for a build with at most so many entities left, as in a new cluster, and for the first step of a check.
+const SHORT_BUILD_MAX: u64 = 1_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct FanOut<'a> {
     pub(super) pool: &'a Entities,
     pub(super) selection: &'a IndexSelection,
     pub(super) is_foreign: bool,
+    /// That of the caller's version of the index, if it has one.
+    pub(super) source: Option<u64>,
     pub(super) until: Instant,
 }
 
 impl FanOut<'_> {
     /// The entries of the page, and one more if another page follows.
-    pub(super) async fn run(&self) -> Result<Vec<Bytes>, IndexError> {
-        let until = self.until.min(Instant::now() + SHORT_BUILD.0);
+    pub(super) async fn run(&self) -> Result<FoundEntries, IndexError> {
         loop {
             let found = self.ask_all().await?;
             match found.error {
-                None => return Ok(found.entries),
+                None => return Ok(found),
                 Some(IndexError::Building { remaining, .. })
-                    if remaining <= SHORT_BUILD.1 && Instant::now() + 2 * POLL_INTERVAL < until =>
+                    if remaining <= SHORT_BUILD_MAX && Instant::now() + 2 * POLL_INTERVAL < self.until =>
                 {
                     sleep(POLL_INTERVAL).await
                 }
@@ -49,7 +49,8 @@ impl FanOut<'_> {
     }
 
     async fn ask_all(&self) -> Result<FoundEntries, IndexError> {
-        let (mut found, count) = (FoundEntries::default(), self.pool.placements().shards);
+        let mut found = FoundEntries { source: self.source, ..FoundEntries::default() };
+        let count = self.pool.placements().shards;
         let (threads, mut answered) = (self.pool.owning_threads().lock().clone(), Vec::new());
         let mut replies = FuturesUnordered::new();
         for OwningThread { region, shards, .. } in &threads {

@@ -15,6 +15,9 @@ use crate::services::entities::kinds::index_definition::IndexDefinition;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::telemetry::{Gauge, GaugeFamily};
 
+/// Maximum number of shards whose gaps a node reports for one index.
+const PROBLEMS_MAX: usize = 5;
+
 pub(crate) struct IndexHost {
     pub(super) indexes: Vec<Arc<HostedIndex>>,
     /// Backfills take turns, so that entities which wake up find a free reader.
@@ -30,14 +33,14 @@ pub(super) struct HostedIndex {
     pub(super) program: u64,
     /// By shard.
     backfills: Mutex<VecMap<u32, BackfillProgress>>,
-    /// The shards that build, check and are stuck, and the remaining entities.
+    /// The shards that build, check and leave entities out, and the remaining entities.
     gauges: [Gauge; 4],
 }
 
 pub(super) struct BackfillProgress {
     pub(super) phase: IndexPhase,
     pub(super) remaining: u64,
-    /// The entity at which it is stuck, and why.
+    /// The first entity that is left out, and why.
     pub(super) failure: Option<String>,
 }
 
@@ -74,6 +77,10 @@ impl IndexHost {
         Arc::new(Self { indexes, reader: Default::default(), check_pace: Default::default() })
     }
 
+    pub(crate) fn source_of(&self, kind: &str, name: &str) -> Option<u64> {
+        self.find(IndexRows { kind, name }).map(|index| index.definition.source)
+    }
+
     pub(super) fn find(&self, rows: IndexRows<'_>) -> Option<&Arc<HostedIndex>> {
         self.indexes.iter().find(|it| it.kind == rows.kind && it.definition.name == rows.name)
     }
@@ -82,10 +89,6 @@ impl IndexHost {
 impl HostedIndex {
     pub(super) fn rows(&self) -> IndexRows<'_> {
         IndexRows { kind: &self.kind, name: self.definition.name }
-    }
-
-    pub(super) fn is_stuck(&self, shard: u32) -> bool {
-        self.backfills.lock().get(&shard).is_some_and(|it| it.failure.is_some())
     }
 
     /// `None` when the shard's backfill has ended on this node.
@@ -111,16 +114,15 @@ impl Service for HostedIndex {
             Problem::new("indexes", format!("the index {} of {} {what}", self.definition.name, self.kind))
         };
         let [shards, _, _, remaining] = self.gauges.each_ref().map(Gauge::get);
-        let problems = match self.backfills.lock().values().find_map(|it| it.failure.clone()) {
-            Some(failure) => {
-                vec![problem(format!("is stuck at {failure}. Mend the program, or erase the entity"))]
-            }
-            None if remaining == 0 => Vec::new(),
-            None => {
-                let what = format!("is being built, with about {remaining} entities left in {shards} shards");
-                vec![problem(what).of_kind(ProblemKind::CopyBehind)]
-            }
-        };
+        let mut problems = Vec::new();
+        for gaps in self.backfills.lock().values().filter_map(|it| it.failure.as_ref()).take(PROBLEMS_MAX) {
+            let cure = "Mend the program, or change, release or erase the entity";
+            problems.push(problem(format!("leaves out {gaps}. {cure}")));
+        }
+        if remaining > 0 {
+            let what = format!("is being built, with about {remaining} entities left in {shards} shards");
+            problems.push(problem(what).of_kind(ProblemKind::CopyBehind));
+        }
         Box::pin(ready(problems))
     }
 }
@@ -132,7 +134,7 @@ impl IndexMetricFamilies {
             let families = Arc::new(Self {
                 backfills: metrics.gauges(
                     "synod_index_backfills",
-                    "Shards of this node that build or check an index, or are stuck",
+                    "Shards of this node that build or check an index, or leave entities out of it",
                 ),
                 remaining: metrics.gauges(
                     "synod_index_remaining_entities",

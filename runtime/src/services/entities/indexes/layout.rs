@@ -1,6 +1,7 @@
 //! The rows of an index in a shard: its head, an entry for each key and entity, and the list of each entity's keys.
 //!
 //! A list and its entries always change together. So a host can remove an entity's entries without the code that made them.
+//! An entity that gives no keys is *left out*: it has a row among the gaps, and the reason in place of its list.
 
 use std::io;
 
@@ -16,6 +17,9 @@ use crate::services::entities::persistence::rows::keys::{RowSpace, RowSpan};
 use crate::services::entities::persistence::rows::scan::{RowScan, RowView};
 use crate::services::entities::persistence::table::format::bucket_of;
 use crate::wire::{decode, encode_body};
+
+/// Begins the list of an entity that is left out. No key begins with it, and no id contains it.
+const LEFT_OUT: u8 = 0xFF;
 
 /// Names the rows of one index.
 #[derive(Clone, Copy)]
@@ -34,6 +38,9 @@ pub(super) struct IndexHead {
     /// The last entity that the backfill has compared, and how many it has.
     pub(super) last: Option<String>,
     pub(super) compared: u64,
+    /// Whether entities may be left out. Release 0.2.1 cannot read such a head, so it builds the index anew.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_gaps: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +70,11 @@ impl<'a> IndexRows<'a> {
     /// The row with an entity's keys. These rows sort like the records, so a backfill reads both in order.
     pub(crate) fn list(self, entity: &str) -> Bytes {
         self.key(RowSpace::IndexKeys, &[bucket_of(entity) as u8], id_of(entity).as_bytes())
+    }
+
+    /// The row with the reason why the entity with this id is left out. These rows follow all lists.
+    pub(super) fn gap(self, id: &str) -> Bytes {
+        self.key(RowSpace::IndexKeys, &[u8::MAX, LEFT_OUT], id.as_bytes())
     }
 
     /// The committed head. One that is absent or unreadable counts as removed.
@@ -99,7 +111,22 @@ impl<'a> IndexRows<'a> {
         let key = self.list(entity);
         let list =
             if keys.is_empty() { RowUpdate::Remove(key) } else { RowUpdate::Put { key, value: list.into() } };
-        gone.map(|key| RowUpdate::Remove(row(key))).chain(puts).chain([list]).map(Into::into).collect()
+        let gap = is_left_out(stored).then(|| self.gap(id_of(entity)));
+        gone.map(row).chain(gap).map(RowUpdate::Remove).chain(puts).chain([list]).map(Into::into).collect()
+    }
+
+    /// The changes that remove an entity's entries, and two that record why. None if that is stored.
+    pub(super) fn leave_out(self, entity: &str, stored: &[u8], reason: &str) -> Vec<ShardChange> {
+        let (id, mut changes) = (id_of(entity), Vec::<ShardChange>::new());
+        let list = Bytes::from([&[LEFT_OUT][..], format!("{reason:.300}").as_bytes()].concat());
+        if list[..] != *stored {
+            for key in keys_in(stored) {
+                changes.push(RowUpdate::Remove(self.entry(&entry_of(key, id))).into());
+            }
+            changes.push(RowUpdate::Put { key: self.gap(id), value: list.slice(1..) }.into());
+            changes.push(RowUpdate::Put { key: self.list(entity), value: list }.into());
+        }
+        changes
     }
 
     fn key(self, space: RowSpace, first: &[u8], second: &[u8]) -> Bytes {
@@ -150,6 +177,10 @@ pub(crate) fn stored_index_keys(
 /// An entry without the name of its index. `split_key` reads it.
 pub(super) fn entry_of(key: &[u8], id: &str) -> Vec<u8> {
     [key, &[END], id.as_bytes()].concat()
+}
+
+pub(super) fn is_left_out(list: &[u8]) -> bool {
+    list.first() == Some(&LEFT_OUT)
 }
 
 /// The keys in an entity's list.

@@ -53,7 +53,7 @@ impl OwnedIndexes {
             } else if head != stored {
                 turn.stage(vec![rows.set_head(Some(&head))]);
             }
-            if head.phase != IndexPhase::Ready {
+            if head.phase != IndexPhase::Ready || head.has_gaps {
                 let backfill = Backfill::new(shard.clone(), turn.shard(), host.clone(), index.clone());
                 owned.backfills.push(backfill.clone());
                 owned.spawn(Box::pin(async move { backfill.run(head).await }));
@@ -91,5 +91,5 @@ fn continued(stored: &IndexHead, index: &HostedIndex) -> IndexHead {
         IndexPhase::Building => IndexPhase::Building,
         IndexPhase::Checking | IndexPhase::Ready => IndexPhase::Checking,
     };
-    IndexHead { phase, source, program, last: None, compared: 0 }
+    IndexHead { phase, source, program, last: None, compared: 0, has_gaps: stored.has_gaps }
 }

@@ -10,6 +10,9 @@ use crate::services::entities::keys::parts::split_key;
 use crate::services::entities::messages::index_error::IndexError;
 use crate::wire::from_hex;
 
+/// In a cursor, it stands between the id and the source of the index. No id contains it.
+const SOURCE_MARK: u8 = 0xFF;
+
 /// Some entries of an index, sorted by key and then by id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -18,6 +21,9 @@ pub struct IndexPage<K> {
     pub entries: Vec<IndexEntry<K>>,
     /// Where the next page begins. `None` on the last page.
     pub next: Option<IndexCursor>,
+    /// Whether the index leaves out an entity that gives no keys, in any range. `synod status` names it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_partial: bool,
 }
 
 /// One key of one entity.
@@ -30,10 +36,31 @@ pub struct IndexEntry<K> {
     pub id: String,
 }
 
-/// A position in an index. It never expires, and its text is safe in a URL. It reveals the last key and id of its page.
+/// A position in an index. It holds until the index changes, and its text is safe in a URL. It reveals the last key and id of its page.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct IndexCursor(pub(super) Vec<u8>);
+
+impl IndexCursor {
+    pub(super) fn new(entry: &[u8], source: Option<u64>) -> Self {
+        let mut bytes = entry.to_vec();
+        if let Some(source) = source {
+            bytes.push(SOURCE_MARK);
+            bytes.extend_from_slice(&source.to_be_bytes());
+        }
+        Self(bytes)
+    }
+
+    /// The inverse of [`IndexCursor::new`].
+    pub(super) fn split(&self) -> (&[u8], Option<u64>) {
+        match split_key(&self.0).and_then(|(_, id)| id.last_chunk::<9>()) {
+            Some([SOURCE_MARK, source @ ..]) => {
+                (&self.0[..self.0.len() - 9], Some(u64::from_be_bytes(*source)))
+            }
+            Some(_) | None => (&self.0[..], None),
+        }
+    }
+}
 
 impl fmt::Display for IndexCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

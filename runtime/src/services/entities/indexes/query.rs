@@ -14,7 +14,7 @@ use crate::services::entities::indexes::raw_query::RawIndexQuery;
 use crate::services::entities::keys::decoding::decode_key;
 use crate::services::entities::keys::encoding::encode_key;
 use crate::services::entities::keys::typed::{KeyLike, KeyTuple};
-use crate::services::entities::kinds::index_definition::EntityIndex;
+use crate::services::entities::kinds::index_definition::{EntityIndex, source_hash};
 use crate::services::entities::messages::index_error::IndexError;
 use crate::services::entities::messages::indexes::KeyBound;
 use crate::services::entities::typed::{EntitiesOf, EntityKind};
@@ -33,6 +33,7 @@ impl<E: EntityKind> EntitiesOf<E> {
     pub fn index<X: EntityIndex<Api = E::Api>>(&self, _index: X) -> IndexQuery<X::Key> {
         let mut raw = RawIndexQuery::new(&self.system, E::KIND, X::NAME);
         raw.selection.version = Some(X::VERSION);
+        raw.source = X::METHOD_SOURCE.map(|source| source_hash(X::VERSION, source));
         IndexQuery { raw, types: PhantomData }
     }
 }
@@ -63,7 +64,7 @@ impl<K, Rest> IndexQuery<K, Rest> {
 
     /// Continues at the [`IndexPage::next`] of an earlier page. `None` gives the first page.
     pub fn after(mut self, cursor: impl Into<Option<IndexCursor>>) -> Self {
-        self.raw.selection.after = cursor.into().map(|cursor| cursor.0.into());
+        self.raw.continue_at(cursor.into());
         self
     }
 

@@ -14,8 +14,9 @@ use crate::services::entities::keys::json::{has_long_float, key_from_json, key_i
 use crate::services::entities::keys::parts::{KeyError, split_key};
 use crate::services::entities::messages::gateway::AskJson;
 use crate::services::entities::messages::index_error::IndexError;
-use crate::services::entities::messages::indexes::{IndexSelection, KeyBound};
+use crate::services::entities::messages::indexes::{FoundEntries, IndexSelection, KeyBound};
 use crate::services::entities::routing::handle::Entities;
+use crate::services::entities::routing::hosted_declarations::HostedDeclarations;
 use crate::services::entities::routing::pools::Pools;
 use crate::services::replicated::DEADLINE;
 use crate::wire::JsonForm;
@@ -29,6 +30,9 @@ const DEADLINE_MAX: Duration = Duration::from_secs(365 * 86_400);
 pub struct RawIndexQuery {
     system: ActorSystem,
     pub(super) selection: IndexSelection,
+    /// The source of the caller's version of the index, and of the one that gave the cursor.
+    pub(super) source: Option<u64>,
+    cursor_source: Option<u64>,
     is_foreign: bool,
     deadline: Duration,
     /// The first argument that was refused.
@@ -88,7 +92,7 @@ impl RawIndexQuery {
             ("order", _) => self.refuse("the order is asc or desc"),
             ("limit", _) => self.selection.limit = text.parse().unwrap_or_default(),
             ("after", _) => match text.parse() {
-                Ok(IndexCursor(entry)) => self.selection.after = Some(entry.into()),
+                Ok(cursor) => self.continue_at(Some(cursor)),
                 Err(error) => self.mistake = Some(error),
             },
             _ => self.refuse(&format!("the parameters are {}", Self::PARAMETERS.join(", "))),
@@ -109,7 +113,7 @@ impl RawIndexQuery {
             (Pools::of(&self.system), self.selection.kind.clone(), self.selection.index.clone());
         let page = self.page(|key| Ok(Bytes::copy_from_slice(key)));
         Box::pin(async move {
-            let IndexPage { entries, next } = page.await?;
+            let IndexPage { entries, next, is_partial } = page.await?;
             let mut keys: Vec<Bytes> = entries.iter().map(|it| it.key.clone()).collect();
             if keys.iter().any(|key| has_long_float(key))
                 && let Some(pool) = pools.and_then(|it| it.known_of_kind(&kind))
@@ -119,7 +123,7 @@ impl RawIndexQuery {
                     .await
                     .unwrap_or(keys);
             }
-            let mut page = IndexPage { entries: Vec::new(), next };
+            let mut page = IndexPage { entries: Vec::new(), next, is_partial };
             for (IndexEntry { id, .. }, key) in entries.into_iter().zip(keys) {
                 page.entries.push(IndexEntry {
                     key: key_in_form(&key, form).map_err(|_| IndexError::MixedVersions)?,
@@ -133,7 +137,21 @@ impl RawIndexQuery {
     pub(super) fn new(system: &ActorSystem, kind: &str, index: &str) -> Self {
         let (kind, index) = (kind.to_owned(), index.to_owned());
         let selection = IndexSelection { kind, index, limit: DEFAULT_LIMIT, ..IndexSelection::default() };
-        Self { system: system.clone(), selection, is_foreign: false, deadline: DEADLINE, mistake: None }
+        Self {
+            system: system.clone(),
+            selection,
+            source: None,
+            cursor_source: None,
+            is_foreign: false,
+            deadline: DEADLINE,
+            mistake: None,
+        }
+    }
+
+    pub(super) fn continue_at(&mut self, cursor: Option<IndexCursor>) {
+        let parts = cursor.as_ref().map(IndexCursor::split);
+        self.selection.after = parts.map(|(entry, _)| Bytes::copy_from_slice(entry));
+        self.cursor_source = parts.and_then(|(_, source)| source);
     }
 
     pub(super) fn extend_prefix(&mut self, parts: Result<Vec<u8>, KeyError>) {
@@ -156,16 +174,17 @@ impl RawIndexQuery {
             Some(IndexEntry { key: read(key).ok()?, id: str::from_utf8(id).ok()?.to_owned() })
         };
         Box::pin(async move {
-            let found = found.await?;
-            let next = (found.len() > limit).then(|| IndexCursor(found[limit - 1].to_vec()));
+            let FoundEntries { entries: found, source, is_partial, has_level_3, .. } = found.await?;
+            let source = source.filter(|_| has_level_3);
+            let next = (found.len() > limit).then(|| IndexCursor::new(&found[limit - 1], source));
             let entries: Option<_> = found.iter().take(limit).map(entry).collect();
             // The hosts read each key back, so this caller has another type for it.
-            Ok(IndexPage { entries: entries.ok_or(IndexError::MixedVersions)?, next })
+            Ok(IndexPage { entries: entries.ok_or(IndexError::MixedVersions)?, next, is_partial })
         })
     }
 
-    fn entries(self) -> BoxFuture<'static, Result<Vec<Bytes>, IndexError>> {
-        let Self { system, selection, is_foreign, deadline, mistake } = self;
+    fn entries(self) -> BoxFuture<'static, Result<FoundEntries, IndexError>> {
+        let Self { system, selection, mut source, cursor_source, is_foreign, deadline, mistake } = self;
         Box::pin(async move {
             mistake.map_or_else(|| selection.check_limits(), Err)?;
             let until = Instant::now() + deadline;
@@ -173,7 +192,17 @@ impl RawIndexQuery {
             let unknown =
                 || IndexError::Unavailable("no pool of shards is known that hosts its kind".to_owned());
             let pool = pool.ok().flatten().ok_or_else(unknown)?;
-            FanOut { pool: &pool, selection: &selection, is_foreign, until }.run().await
+            // A trait has no body, but the caller's own program may host the kind.
+            if source.is_none() && selection.version.is_some() {
+                source = HostedDeclarations::index_source(&system, &selection.kind, &selection.index);
+            }
+            let found =
+                FanOut { pool: &pool, selection: &selection, is_foreign, source, until }.run().await?;
+            if cursor_source.is_some() && cursor_source != found.source {
+                let reason = "the cursor is from another version of the index: begin at the first page";
+                return Err(IndexError::invalid(reason));
+            }
+            Ok(found)
         })
     }
 

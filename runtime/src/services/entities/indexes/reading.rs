@@ -48,6 +48,7 @@ pub(crate) struct IndexRead {
     pages: Arc<Pages>,
     selection: IndexSelection,
     scan: RowScan,
+    has_level_3: bool,
 }
 
 enum ShardReadiness {
@@ -81,7 +82,8 @@ impl IndexRead {
         if selection.version.is_some_and(|version| version != index.definition.version) {
             return Err(IndexError::MixedVersions);
         }
-        Ok(Self { scan: scan_of(&index, &selection)?, index, pages: shard.pages.clone(), selection })
+        let (pages, has_level_3) = (shard.pages.clone(), shard.system.may_write_level_3());
+        Ok(Self { scan: scan_of(&index, &selection)?, index, pages, selection, has_level_3 })
     }
 
     pub(crate) async fn answer(mut self, mut shards: Vec<QueriedShard>, mut reply: IndexReply) -> IndexReply {
@@ -89,7 +91,7 @@ impl IndexRead {
         let mut on_disk = Vec::new();
         for (shard, readiness) in shards.iter().zip(readiness) {
             match readiness {
-                ShardReadiness::Current => match self.scan(shard) {
+                ShardReadiness::Current => match self.scan(shard, &mut reply.found) {
                     Some(Ok(found)) => self.add(&mut reply, shard, found),
                     Some(Err(unread)) => on_disk.push((shard, unread)),
                     None => {}
@@ -129,16 +131,15 @@ impl IndexRead {
     }
 
     /// `None` if the tenure has ended.
-    fn scan(&self, shard: &QueriedShard) -> Option<Result<FoundEntries, UnreadRows>> {
+    fn scan(&self, shard: &QueriedShard, all: &mut FoundEntries) -> Option<Result<FoundEntries, UnreadRows>> {
         let (index, rows) = (&self.index, self.index.rows());
         shard.journal.inspect(|journal| {
             (journal.succession().tenure() == shard.tenure).then_some(())?;
             let head = rows.head(journal);
+            all.is_partial |= head.has_gaps;
             let is_own = (head.source, head.program) == (index.definition.source, index.program);
             Some(if is_own && head.is_readable() {
                 journal.rows().scan(&self.scan).map(|scanned| self.entries_of(scanned))
-            } else if index.is_stuck(shard.number) {
-                Ok(IndexError::Stuck.into())
             } else {
                 Ok(IndexError::Building { shards: 1, remaining: head.remaining(journal, rows.kind) }.into())
             })
@@ -151,7 +152,8 @@ impl IndexRead {
             row.advance(name_bytes);
             row
         });
-        FoundEntries { entries: entries.collect(), source: Some(self.index.definition.source), error: None }
+        let (source, has_level_3) = (Some(self.index.definition.source), self.has_level_3);
+        FoundEntries { entries: entries.collect(), source, has_level_3, ..FoundEntries::default() }
     }
 
     fn add(&mut self, reply: &mut IndexReply, shard: &QueriedShard, found: FoundEntries) {

@@ -4,7 +4,7 @@
 
 use std::any::Any;
 
-use crate::services::entities::indexes::layout::IndexRows;
+use crate::services::entities::indexes::layout::{IndexRows, is_left_out};
 use crate::services::entities::kinds::index_definition::IndexDefinition;
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
@@ -31,10 +31,14 @@ pub(crate) fn index_turn(
     let mut result = Ok(());
     for index in indexes {
         let keys = if exists { index.keys_of(state) } else { Ok(Vec::new()) };
-        let keys = keys.map_err(|(cause, reason)| Failed::at_limit(cause, reason))?;
         let index = IndexRows { kind: kind_of(entity), name: index.name };
         match rows.map(|rows| rows.scan(&RowScan::of_key(&index.list(entity)))).transpose() {
-            Ok(stored) => changes.extend(index.replace(entity, list_in(&stored.unwrap_or_default()), &keys)),
+            Ok(stored) => match (keys, list_in(&stored.unwrap_or_default())) {
+                (Ok(keys), stored) => changes.extend(index.replace(entity, stored, &keys)),
+                // Its state gave no keys before this turn either.
+                (Err(_), stored) if is_left_out(stored) => {}
+                (Err((cause, reason)), _) => return Err(Failed::at_limit(cause, reason)),
+            },
             // The further scans let one read fetch the lists of all indexes.
             Err(why) => result = Err(Failed { why, is_torn: true, reason: None }),
         }

@@ -27,6 +27,9 @@ pub trait EntityIndex: 'static {
     const NAME: &'static str;
     /// The number in `#[index(version = 2)]`. Default 1.
     const VERSION: u32;
+    /// `None` if a trait declares the index.
+    #[doc(hidden)]
+    const METHOD_SOURCE: Option<&'static str> = None;
     /// The interface of the kind.
     type Api;
     /// One key.
@@ -72,7 +75,7 @@ impl IndexDefinition {
         Self {
             name: X::NAME,
             version: X::VERSION,
-            source: stable_hash(format!("{} {source}", X::VERSION).as_bytes()),
+            source: source_hash(X::VERSION, source),
             entity_type: stable_hash(type_name::<E>().as_bytes()),
             key_type,
             key_name: type_name::<X::Key>(),
@@ -120,4 +123,9 @@ impl IndexDefinition {
         let convert = self.convert;
         catch_unwind(|| convert(prefix)).unwrap_or_else(|_| Err(KeyError("reading it panicked".to_owned())))
     }
+}
+
+/// Tells the versions of an index apart. It is stored, so it never changes.
+pub(crate) fn source_hash(version: u32, source: &str) -> u64 {
+    stable_hash(format!("{version} {source}").as_bytes())
 }

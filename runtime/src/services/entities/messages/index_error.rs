@@ -18,7 +18,7 @@ pub enum IndexError {
         /// About how many entities they still have to read.
         remaining: u64,
     },
-    /// The build cannot get the keys of an entity. `synod status` names it.
+    /// A host of release 0.2.1 cannot get the keys of an entity. `synod status` names it.
     #[error("the build of the index is stuck at an entity: see `synod status`")]
     Stuck,
     /// The hosts, or a host and the caller, have different versions of the index.

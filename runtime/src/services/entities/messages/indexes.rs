@@ -73,6 +73,12 @@ pub(crate) struct FoundEntries {
     /// The source of the index that gave them.
     pub(crate) source: Option<u64>,
     pub(crate) error: Option<IndexError>,
+    /// Whether a shard leaves entities out.
+    #[serde(default)]
+    pub(crate) is_partial: bool,
+    /// Whether the upgrade from release 0.2.1 is finished, which misreads a cursor with a source.
+    #[serde(default)]
+    pub(crate) has_level_3: bool,
 }
 
 impl IndexSelection {
@@ -101,6 +107,8 @@ impl FoundEntries {
         }
         self.source = self.source.or(other.source);
         other.error.into_iter().for_each(|error| self.fail(error));
+        self.is_partial |= other.is_partial;
+        self.has_level_3 |= other.has_level_3;
         self.entries.extend(other.entries);
         // The stable sort merges sorted runs in linear time.
         self.entries

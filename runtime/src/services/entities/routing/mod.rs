@@ -4,6 +4,7 @@ pub(crate) mod call_bundle;
 mod deferred_calls;
 pub(crate) mod directory;
 pub(crate) mod handle;
+pub(crate) mod hosted_declarations;
 pub(crate) mod locator;
 pub(crate) mod outbox_sender;
 pub(crate) mod packing;

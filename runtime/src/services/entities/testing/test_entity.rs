@@ -101,7 +101,7 @@ impl<E: HostedEntity> TestEntity<E> {
     /// The keys by which an index finds the entity, in ascending order.
     ///
     /// # Panics
-    /// If the index's method fails for a restored state, which would stop its build.
+    /// If the index's method fails for a restored state, which a build would leave out.
     #[must_use]
     pub fn index_keys<X: EntityIndex<Api = E::Api>>(&self, _index: X) -> Vec<X::Key> {
         let index = E::declared_indexes()
