@@ -39,6 +39,7 @@ mod tape;
 mod transactions;
 mod transfers;
 mod transient;
+mod unique_declarations;
 mod unique_values;
 mod upgrade;
 mod versions;

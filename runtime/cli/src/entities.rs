@@ -19,6 +19,7 @@ use crate::set_aside::SetAsideAction;
 use crate::shards::{columns, drop_send, failed_sends};
 use crate::table::{printable, shortened};
 use crate::transactions::TransactionAction;
+use crate::unique_values::UniqueAction;
 
 /// Maximum number of ids that a node gives at a time.
 const PAGE_MAX: usize = 1000;
@@ -65,6 +66,8 @@ enum EntitiesAction {
     },
     #[command(flatten)]
     Erasure(ErasureAction),
+    #[command(flatten)]
+    Unique(UniqueAction),
     /// Lists the sends and reminders that keep failing. Exits with 1 if a shard does not answer.
     Sends,
     /// Repeats a send that keeps failing now. Exits with 1 unless it is delivered.
@@ -100,6 +103,7 @@ impl EntitiesCommand {
             EntitiesAction::Find(find) => find.run(&target.by_kind(form)),
             EntitiesAction::Show { kind, id } => show(connection, &kind, &id, form),
             EntitiesAction::Erasure(action) => action.run(target, form),
+            EntitiesAction::Unique(action) => action.run(&target.by_kind(form)),
             EntitiesAction::Sends => target.for_each(form, failed_sends),
             EntitiesAction::Retry(send) => retry(&target.only(form)?, &send),
             EntitiesAction::Drop(send) => drop_send(&target.only(form)?, send.shard, send.number),

@@ -36,6 +36,7 @@ mod token;
 mod tools;
 mod topology;
 mod transactions;
+mod unique_values;
 mod upgrade;
 mod verdict;
 mod workflows;

@@ -57,6 +57,7 @@ pub fn interface(input: TokenStream) -> TokenStream {
 /// The attribute writes the interface `CartApi`, the client `CartRef`, and for `fn add` the message `CartAdd` with the id `cart.Add`.
 ///
 /// `#[index] fn by_item(&self) -> Vec<String>` declares the index `CartByItem`, and is no message.
+/// `#[unique("code")] fn code(&self) -> Option<String>` declares the unique value `CART_CODE`, and is none either.
 /// A parameter `#[caller] caller: Principal` gets the verified identity of the caller.
 ///
 /// | option | effect |

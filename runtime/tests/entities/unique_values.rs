@@ -88,6 +88,39 @@ fn a_change_can_be_repeated_with_its_key_and_a_late_free_spares_a_later_claim() 
 }
 
 #[test]
+fn an_operator_frees_the_value_of_an_erased_owner_also_after_a_swap() {
+    run(1, async |world, node| {
+        claim(&node, "ann", "a@x").await.unwrap();
+        claim(&node, "bob", "b@x").await.unwrap();
+        node.transact(EMAILS.swap(("ann", "b@x"), ("bob", "a@x"))).await.unwrap();
+        let pool = world.entities();
+        pool.erase("person", "ann", TIMEOUT).await.unwrap();
+        assert_eq!(pool.free_value("email", "b@x").await.unwrap().as_deref(), Some("ann"));
+        assert_eq!(pool.free_value_of("email", "ann").await, Ok(None));
+        assert_eq!(pool.free_value_of("email", "bob").await.unwrap().as_deref(), Some("bob"));
+        for email in ["a@x", "b@x"] {
+            claim(&node, "cid", email).await.unwrap();
+        }
+    });
+}
+
+#[entity("team")]
+trait Team {
+    fn size(&self) -> u32;
+}
+
+#[test]
+fn another_kind_of_owners_cannot_use_the_same_name() {
+    run(1, async |world, node| {
+        claim(&node, "7", "a@x").await.unwrap();
+        let (of_teams, host) = (Unique::<TeamApi>::new("email"), world.node("a"));
+        assert!(host.transact(of_teams.change("7", None)).await.is_err());
+        assert!(of_teams.owner_of(&host, "a@x").await.is_err());
+        assert_eq!(EMAILS.owner_of(&host, "a@x").await.unwrap().as_deref(), Some("7"));
+    });
+}
+
+#[test]
 #[ignore = "slow"]
 fn racing_claims_under_faults_leave_each_value_with_exactly_the_person_that_has_it() {
     const PEOPLE: [&str; 3] = ["ann", "bob", "cid"];

@@ -46,6 +46,8 @@ fn an_operator_lists_shows_and_erases_entities_whose_ids_stay_text() {
     for (arguments, succeeds, words) in [
         (&["erase", "cell", "-5"][..], true, "Erased cell/-5."),
         (&["erase", "cel", "one"], false, "there is no kind of entities called \"cel\""),
+        (&["claim", "cell", "email"], false, "declares no unique value"),
+        (&["free", "cell", "--owner", "one"], false, "no unique values called"),
         (&["transactions"], true, "No transaction holds a lock."),
         (&["resolve", "00ff", "abort"], false, "00ff is not open"),
         (&["resolve", "first", "commit"], false, "16 hexadecimal digits"),

@@ -23,6 +23,7 @@ pub(crate) mod shards;
 pub(crate) mod snapshot;
 pub(crate) mod table;
 pub(crate) mod transactions;
+mod unique_values;
 mod verdict;
 pub(crate) mod workflow_admin;
 pub(crate) mod workflows;

@@ -9,7 +9,7 @@ use crate::routes::{
     actors, backup, cluster_backup, entities, entity_admin, feeds, groups, health, indexes, recovery,
 };
 use crate::routes::{leader, members, nodes, pools, registers, sends, set_aside, shards, snapshot};
-use crate::routes::{transactions, verdict, workflow_admin, workflows};
+use crate::routes::{transactions, unique_values, verdict, workflow_admin, workflows};
 use crate::routing::{Right, Route};
 
 const GET: Method = Method::GET;
@@ -35,6 +35,9 @@ pub(crate) fn built_in() -> Vec<Route> {
         Route::new(GET, "/indexes/{kind}/{index}", Right::read("entities/{kind}/"), indexes::get).optional(),
     );
     routes.push(Route::new(GET, "/admin/entities/index", Right::INSPECT, indexes::inspect));
+    let claim = Right::admin("lets unique values be claimed or freed");
+    routes.push(Route::new(POST, "/admin/entities/claims", claim, unique_values::claim));
+    routes.push(Route::new(DELETE, "/admin/entities/claims", claim, unique_values::free));
     routes.extend(of_workflows());
     routes
 }

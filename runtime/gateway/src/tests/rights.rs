@@ -124,6 +124,8 @@ async fn each_request_needs_its_rights() {
         ("GET /admin/entities/entity?kind=cart&id=1", "", [403, 403, 403, 403, 503, 403]),
         ("DELETE /admin/entities/entity?kind=a&id=b", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/erasures", "", [403, 403, 403, 403, 503, 403]),
+        ("POST /admin/entities/claims?kind=a&name=b", "", [403, 403, 403, 403, 503, 403]),
+        ("DELETE /admin/entities/claims?name=a&owner=b", "", [403, 403, 403, 403, 503, 403]),
         ("POST /admin/entities/purge", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/sends", "", [403, 403, 403, 403, 503, 403]),
         ("DELETE /admin/entities/sends/0/1", "", [403, 403, 403, 403, 503, 403]),

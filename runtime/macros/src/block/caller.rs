@@ -8,6 +8,7 @@ use crate::block::index::IndexMethod;
 use crate::block::method::{Field, Method, last_segment};
 use crate::block::options::{BlockOptions, Target};
 use crate::block::rejected::RejectedMethod;
+use crate::block::unique::UniqueMethod;
 use crate::root::root;
 
 /// The items for the block of the type or trait `owner`.
@@ -16,12 +17,14 @@ pub(super) fn items(
     options: &BlockOptions,
     methods: &[Method],
     indexes: &[IndexMethod],
+    uniques: &[UniqueMethod],
     rejected: &[RejectedMethod],
 ) -> syn::Result<TokenStream> {
     let (synod, kind) = (root(), options.name()?);
     // The placement key of a kind is no part of the ids on the wire.
     let name = &LitStr::new(kind.value().split('@').next().unwrap_or_default(), kind.span());
     let indexes = indexes.iter().map(|index| index.marker(owner));
+    let uniques = uniques.iter().map(|unique| unique.constant(owner));
     let (api, client) = (format_ident!("{owner}Api"), format_ident!("{owner}Ref"));
     let messages = methods.iter().map(|method| message(owner, name, options, method));
     let generated = methods.iter().filter(|method| !method.is_workflow).map(|method| method.message(owner));
@@ -45,6 +48,7 @@ pub(super) fn items(
     Ok(quote! {
         #(#messages)*
         #(#indexes)*
+        #(#uniques)*
         #(#placeholders)*
         #synod::interface!(#[allow(unreachable_pub)] pub #api = #name { #(#generated,)* #(#written,)* });
         #kind

@@ -13,6 +13,7 @@ use crate::block::index::{IndexMethod, is_index};
 use crate::block::method::Method;
 use crate::block::options::{BlockOptions, Target};
 use crate::block::rejected::RejectedMethod;
+use crate::block::unique::{UniqueMethod, is_unique};
 use crate::root::root;
 
 pub(crate) fn expand(target: Target, options: TokenStream, item: TokenStream) -> TokenStream {
@@ -36,7 +37,7 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
     refuse_generics(&block.generics)?;
     let ty = plain_name(&block.self_ty)?;
     let declaration = block.trait_.as_ref().map(|(_, path, _)| path.clone());
-    let mut rejected = Vec::new();
+    let (mut rejected, mut uniques) = (Vec::new(), Vec::new());
     let (mut methods, mut hooks, mut rest) = (Vec::new(), Vec::new(), Vec::new());
     let (mut constants, mut indexes) = (Vec::new(), Vec::new());
     for item in block.items {
@@ -47,6 +48,10 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
             }
             ImplItem::Fn(mut it) if is_index(options.target, &it.attrs) => {
                 indexes.push(IndexMethod::take(it.vis.clone(), &mut it.attrs, &it.sig, &it.block)?);
+                rest.push(ImplItem::Fn(it));
+            }
+            ImplItem::Fn(mut it) if is_unique(options.target, &it.attrs) => {
+                uniques.push(UniqueMethod::take(it.vis.clone(), &mut it.attrs, &it.sig)?);
                 rest.push(ImplItem::Fn(it));
             }
             ImplItem::Fn(mut it) if declaration.is_some() || !matches!(it.vis, Visibility::Inherited) => {
@@ -81,7 +86,7 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
             "the block has no message: write `pub` before the methods for callers",
         ));
     } else {
-        caller::items(&ty, options, &methods, &indexes, &rejected)?
+        caller::items(&ty, options, &methods, &indexes, &uniques, &rejected)?
     };
     let host = Host {
         ty: &ty,
@@ -89,6 +94,7 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
         options,
         methods: &methods,
         indexes: &indexes,
+        uniques: &uniques,
         hooks: &hooks,
         constants,
     };
@@ -102,6 +108,7 @@ fn declaration(options: &BlockOptions, mut block: ItemTrait) -> syn::Result<Toke
         return Err(Error::new_spanned(option, "move this to the attribute of the `impl` block"));
     }
     let (mut methods, mut indexes, mut rejected) = (Vec::new(), Vec::new(), Vec::new());
+    let mut uniques = Vec::new();
     for item in &mut block.items {
         let TraitItem::Fn(it) = item else {
             return Err(Error::new_spanned(
@@ -116,6 +123,10 @@ fn declaration(options: &BlockOptions, mut block: ItemTrait) -> syn::Result<Toke
             indexes.push(IndexMethod::take(block.vis.clone(), &mut it.attrs, &it.sig, &it.default)?);
             continue;
         }
+        if is_unique(options.target, &it.attrs) {
+            uniques.push(UniqueMethod::take(block.vis.clone(), &mut it.attrs, &it.sig)?);
+            continue;
+        }
         match Method::take(options.target, block.vis.clone(), &mut it.attrs, &mut it.sig) {
             Ok(method) => methods.push(method),
             Err(error) => rejected.push(RejectedMethod::take(error, &mut it.attrs, &mut it.sig)),
@@ -126,7 +137,7 @@ fn declaration(options: &BlockOptions, mut block: ItemTrait) -> syn::Result<Toke
         Target::Entity => parse_quote!(#synod::services::entities::Entity),
         Target::Actor => parse_quote!(#synod::actix::Actor<Context = #synod::actix::Context<Self>>),
     });
-    let for_callers = caller::items(&block.ident, options, &methods, &indexes, &rejected)?;
+    let for_callers = caller::items(&block.ident, options, &methods, &indexes, &uniques, &rejected)?;
     // A program that only calls never implements the trait.
     Ok(quote!(#[allow(dead_code, async_fn_in_trait)] #block #for_callers))
 }

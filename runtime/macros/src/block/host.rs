@@ -7,6 +7,7 @@ use syn::{Error, FnArg, Ident, ImplItemFn, Path, parse_quote};
 use crate::block::index::IndexMethod;
 use crate::block::method::{Method, Parameter, message_name};
 use crate::block::options::{BlockOptions, Target};
+use crate::block::unique::UniqueMethod;
 use crate::remote;
 use crate::root::root;
 
@@ -18,6 +19,7 @@ pub(super) struct Host<'a> {
     pub(super) options: &'a BlockOptions,
     pub(super) methods: &'a [Method],
     pub(super) indexes: &'a [IndexMethod],
+    pub(super) uniques: &'a [UniqueMethod],
     /// The methods of the block that belong to `Entity` or `Actor`.
     pub(super) hooks: &'a [ImplItemFn],
     /// The constants of the block that belong to `Entity`.
@@ -90,7 +92,7 @@ impl Host<'_> {
                 }
             }
         });
-        let indexes = self.declared_indexes();
+        let (indexes, uniques) = (self.declared_indexes(), self.declared_uniques());
         let is_strict = self.options.hosting.iter().any(|it| it.path().is_ident("strict"));
         Ok(quote! {
             #state
@@ -106,7 +108,7 @@ impl Host<'_> {
                 const IS_OPEN: bool = #is_open;
                 const IS_OPEN_TO_GATEWAY: bool = #is_for_gateway;
                 const IS_STRICT_KIND: bool = #is_strict;
-                #indexes
+                #indexes #uniques
 
                 #[allow(unused_variables)]
                 fn workflows() -> ::std::vec::Vec<#entities::WorkflowDefinition> {
@@ -144,6 +146,17 @@ impl Host<'_> {
                 }
             }
         })
+    }
+
+    fn declared_uniques(&self) -> Option<TokenStream> {
+        let (synod, owner) = (root(), self.owner());
+        let kinds = quote!(#synod::services::entities::Kinds);
+        let calls = self.uniques.iter().map(|unique| {
+            let (constant, ident) = (self.sibling(|owner| unique.constant_name(owner)), &unique.ident);
+            quote!(.with_declared_unique::<Self, _, _>(&#constant, #owner::#ident))
+        });
+        (!self.uniques.is_empty())
+            .then(|| quote!(fn add_declared_unique_values(kinds: #kinds) -> #kinds { kinds #(#calls)* }))
     }
 
     fn actor(&self) -> TokenStream {

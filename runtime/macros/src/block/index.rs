@@ -95,7 +95,7 @@ impl IndexMethod {
     }
 }
 
-fn returned_by(signature: &Signature) -> syn::Result<&Type> {
+pub(super) fn returned_by(signature: &Signature) -> syn::Result<&Type> {
     let inputs: Vec<_> = signature.inputs.iter().collect();
     let reads =
         matches!(inputs[..], [FnArg::Receiver(it)] if it.reference.is_some() && it.mutability.is_none());

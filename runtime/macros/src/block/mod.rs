@@ -12,6 +12,7 @@ mod options;
 mod rejected;
 #[cfg(test)]
 mod tests;
+mod unique;
 
 pub(crate) use expansion::expand;
 pub(crate) use options::Target;

@@ -42,6 +42,7 @@ fn a_method_that_cannot_be_a_message_names_the_cure() {
         (Target::Entity, "#[index] fn by(&self) -> &str {}", "such as `String`"),
         (Target::Entity, "#[index] fn by(&self) -> Vec<u8> {}", "one key of bytes"),
         (Target::Entity, "#[index(unique)] fn by(&self) -> u8 {}", "version = 2"),
+        (Target::Entity, "#[unique] fn name(&self) -> String {}", "stored under that name"),
         (
             Target::Entity,
             "pub fn add(&self, #[caller] a: Principal, #[caller] b: Principal) {}",

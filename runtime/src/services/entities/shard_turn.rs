@@ -200,6 +200,8 @@ pub(crate) struct Changed {
     pub(crate) unsaved: Option<String>,
     /// Set if an `Err` of a strict kind has dropped all changes.
     pub(crate) undone: Option<UndoneTurn>,
+    /// The declared unique values that are new, and so need a claim in the same transaction.
+    pub(crate) unclaimed: Vec<&'static str>,
 }
 
 /// What a turn whose changes are dropped has left in memory.

@@ -51,6 +51,12 @@ pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
 
     #[doc(hidden)]
     #[must_use]
+    fn add_declared_unique_values(kinds: Kinds) -> Kinds {
+        kinds
+    }
+
+    #[doc(hidden)]
+    #[must_use]
     fn workflows() -> Vec<WorkflowDefinition> {
         Vec::new()
     }
@@ -116,6 +122,7 @@ impl Kinds {
         let kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
         let kinds = if E::IS_STRICT_KIND { kinds.strict(E::KIND) } else { kinds };
         let kinds = if E::IS_OPEN_TO_GATEWAY { kinds.open_to_gateway(E::KIND) } else { kinds };
+        let kinds = E::add_declared_unique_values(kinds);
         if E::IS_OPEN { kinds.open_to_clients(E::KIND) } else { kinds }
     }
 }

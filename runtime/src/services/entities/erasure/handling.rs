@@ -15,6 +15,7 @@ use crate::services::entities::persistence::change::{EntityAction, size_of_all};
 use crate::services::entities::persistence::erasure::{ErasureTombstone, TOMBSTONES, erasure_of};
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
 use crate::services::entities::turn_failure::Unhandled;
+use crate::services::entities::unique_upkeep::claim_removal;
 use crate::wire::encode_body;
 
 /// Room for the receipt of an erasure, beside the name of its entity.
@@ -47,6 +48,7 @@ pub(crate) fn handle_erase(
             changes.extend(entry_for(entity, UNIX_EPOCH + now, 0, &[EntityAction::Delete]));
         }
         changes.extend(index_removal(turn, entity)?);
+        changes.extend(claim_removal(turn, entity)?);
         if size_of_all(&changes) + entity.len() + RECEIPT_BYTES > turn.shard().round_bytes_max {
             turn.warn(entity, "an erasure fails", "its index entries exceed raft.max_uncommitted_bytes");
             return Err(Cause::TooLarge.into());

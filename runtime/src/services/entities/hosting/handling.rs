@@ -200,8 +200,8 @@ impl Region {
         ran.map_err(|failed| self.undo(name, failed))
     }
 
-    /// One turn of an entity that is awake. Its changes are either gathered or undone.
-    pub(crate) fn run_entity(
+    /// One turn of an entity that is awake. Its changes are either gathered or undone. The caller checks its claims.
+    pub(super) fn run_unchecked(
         &mut self,
         name: &str,
         work: EntityWork<'_>,

@@ -20,6 +20,7 @@ use crate::services::entities::routing::shard_queue::ShardQueue;
 use crate::services::entities::shard_turn::{CallOrigin, Changed, SideMessage};
 use crate::services::entities::transactions::link_turn::{EntityLocks, LinkTurn, TentativeTurn};
 use crate::services::entities::turn_failure::{Failed, Unhandled};
+use crate::services::entities::unique_upkeep::{is_for_owner, missing_claim, owner_work};
 
 impl LinkTurn for Region {
     fn pool(&self) -> &str {
@@ -59,7 +60,12 @@ impl LinkTurn for Region {
         let own = earlier.iter().filter(|turn| turn.entity == name);
         self.rows.assume(&Vec::from_iter(own.flat_map(|turn| turn.changed.actions.iter().cloned())));
         let event_number = self.residents.find(name, began).map_or(0, |it| it.saving.event_number());
-        let (answer, changed) = match self.run_entity(name, EntityWork::Message(call.message, &call.body)) {
+        let work = if is_for_owner(&self.host.kinds.settings, call) {
+            EntityWork::Change(owner_work(call.clone()))
+        } else {
+            EntityWork::Message(call.message, &call.body)
+        };
+        let (answer, changed) = match self.run_unchecked(name, work) {
             // Its caller takes the answer for no `Result`, and would commit the other turns.
             Ok((_, changed)) if changed.undone.is_some() && !call.is_fallible => {
                 (Err(Cause::Decode.into()), None)
@@ -142,6 +148,19 @@ impl LinkTurn for Region {
 }
 
 impl Region {
+    /// A turn outside a transaction, which cannot claim a unique value.
+    pub(crate) fn run_entity(
+        &mut self,
+        name: &str,
+        work: EntityWork<'_>,
+    ) -> Result<(Bytes, Changed), Failed> {
+        let (answer, changed) = self.run_unchecked(name, work)?;
+        match missing_claim(name, &changed, &[]) {
+            Some(reason) => Err(Failed::at_limit(Cause::Denied, reason)),
+            None => Ok((answer, changed)),
+        }
+    }
+
     /// Makes an entity anew from its record and its staged changes, so that the next message need not wait for their round.
     pub(super) fn roll_back(&mut self, name: &str) {
         let now = self.host.system.core.now();

@@ -19,6 +19,7 @@ use crate::services::entities::persistence::change::{EntityAction, RowUpdate, Sh
 use crate::services::entities::persistence::erasure::erasure_of;
 use crate::services::entities::shard_turn::{Changed, UndoneTurn, check_size};
 use crate::services::entities::turn_failure::Failed;
+use crate::services::entities::unique_upkeep::EarlierValues;
 use crate::telemetry::TraceContext;
 
 /// Maximum size of the events, rows, sends and reminders of one message.
@@ -36,6 +37,7 @@ pub(crate) fn run_turn(
 ) -> Result<(Bytes, Changed), Failed> {
     let Resident { entity, saving, .. } = resident;
     let was_stored = saving.is_stored();
+    let unique_values = EarlierValues::of(&turn, entity.as_any());
     saving.prepare(&**entity);
     turn.event_number = saving.event_number();
     let (answer, mut changed) = (entity.receive(call, &mut turn)?, Changed::default());
@@ -77,6 +79,7 @@ pub(crate) fn run_turn(
         changed.actions.extend(changes_of(&name, EntityAction::State(state)));
     }
     index_turn(indexes, &name, entity.as_any(), was_stored.then_some(&rows), &mut changed.actions)?;
+    unique_values.compare(&name, entity.as_any(), &rows, &mut changed)?;
     changed.actions.extend(rows.changes.into_iter().map(ShardChange::Row));
     Ok((answer, changed))
 }

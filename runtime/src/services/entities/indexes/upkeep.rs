@@ -59,7 +59,7 @@ pub(crate) fn index_removal(turn: &mut dyn ShardTurn, entity: &str) -> Result<Ve
 }
 
 /// The record whose state a change concerns, and whether it exists afterwards.
-pub(super) fn state_change(change: &ShardChange) -> Option<(&str, bool)> {
+pub(crate) fn state_change(change: &ShardChange) -> Option<(&str, bool)> {
     let ShardChange::Entity { name, deed } = change else { return None };
     match deed {
         EntityAction::Event(_) | EntityAction::State(_) => Some((name, true)),

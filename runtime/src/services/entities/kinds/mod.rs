@@ -7,4 +7,5 @@ pub(crate) mod index_definition;
 pub(crate) mod kind_types;
 pub(crate) mod registry;
 mod strict_kinds;
+pub(crate) mod unique_definition;
 pub(crate) mod workflow_definition;

@@ -17,5 +17,6 @@ pub(crate) mod live;
 pub(crate) mod placement;
 pub(crate) mod recovery;
 pub(crate) mod transactions;
+pub(crate) mod unique_values;
 pub(crate) mod workflow_inspection;
 pub(crate) mod workflows;

@@ -5,23 +5,41 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::actor::ActorSystem;
+use crate::error::Cause;
 use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::routing::pools::Pools;
 
 #[derive(Default)]
 pub(crate) struct HostedDeclarations {
     /// The kind, the name and the source of each index.
     indexes: Mutex<Vec<(String, &'static str, u64)>>,
+    unique_values: Mutex<Vec<UniqueDefinition>>,
 }
 
 impl HostedDeclarations {
     pub(crate) fn add(pools: &Pools, kinds: &Kinds) {
         let hosted = pools.feature_or_init(Arc::<Self>::default);
+        hosted.unique_values.lock().extend_from_slice(UniqueDefinition::all(&kinds.settings));
         for kind in kinds.names() {
             for index in kinds.indexes(kind) {
                 hosted.indexes.lock().push((kind.to_owned(), index.name, index.source));
             }
         }
+    }
+
+    /// Fails if the claims of this name belong to another kind of owners, whose ids may be the same.
+    pub(crate) fn check_unique(system: &ActorSystem, name: &str, owner_kind: &str) -> Result<(), Cause> {
+        let Some(hosted) = Pools::of(system).and_then(|pools| pools.feature::<Self>()) else { return Ok(()) };
+        if hosted.unique_values.lock().iter().any(|it| it.name == name && it.owner_kind != owner_kind) {
+            tracing::error!(
+                unique = name,
+                owner_kind,
+                "another kind has a Unique of this name: give each its own"
+            );
+            return Err(Cause::Denied);
+        }
+        Ok(())
     }
 
     pub(crate) fn index_source(system: &ActorSystem, kind: &str, name: &str) -> Option<u64> {

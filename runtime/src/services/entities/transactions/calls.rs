@@ -17,6 +17,7 @@ use crate::services::entities::entity::millis;
 use crate::services::entities::messages::transactions::{
     LIMIT_MAX_MS, REQUEST_MARK, TRANSACT, TransactionCall, TransactionReply,
 };
+use crate::services::entities::messages::unique_values::READ_DECLARED;
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::side_records::is_label;
 use crate::services::entities::placement_key::shard_of;
@@ -126,6 +127,7 @@ impl TransactionOptions {
                 self.core.or_else(|| list.core.clone()).ok_or(AskError::not_executed(Cause::Unbound))?;
             let limit = self.deadline.unwrap_or(core.settings.limits.ask_timeout);
             let system = ActorSystem::around(core);
+            list.check_claims(&system)?;
             let is_keyed = self.key.is_some();
             list.share = CallerShare::current().filter(|_| is_keyed && system.may_write_level_3());
             let sent = std::mem::take(&mut list.sent);
@@ -210,7 +212,7 @@ async fn check_reads(
     until: Instant,
 ) -> Result<(), AskError> {
     let rules = CallRules { effect: CallEffect::DeclaredRead, ..CallRules::default() };
-    for call in calls {
+    for call in calls.iter().filter(|call| call.message != READ_DECLARED) {
         let (entity, message, body) = (call.entity.as_str().into(), call.message, call.body.clone());
         let call = EntityEnvelope {
             entity,

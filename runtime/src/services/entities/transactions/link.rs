@@ -20,6 +20,7 @@ use crate::services::entities::transactions::kept_reply::earlier_reply;
 use crate::services::entities::transactions::link_turn::{LinkTurn, TentativeTurn};
 use crate::services::entities::transactions::retries::{all_calls, kept_calls};
 use crate::services::entities::turn_failure::Unhandled;
+use crate::services::entities::unique_upkeep::{is_for_owner, missing_claim};
 
 /// Maximum size of the intents of a shard, beside the last one.
 const INTENTS_BYTES_MAX: usize = 32 << 20;
@@ -111,6 +112,13 @@ impl ChainLink {
         if let Some(call) = calls.iter().find(is_closed) {
             return stop(call, Cause::Denied);
         }
+        // A client could leave out the message that takes the value.
+        let is_claim = |call: &&TransactionCall| is_for_owner(&turn.shard().kinds.settings, call);
+        if chain.is_foreign
+            && let Some(call) = calls.iter().find(is_claim)
+        {
+            return stop(call, Cause::Denied);
+        }
         // Its kind may be in another pool, to which the decision about an intent would go.
         if turn.shard().kinds.find(kind_of(&calls[0].entity)).is_none() {
             return stop(&calls[0], Cause::Unsupported);
@@ -146,7 +154,9 @@ impl ChainLink {
     /// A round has room for twice the changes, since a feed may repeat them, and for the request and four copies of the answers.
     fn run_calls(&mut self, turn: &mut dyn LinkTurn) -> Result<(), LinkObstacle> {
         let round_bytes = turn.shard().round_bytes_max;
-        for call in &self.calls {
+        let settings = turn.shard().kinds.settings.clone();
+        let claims = self.calls.iter().filter(|it| is_for_owner(&settings, it));
+        for call in self.calls.iter().filter(|it| !is_for_owner(&settings, it)).chain(claims) {
             debug_assert!(!turn.is_locked(&call.entity), "no handler sees the changes of an intent");
             let refused = |reply| LinkObstacle::Vote(LinkVote::Refused, reply);
             let answer =
@@ -161,6 +171,10 @@ impl ChainLink {
                 return Err(refused(call.failure(Cause::TooLarge)));
             }
             if let Some(last) = self.turns.last() {
+                if let Some(reason) = missing_claim(&last.entity, &last.changed, &self.calls) {
+                    turn.warn(&call.entity, "a transaction fails", &reason);
+                    return Err(refused(call.failure(Cause::Denied)));
+                }
                 let admitted = turn.admit_sends(self.claim.message.sender, &last.changed.actions);
                 admitted.map_err(|it| obstacle(LinkVote::Refused, call, it))?;
             }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use synod_protocols::shard::transaction::chain_order;
 
-use crate::actor::{Accepts, CallerShare, Core, EntityTarget, Invocation, RemoteMessage, number_of};
+use crate::actor::{
+    Accepts, ActorSystem, CallerShare, Core, EntityTarget, Invocation, RemoteMessage, number_of,
+};
 use crate::error::Cause;
 use crate::scope::AnyNode;
 use crate::services::entities::messages::transactions::{
@@ -13,6 +15,7 @@ use crate::services::entities::messages::transactions::{
 };
 use crate::services::entities::name::{id_of, kind_of, name_of};
 use crate::services::entities::placement_key::shard_of;
+use crate::services::entities::routing::hosted_declarations::HostedDeclarations;
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::typed::EntityKind;
 use crate::wire::{Decoder, Encodable, Form, Rewriter, Wire, check_decoded, encode_body, encode_erased};
@@ -43,6 +46,8 @@ pub struct TransactionCalls {
     /// The body and the type of each call, by position.
     pub(super) sent: Vec<(Bytes, Rewriter)>,
     pub(super) share: Option<CallerShare>,
+    /// For each claim: its position, the name of its `Unique`, and the kind of that one's owners.
+    pub(crate) claims: Vec<(usize, &'static str, &'static str)>,
 }
 
 /// The answers that are not decoded yet.
@@ -57,6 +62,14 @@ impl TransactionCalls {
     pub(crate) fn of(messages: &impl Transactable) -> Result<Self, TransactionError> {
         let mut list = Self::default();
         messages.add_calls(&mut list).map(|()| list)
+    }
+
+    pub(crate) fn check_claims(&self, system: &ActorSystem) -> Result<(), TransactionError> {
+        for &(position, name, owner_kind) in &self.claims {
+            let checked = HostedDeclarations::check_unique(system, name, owner_kind);
+            checked.map_err(|cause| TransactionError::Failed { position, cause })?;
+        }
+        Ok(())
     }
 
     /// Puts the calls into the order of the chain. Gives the first entity and the encoded request.

@@ -63,6 +63,7 @@ fn request(
     if list.calls.is_empty() {
         return Ok(None);
     }
+    scope.system().map_or(Ok(()), |system| list.check_claims(&system))?;
     // A pool that this node does not know yet may give another order. The deadline ends a deadlock that follows from it.
     let pools = scope.system().and_then(|system| Pools::of(&system));
     let pool_of = |call: &TransactionCall| {

@@ -15,6 +15,8 @@ pub(crate) enum RowSpace {
     Collections = 1,
     Indexes = 2,
     IndexKeys = 3,
+    /// By entity: the claims of its declared unique values.
+    Claims = 8,
     IndexHeads = PINNED,
     Transactions = PINNED + 1,
 }

@@ -1,0 +1,65 @@
+//! The messages of unique values, and the ids of claims. Outboxes and idempotency keys store them, so add only variants.
+
+use actix::Message;
+use ring::digest::{SHA256, digest};
+use serde::{Deserialize, Serialize};
+use synod_macros::Wire;
+
+use crate::actor::number_of;
+use crate::services::entities::keys::json::to_hex;
+use crate::wire::WireId;
+
+pub(crate) const CHANGE_CLAIM: u32 = number_of(ChangeClaim::ID);
+pub(crate) const READ_DECLARED: u32 = number_of(ReadDeclared::ID);
+
+#[derive(Message, Wire, Serialize, Deserialize)]
+#[rtype(result = "Option<String>")]
+#[wire(id = "synod.unique.Read")]
+pub(crate) struct ReadClaim;
+
+/// Asks an owner, in a transaction, for the id of the claim that its state needs.
+#[derive(Message, Wire, Serialize, Deserialize)]
+#[rtype(result = "Option<String>")]
+#[wire(id = "synod.unique.ReadDeclared")]
+pub(crate) struct ReadDeclared {
+    /// The kind of the claims.
+    pub(crate) kind: String,
+}
+
+#[derive(Message, Wire, Serialize, Deserialize)]
+#[rtype(result = "Result<(), String>")]
+#[wire(id = "synod.unique.Change")]
+pub(crate) struct ChangeClaim {
+    pub(crate) owner: String,
+    pub(crate) action: ClaimAction,
+}
+
+/// It goes to a value's claim, unless its variant says otherwise.
+#[derive(Wire, Serialize, Deserialize)]
+pub(crate) enum ClaimAction {
+    /// To an owner's claim, or to the owner of a declared value.
+    Replace {
+        kind: String,
+        new: Option<String>,
+    },
+    Take,
+    Free,
+    /// As `Take`, also from this owner, which gets another value in the same transaction.
+    TakeFrom(String),
+    /// For a stored value that others may have too. They keep their precedence.
+    Share,
+    /// To an owner's claim. It refuses unless that names this claim.
+    Expect(String),
+}
+
+pub(crate) fn claim_of_value(value: &str) -> String {
+    hashed("value", value)
+}
+
+pub(crate) fn claim_of_owner(owner: &str) -> String {
+    hashed("owner", owner)
+}
+
+fn hashed(role: &str, text: &str) -> String {
+    format!("{role}-{}", to_hex(digest(&SHA256, text.as_bytes()).as_ref()))
+}

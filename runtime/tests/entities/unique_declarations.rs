@@ -1,0 +1,187 @@
+//! A declared unique value follows the state of its owner.
+
+use std::time::Duration;
+
+use synod::error::Cause;
+use synod::node::RestoreOptions;
+use synod::prelude::*;
+use synod::services::backup::ClusterBackupOptions;
+use synod::services::entities::{TransactionError, Unique, UniqueError};
+use tokio::time::sleep;
+
+use crate::entities::backup::back_up;
+use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, run_cluster};
+
+const UNDECLARED: Unique<Earlier> = Unique::new("nick");
+
+#[derive(Default, Serialize, Deserialize)]
+struct Player(String);
+
+#[entity("player", strict, clients, transact_last)]
+impl Player {
+    fn apply(&mut self, nick: String) {
+        self.0 = nick;
+    }
+
+    pub(super) fn set(player: &mut Live<Self>, nick: String) {
+        player.persist(nick);
+    }
+
+    pub(super) fn leave(player: &mut Live<Self>) {
+        player.delete();
+    }
+
+    pub(super) fn erase(player: &mut Live<Self>) {
+        player.erase_entity();
+    }
+
+    #[unique("nick")]
+    fn nick(&self) -> String {
+        self.0.clone()
+    }
+}
+
+/// The program before the declaration.
+#[derive(Default, Serialize, Deserialize)]
+struct Earlier(String);
+
+#[entity("player")]
+impl Earlier {
+    fn apply(&mut self, nick: String) {
+        self.0 = nick;
+    }
+
+    pub(super) fn set(player: &mut Live<Self>, nick: String) {
+        player.persist(nick);
+    }
+}
+
+fn declared() -> Kinds {
+    Kinds::default().entity::<Player>()
+}
+
+fn run(seed: u64, kinds: Kinds, test: impl AsyncFnOnce(World, Node)) {
+    run_cluster(&NAMES, seed, async |world| {
+        sleep(Duration::from_secs(3)).await;
+        world.restart(Some(kinds)).await;
+        world.rest().await;
+        test(world.clone(), world.node("writer")).await;
+    });
+}
+
+fn player(node: &Node, id: &str) -> PlayerRef {
+    node.entities_of::<Player>().unwrap().get(id)
+}
+
+/// `false` if the nick is taken.
+async fn claim(node: &Node, id: &str, nick: &str) -> bool {
+    match PLAYER_NICK.claim(node, nick, Player::at(id).set(nick)).await {
+        Ok(()) => true,
+        Err(UniqueError::Taken) => false,
+        Err(error) => panic!("{id} claims {nick}: {error}"),
+    }
+}
+
+/// The number of claims, once all frees have arrived.
+async fn claims(world: &World) -> usize {
+    sleep(Duration::from_secs(2)).await;
+    world.entities().ids("nick", None, 100, TIMEOUT).await.unwrap().ids.len()
+}
+
+#[test]
+fn a_value_is_free_once_its_owner_gives_it_up_in_any_way() {
+    run(0, declared(), async |world, node| {
+        for id in ["deleted", "erasing", "cleared", "erased"] {
+            assert!(
+                claim(&node, id, "old").await && claim(&node, id, "x").await && claim(&node, id, "x").await
+            );
+            assert!(!claim(&node, "other", "x").await);
+            match id {
+                "deleted" => player(&node, id).leave().await.unwrap(),
+                "erasing" => player(&node, id).erase().await.unwrap(),
+                "cleared" => player(&node, id).set("").await.unwrap(),
+                _ => world.entities().erase("player", id, TIMEOUT).await.unwrap(),
+            }
+            assert_eq!(PLAYER_NICK.owner_of(&node, "x").await, Ok(None));
+        }
+        assert_eq!(claims(&world).await, 0);
+        // The free of the deletion arrives after the second take.
+        assert!(claim(&node, "ann", "x").await);
+        let ann = Player::at("ann");
+        node.transact((ann.leave(), ann.set("x"), PLAYER_NICK.change("ann", Some("x")))).await.unwrap();
+        assert_eq!(claims(&world).await, 1);
+    });
+}
+
+#[test]
+fn no_message_sets_a_value_without_its_claim() {
+    run(0, declared(), async |world, node| {
+        let (ann, change) = (player(&node, "ann"), |nick| PLAYER_NICK.change("ann", Some(nick)));
+        let denied = |position| Some(TransactionError::Failed { position, cause: Cause::Denied });
+        assert_eq!(ann.set("x").await, Err(AskError::not_executed(Cause::Denied)));
+        assert_eq!(node.transact(ann.set("x")).await.err(), denied(0));
+        let other = node.transact((ann.set("x"), change("x"), ann.set("y"))).await.err();
+        assert_eq!(other.and_then(|it| it.position()), Some(2));
+        node.transact((change("x"), ann.set("x"))).await.unwrap();
+        ann.set("x").await.unwrap();
+        let client = world.client(SHARDS).await;
+        assert_eq!(client.transact(PLAYER_NICK.change("bob", None)).deadline(TIMEOUT).await.err(), denied(0));
+    });
+}
+
+#[test]
+fn two_owners_swap_their_values_and_no_others() {
+    run(0, declared(), async |world, node| {
+        for id in ["a", "b", "c"] {
+            assert!(claim(&node, id, id).await);
+        }
+        for (of_a, of_b, is_done) in
+            [("b", "a", true), ("a", "b", true), ("b", "c", false), ("b", "b", false), ("b", "a", true)]
+        {
+            let messages = (Player::at("a").set(of_a), Player::at("b").set(of_b));
+            let swapped = node.transact((messages, PLAYER_NICK.swap(("a", of_a), ("b", of_b)))).await;
+            assert_eq!(swapped.is_ok(), is_done, "{of_a} {of_b}");
+        }
+        assert_eq!(PLAYER_NICK.owner_of(&node, "a").await.unwrap().as_deref(), Some("b"));
+        player(&node, "a").leave().await.unwrap();
+        assert_eq!(claims(&world).await, 2);
+    });
+}
+
+#[test]
+fn stored_values_get_claims_and_a_duplicate_keeps_its_value_taken() {
+    run(0, Kinds::default().entity::<Earlier>().with_unique(&UNDECLARED), async |world, node| {
+        for (id, nick) in [("a", "twin"), ("b", "twin"), ("c", "")] {
+            player(&node, id).set(nick).await.unwrap();
+        }
+        UNDECLARED.claim(&node, "held", Earlier::at("d").set("held")).await.unwrap();
+        world.restart(Some(declared())).await;
+        world.rest().await;
+        assert!(!claim(&node, "new", "held").await);
+        let run = async || world.entities().claim_values("player", "nick", None, TIMEOUT).await.unwrap();
+        let page = run().await;
+        assert_eq!((page.claimed, page.duplicates.len(), page.failed.len()), (2, 1, 0));
+        assert_eq!(run().await, page);
+        let (duplicate, owner) = &page.duplicates[0];
+        player(&node, duplicate).set("twin").await.unwrap();
+        player(&node, owner).leave().await.unwrap();
+        assert!(!claim(&node, "new", "twin").await);
+        player(&node, duplicate).leave().await.unwrap();
+        player(&node, "d").leave().await.unwrap();
+        assert_eq!(claims(&world).await, 0);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_erasure_after_a_restore_frees_a_value_from_the_disk() {
+    run(2, declared(), async |world, node| {
+        assert!(claim(&node, "ann", "x").await && claim(&node, "bob", "y").await);
+        let file = back_up(&node, ClusterBackupOptions::default()).await.unwrap();
+        let world = world.restore(&NAMES, &NAMES, &file, &RestoreOptions::default()).await;
+        world.rest().await;
+        assert!(world.entities().erase_again("player", "ann", 1, TIMEOUT).await.unwrap());
+        assert!(claim(&world.node("writer"), "bob", "x").await);
+        assert_eq!(claims(&world).await, 1);
+    });
+}
