@@ -6,11 +6,38 @@ use proc_macro2::TokenStream;
 use quote::quote;
 
 /// The path for the crate that is being compiled.
-#[expect(clippy::disallowed_methods, reason = "cargo names the crate that is being compiled")]
 pub(crate) fn root() -> TokenStream {
-    let manifest = std::env::var_os("CARGO_MANIFEST_DIR")
-        .and_then(|folder| std::fs::read_to_string(Path::new(&folder).join("Cargo.toml")).ok());
-    root_for(&manifest.unwrap_or_default())
+    root_for(&manifest())
+}
+
+/// The path of `HttpError`, if each build of that crate has it.
+pub(crate) fn http_error() -> Option<TokenStream> {
+    requires_app(&manifest()).then(|| quote!(::synod_app::http::HttpError))
+}
+
+#[expect(clippy::disallowed_methods, reason = "cargo names the crate that is being compiled")]
+fn manifest() -> String {
+    std::env::var_os("CARGO_MANIFEST_DIR")
+        .and_then(|folder| std::fs::read_to_string(Path::new(&folder).join("Cargo.toml")).ok())
+        .unwrap_or_default()
+}
+
+/// Whether `synod-app` is a plain dependency: not optional, and not only for tests or one target.
+fn requires_app(manifest: &str) -> bool {
+    let (mut table, mut entry) = ("", String::new());
+    for line in manifest.lines().filter_map(|line| line.split('#').next()).map(str::trim) {
+        if line.starts_with('[') {
+            table = line;
+        }
+        let is_continued = entry.matches('{').count() > entry.matches('}').count();
+        if is_continued
+            || table == "[dependencies.synod-app]"
+            || (table == "[dependencies]" && names(line, "synod-app"))
+        {
+            entry.push_str(line);
+        }
+    }
+    !entry.is_empty() && !entry.contains("optional")
 }
 
 fn root_for(manifest: &str) -> TokenStream {
@@ -33,6 +60,19 @@ fn names(manifest: &str, dependency: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_plain_dependency_gives_the_error_of_routes() {
+        for (manifest, is_required) in [
+            ("[dependencies]\nsynod-app.workspace = true\nuuid = { optional = true }", true),
+            ("[dependencies.synod-app]\nversion = \"0.3\"", true),
+            ("[dependencies]\nsynod-app = { features = [\n\"sim\",\n], optional = true }", false),
+            ("[dependencies]\nsynod = \"0.3\"\n[dev-dependencies]\nsynod-app = \"0.3\"", false),
+            ("[workspace.dependencies]\nsynod-app = \"0.3\"", false),
+        ] {
+            assert_eq!(requires_app(manifest), is_required, "{manifest}");
+        }
+    }
 
     #[test]
     fn the_path_follows_the_dependencies() {

@@ -38,9 +38,12 @@ impl From<LiveReadError> for HttpError {
     }
 }
 
-/// Status 409 if a handler refused.
+/// If a handler refused, the program's `From` for that error applies. Without one, the status is 409.
 impl From<TransactionError> for HttpError {
     fn from(error: TransactionError) -> Self {
+        if let Some(own) = error.converted_refusal().and_then(|it| it.downcast::<Self>().ok()) {
+            return *own;
+        }
         let (status, outcome) = match error {
             TransactionError::Ask(error) => return error.into(),
             TransactionError::Failed { cause, .. } => return AskError::not_executed(cause).into(),

@@ -2,14 +2,14 @@
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
-use syn::{Ident, LitStr};
+use syn::{Ident, LitStr, Path};
 
 use crate::block::index::IndexMethod;
 use crate::block::method::{Field, Method, last_segment};
 use crate::block::options::{BlockOptions, Target};
 use crate::block::rejected::RejectedMethod;
 use crate::block::unique::UniqueMethod;
-use crate::root::root;
+use crate::root::{http_error, root};
 
 /// The items for the block of the type or trait `owner`.
 pub(super) fn items(
@@ -34,12 +34,14 @@ pub(super) fn items(
     let doc = format!("A client of `{owner}`. Each method gives an invocation, which you await or send.");
     let reference = quote!(#synod::actor::ActorRef<#api>);
     let kind = (options.target == Target::Entity).then(|| {
+        let conversions = refusal_conversions(owner, options, methods);
         let last =
             options.transact_last.as_ref().map(|_| quote! { const IS_LAST_IN_TRANSACTIONS: bool = true; });
         quote! {
             impl #synod::services::entities::EntityKind for #api {
                 const KIND: &'static str = #kind;
                 #last
+                #conversions
                 type Api = Self;
                 type Ref = #client;
             }
@@ -74,6 +76,23 @@ pub(super) fn items(
         impl #synod::wire::Wire for #client {
             fn describe(schema: &mut #synod::wire::Schema) { schema.member::<#reference>(); }
         }
+    })
+}
+
+/// In the order of the interface's messages.
+fn refusal_conversions(owner: &Ident, options: &BlockOptions, methods: &[Method]) -> Option<TokenStream> {
+    let (synod, target) = (root(), http_error()?);
+    let entities = quote!(#synod::services::entities);
+    let generated = methods.iter().filter(|it| !it.is_workflow).map(|it| Path::from(it.message(owner)));
+    let probes = generated.chain(options.messages.iter().cloned()).map(|message| {
+        quote!(<#entities::RefusalProbe<<#message as #synod::actix::Message>::Result, #target>>::CONVERSION)
+    });
+    Some(quote! {
+        const REFUSAL_CONVERSIONS: &'static [::core::option::Option<#entities::RefusalConversion>] = {
+            #[allow(unused_imports)]
+            use #entities::NoRefusalConversion as _;
+            &[#(#probes),*]
+        };
     })
 }
 

@@ -19,6 +19,7 @@ mod messages;
 mod openapi;
 mod origin;
 mod program_port;
+mod refusals;
 mod sign_in;
 mod strict;
 mod sweep;

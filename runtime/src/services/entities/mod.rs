@@ -45,6 +45,7 @@ mod quarantine;
 mod rebuild;
 mod recovery;
 mod recovery_epoch;
+mod refusal_conversion;
 mod repetition;
 mod routing;
 mod row_access;
@@ -91,6 +92,7 @@ pub use feeds::batch::{FeedBatch, FeedChange, FeedItem};
 pub use feeds::offset::{FeedOffset, ParseOffsetError};
 pub use feeds::projection::Projection;
 pub use idempotency::calls::IdempotencyError;
+pub use indexes::loading::{LoadedEntry, LoadedPage};
 pub use indexes::page::{IndexCursor, IndexEntry, IndexPage};
 pub use indexes::query::IndexQuery;
 #[doc(hidden)]
@@ -133,6 +135,8 @@ pub use principal::Principal;
 pub use quarantine::list::{SetAsideState, SetAsideWork};
 pub use recovery::coordinator::WithoutReplica;
 pub use recovery::verdict::{LostShard, ShardFate, SurvivingReplica};
+#[doc(hidden)]
+pub use refusal_conversion::{NoRefusalConversion, RefusalConversion, RefusalProbe};
 pub use routing::handle::Entities;
 pub use routing::pools::Pools;
 pub use state_version::StateVersion;

@@ -105,6 +105,17 @@ pub(crate) fn add_changes(layer: &mut RowLayer, changes: &[ShardChange]) {
     }
 }
 
+/// The record whose state a change concerns, and whether it exists afterwards.
+pub(crate) fn state_change(change: &ShardChange) -> Option<(&str, bool)> {
+    let ShardChange::Entity { name, deed } = change else { return None };
+    match deed {
+        EntityAction::Event(_) | EntityAction::State(_) => Some((name, true)),
+        EntityAction::Delete => Some((name, false)),
+        EntityAction::Forget(_) => Some((name.strip_prefix(TOMBSTONES)?, false)),
+        EntityAction::Send(_) | EntityAction::Remind { .. } | EntityAction::Keep { .. } => None,
+    }
+}
+
 /// The entity that a change deletes or erases.
 fn deleted_by(change: &ShardChange) -> Option<&str> {
     match change {

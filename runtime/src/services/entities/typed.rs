@@ -12,6 +12,7 @@ use crate::services::entities::kinds::index_definition::IndexDefinition;
 use crate::services::entities::kinds::registry::{Kinds, Reaches};
 use crate::services::entities::kinds::workflow_definition::WorkflowDefinition;
 use crate::services::entities::name::{id_of, kind_of};
+use crate::services::entities::refusal_conversion::RefusalConversion;
 use crate::services::error::ServiceError;
 
 /// A kind of entities, as callers see it. `#[entity]` implements it for the entity and for its interface.
@@ -24,6 +25,9 @@ pub trait EntityKind: 'static {
     const KIND: &'static str;
     /// Whether transactions visit this kind after all others. The option `transact_last` of `#[entity]` sets it for the interface.
     const IS_LAST_IN_TRANSACTIONS: bool = false;
+    /// By the position of a message in the interface.
+    #[doc(hidden)]
+    const REFUSAL_CONVERSIONS: &'static [Option<RefusalConversion>] = &[];
     /// The interface.
     type Api: Interface;
     /// The client.

@@ -9,7 +9,6 @@ use bytes::Bytes;
 
 use crate::error::Cause;
 use crate::services::entities::entity::{EntityTurn, encoded};
-use crate::services::entities::indexes::upkeep::state_change;
 use crate::services::entities::kinds::unique_definition::{DeclaredValue, UniqueDefinition};
 use crate::services::entities::messages::transactions::TransactionCall;
 use crate::services::entities::messages::unique_values::{
@@ -20,6 +19,7 @@ use crate::services::entities::persistence::change::{EntityAction, RowUpdate, Sh
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::rows::keys::RowSpace;
 use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
+use crate::services::entities::row_access::state_change;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::shard_turn::{Changed, ShardTurn};
 use crate::services::entities::turn_failure::{Failed, Unhandled};

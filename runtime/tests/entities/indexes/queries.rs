@@ -17,6 +17,7 @@ use crate::entities::backup::back_up;
 use crate::entities::indexes::items::{
     Item, ItemByCount, ItemByOwner, assert_equal_to_scan, fill, items, kinds, offer, pages, set, with_items,
 };
+use crate::entities::indexes::versions::with_one_host;
 use crate::entities::world::{NAMES, SHARDS, TIMEOUT, id_in, run_cluster, run_sharded};
 use crate::sim_nodes::named;
 
@@ -177,6 +178,35 @@ fn a_page_costs_one_request_for_each_host_and_few_blocks_of_each_shard_at_any_si
             println!("{frames} frames, {bytes} bytes from the disk");
             assert!(page.entries.len() == 50 && frames <= 3 && (1..12 * (12 << 10)).contains(&bytes));
         }
+    });
+}
+
+#[test]
+fn a_count_covers_all_pages_and_goes_on_in_a_large_shard() {
+    with_one_host(kinds::<Item>(), async |world| {
+        let offers = Vec::from_iter((0..250).map(|price| offer("ann", price)));
+        for number in 0..18_u32 {
+            set(&world, &id_in("item", &number.to_string(), number / 17), &offers).await;
+        }
+        let index = || items(&world).index(ItemByOwner).limit(1);
+        assert_eq!(index().count().await, Ok(4_500));
+        assert_eq!(index().descending().count().await, Ok(4_500));
+        assert_eq!(index().prefix("ann").range(5..7).count().await, Ok(36));
+        assert_eq!(index().prefix("bo").count().await, Ok(0));
+    });
+}
+
+#[test]
+fn a_loaded_page_has_the_answers_in_order_and_names_an_entity_that_fails() {
+    with_one_host(kinds::<Item>(), async |world| {
+        fill(&world, (0..4).map(|it| (it, it.to_string()))).await;
+        world.entities().quarantine("item", "2").await.unwrap();
+        world.rest().await;
+        let items = items(&world);
+        let page =
+            items.index(ItemByOwner).descending().limit(3).load(&items, |it| it.offers()).await.unwrap();
+        assert_eq!(Vec::from_iter(page.entries.iter().map(|it| it.answer[0].1)), [3, 1]);
+        assert!(page.failed == ["2"] && page.next.is_some());
     });
 }
 

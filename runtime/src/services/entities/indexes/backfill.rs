@@ -17,11 +17,11 @@ use crate::services::entities::indexes::comparison::{
 };
 use crate::services::entities::indexes::host::{BackfillProgress, HostedIndex, IndexHost};
 use crate::services::entities::indexes::layout::{IndexHead, IndexPhase, IndexRows, touches};
-use crate::services::entities::indexes::upkeep::state_change;
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::{ShardChange, size_of_all};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::rows::keys::RowSpan;
+use crate::services::entities::row_access::state_change;
 use crate::services::entities::shard_turn::{ShardContext, ShardTurn, TurnAccess};
 use crate::services::entities::transactions::intent::{has_intent, intents_where};
 use crate::services::replicated::Replicated;

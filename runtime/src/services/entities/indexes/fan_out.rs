@@ -1,5 +1,6 @@
 //! Asks all shards of a pool for a page: one request for each thread of a host, and one for each shard whose owner is not known.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -32,10 +33,25 @@ pub(super) struct FanOut<'a> {
 }
 
 impl FanOut<'_> {
-    /// The entries of the page, and one more if another page follows.
+    /// The entries of the page, and one more if another page follows. Or the count.
     pub(super) async fn run(&self) -> Result<FoundEntries, IndexError> {
+        let mut found = self.ask_when_built(0..self.pool.placements().shards).await?;
+        while let Some((shard, last)) = found.uncounted.pop() {
+            let selection = IndexSelection { after: Some(last), ..self.selection.clone() };
+            let Self { pool, is_foreign, until, .. } = *self;
+            let rest = FanOut { pool, selection: &selection, is_foreign, source: found.source, until };
+            let more = rest.ask_when_built(shard..shard.saturating_add(1)).await?;
+            found.merge(more, self.selection);
+        }
+        if self.selection.is_count && !found.entries.is_empty() {
+            return Err(IndexError::UpgradeUnfinished);
+        }
+        Ok(found)
+    }
+
+    async fn ask_when_built(&self, wanted: Range<u32>) -> Result<FoundEntries, IndexError> {
         loop {
-            let found = self.ask_all().await?;
+            let found = self.ask_all(wanted.clone()).await?;
             match found.error {
                 None => return Ok(found),
                 Some(IndexError::Building { remaining, .. })
@@ -48,13 +64,16 @@ impl FanOut<'_> {
         }
     }
 
-    async fn ask_all(&self) -> Result<FoundEntries, IndexError> {
+    async fn ask_all(&self, wanted: Range<u32>) -> Result<FoundEntries, IndexError> {
         let mut found = FoundEntries { source: self.source, ..FoundEntries::default() };
-        let count = self.pool.placements().shards;
         let (threads, mut answered) = (self.pool.owning_threads().lock().clone(), Vec::new());
         let mut replies = FuturesUnordered::new();
         for OwningThread { region, shards, .. } in &threads {
-            replies.push(self.ask(region, shards.clone()));
+            let mut shards = shards.clone();
+            shards.retain(|shard| wanted.contains(shard));
+            if !shards.is_empty() {
+                replies.push(self.ask(region, shards));
+            }
         }
         while let Ok(Some(reply)) = timeout_at(self.until, replies.next()).await {
             let reply = reply.unwrap_or_default();
@@ -62,7 +81,7 @@ impl FanOut<'_> {
             found.merge(reply.found, self.selection);
         }
         answered.sort_unstable();
-        let missing: Vec<u32> = (0..count).filter(|shard| answered.binary_search(shard).is_err()).collect();
+        let missing: Vec<u32> = wanted.filter(|shard| answered.binary_search(shard).is_err()).collect();
         let mut searches =
             stream::iter(missing).map(|shard| self.search(shard)).buffer_unordered(SEARCHES_MAX);
         while let Some(more) = searches.next().await {

@@ -8,6 +8,7 @@ mod comparison;
 mod fan_out;
 pub(crate) mod host;
 pub(crate) mod layout;
+pub(crate) mod loading;
 pub(crate) mod owned;
 pub(crate) mod page;
 pub(crate) mod query;

@@ -24,7 +24,7 @@ use crate::services::entities::typed::{EntitiesOf, EntityKind};
 /// `Rest` is the part of the key that has no condition yet.
 #[must_use = "a query does nothing until it is awaited"]
 pub struct IndexQuery<K, Rest = K> {
-    raw: RawIndexQuery,
+    pub(super) raw: RawIndexQuery,
     types: PhantomData<fn() -> (K, Rest)>,
 }
 
@@ -77,6 +77,14 @@ impl<K, Rest> IndexQuery<K, Rest> {
     /// How long the query waits for shards and transactions. Default 5 seconds.
     pub fn deadline(self, time: Duration) -> Self {
         Self { raw: self.raw.deadline(time), ..self }
+    }
+
+    /// The number of entries on all pages. It reads each of them on its host, and wakes no entity.
+    ///
+    /// # Errors
+    /// [`IndexError`].
+    pub fn count(self) -> BoxFuture<'static, Result<u64, IndexError>> {
+        self.raw.count()
     }
 
     fn bounded<T: Serialize>(mut self, range: &impl RangeBounds<T>) -> IndexQuery<K, ()> {

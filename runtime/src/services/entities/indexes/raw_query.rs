@@ -34,7 +34,7 @@ pub struct RawIndexQuery {
     pub(super) source: Option<u64>,
     cursor_source: Option<u64>,
     is_foreign: bool,
-    deadline: Duration,
+    pub(super) deadline: Duration,
     /// The first argument that was refused.
     mistake: Option<IndexError>,
 }
@@ -181,6 +181,11 @@ impl RawIndexQuery {
             // The hosts read each key back, so this caller has another type for it.
             Ok(IndexPage { entries: entries.ok_or(IndexError::MixedVersions)?, next, is_partial })
         })
+    }
+
+    pub(super) fn count(mut self) -> BoxFuture<'static, Result<u64, IndexError>> {
+        self.selection.is_count = true;
+        Box::pin(async move { self.entries().await.map(|found| found.count) })
     }
 
     fn entries(self) -> BoxFuture<'static, Result<FoundEntries, IndexError>> {

@@ -32,6 +32,8 @@ use crate::services::replicated::Replicated;
 const TIMEOUT: Duration = Duration::from_millis(600);
 /// Maximum number of shards that a query reads from the disk at a time.
 const READS_MAX: usize = 8;
+/// Maximum number of a shard's entries that one request counts.
+const COUNTED_MAX: usize = 4_096;
 
 /// A shard that this node owned when the query arrived.
 pub(crate) struct QueriedShard {
@@ -156,7 +158,12 @@ impl IndexRead {
         FoundEntries { entries: entries.collect(), source, has_level_3, ..FoundEntries::default() }
     }
 
-    fn add(&mut self, reply: &mut IndexReply, shard: &QueriedShard, found: FoundEntries) {
+    fn add(&mut self, reply: &mut IndexReply, shard: &QueriedShard, mut found: FoundEntries) {
+        if self.selection.is_count {
+            let entries = std::mem::take(&mut found.entries);
+            found.count = entries.len() as u64;
+            found.uncounted.extend(entries.get(COUNTED_MAX - 1).map(|last| (shard.number, last.clone())));
+        }
         reply.answered.push(shard.number);
         reply.found.merge(found, &self.selection);
         // Further shards need only the entries before the last one of a full page.
@@ -190,5 +197,6 @@ fn scan_of(index: &HostedIndex, selection: &IndexSelection) -> Result<RowScan, I
         .after
         .iter()
         .fold(RowSpan { start, end }, |span, last| span.after(&index.rows().entry(last), order));
-    Ok(RowScan { order, rows_max: selection.limit as usize + 1, ..RowScan::all(span) })
+    let rows_max = if selection.is_count { COUNTED_MAX } else { selection.limit as usize + 1 };
+    Ok(RowScan { order, rows_max, ..RowScan::all(span) })
 }

@@ -7,9 +7,9 @@ use std::any::Any;
 use crate::services::entities::indexes::layout::{IndexRows, is_left_out};
 use crate::services::entities::kinds::index_definition::IndexDefinition;
 use crate::services::entities::name::kind_of;
-use crate::services::entities::persistence::change::{EntityAction, ShardChange};
-use crate::services::entities::persistence::erasure::TOMBSTONES;
+use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
+use crate::services::entities::row_access::state_change;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::turn_failure::{Failed, Unhandled};
 use crate::services::entities::turn_rows::TurnRows;
@@ -56,17 +56,6 @@ pub(crate) fn index_removal(turn: &mut dyn ShardTurn, entity: &str) -> Result<Ve
         changes.extend(index.replace(entity, list_in(&stored), &[]));
     }
     Ok(changes)
-}
-
-/// The record whose state a change concerns, and whether it exists afterwards.
-pub(crate) fn state_change(change: &ShardChange) -> Option<(&str, bool)> {
-    let ShardChange::Entity { name, deed } = change else { return None };
-    match deed {
-        EntityAction::Event(_) | EntityAction::State(_) => Some((name, true)),
-        EntityAction::Delete => Some((name, false)),
-        EntityAction::Forget(_) => Some((name.strip_prefix(TOMBSTONES)?, false)),
-        EntityAction::Send(_) | EntityAction::Remind { .. } | EntityAction::Keep { .. } => None,
-    }
 }
 
 fn list_in(scanned: &ScannedRows) -> &[u8] {

@@ -43,6 +43,9 @@ pub(crate) struct IndexSelection {
     pub(crate) after: Option<Bytes>,
     pub(crate) is_descending: bool,
     pub(crate) limit: u32,
+    /// Whether the caller wants their number instead. Release 0.2.1 ignores it.
+    #[serde(default)]
+    pub(crate) is_count: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]
@@ -73,6 +76,11 @@ pub(crate) struct FoundEntries {
     /// The source of the index that gave them.
     pub(crate) source: Option<u64>,
     pub(crate) error: Option<IndexError>,
+    #[serde(default)]
+    pub(crate) count: u64,
+    /// The shards that may have more to count, each with its last counted entry.
+    #[serde(default)]
+    pub(crate) uncounted: Vec<(u32, Bytes)>,
     /// Whether a shard leaves entities out.
     #[serde(default)]
     pub(crate) is_partial: bool,
@@ -107,6 +115,8 @@ impl FoundEntries {
         }
         self.source = self.source.or(other.source);
         other.error.into_iter().for_each(|error| self.fail(error));
+        self.count = self.count.saturating_add(other.count);
+        self.uncounted.extend(other.uncounted);
         self.is_partial |= other.is_partial;
         self.has_level_3 |= other.has_level_3;
         self.entries.extend(other.entries);

@@ -131,6 +131,7 @@ impl TransactionOptions {
             let is_keyed = self.key.is_some();
             list.share = CallerShare::current().filter(|_| is_keyed && system.may_write_level_3());
             let sent = std::mem::take(&mut list.sent);
+            let conversions = std::mem::take(&mut list.conversions);
             let reply = send(&system, list, self.key, limit.min(Duration::from_millis(LIMIT_MAX_MS))).await;
             let answers = reply.and_then(|reply| verified(reply, &sent).into_answers());
             system.core.outcomes.transactions.count_call(match &answers {
@@ -152,7 +153,7 @@ impl TransactionOptions {
                 {
                     Err(AskError::unknown(cause).into())
                 }
-                Err(error) => Err(error),
+                Err(error) => Err(error.with_conversion(&conversions)),
             }
         })
     }

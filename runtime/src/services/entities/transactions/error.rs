@@ -1,16 +1,18 @@
 //! Why a transaction has no answers.
 
+use std::any::Any;
 use std::fmt;
 
 use bytes::Bytes;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 use synod_protocols::Outcome;
 
 use crate::error::{AskError, Cause};
 use crate::services::entities::messages::transactions::TransactionReply;
 use crate::services::entities::persistence::side_records::LABEL_RULE;
+use crate::services::entities::refusal_conversion::{RefusalConversion, error_in};
+use crate::wire::encode_body;
 use crate::wire::json::untyped::json_of;
-use crate::wire::{decode, encode_body};
 
 /// Why a transaction has no answers. No entity has changed, unless [`TransactionError::outcome`] is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -57,7 +59,19 @@ pub enum TransactionError {
 pub struct RefusedMessage {
     position: usize,
     answer: Bytes,
+    conversion: UncomparedConversion,
 }
+
+#[derive(Clone)]
+struct UncomparedConversion(Option<RefusalConversion>);
+
+impl PartialEq for UncomparedConversion {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for UncomparedConversion {}
 
 impl TransactionError {
     /// Whether the transaction may have taken effect. It never takes effect in part.
@@ -95,7 +109,22 @@ impl TransactionError {
     #[must_use]
     pub fn refusal<E: DeserializeOwned>(&self) -> Option<E> {
         let Self::Refused(refused) = self else { return None };
-        decode::<Result<IgnoredAny, E>>(&refused.answer, usize::MAX).ok()?.err()
+        error_in(&refused.answer)
+    }
+
+    /// The error that a handler returned, as the `HttpError` that its program makes of it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn converted_refusal(&self) -> Option<Box<dyn Any>> {
+        let Self::Refused(refused) = self else { return None };
+        refused.conversion.0.and_then(|convert| convert(&refused.answer))
+    }
+
+    pub(super) fn with_conversion(mut self, by_position: &[(usize, RefusalConversion)]) -> Self {
+        if let Self::Refused(refused) = &mut self {
+            refused.conversion.0 = by_position.iter().find(|it| it.0 == refused.position).map(|it| it.1);
+        }
+        self
     }
 }
 
@@ -104,7 +133,8 @@ impl TransactionReply {
         Err(match self {
             Self::Done(answers) => return Ok(answers),
             Self::Refused(position, answer) => {
-                TransactionError::Refused(RefusedMessage { position: position.into(), answer })
+                let conversion = UncomparedConversion(None);
+                TransactionError::Refused(RefusedMessage { position: position.into(), answer, conversion })
             }
             Self::Failed(position, code) => {
                 TransactionError::Failed { position: position.into(), cause: Cause::from_code(code) }

@@ -15,6 +15,7 @@ use crate::services::entities::messages::transactions::{
 };
 use crate::services::entities::name::{id_of, kind_of, name_of};
 use crate::services::entities::placement_key::shard_of;
+use crate::services::entities::refusal_conversion::RefusalConversion;
 use crate::services::entities::routing::hosted_declarations::HostedDeclarations;
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::typed::EntityKind;
@@ -46,6 +47,8 @@ pub struct TransactionCalls {
     /// The body and the type of each call, by position.
     pub(super) sent: Vec<(Bytes, Rewriter)>,
     pub(super) share: Option<CallerShare>,
+    /// Each with the position of its call.
+    pub(super) conversions: Vec<(usize, RefusalConversion)>,
     /// For each claim: its position, the name of its `Unique`, and the kind of that one's owners.
     pub(crate) claims: Vec<(usize, &'static str, &'static str)>,
 }
@@ -86,6 +89,12 @@ impl TransactionCalls {
         let first = self.calls.first().map(|call| call.entity.clone()).unwrap_or_default();
         let body = encode_body(&TransactionRequest { calls: self.calls, key, limit_ms, share: self.share });
         if body.len() > REQUEST_BYTES_MAX { Err(TransactionError::TooLarge) } else { Ok((first, body)) }
+    }
+
+    fn note_conversion(&mut self, of_interface: &[Option<RefusalConversion>], message: u16) {
+        if let Some(Some(conversion)) = of_interface.get(usize::from(message)) {
+            self.conversions.push((self.calls.len(), *conversion));
+        }
     }
 
     fn add(
@@ -129,6 +138,7 @@ impl<I: Accepts<M> + EntityKind, M: RemoteMessage> Transactable for Invocation<I
 
     fn add_calls(&self, list: &mut TransactionCalls) -> Result<(), TransactionError> {
         let traits = (number_of(M::ID), <M::Result as Wire>::IS_STD_RESULT, I::IS_LAST_IN_TRANSACTIONS);
+        list.note_conversion(I::REFUSAL_CONVERSIONS, <I as Accepts<M>>::POSITION);
         list.add(self.to.entity_target(), (&self.message, Rewriter::of::<M>()), traits)
     }
 

@@ -1,0 +1,74 @@
+//! A page of an index together with an answer of each of its entities.
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::actor::{Accepts, Invocation, RemoteMessage};
+use crate::boxed_join::join_all;
+use crate::error::Cause;
+use crate::services::entities::indexes::page::{IndexCursor, IndexEntry, IndexPage};
+use crate::services::entities::indexes::query::IndexQuery;
+use crate::services::entities::messages::index_error::IndexError;
+use crate::services::entities::typed::{EntitiesOf, EntityKind};
+
+/// The result of [`IndexQuery::load`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LoadedPage<K, T> {
+    /// In the order of the query.
+    pub entries: Vec<LoadedEntry<K, T>>,
+    /// The ids of further entries, whose entities cannot wake, are set aside, panic, or have no readable answer.
+    pub failed: Vec<String>,
+    /// As [`IndexPage::next`].
+    pub next: Option<IndexCursor>,
+    /// As [`IndexPage::is_partial`].
+    pub is_partial: bool,
+}
+
+/// One key of one entity, with that entity's answer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LoadedEntry<K, T> {
+    /// The key.
+    pub key: K,
+    /// The id of the entity.
+    pub id: String,
+    /// It may be newer than the key.
+    pub answer: T,
+}
+
+impl<K: DeserializeOwned + 'static, Rest> IndexQuery<K, Rest> {
+    /// Gets the page, and calls a reading method for all its entries at once: `.load(&orders, |it| it.view())`.
+    ///
+    /// # Errors
+    /// [`IndexError`], also if an entity does not answer within the query's deadline.
+    pub async fn load<E: EntityKind, I: Accepts<M>, M: RemoteMessage>(
+        self,
+        entities: &EntitiesOf<E>,
+        method: impl Fn(E::Ref) -> Invocation<I, M>,
+    ) -> Result<LoadedPage<K, M::Result>, IndexError> {
+        let until = Instant::now() + self.raw.deadline;
+        let IndexPage { entries, next, is_partial } = self.await?;
+        let (left, mut asks) = (until.duration_since(Instant::now()), Vec::new());
+        for entry in &entries {
+            asks.push(method(entities.get(&entry.id)).deadline(left));
+        }
+        let answers = join_all(asks).await;
+        let mut page = LoadedPage { entries: Vec::new(), failed: Vec::new(), next, is_partial };
+        for (IndexEntry { key, id }, answer) in entries.into_iter().zip(answers) {
+            match answer {
+                Ok(answer) => page.entries.push(LoadedEntry { key, id, answer }),
+                Err(error) if is_of_one_entity(error.cause) => page.failed.push(id),
+                Err(error) => {
+                    return Err(IndexError::Unavailable(format!("the call of an entity failed: {error}")));
+                }
+            }
+        }
+        Ok(page)
+    }
+}
+
+const fn is_of_one_entity(cause: Cause) -> bool {
+    matches!(cause, Cause::Decode | Cause::Encode | Cause::Panicked | Cause::Quarantined | Cause::TooLarge)
+}
