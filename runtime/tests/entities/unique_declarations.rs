@@ -88,6 +88,17 @@ async fn claims(world: &World) -> usize {
     world.entities().ids("nick", None, 100, TIMEOUT).await.unwrap().ids.len()
 }
 
+/// What the hosts report, once each backfill has had another attempt.
+async fn problems(world: &World) -> String {
+    sleep(Duration::from_secs(8)).await;
+    let mut texts = String::new();
+    for host in NAMES {
+        let all = world.node(host).problems().await;
+        texts.extend(all.into_iter().filter(|it| it.service == "unique").map(|it| it.text));
+    }
+    texts
+}
+
 #[test]
 fn a_value_is_free_once_its_owner_gives_it_up_in_any_way() {
     run(0, declared(), async |world, node| {
@@ -157,7 +168,8 @@ fn stored_values_get_claims_and_a_duplicate_keeps_its_value_taken() {
         UNDECLARED.claim(&node, "held", Earlier::at("d").set("held")).await.unwrap();
         world.restart(Some(declared())).await;
         world.rest().await;
-        assert!(!claim(&node, "new", "held").await);
+        assert!(problems(&world).await.contains("has the value of"));
+        assert!(!claim(&node, "new", "held").await && !claim(&node, "new", "twin").await);
         let run = async || world.entities().claim_values("player", "nick", None, TIMEOUT).await.unwrap();
         let page = run().await;
         assert_eq!((page.claimed, page.duplicates.len(), page.failed.len()), (2, 1, 0));
@@ -169,6 +181,32 @@ fn stored_values_get_claims_and_a_duplicate_keeps_its_value_taken() {
         player(&node, duplicate).leave().await.unwrap();
         player(&node, "d").leave().await.unwrap();
         assert_eq!(claims(&world).await, 0);
+        assert_eq!(problems(&world).await, "");
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn claims_follow_the_changes_during_a_roll_back() {
+    let earlier = || Kinds::default().entity::<Earlier>().with_unique(&UNDECLARED);
+    run(2, earlier(), async |world, node| {
+        let deploy = async |kinds: Kinds| {
+            world.restart(Some(kinds)).await;
+            world.rest().await;
+            assert_eq!(problems(&world).await, "");
+        };
+        UNDECLARED.claim(&node, "old", Earlier::at("cy").set("old")).await.unwrap();
+        deploy(declared()).await;
+        assert!(claim(&node, "ann", "a").await && claim(&node, "bob", "b").await);
+        deploy(earlier()).await;
+        UNDECLARED.release(&node, Earlier::at("cy").set("")).await.unwrap();
+        UNDECLARED.claim(&node, "old", Earlier::at("di").set("old")).await.unwrap();
+        player(&node, "ann").set("other").await.unwrap();
+        world.entities().erase("player", "bob", TIMEOUT).await.unwrap();
+        deploy(declared()).await;
+        for (nick, is_free) in [("a", true), ("b", true), ("other", false), ("old", false)] {
+            assert_eq!(claim(&node, "new", nick).await, is_free, "{nick}");
+        }
     });
 }
 

@@ -11,7 +11,6 @@ fn main() -> std::process::ExitCode {
     App::new("auction")
         .entity::<user::User>()
         .entity::<lot::Lot>()
-        .kinds(|kinds| kinds.with_unique(&user::NAMES))
         .entity_options(EntityOptions { shards: 6, ..EntityOptions::default() })
         .feature::<Login>()
         .files(synod_app::embed_files!("page"))

@@ -1,9 +1,7 @@
 //! A user's name and money. The entity's id is that of the signed-in caller.
 
-use synod::services::entities::Unique;
 use synod_app::prelude::*;
 
-pub const NAMES: Unique<User> = Unique::new("name");
 pub const WELCOME_EUROS: u32 = 5000;
 
 #[derive(Clone, Default, Wire, Serialize, Deserialize)]
@@ -20,6 +18,11 @@ impl User {
         *self = next;
     }
 
+    #[unique("name")]
+    fn name(&self) -> Option<String> {
+        self.name.as_deref().map(str::to_lowercase)
+    }
+
     /// Gives your name and your money.
     pub fn profile(&self) -> User {
         self.clone()
@@ -28,7 +31,7 @@ impl User {
     /// Takes a name that no other user has, and gives you play money.
     pub async fn join(flow: Workflow<Self>, name: String) -> Result<(), StepError> {
         let name = name.replace(is_invisible, "").split_whitespace().collect::<Vec<_>>().join(" ");
-        let claim = NAMES.change(flow.entity_id(), Some(&name.to_lowercase()));
+        let claim = USER_NAME.change(flow.entity_id(), Some(&name.to_lowercase()));
         match flow.transact("join", (Self::at(flow.entity_id()).welcome(name), claim)).await? {
             Err(error) if error.position() == Some(1) => Err(StepError::new("That name is taken.")),
             result => Ok(result.map(drop)?),

@@ -12,7 +12,7 @@ use lot::{Item, Lot};
 use synod::services::entities::Principal;
 use synod::sim::{SimCluster, for_each_seed};
 use synod_app::prelude::*;
-use user::{NAMES, User, WELCOME_EUROS};
+use user::{User, WELCOME_EUROS};
 
 const USERS: [&str; 3] = ["seller", "ann", "bob"];
 const SECOND: Duration = Duration::from_secs(1);
@@ -61,7 +61,7 @@ fn the_sum_of_money_stays_the_same_while_nodes_fail() {
 }
 
 fn app() -> App {
-    let app = App::new("auction").entity::<User>().entity::<Lot>().kinds(|kinds| kinds.with_unique(&NAMES));
+    let app = App::new("auction").entity::<User>().entity::<Lot>();
     app.entity_options(EntityOptions { shards: 3, ..EntityOptions::default() })
 }
 

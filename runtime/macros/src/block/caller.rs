@@ -34,14 +34,17 @@ pub(super) fn items(
     let doc = format!("A client of `{owner}`. Each method gives an invocation, which you await or send.");
     let reference = quote!(#synod::actor::ActorRef<#api>);
     let kind = (options.target == Target::Entity).then(|| {
-        let conversions = refusal_conversions(owner, options, methods);
+        let strict = options.is_strict().then(|| {
+            let conversions = refusal_conversions(owner, options, methods);
+            quote! { const IS_STRICT_INTERFACE: bool = true; #conversions }
+        });
         let last =
             options.transact_last.as_ref().map(|_| quote! { const IS_LAST_IN_TRANSACTIONS: bool = true; });
         quote! {
             impl #synod::services::entities::EntityKind for #api {
                 const KIND: &'static str = #kind;
                 #last
-                #conversions
+                #strict
                 type Api = Self;
                 type Ref = #client;
             }

@@ -51,7 +51,7 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
                 rest.push(ImplItem::Fn(it));
             }
             ImplItem::Fn(mut it) if is_unique(options.target, &it.attrs) => {
-                uniques.push(UniqueMethod::take(it.vis.clone(), &mut it.attrs, &it.sig)?);
+                uniques.push(UniqueMethod::take(it.vis.clone(), &mut it.attrs, &it.sig, &it.block)?);
                 rest.push(ImplItem::Fn(it));
             }
             ImplItem::Fn(mut it) if declaration.is_some() || !matches!(it.vis, Visibility::Inherited) => {
@@ -104,7 +104,7 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
 
 fn declaration(options: &BlockOptions, mut block: ItemTrait) -> syn::Result<TokenStream> {
     refuse_generics(&block.generics)?;
-    if let Some(option) = options.hosting.first() {
+    if let Some(option) = options.hosting.iter().find(|it| !it.path().is_ident("strict")) {
         return Err(Error::new_spanned(option, "move this to the attribute of the `impl` block"));
     }
     let (mut methods, mut indexes, mut rejected) = (Vec::new(), Vec::new(), Vec::new());
@@ -124,7 +124,7 @@ fn declaration(options: &BlockOptions, mut block: ItemTrait) -> syn::Result<Toke
             continue;
         }
         if is_unique(options.target, &it.attrs) {
-            uniques.push(UniqueMethod::take(block.vis.clone(), &mut it.attrs, &it.sig)?);
+            uniques.push(UniqueMethod::take(block.vis.clone(), &mut it.attrs, &it.sig, &it.default)?);
             continue;
         }
         match Method::take(options.target, block.vis.clone(), &mut it.attrs, &mut it.sig) {

@@ -93,7 +93,7 @@ impl Host<'_> {
             }
         });
         let (indexes, uniques) = (self.declared_indexes(), self.declared_uniques());
-        let is_strict = self.options.hosting.iter().any(|it| it.path().is_ident("strict"));
+        let is_strict = self.strictness();
         Ok(quote! {
             #state
             #(#receivers)*
@@ -148,12 +148,22 @@ impl Host<'_> {
         })
     }
 
+    /// `strict` may stand on the trait instead.
+    fn strictness(&self) -> TokenStream {
+        if self.options.is_strict() {
+            return quote!(true);
+        }
+        let (synod, api) = (root(), self.api());
+        quote!(<#api as #synod::services::entities::EntityKind>::IS_STRICT_INTERFACE)
+    }
+
     fn declared_uniques(&self) -> Option<TokenStream> {
         let (synod, owner) = (root(), self.owner());
         let kinds = quote!(#synod::services::entities::Kinds);
         let calls = self.uniques.iter().map(|unique| {
             let (constant, ident) = (self.sibling(|owner| unique.constant_name(owner)), &unique.ident);
-            quote!(.with_declared_unique::<Self, _, _>(&#constant, #owner::#ident))
+            let body = &unique.body;
+            quote!(.with_declared_unique::<Self, _, _>(&#constant, #owner::#ident, #body))
         });
         (!self.uniques.is_empty())
             .then(|| quote!(fn add_declared_unique_values(kinds: #kinds) -> #kinds { kinds #(#calls)* }))

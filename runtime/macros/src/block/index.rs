@@ -110,7 +110,7 @@ pub(super) fn returned_by(signature: &Signature) -> syn::Result<&Type> {
 }
 
 /// Unlike `to_string`, it gives the same text with every compiler, and with or without the last comma that rustfmt adds.
-fn spelled(tokens: TokenStream) -> String {
+pub(super) fn spelled(tokens: TokenStream) -> String {
     let words = tokens.into_iter().map(|token| match token {
         TokenTree::Group(group) => format!("({})", spelled(group.stream())),
         other => other.to_string(),

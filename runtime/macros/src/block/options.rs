@@ -61,6 +61,10 @@ impl BlockOptions {
         Ok(name)
     }
 
+    pub(super) fn is_strict(&self) -> bool {
+        self.hosting.iter().any(|it| it.path().is_ident("strict"))
+    }
+
     /// Refuses the options of an interface on the implementation of a trait.
     pub(super) fn refuse_declaration(&self) -> syn::Result<()> {
         let cure = "move this to the attribute of the trait, which declares the interface";

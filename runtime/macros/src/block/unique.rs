@@ -1,10 +1,10 @@
 //! A method with `#[unique("name")]`: the constant by which callers claim its values, and its declaration for hosts.
 
 use proc_macro2::TokenStream;
-use quote::{format_ident, quote};
+use quote::{ToTokens, format_ident, quote};
 use syn::{Attribute, Error, Ident, LitStr, Signature, Visibility};
 
-use crate::block::index::returned_by;
+use crate::block::index::{returned_by, spelled};
 use crate::block::method::message_name;
 use crate::block::options::Target;
 use crate::root::root;
@@ -14,6 +14,8 @@ const USAGE: &str =
 
 pub(super) struct UniqueMethod {
     pub(super) ident: Ident,
+    /// Without spaces and comments.
+    pub(super) body: String,
     name: LitStr,
     visibility: Visibility,
 }
@@ -28,18 +30,20 @@ impl UniqueMethod {
         visibility: Visibility,
         attributes: &mut Vec<Attribute>,
         signature: &Signature,
+        body: &dyn ToTokens,
     ) -> syn::Result<Self> {
         let attribute = attributes.extract_if(.., |it| it.path().is_ident("unique")).next();
         match attribute.and_then(|it| it.parse_args::<LitStr>().ok()) {
             Some(name) if returned_by(signature).is_ok() => {
-                Ok(Self { ident: signature.ident.clone(), name, visibility })
+                let body = spelled(body.to_token_stream());
+                Ok(Self { ident: signature.ident.clone(), body, name, visibility })
             }
             Some(_) | None => Err(Error::new_spanned(signature, USAGE)),
         }
     }
 
     pub(super) fn constant(&self, owner: &Ident) -> TokenStream {
-        let (synod, Self { ident, name, visibility }) = (root(), self);
+        let (synod, Self { ident, name, visibility, .. }) = (root(), self);
         let (constant, api) = (self.constant_name(owner), format_ident!("{owner}Api"));
         let (doc, unique) =
             (format!("The unique value `{owner}::{ident}`."), quote!(#synod::services::entities::Unique));

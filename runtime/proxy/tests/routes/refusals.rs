@@ -32,10 +32,22 @@ impl Turnstile {
     }
 }
 
+#[derive(Default, Serialize, Deserialize)]
+struct Barrier;
+
+#[entity("barrier")]
+impl Barrier {
+    fn apply(&mut self, (): ()) {}
+
+    pub(super) fn enter(&self) -> Result<(), Unpaid> {
+        Err(Unpaid)
+    }
+}
+
 #[test]
 fn a_refused_transaction_has_the_status_of_its_handlers_error() {
     let start = |boot| {
-        let app = App::new("station").entity::<Turnstile>();
+        let app = App::new("station").entity::<Turnstile>().entity::<Barrier>();
         app.entity_options(EntityOptions { shards: 1, ..EntityOptions::default() }).start_simulated(boot, "")
     };
     SimCluster::run(1, &["a"], start, async |cluster: SimCluster| {
@@ -48,5 +60,7 @@ fn a_refused_transaction_has_the_status_of_its_handlers_error() {
         }
         let text = node.transact((it.leave(), it.enter())).await.unwrap_err();
         assert_eq!(HttpError::from(text).status_code(), StatusCode::CONFLICT);
+        let not_strict = node.transact(Barrier::at("1").enter()).await.unwrap_err();
+        assert_eq!(HttpError::from(not_strict).status_code(), StatusCode::CONFLICT);
     });
 }

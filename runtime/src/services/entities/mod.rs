@@ -93,7 +93,7 @@ pub use feeds::offset::{FeedOffset, ParseOffsetError};
 pub use feeds::projection::Projection;
 pub use idempotency::calls::IdempotencyError;
 pub use indexes::loading::{LoadedEntry, LoadedPage};
-pub use indexes::page::{IndexCursor, IndexEntry, IndexPage};
+pub use indexes::page::{IndexCount, IndexCursor, IndexEntry, IndexPage};
 pub use indexes::query::IndexQuery;
 #[doc(hidden)]
 pub use indexes::raw_query::RawIndexQuery;

@@ -46,6 +46,7 @@ use crate::services::entities::routing::pools::Pools;
 use crate::services::entities::routing::shared_sender::SharedSender;
 use crate::services::entities::schemas::cache::SchemaCache;
 use crate::services::entities::unique_ids::UniqueIds;
+use crate::services::entities::unique_values::backfill::ClaimBackfills;
 use crate::services::entities::workflows::executions::WorkflowHost;
 use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
@@ -142,6 +143,7 @@ impl Node {
         let resources = self.host_resources(&pools, store).await?;
         let shares = KeptShares::new(&kinds.settings, kinds.keys_kept());
         let kinds = kinds.with_settings(UniqueIds::new(self.env().seed, name)).with_settings(shares);
+        let kinds = ClaimBackfills::add(self, kinds);
         Projections::host(self, &kinds);
         HostedDeclarations::add(&pools, &kinds);
         resources.quarantine.watch_kinds(&kinds);

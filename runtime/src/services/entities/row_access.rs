@@ -90,6 +90,18 @@ pub(crate) async fn read_rows(
     Ok(rows)
 }
 
+/// Scans the committed rows, also those on the disk.
+pub(crate) async fn read_committed(
+    journal: &Replicated<Journal>,
+    pages: &Pages,
+    scan: &RowScan,
+) -> io::Result<ScannedRows> {
+    match journal.inspect(|it| it.rows().scan(scan)) {
+        Ok(scanned) => Ok(scanned),
+        Err(unread) => read_rows(journal, pages, unread).await,
+    }
+}
+
 pub(crate) fn writes_rows(changes: &[ShardChange]) -> bool {
     changes.iter().any(|change| matches!(change, ShardChange::Row(_)))
 }

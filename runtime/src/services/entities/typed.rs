@@ -25,6 +25,9 @@ pub trait EntityKind: 'static {
     const KIND: &'static str;
     /// Whether transactions visit this kind after all others. The option `transact_last` of `#[entity]` sets it for the interface.
     const IS_LAST_IN_TRANSACTIONS: bool = false;
+    /// Whether the attribute that declares the interface has `strict`.
+    #[doc(hidden)]
+    const IS_STRICT_INTERFACE: bool = false;
     /// By the position of a message in the interface.
     #[doc(hidden)]
     const REFUSAL_CONVERSIONS: &'static [Option<RefusalConversion>] = &[];

@@ -100,7 +100,8 @@ pub(crate) fn owner_work(call: TransactionCall) -> ChangeFn {
     Box::new(move |state, turn| {
         if call.message == READ_DECLARED {
             let ReadDeclared { kind } = decode(&call.body, usize::MAX).map_err(|_| Cause::Decode)?;
-            return encoded(&needed_claim(turn, &*state, &kind)?);
+            let held = held_claim(turn, &kind).map(|it| String::from_utf8_lossy(&it).into_owned());
+            return encoded(&(needed_claim(turn, &*state, &kind)?, held));
         }
         let (name, new) = claim_in(&call).ok_or(Cause::Decode)?;
         let answer = if needed_claim(turn, &*state, &name)? == new {
@@ -111,6 +112,11 @@ pub(crate) fn owner_work(call: TransactionCall) -> ChangeFn {
         };
         encoded(&answer)
     })
+}
+
+/// The row of the owner with this id. Without one, it is the prefix of all.
+pub(crate) fn claim_row(name: &str, id: &str) -> Bytes {
+    RowSpace::Claims.key(&[name.as_bytes(), b"/", id.as_bytes()])
 }
 
 fn release(entity: &str, name: &str, held: ScannedRows, changes: &mut Vec<ShardChange>) {
@@ -137,14 +143,16 @@ fn needed_claim(turn: &EntityTurn, state: &dyn Any, name: &str) -> Result<Option
     Ok(unique.ok_or(Cause::Unsupported)?.value_of(state)?.as_deref().map(claim_of_value))
 }
 
+/// If the row is on the disk, the turn runs again.
+fn held_claim(turn: &EntityTurn, name: &str) -> Option<Bytes> {
+    let held = turn.rows.scan(&RowScan::of_key(&row_of(&turn.name, name)));
+    held.inspect_err(|why| turn.rows.fail((*why, None))).ok()?.rows.pop().map(|(_, claim)| claim)
+}
+
 fn hold(turn: &mut EntityTurn, name: &str, new: Option<String>) {
     let key = row_of(&turn.name, name);
-    let held = match turn.rows.scan(&RowScan::of_key(&key)) {
-        Ok(held) => held,
-        Err(why) => return turn.rows.fail((why, None)),
-    };
-    for (key, claim) in held.rows {
-        turn.rows.changes.push(RowUpdate::Remove(key));
+    if let Some(claim) = held_claim(turn, name) {
+        turn.rows.changes.push(RowUpdate::Remove(key.clone()));
         turn.actions.push(send(&turn.name, name, &claim, ClaimAction::Free));
     }
     if let Some(claim) = new {
@@ -159,5 +167,5 @@ fn send(entity: &str, name: &str, claim: &[u8], action: ClaimAction) -> EntityAc
 }
 
 fn row_of(entity: &str, name: &str) -> Bytes {
-    RowSpace::Claims.key_of(entity, &[name.as_bytes()])
+    claim_row(name, id_of(entity))
 }

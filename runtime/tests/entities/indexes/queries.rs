@@ -189,10 +189,10 @@ fn a_count_covers_all_pages_and_goes_on_in_a_large_shard() {
             set(&world, &id_in("item", &number.to_string(), number / 17), &offers).await;
         }
         let index = || items(&world).index(ItemByOwner).limit(1);
-        assert_eq!(index().count().await, Ok(4_500));
-        assert_eq!(index().descending().count().await, Ok(4_500));
-        assert_eq!(index().prefix("ann").range(5..7).count().await, Ok(36));
-        assert_eq!(index().prefix("bo").count().await, Ok(0));
+        assert_eq!(index().count().await.unwrap().entries, 4_500);
+        assert_eq!(index().descending().count().await.unwrap().entries, 4_500);
+        assert_eq!(index().prefix("ann").range(5..7).count().await.unwrap().entries, 36);
+        assert_eq!(index().prefix("bo").count().await.unwrap().entries, 0);
     });
 }
 
@@ -206,7 +206,7 @@ fn a_loaded_page_has_the_answers_in_order_and_names_an_entity_that_fails() {
         let page =
             items.index(ItemByOwner).descending().limit(3).load(&items, |it| it.offers()).await.unwrap();
         assert_eq!(Vec::from_iter(page.entries.iter().map(|it| it.answer[0].1)), [3, 1]);
-        assert!(page.failed == ["2"] && page.next.is_some());
+        assert!(page.failed == ["2"] && page.is_partial && page.next.is_some());
     });
 }
 

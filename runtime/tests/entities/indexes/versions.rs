@@ -29,6 +29,7 @@ pub(super) fn with_one_host(kinds: Kinds, test: impl AsyncFnOnce(World)) {
 async fn listed(world: &World) -> (String, bool, String) {
     world.rest().await;
     let page = items(world).index(ItemByOwner).deadline(TIMEOUT).await.unwrap();
+    assert_eq!(items(world).index(ItemByOwner).count().await.unwrap().is_partial, page.is_partial);
     let problems = world.node("d").problems().await.into_iter().filter(|it| it.service == "indexes");
     let ids = page.entries.into_iter().map(|it| it.id).collect();
     (ids, page.is_partial, problems.map(|it| it.text).collect())

@@ -7,11 +7,13 @@ use actix::ResponseFuture;
 
 use crate::services::entities::hosting::delivery::CallSource;
 use crate::services::entities::hosting::region::Region;
+use crate::services::entities::indexes::backfill::IndexedShard;
 use crate::services::entities::indexes::owned::OwnedIndexes;
 use crate::services::entities::indexes::reading::{IndexRead, QueriedShard};
 use crate::services::entities::messages::index_error::IndexError;
 use crate::services::entities::messages::indexes::{AskIndex, IndexReply};
 use crate::services::entities::shard_turn::{ShardTurn, TurnAccess};
+use crate::services::entities::unique_values::backfill::ClaimBackfills;
 
 impl Region {
     /// Opens the indexes for this tenure, unless they are open. Their tasks send what this stages to the log.
@@ -27,7 +29,11 @@ impl Region {
                 }
             });
         });
-        self.indexes = OwnedIndexes::open(self, tenure, &host, access);
+        let shard =
+            IndexedShard { number: self.settings.shard, tenure, journal: self.journal.clone(), access };
+        let Some(mut owned) = OwnedIndexes::open(self, &shard, &host) else { return };
+        ClaimBackfills::open(self, &shard, &mut owned);
+        self.indexes = Some(owned);
     }
 
     /// Begins the proof of tenure. `None` unless this node owns the shard.

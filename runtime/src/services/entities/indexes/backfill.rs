@@ -34,11 +34,11 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A shard, as a task reaches it. Its methods give `None` once the tenure has ended.
 #[derive(Clone)]
-pub(super) struct IndexedShard {
-    pub(super) number: u32,
-    pub(super) tenure: OwnerEpoch,
-    pub(super) journal: Replicated<Journal>,
-    pub(super) access: TurnAccess,
+pub(crate) struct IndexedShard {
+    pub(crate) number: u32,
+    pub(crate) tenure: OwnerEpoch,
+    pub(crate) journal: Replicated<Journal>,
+    pub(crate) access: TurnAccess,
 }
 
 pub(super) struct Backfill {
@@ -178,6 +178,12 @@ impl Backfill {
                 Some(MissingKeys::Unread(reason)) if is_check => {
                     turn.warn(&entity, "an entity keeps its index keys unchecked", &reason)
                 }
+                // Release 0.2.1 serves this index. After a gap it would build it anew, and stop here.
+                Some(MissingKeys::Refused(reason))
+                    if is_check && !turn.shard().system.may_write_level_3() =>
+                {
+                    turn.warn(&entity, "an entity keeps its index keys unchecked", &reason)
+                }
                 None if is_check => {
                     tracing::warn!(
                         node = %turn.shard().system.name(), entity, index = self.index.definition.name,
@@ -237,21 +243,21 @@ impl IndexedShard {
     }
 
     /// Waits until the journal has all changes so far.
-    async fn settle(&self) -> Option<()> {
+    pub(crate) async fn settle(&self) -> Option<()> {
         let round = self.with(|turn| turn.last_round())?;
         wait_until(&self.journal, &|it| it.succession().fate(self.tenure, round) == CommitStatus::Accepted)
             .await;
         Some(())
     }
 
-    fn with<T>(&self, work: impl FnOnce(&mut dyn ShardTurn) -> T) -> Option<T> {
+    pub(crate) fn with<T>(&self, work: impl FnOnce(&mut dyn ShardTurn) -> T) -> Option<T> {
         let (mut work, mut result) = (Some(work), None);
         (self.access)(&mut |turn| result = work.take().map(|work| work(turn)));
         result
     }
 }
 
-pub(super) async fn wait_until(journal: &Replicated<Journal>, holds: &dyn Fn(&mut Journal) -> bool) {
+pub(crate) async fn wait_until(journal: &Replicated<Journal>, holds: &dyn Fn(&mut Journal) -> bool) {
     let mut pause = POLL_INTERVALS.0;
     while !journal.inspect(holds) {
         sleep(pause).await;

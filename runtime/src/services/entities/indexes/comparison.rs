@@ -17,7 +17,7 @@ use crate::services::entities::persistence::rows::scan::{RowScan, RowView};
 use crate::services::entities::persistence::table::view::TableView;
 use crate::services::entities::quarantine::state::WorkQuarantine;
 use crate::services::entities::quarantine::work::UserWork;
-use crate::services::entities::row_access::read_rows;
+use crate::services::entities::row_access::read_committed;
 use crate::services::entities::shard_turn::ShardContext;
 use crate::services::replicated::Replicated;
 
@@ -83,11 +83,7 @@ impl KeyComparison {
     pub(super) async fn gaps(&self, journal: &Replicated<Journal>) -> Option<Vec<(String, String)>> {
         let (prefix, mut gaps) = (self.index.rows().gap(""), Vec::new());
         let scan = RowScan { rows_max: GAPS_MAX, ..RowScan::all(RowSpan::of_prefix(&prefix)) };
-        let scanned = match journal.inspect(|it| it.rows().scan(&scan)) {
-            Ok(scanned) => scanned,
-            Err(unread) => read_rows(journal, &self.pages, unread).await.ok()?,
-        };
-        for (key, reason) in scanned.rows {
+        for (key, reason) in read_committed(journal, &self.pages, &scan).await.ok()?.rows {
             let entity = format!("{}/{}", self.index.kind, String::from_utf8_lossy(&key[prefix.len()..]));
             gaps.push((entity, String::from_utf8_lossy(&reason).into_owned()));
         }

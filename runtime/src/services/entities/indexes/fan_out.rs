@@ -50,13 +50,16 @@ impl FanOut<'_> {
     }
 
     async fn ask_when_built(&self, wanted: Range<u32>) -> Result<FoundEntries, IndexError> {
+        let mut building = None::<IndexError>;
         loop {
-            let found = self.ask_all(wanted.clone()).await?;
+            // The deadline may end during a later attempt.
+            let found = self.ask_all(wanted.clone()).await.map_err(|it| building.take().unwrap_or(it))?;
             match found.error {
                 None => return Ok(found),
-                Some(IndexError::Building { remaining, .. })
+                Some(IndexError::Building { shards, remaining })
                     if remaining <= SHORT_BUILD_MAX && Instant::now() + 2 * POLL_INTERVAL < self.until =>
                 {
+                    building = Some(IndexError::Building { shards, remaining });
                     sleep(POLL_INTERVAL).await
                 }
                 Some(error) => return Err(error),

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::services::entities::keys::parts::{END, split_key};
 use crate::services::entities::kinds::index_definition::IndexDefinition;
+use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::name::{id_of, kind_of};
 use crate::services::entities::persistence::change::{RowUpdate, ShardChange};
 use crate::services::entities::persistence::journal::Journal;
@@ -30,21 +31,21 @@ pub(crate) struct IndexRows<'a> {
 
 /// How far the rows can be trusted. Each owner corrects it before its first change of an entity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct IndexHead {
-    pub(super) phase: IndexPhase,
+pub(crate) struct IndexHead {
+    pub(crate) phase: IndexPhase,
     /// The hashes of the index's source and of the program that keep the rows.
-    pub(super) source: u64,
-    pub(super) program: u64,
+    pub(crate) source: u64,
+    pub(crate) program: u64,
     /// The last entity that the backfill has compared, and how many it has.
-    pub(super) last: Option<String>,
-    pub(super) compared: u64,
+    pub(crate) last: Option<String>,
+    pub(crate) compared: u64,
     /// Whether entities may be left out. Release 0.2.1 cannot read such a head, so it builds the index anew.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) has_gaps: bool,
+    pub(crate) has_gaps: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum IndexPhase {
+pub(crate) enum IndexPhase {
     /// The owner lacks the index. Open transactions may still write rows of it.
     #[default]
     Removed,
@@ -62,6 +63,11 @@ impl<'a> IndexRows<'a> {
         label.strip_suffix('/')?.split_once('/').map(|(kind, name)| Self { kind, name })
     }
 
+    /// The rows in which the backfill of a declared unique value keeps its progress.
+    pub(crate) const fn of_unique(unique: &UniqueDefinition) -> Self {
+        Self { kind: unique.name, name: "#claims" }
+    }
+
     /// The row of an entry, or the prefix of several.
     pub(super) fn entry(self, entry: &[u8]) -> Bytes {
         self.key(RowSpace::Indexes, entry, &[])
@@ -73,18 +79,22 @@ impl<'a> IndexRows<'a> {
     }
 
     /// The row with the reason why the entity with this id is left out. These rows follow all lists.
-    pub(super) fn gap(self, id: &str) -> Bytes {
+    pub(crate) fn gap(self, id: &str) -> Bytes {
         self.key(RowSpace::IndexKeys, &[u8::MAX, LEFT_OUT], id.as_bytes())
     }
 
+    pub(super) fn head_key(self) -> Bytes {
+        self.key(RowSpace::IndexHeads, &[], &[])
+    }
+
     /// The committed head. One that is absent or unreadable counts as removed.
-    pub(super) fn head(self, journal: &mut Journal) -> IndexHead {
-        let rows = journal.rows().pinned(&RowSpan::of_key(&self.key(RowSpace::IndexHeads, &[], &[])));
+    pub(crate) fn head(self, journal: &mut Journal) -> IndexHead {
+        let rows = journal.rows().pinned(&RowSpan::of_key(&self.head_key()));
         rows.first().and_then(|(_, head)| decode(head, usize::MAX).ok()).unwrap_or_default()
     }
 
-    pub(super) fn set_head(self, head: Option<&IndexHead>) -> ShardChange {
-        let key = self.key(RowSpace::IndexHeads, &[], &[]);
+    pub(crate) fn set_head(self, head: Option<&IndexHead>) -> ShardChange {
+        let key = self.head_key();
         match head {
             Some(head) => RowUpdate::Put { key, value: encode_body(head) }.into(),
             None => RowUpdate::Remove(key).into(),
@@ -92,7 +102,7 @@ impl<'a> IndexRows<'a> {
     }
 
     /// Removes all entries and lists, and sets the head.
-    pub(super) fn reset(self, head: Option<&IndexHead>) -> Vec<ShardChange> {
+    pub(crate) fn reset(self, head: Option<&IndexHead>) -> Vec<ShardChange> {
         let clear = |space| RowUpdate::Clear(self.key(space, &[], &[])).into();
         vec![clear(RowSpace::Indexes), clear(RowSpace::IndexKeys), self.set_head(head)]
     }
@@ -155,7 +165,7 @@ impl IndexHead {
 }
 
 /// About how many entities of a kind the shard has.
-pub(super) fn count_of(journal: &mut Journal, kind: &str) -> usize {
+pub(crate) fn count_of(journal: &mut Journal, kind: &str) -> usize {
     journal.table().counts().kinds().find(|(known, _)| *known == kind).map_or(0, |it| it.1)
 }
 

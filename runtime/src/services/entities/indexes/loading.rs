@@ -22,7 +22,7 @@ pub struct LoadedPage<K, T> {
     pub failed: Vec<String>,
     /// As [`IndexPage::next`].
     pub next: Option<IndexCursor>,
-    /// As [`IndexPage::is_partial`].
+    /// Whether an entity has failed, or the index [leaves one out](IndexPage::is_partial).
     pub is_partial: bool,
 }
 
@@ -65,6 +65,7 @@ impl<K: DeserializeOwned + 'static, Rest> IndexQuery<K, Rest> {
                 }
             }
         }
+        page.is_partial |= !page.failed.is_empty();
         Ok(page)
     }
 }

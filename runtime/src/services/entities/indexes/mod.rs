@@ -3,7 +3,7 @@
 //! An index is rows in each entity's own shard, which change with its turn (`upkeep`). A query asks all shards and merges (`fan_out`).
 //! The owner of a shard compares all stored keys with the states whenever the index or the program is new (`backfill`).
 
-mod backfill;
+pub(crate) mod backfill;
 mod comparison;
 mod fan_out;
 pub(crate) mod host;

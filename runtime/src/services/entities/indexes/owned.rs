@@ -4,15 +4,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::future::{AbortHandle, LocalBoxFuture, abortable};
-use synod_protocols::shard::OwnerEpoch;
 
 use crate::env::spawn_boxed;
 use crate::services::entities::indexes::backfill::{Backfill, IndexedShard};
 use crate::services::entities::indexes::host::{HostedIndex, IndexHost};
 use crate::services::entities::indexes::layout::{IndexHead, IndexPhase, IndexRows};
+use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::rows::keys::{RowSpace, RowSpan};
-use crate::services::entities::shard_turn::{ShardTurn, TurnAccess};
+use crate::services::entities::shard_turn::ShardTurn;
 
 /// Turns write index rows only while their region has this. Dropping it ends the backfills.
 #[derive(Default)]
@@ -25,9 +25,8 @@ impl OwnedIndexes {
     /// Call it before the tenure's first change. `None` until the cluster may write rows: call it again later.
     pub(crate) fn open(
         turn: &mut dyn ShardTurn,
-        tenure: OwnerEpoch,
+        shard: &IndexedShard,
         host: &Arc<IndexHost>,
-        access: TurnAccess,
     ) -> Option<Self> {
         let (context, mut owned) = (turn.shard(), Self::default());
         let heads = context
@@ -37,8 +36,9 @@ impl OwnedIndexes {
         if heads.is_empty() && !context.system.may_write_rows() {
             return None;
         }
-        let shard = IndexedShard { number: context.number, tenure, journal: context.journal.clone(), access };
-        for (key, _) in heads {
+        let unique = UniqueDefinition::all(&context.kinds.settings).iter().filter(|it| it.method.is_some());
+        let declared = Vec::from_iter(unique.map(|it| IndexRows::of_unique(it).head_key()));
+        for (key, _) in heads.into_iter().filter(|(key, _)| !declared.contains(key)) {
             if let Some(rows) = IndexRows::of_head(&key).filter(|rows| host.find(*rows).is_none()) {
                 turn.stage(rows.reset(Some(&IndexHead::default())));
                 let shard = shard.clone();
@@ -67,7 +67,7 @@ impl OwnedIndexes {
         self.backfills.iter().for_each(|backfill| backfill.note(changes));
     }
 
-    fn spawn(&mut self, task: LocalBoxFuture<'static, Option<()>>) {
+    pub(crate) fn spawn(&mut self, task: LocalBoxFuture<'static, Option<()>>) {
         let (task, handle) = abortable(task);
         self.tasks.push(handle);
         spawn_boxed(async move { _ = task.await });

@@ -26,6 +26,16 @@ pub struct IndexPage<K> {
     pub is_partial: bool,
 }
 
+/// How many entries a query has on all its pages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct IndexCount {
+    /// Their number.
+    pub entries: u64,
+    /// As [`IndexPage::is_partial`].
+    pub is_partial: bool,
+}
+
 /// One key of one entity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

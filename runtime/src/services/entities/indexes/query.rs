@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::services::entities::indexes::layout::entry_of;
-use crate::services::entities::indexes::page::{IndexCursor, IndexPage};
+use crate::services::entities::indexes::page::{IndexCount, IndexCursor, IndexPage};
 use crate::services::entities::indexes::raw_query::RawIndexQuery;
 use crate::services::entities::keys::decoding::decode_key;
 use crate::services::entities::keys::encoding::encode_key;
@@ -83,7 +83,7 @@ impl<K, Rest> IndexQuery<K, Rest> {
     ///
     /// # Errors
     /// [`IndexError`].
-    pub fn count(self) -> BoxFuture<'static, Result<u64, IndexError>> {
+    pub fn count(self) -> BoxFuture<'static, Result<IndexCount, IndexError>> {
         self.raw.count()
     }
 

@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::actor::ActorSystem;
 use crate::services::entities::indexes::fan_out::FanOut;
-use crate::services::entities::indexes::page::{IndexCursor, IndexEntry, IndexPage};
+use crate::services::entities::indexes::page::{IndexCount, IndexCursor, IndexEntry, IndexPage};
 use crate::services::entities::keys::json::{has_long_float, key_from_json, key_in_form};
 use crate::services::entities::keys::parts::{KeyError, split_key};
 use crate::services::entities::messages::gateway::AskJson;
@@ -183,9 +183,11 @@ impl RawIndexQuery {
         })
     }
 
-    pub(super) fn count(mut self) -> BoxFuture<'static, Result<u64, IndexError>> {
+    pub(super) fn count(mut self) -> BoxFuture<'static, Result<IndexCount, IndexError>> {
         self.selection.is_count = true;
-        Box::pin(async move { self.entries().await.map(|found| found.count) })
+        Box::pin(async move {
+            self.entries().await.map(|it| IndexCount { entries: it.count, is_partial: it.is_partial })
+        })
     }
 
     fn entries(self) -> BoxFuture<'static, Result<FoundEntries, IndexError>> {

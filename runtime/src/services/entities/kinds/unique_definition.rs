@@ -16,6 +16,8 @@ pub(crate) struct UniqueDefinition {
     pub(crate) owner_kind: &'static str,
     /// `None` unless the owner's kind declares the value.
     pub(crate) method: Option<Arc<UniqueValueFn>>,
+    /// The hash of the method's body.
+    pub(crate) source: u64,
 }
 
 pub(crate) type UniqueValueFn = dyn Fn(&dyn Any) -> Option<String> + Send + Sync;

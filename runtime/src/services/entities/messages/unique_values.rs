@@ -17,9 +17,9 @@ pub(crate) const READ_DECLARED: u32 = number_of(ReadDeclared::ID);
 #[wire(id = "synod.unique.Read")]
 pub(crate) struct ReadClaim;
 
-/// Asks an owner, in a transaction, for the id of the claim that its state needs.
+/// Asks an owner, in a transaction, for the id of the claim that its state needs, and of the one that it holds.
 #[derive(Message, Wire, Serialize, Deserialize)]
-#[rtype(result = "Option<String>")]
+#[rtype(result = "(Option<String>, Option<String>)")]
 #[wire(id = "synod.unique.ReadDeclared")]
 pub(crate) struct ReadDeclared {
     /// The kind of the claims.

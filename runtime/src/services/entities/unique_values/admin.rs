@@ -5,17 +5,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use synod_macros::boxed;
 
-use crate::boxed_join::join_all;
 use crate::error::Cause;
 use crate::services::entities::admin::reports::InspectError;
 use crate::services::entities::messages::unique_values::{ClaimAction, claim_of_owner, claim_of_value};
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::transactions::calls::Transaction;
 use crate::services::entities::transactions::error::TransactionError;
-use crate::services::entities::unique_values::claim::{claim_call, read_claim, read_declared};
-
-/// Maximum number of entities in a page. Their transactions run at the same time.
-const PAGE_MAX: usize = 64;
+use crate::services::entities::unique_values::claim::{PAGE_MAX, claim_all, claim_call, read_claim};
 
 /// What [`Entities::claim_values`] has found in some entities.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,8 +43,7 @@ impl Entities {
         limit: Duration,
     ) -> Result<ClaimPage, InspectError> {
         let listed = self.ids(kind, after, PAGE_MAX, limit).await?;
-        let claims: Vec<_> = listed.ids.iter().map(|id| self.claim_stored(kind, name, id)).collect();
-        let owners = join_all(claims).await;
+        let owners = claim_all(self.system(), kind, name, &listed.ids).await;
         let mut page = ClaimPage { next: listed.next, ..ClaimPage::default() };
         for (id, owner) in listed.ids.into_iter().zip(owners) {
             match owner {
@@ -88,28 +83,6 @@ impl Entities {
             return Ok(None);
         };
         self.free_claim(name, owner.to_owned(), claim).await
-    }
-
-    /// Gives the owner of the entity's value, if it has one.
-    async fn claim_stored(
-        &self,
-        kind: &str,
-        name: &str,
-        id: &str,
-    ) -> Result<Option<String>, TransactionError> {
-        let system = self.system();
-        let Some(claim) = read_declared(system, name, kind, id).await? else { return Ok(None) };
-        let replace = ClaimAction::Replace { kind: name.to_owned(), new: Some(claim.clone()) };
-        let calls = vec![
-            claim_call(Some(system), name, &claim, id, ClaimAction::Share),
-            claim_call(None, kind, id, id, replace),
-        ];
-        match Transaction::new(calls).await {
-            // It has changed its value meanwhile, which takes a claim.
-            Err(error @ TransactionError::Refused(_)) if error.position() == Some(1) => Ok(None),
-            Ok(_) | Err(TransactionError::Refused(_)) => Ok(read_claim(system, name, &claim).await?),
-            Err(error) => Err(error),
-        }
     }
 
     async fn free_claim(

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use synod_macros::boxed;
 
 use crate::actor::{ActorRef, ActorSystem, Interface, Invocation};
+use crate::boxed_join::join_all;
 use crate::error::{AskError, Cause};
 use crate::services::entities::entity::{Entity, Live, Receive};
 use crate::services::entities::messages::unique_values::{
@@ -16,6 +17,8 @@ use crate::services::entities::typed::EntityKind;
 pub(super) const TAKEN: &str = "the value belongs to another entity";
 /// Maximum number of entities that share a value from before its declaration.
 const SHARERS_MAX: usize = 64;
+/// Maximum number of stored entities that get their claims at the same time.
+pub(super) const PAGE_MAX: usize = 64;
 
 pub(super) type ClaimCall = Invocation<ValueClaimApi, ChangeClaim>;
 
@@ -114,7 +117,7 @@ pub(super) async fn find_owner(
     let Some(owner) = read_claim(system, name, &id).await? else { return Ok(None) };
     // The claim of a value still names its last owner while the free is under way.
     let owned = match declared_by {
-        Some(kind) => read_declared(system, name, kind, &owner).await.map_err(ask_error)?,
+        Some(kind) => read_declared(system, name, kind, &owner).await.map_err(ask_error)?.0,
         None => read_claim(system, name, &claim_of_owner(&owner)).await?,
     };
     Ok((owned == Some(id)).then_some(owner))
@@ -128,13 +131,55 @@ pub(super) async fn read_claim(
     reference::<ValueClaimApi>(Some(system), name, id).ask(ReadClaim).await
 }
 
-/// The id of the claim that an owner's state needs.
-pub(super) async fn read_declared(
+/// Brings the claims of stored entities in line with their states. For each, it gives the owner of its value, if it has one.
+///
+/// A failure of the entity itself has position 0.
+pub(super) async fn claim_all(
+    system: &ActorSystem,
+    kind: &str,
+    name: &str,
+    ids: &[String],
+) -> Vec<Result<Option<String>, TransactionError>> {
+    let mut claims = Vec::new();
+    for id in ids {
+        claims.push(claim_stored(system, kind, name, id));
+    }
+    join_all(claims).await
+}
+
+async fn claim_stored(
+    system: &ActorSystem,
+    kind: &str,
+    name: &str,
+    id: &str,
+) -> Result<Option<String>, TransactionError> {
+    let (needed, mut held) = read_declared(system, name, kind, id).await?;
+    // A claim of `Unique::new` stays as it is, so that its program can still free it after a roll-back.
+    if needed.is_some() && held.is_none() {
+        held = read_claim(system, name, &claim_of_owner(id)).await?;
+    }
+    if needed != held {
+        let replace = ClaimAction::Replace { kind: name.to_owned(), new: needed.clone() };
+        let mut calls = vec![claim_call(Some(system), kind, id, id, replace)];
+        calls.extend(needed.as_ref().map(|claim| claim_call(None, name, claim, id, ClaimAction::Share)));
+        match Transaction::new(calls).await {
+            // It has changed its value meanwhile, which takes a claim.
+            Err(error @ TransactionError::Refused(_)) if error.position() == Some(0) => return Ok(None),
+            Ok(_) | Err(TransactionError::Refused(_)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    let Some(claim) = needed else { return Ok(None) };
+    Ok(read_claim(system, name, &claim).await?)
+}
+
+/// The id of the claim that an owner's state needs, and of the one that it holds.
+async fn read_declared(
     system: &ActorSystem,
     name: &str,
     kind: &str,
     id: &str,
-) -> Result<Option<String>, TransactionError> {
+) -> Result<(Option<String>, Option<String>), TransactionError> {
     let read =
         reference::<ValueOwnerApi>(Some(system), kind, id).invoke(ReadDeclared { kind: name.to_owned() });
     Transaction::new(read).await

@@ -9,6 +9,7 @@ use synod_protocols::Outcome;
 use tokio::time::sleep;
 
 use crate::actor::{Accepts, Invocation, RemoteMessage};
+use crate::address::stable_hash;
 use crate::error::{AskError, Cause};
 use crate::node::Node;
 use crate::services::entities::entity::{Entity, stored};
@@ -173,7 +174,7 @@ impl Kinds {
     /// Adds the kind that stores the claims of a [`Unique::new`].
     #[must_use]
     pub fn with_unique<K>(self, values: &Unique<K>) -> Self {
-        self.with_claims(values.erased, None)
+        self.with_claims(values.erased, None, "")
     }
 
     /// All new and deleted entities have the default state, so its value counts as none.
@@ -183,6 +184,7 @@ impl Kinds {
         self,
         values: &Unique<K>,
         method: fn(&E) -> R,
+        body: &str,
     ) -> Self {
         let blank: Option<String> = method(&E::default()).into();
         let value_of = move |state: &dyn Any| {
@@ -190,12 +192,14 @@ impl Kinds {
             let value: Option<String> = method(state).into();
             if value == blank { None } else { value }
         };
-        self.with_claims(values.erased, Some(Arc::new(value_of)))
+        self.with_claims(values.erased, Some(Arc::new(value_of)), body)
     }
 
-    fn with_claims(self, values: ErasedUnique, method: Option<Arc<UniqueValueFn>>) -> Self {
+    fn with_claims(self, values: ErasedUnique, method: Option<Arc<UniqueValueFn>>, body: &str) -> Self {
         let ErasedUnique { name, owner_kind, .. } = values;
-        UniqueDefinition { name, owner_kind, method }.add_to(self.with::<ValueClaim, ValueClaimApi>(name))
+        let source = stable_hash(body.as_bytes());
+        UniqueDefinition { name, owner_kind, method, source }
+            .add_to(self.with::<ValueClaim, ValueClaimApi>(name))
     }
 }
 

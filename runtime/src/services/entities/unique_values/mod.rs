@@ -5,5 +5,6 @@
 //! So the messages of a change depend on no read, and a retry or a replay gives the same ones.
 
 pub(crate) mod admin;
+pub(crate) mod backfill;
 mod claim;
 pub(crate) mod handle;

@@ -15,7 +15,7 @@ pub(crate) enum RowSpace {
     Collections = 1,
     Indexes = 2,
     IndexKeys = 3,
-    /// By entity: the claims of its declared unique values.
+    /// By the name of a declared unique value and the id of its owner: the claim that it holds.
     Claims = 8,
     IndexHeads = PINNED,
     Transactions = PINNED + 1,
