@@ -2,13 +2,14 @@
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
-use syn::{Ident, LitStr};
+use syn::{Ident, LitStr, Path};
 
 use crate::block::index::IndexMethod;
 use crate::block::method::{Field, Method, last_segment};
 use crate::block::options::{BlockOptions, Target};
 use crate::block::rejected::RejectedMethod;
-use crate::root::root;
+use crate::block::unique::UniqueMethod;
+use crate::root::{http_error, root};
 
 /// The items for the block of the type or trait `owner`.
 pub(super) fn items(
@@ -16,12 +17,14 @@ pub(super) fn items(
     options: &BlockOptions,
     methods: &[Method],
     indexes: &[IndexMethod],
+    uniques: &[UniqueMethod],
     rejected: &[RejectedMethod],
 ) -> syn::Result<TokenStream> {
     let (synod, kind) = (root(), options.name()?);
     // The placement key of a kind is no part of the ids on the wire.
     let name = &LitStr::new(kind.value().split('@').next().unwrap_or_default(), kind.span());
     let indexes = indexes.iter().map(|index| index.marker(owner));
+    let uniques = uniques.iter().map(|unique| unique.constant(owner));
     let (api, client) = (format_ident!("{owner}Api"), format_ident!("{owner}Ref"));
     let messages = methods.iter().map(|method| message(owner, name, options, method));
     let generated = methods.iter().filter(|method| !method.is_workflow).map(|method| method.message(owner));
@@ -31,12 +34,17 @@ pub(super) fn items(
     let doc = format!("A client of `{owner}`. Each method gives an invocation, which you await or send.");
     let reference = quote!(#synod::actor::ActorRef<#api>);
     let kind = (options.target == Target::Entity).then(|| {
+        let strict = options.is_strict().then(|| {
+            let conversions = refusal_conversions(owner, options, methods);
+            quote! { const IS_STRICT_INTERFACE: bool = true; #conversions }
+        });
         let last =
             options.transact_last.as_ref().map(|_| quote! { const IS_LAST_IN_TRANSACTIONS: bool = true; });
         quote! {
             impl #synod::services::entities::EntityKind for #api {
                 const KIND: &'static str = #kind;
                 #last
+                #strict
                 type Api = Self;
                 type Ref = #client;
             }
@@ -45,6 +53,7 @@ pub(super) fn items(
     Ok(quote! {
         #(#messages)*
         #(#indexes)*
+        #(#uniques)*
         #(#placeholders)*
         #synod::interface!(#[allow(unreachable_pub)] pub #api = #name { #(#generated,)* #(#written,)* });
         #kind
@@ -70,6 +79,23 @@ pub(super) fn items(
         impl #synod::wire::Wire for #client {
             fn describe(schema: &mut #synod::wire::Schema) { schema.member::<#reference>(); }
         }
+    })
+}
+
+/// In the order of the interface's messages.
+fn refusal_conversions(owner: &Ident, options: &BlockOptions, methods: &[Method]) -> Option<TokenStream> {
+    let (synod, target) = (root(), http_error()?);
+    let entities = quote!(#synod::services::entities);
+    let generated = methods.iter().filter(|it| !it.is_workflow).map(|it| Path::from(it.message(owner)));
+    let probes = generated.chain(options.messages.iter().cloned()).map(|message| {
+        quote!(<#entities::RefusalProbe<<#message as #synod::actix::Message>::Result, #target>>::CONVERSION)
+    });
+    Some(quote! {
+        const REFUSAL_CONVERSIONS: &'static [::core::option::Option<#entities::RefusalConversion>] = {
+            #[allow(unused_imports)]
+            use #entities::NoRefusalConversion as _;
+            &[#(#probes),*]
+        };
     })
 }
 

@@ -8,6 +8,7 @@ use crate::block::collections::declared_collections;
 use crate::block::index::IndexMethod;
 use crate::block::method::{Method, Parameter, message_name};
 use crate::block::options::{BlockOptions, Target};
+use crate::block::unique::UniqueMethod;
 use crate::remote;
 use crate::root::root;
 
@@ -19,6 +20,7 @@ pub(super) struct Host<'a> {
     pub(super) options: &'a BlockOptions,
     pub(super) methods: &'a [Method],
     pub(super) indexes: &'a [IndexMethod],
+    pub(super) uniques: &'a [UniqueMethod],
     /// The methods of the block that belong to `Entity` or `Actor`.
     pub(super) hooks: &'a [ImplItemFn],
     /// All items that stay in the block.
@@ -93,9 +95,9 @@ impl Host<'_> {
                 }
             }
         });
-        let indexes = self.declared_indexes();
-        let is_strict = self.options.hosting.iter().any(|it| it.path().is_ident("strict"));
         let collections = declared_collections(ty, self.options, self.rest)?;
+        let (indexes, uniques) = (self.declared_indexes(), self.declared_uniques());
+        let is_strict = self.strictness();
         Ok(quote! {
             #state
             #(#receivers)*
@@ -111,7 +113,7 @@ impl Host<'_> {
                 const IS_OPEN: bool = #is_open;
                 const IS_OPEN_TO_GATEWAY: bool = #is_for_gateway;
                 const IS_STRICT_KIND: bool = #is_strict;
-                #indexes
+                #indexes #uniques
 
                 #[allow(unused_variables)]
                 fn workflows() -> ::std::vec::Vec<#entities::WorkflowDefinition> {
@@ -149,6 +151,27 @@ impl Host<'_> {
                 }
             }
         })
+    }
+
+    /// `strict` may stand on the trait instead.
+    fn strictness(&self) -> TokenStream {
+        if self.options.is_strict() {
+            return quote!(true);
+        }
+        let (synod, api) = (root(), self.api());
+        quote!(<#api as #synod::services::entities::EntityKind>::IS_STRICT_INTERFACE)
+    }
+
+    fn declared_uniques(&self) -> Option<TokenStream> {
+        let (synod, owner) = (root(), self.owner());
+        let kinds = quote!(#synod::services::entities::Kinds);
+        let calls = self.uniques.iter().map(|unique| {
+            let (constant, ident) = (self.sibling(|owner| unique.constant_name(owner)), &unique.ident);
+            let body = &unique.body;
+            quote!(.with_declared_unique::<Self, _, _>(&#constant, #owner::#ident, #body))
+        });
+        (!self.uniques.is_empty())
+            .then(|| quote!(fn add_declared_unique_values(kinds: #kinds) -> #kinds { kinds #(#calls)* }))
     }
 
     fn actor(&self) -> TokenStream {

@@ -90,6 +90,18 @@ pub(crate) async fn read_rows(
     Ok(rows)
 }
 
+/// Scans the committed rows, also those on the disk.
+pub(crate) async fn read_committed(
+    journal: &Replicated<Journal>,
+    pages: &Pages,
+    scan: &RowScan,
+) -> io::Result<ScannedRows> {
+    match journal.inspect(|it| it.rows().scan(scan)) {
+        Ok(scanned) => Ok(scanned),
+        Err(unread) => read_rows(journal, pages, unread).await,
+    }
+}
+
 pub(crate) fn writes_rows(changes: &[ShardChange]) -> bool {
     changes.iter().any(|change| matches!(change, ShardChange::Row(_)))
 }
@@ -102,6 +114,17 @@ pub(crate) fn add_changes(layer: &mut RowLayer, changes: &[ShardChange]) {
         } else if let Some(entity) = deleted_by(change) {
             layer.remove(RowSpan::of_collections(entity));
         }
+    }
+}
+
+/// The record whose state a change concerns, and whether it exists afterwards.
+pub(crate) fn state_change(change: &ShardChange) -> Option<(&str, bool)> {
+    let ShardChange::Entity { name, deed } = change else { return None };
+    match deed {
+        EntityAction::Event(_) | EntityAction::State(_) => Some((name, true)),
+        EntityAction::Delete => Some((name, false)),
+        EntityAction::Forget(_) => Some((name.strip_prefix(TOMBSTONES)?, false)),
+        EntityAction::Send(_) | EntityAction::Remind { .. } | EntityAction::Keep { .. } => None,
     }
 }
 

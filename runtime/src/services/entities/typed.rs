@@ -12,6 +12,7 @@ use crate::services::entities::kinds::index_definition::IndexDefinition;
 use crate::services::entities::kinds::registry::{Kinds, Reaches};
 use crate::services::entities::kinds::workflow_definition::WorkflowDefinition;
 use crate::services::entities::name::{id_of, kind_of};
+use crate::services::entities::refusal_conversion::RefusalConversion;
 use crate::services::entities::stored_schema::declared::CollectionDefinition;
 use crate::services::error::ServiceError;
 
@@ -25,6 +26,12 @@ pub trait EntityKind: 'static {
     const KIND: &'static str;
     /// Whether transactions visit this kind after all others. The option `transact_last` of `#[entity]` sets it for the interface.
     const IS_LAST_IN_TRANSACTIONS: bool = false;
+    /// Whether the attribute that declares the interface has `strict`.
+    #[doc(hidden)]
+    const IS_STRICT_INTERFACE: bool = false;
+    /// By the position of a message in the interface.
+    #[doc(hidden)]
+    const REFUSAL_CONVERSIONS: &'static [Option<RefusalConversion>] = &[];
     /// The interface.
     type Api: Interface;
     /// The client.
@@ -49,6 +56,12 @@ pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
     const IS_OPEN_TO_GATEWAY: bool = false;
     /// Whether it is [strict](Kinds::strict).
     const IS_STRICT_KIND: bool = false;
+
+    #[doc(hidden)]
+    #[must_use]
+    fn add_declared_unique_values(kinds: Kinds) -> Kinds {
+        kinds
+    }
 
     #[doc(hidden)]
     #[must_use]
@@ -134,6 +147,7 @@ impl Kinds {
         let kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
         let kinds = if E::IS_STRICT_KIND { kinds.strict(E::KIND) } else { kinds };
         let kinds = if E::IS_OPEN_TO_GATEWAY { kinds.open_to_gateway(E::KIND) } else { kinds };
+        let kinds = E::add_declared_unique_values(kinds);
         if E::IS_OPEN { kinds.open_to_clients(E::KIND) } else { kinds }
     }
 }

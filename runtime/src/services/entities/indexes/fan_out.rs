@@ -1,8 +1,8 @@
 //! Asks all shards of a pool for a page: one request for each thread of a host, and one for each shard whose owner is not known.
 
+use std::ops::Range;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, FuturesUnordered};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -19,28 +19,47 @@ use crate::services::entities::routing::locator::{OwningThread, RegionRef, Shard
 const TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of shards whose owners a query looks for at a time.
 const SEARCHES_MAX: usize = 64;
-/// A query waits so long for a build with at most so many entities left, as in a new cluster.
-const SHORT_BUILD: (Duration, u64) = (Duration::from_secs(2), 1_000);
+/// A query waits for a build with at most so many entities left, as in a new cluster, and for the first step of a check.
+const SHORT_BUILD_MAX: u64 = 1_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct FanOut<'a> {
     pub(super) pool: &'a Entities,
     pub(super) selection: &'a IndexSelection,
     pub(super) is_foreign: bool,
+    /// That of the caller's version of the index, if it has one.
+    pub(super) source: Option<u64>,
     pub(super) until: Instant,
 }
 
 impl FanOut<'_> {
-    /// The entries of the page, and one more if another page follows.
-    pub(super) async fn run(&self) -> Result<Vec<Bytes>, IndexError> {
-        let until = self.until.min(Instant::now() + SHORT_BUILD.0);
+    /// The entries of the page, and one more if another page follows. Or the count.
+    pub(super) async fn run(&self) -> Result<FoundEntries, IndexError> {
+        let mut found = self.ask_when_built(0..self.pool.placements().shards).await?;
+        while let Some((shard, last)) = found.uncounted.pop() {
+            let selection = IndexSelection { after: Some(last), ..self.selection.clone() };
+            let Self { pool, is_foreign, until, .. } = *self;
+            let rest = FanOut { pool, selection: &selection, is_foreign, source: found.source, until };
+            let more = rest.ask_when_built(shard..shard.saturating_add(1)).await?;
+            found.merge(more, self.selection);
+        }
+        if self.selection.is_count && !found.entries.is_empty() {
+            return Err(IndexError::UpgradeUnfinished);
+        }
+        Ok(found)
+    }
+
+    async fn ask_when_built(&self, wanted: Range<u32>) -> Result<FoundEntries, IndexError> {
+        let mut building = None::<IndexError>;
         loop {
-            let found = self.ask_all().await?;
+            // The deadline may end during a later attempt.
+            let found = self.ask_all(wanted.clone()).await.map_err(|it| building.take().unwrap_or(it))?;
             match found.error {
-                None => return Ok(found.entries),
-                Some(IndexError::Building { remaining, .. })
-                    if remaining <= SHORT_BUILD.1 && Instant::now() + 2 * POLL_INTERVAL < until =>
+                None => return Ok(found),
+                Some(IndexError::Building { shards, remaining })
+                    if remaining <= SHORT_BUILD_MAX && Instant::now() + 2 * POLL_INTERVAL < self.until =>
                 {
+                    building = Some(IndexError::Building { shards, remaining });
                     sleep(POLL_INTERVAL).await
                 }
                 Some(error) => return Err(error),
@@ -48,12 +67,16 @@ impl FanOut<'_> {
         }
     }
 
-    async fn ask_all(&self) -> Result<FoundEntries, IndexError> {
-        let (mut found, count) = (FoundEntries::default(), self.pool.placements().shards);
+    async fn ask_all(&self, wanted: Range<u32>) -> Result<FoundEntries, IndexError> {
+        let mut found = FoundEntries { source: self.source, ..FoundEntries::default() };
         let (threads, mut answered) = (self.pool.owning_threads().lock().clone(), Vec::new());
         let mut replies = FuturesUnordered::new();
         for OwningThread { region, shards, .. } in &threads {
-            replies.push(self.ask(region, shards.clone()));
+            let mut shards = shards.clone();
+            shards.retain(|shard| wanted.contains(shard));
+            if !shards.is_empty() {
+                replies.push(self.ask(region, shards));
+            }
         }
         while let Ok(Some(reply)) = timeout_at(self.until, replies.next()).await {
             let reply = reply.unwrap_or_default();
@@ -61,7 +84,7 @@ impl FanOut<'_> {
             found.merge(reply.found, self.selection);
         }
         answered.sort_unstable();
-        let missing: Vec<u32> = (0..count).filter(|shard| answered.binary_search(shard).is_err()).collect();
+        let missing: Vec<u32> = wanted.filter(|shard| answered.binary_search(shard).is_err()).collect();
         let mut searches =
             stream::iter(missing).map(|shard| self.search(shard)).buffer_unordered(SEARCHES_MAX);
         while let Some(more) = searches.next().await {

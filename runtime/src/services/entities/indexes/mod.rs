@@ -3,11 +3,12 @@
 //! An index is rows in each entity's own shard, which change with its turn (`upkeep`). A query asks all shards and merges (`fan_out`).
 //! The owner of a shard compares all stored keys with the states whenever the index or the program is new (`backfill`).
 
-mod backfill;
+pub(crate) mod backfill;
 mod comparison;
 mod fan_out;
 pub(crate) mod host;
 pub(crate) mod layout;
+pub(crate) mod loading;
 pub(crate) mod owned;
 pub(crate) mod page;
 pub(crate) mod query;

@@ -9,12 +9,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::services::entities::indexes::layout::entry_of;
-use crate::services::entities::indexes::page::{IndexCursor, IndexPage};
+use crate::services::entities::indexes::page::{IndexCount, IndexCursor, IndexPage};
 use crate::services::entities::indexes::raw_query::RawIndexQuery;
 use crate::services::entities::keys::decoding::decode_key;
 use crate::services::entities::keys::encoding::encode_key;
 use crate::services::entities::keys::typed::{KeyLike, KeyTuple};
-use crate::services::entities::kinds::index_definition::EntityIndex;
+use crate::services::entities::kinds::index_definition::{EntityIndex, source_hash};
 use crate::services::entities::messages::index_error::IndexError;
 use crate::services::entities::messages::indexes::KeyBound;
 use crate::services::entities::typed::{EntitiesOf, EntityKind};
@@ -24,7 +24,7 @@ use crate::services::entities::typed::{EntitiesOf, EntityKind};
 /// `Rest` is the part of the key that has no condition yet.
 #[must_use = "a query does nothing until it is awaited"]
 pub struct IndexQuery<K, Rest = K> {
-    raw: RawIndexQuery,
+    pub(super) raw: RawIndexQuery,
     types: PhantomData<fn() -> (K, Rest)>,
 }
 
@@ -33,6 +33,7 @@ impl<E: EntityKind> EntitiesOf<E> {
     pub fn index<X: EntityIndex<Api = E::Api>>(&self, _index: X) -> IndexQuery<X::Key> {
         let mut raw = RawIndexQuery::new(&self.system, E::KIND, X::NAME);
         raw.selection.version = Some(X::VERSION);
+        raw.source = X::METHOD_SOURCE.map(|source| source_hash(X::VERSION, source));
         IndexQuery { raw, types: PhantomData }
     }
 }
@@ -63,7 +64,7 @@ impl<K, Rest> IndexQuery<K, Rest> {
 
     /// Continues at the [`IndexPage::next`] of an earlier page. `None` gives the first page.
     pub fn after(mut self, cursor: impl Into<Option<IndexCursor>>) -> Self {
-        self.raw.selection.after = cursor.into().map(|cursor| cursor.0.into());
+        self.raw.continue_at(cursor.into());
         self
     }
 
@@ -76,6 +77,14 @@ impl<K, Rest> IndexQuery<K, Rest> {
     /// How long the query waits for shards and transactions. Default 5 seconds.
     pub fn deadline(self, time: Duration) -> Self {
         Self { raw: self.raw.deadline(time), ..self }
+    }
+
+    /// The number of entries on all pages. It reads each of them on its host, and wakes no entity.
+    ///
+    /// # Errors
+    /// [`IndexError`].
+    pub fn count(self) -> BoxFuture<'static, Result<IndexCount, IndexError>> {
+        self.raw.count()
     }
 
     fn bounded<T: Serialize>(mut self, range: &impl RangeBounds<T>) -> IndexQuery<K, ()> {

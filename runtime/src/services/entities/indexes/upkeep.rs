@@ -4,12 +4,12 @@
 
 use std::any::Any;
 
-use crate::services::entities::indexes::layout::IndexRows;
+use crate::services::entities::indexes::layout::{IndexRows, is_left_out};
 use crate::services::entities::kinds::index_definition::IndexDefinition;
 use crate::services::entities::name::kind_of;
-use crate::services::entities::persistence::change::{EntityAction, ShardChange};
-use crate::services::entities::persistence::erasure::TOMBSTONES;
+use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
+use crate::services::entities::row_access::state_change;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::turn_failure::{Failed, Unhandled};
 use crate::services::entities::turn_rows::TurnRows;
@@ -31,10 +31,14 @@ pub(crate) fn index_turn(
     let mut result = Ok(());
     for index in indexes {
         let keys = if exists { index.keys_of(state) } else { Ok(Vec::new()) };
-        let keys = keys.map_err(|(cause, reason)| Failed::at_limit(cause, reason))?;
         let index = IndexRows { kind: kind_of(entity), name: index.name };
         match rows.map(|rows| rows.scan(&RowScan::of_key(&index.list(entity)))).transpose() {
-            Ok(stored) => changes.extend(index.replace(entity, list_in(&stored.unwrap_or_default()), &keys)),
+            Ok(stored) => match (keys, list_in(&stored.unwrap_or_default())) {
+                (Ok(keys), stored) => changes.extend(index.replace(entity, stored, &keys)),
+                // Its state gave no keys before this turn either.
+                (Err(_), stored) if is_left_out(stored) => {}
+                (Err((cause, reason)), _) => return Err(Failed::at_limit(cause, reason)),
+            },
             // The further scans let one read fetch the lists of all indexes.
             Err(why) => result = Err(Failed { why, is_torn: true, reason: None }),
         }
@@ -52,17 +56,6 @@ pub(crate) fn index_removal(turn: &mut dyn ShardTurn, entity: &str) -> Result<Ve
         changes.extend(index.replace(entity, list_in(&stored), &[]));
     }
     Ok(changes)
-}
-
-/// The record whose state a change concerns, and whether it exists afterwards.
-pub(super) fn state_change(change: &ShardChange) -> Option<(&str, bool)> {
-    let ShardChange::Entity { name, deed } = change else { return None };
-    match deed {
-        EntityAction::Event(_) | EntityAction::State(_) => Some((name, true)),
-        EntityAction::Delete => Some((name, false)),
-        EntityAction::Forget(_) => Some((name.strip_prefix(TOMBSTONES)?, false)),
-        EntityAction::Send(_) | EntityAction::Remind { .. } | EntityAction::Keep { .. } => None,
-    }
 }
 
 fn list_in(scanned: &ScannedRows) -> &[u8] {

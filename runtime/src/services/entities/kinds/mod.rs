@@ -8,4 +8,5 @@ pub(crate) mod kind_types;
 mod program_schema;
 pub(crate) mod registry;
 mod strict_kinds;
+pub(crate) mod unique_definition;
 pub(crate) mod workflow_definition;

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use synod_protocols::shard::transaction::chain_order;
 
-use crate::actor::{Accepts, CallerShare, Core, EntityTarget, Invocation, RemoteMessage, number_of};
+use crate::actor::{
+    Accepts, ActorSystem, CallerShare, Core, EntityTarget, Invocation, RemoteMessage, number_of,
+};
 use crate::error::Cause;
 use crate::scope::AnyNode;
 use crate::services::entities::messages::transactions::{
@@ -13,6 +15,8 @@ use crate::services::entities::messages::transactions::{
 };
 use crate::services::entities::name::{id_of, kind_of, name_of};
 use crate::services::entities::placement_key::shard_of;
+use crate::services::entities::refusal_conversion::RefusalConversion;
+use crate::services::entities::routing::hosted_declarations::HostedDeclarations;
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::typed::EntityKind;
 use crate::wire::{Decoder, Encodable, Form, Rewriter, Wire, check_decoded, encode_body, encode_erased};
@@ -43,6 +47,10 @@ pub struct TransactionCalls {
     /// The body and the type of each call, by position.
     pub(super) sent: Vec<(Bytes, Rewriter)>,
     pub(super) share: Option<CallerShare>,
+    /// Each with the position of its call.
+    pub(super) conversions: Vec<(usize, RefusalConversion)>,
+    /// For each claim: its position, the name of its `Unique`, and the kind of that one's owners.
+    pub(crate) claims: Vec<(usize, &'static str, &'static str)>,
 }
 
 /// The answers that are not decoded yet.
@@ -59,6 +67,14 @@ impl TransactionCalls {
         messages.add_calls(&mut list).map(|()| list)
     }
 
+    pub(crate) fn check_claims(&self, system: &ActorSystem) -> Result<(), TransactionError> {
+        for &(position, name, owner_kind) in &self.claims {
+            let checked = HostedDeclarations::check_unique(system, name, owner_kind);
+            checked.map_err(|cause| TransactionError::Failed { position, cause })?;
+        }
+        Ok(())
+    }
+
     /// Puts the calls into the order of the chain. Gives the first entity and the encoded request.
     pub(crate) fn into_request(
         mut self,
@@ -73,6 +89,12 @@ impl TransactionCalls {
         let first = self.calls.first().map(|call| call.entity.clone()).unwrap_or_default();
         let body = encode_body(&TransactionRequest { calls: self.calls, key, limit_ms, share: self.share });
         if body.len() > REQUEST_BYTES_MAX { Err(TransactionError::TooLarge) } else { Ok((first, body)) }
+    }
+
+    fn note_conversion(&mut self, of_interface: &[Option<RefusalConversion>], message: u16) {
+        if let Some(Some(conversion)) = of_interface.get(usize::from(message)) {
+            self.conversions.push((self.calls.len(), *conversion));
+        }
     }
 
     fn add(
@@ -116,6 +138,7 @@ impl<I: Accepts<M> + EntityKind, M: RemoteMessage> Transactable for Invocation<I
 
     fn add_calls(&self, list: &mut TransactionCalls) -> Result<(), TransactionError> {
         let traits = (number_of(M::ID), <M::Result as Wire>::IS_STD_RESULT, I::IS_LAST_IN_TRANSACTIONS);
+        list.note_conversion(I::REFUSAL_CONVERSIONS, <I as Accepts<M>>::POSITION);
         list.add(self.to.entity_target(), (&self.message, Rewriter::of::<M>()), traits)
     }
 
