@@ -28,6 +28,7 @@ mod rebalancing;
 mod recovery;
 mod reminders;
 mod repetitions;
+mod runs;
 mod schemas;
 mod serializability;
 mod shared_requests;

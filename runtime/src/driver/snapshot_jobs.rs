@@ -3,7 +3,6 @@
 //! How they travel stands in `transfer`.
 
 use std::cell::Cell;
-use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -53,19 +52,10 @@ impl<P: Protocol> Driver<P> {
             freezing.0 <= durable || refused.is_some_and(|first| freezing.1.index < first)
         });
         let Some(due) = due else { return };
-        let (_, meta, mut frozen) = *due;
-        let read_back = frozen.read_back.take();
+        let (_, meta, frozen) = *due;
         let (instance, inputs) = (hosted.instance, Arc::clone(&self.inputs));
-        let write = Box::new(move |writer: &mut dyn io::Write| {
-            // On a thread that writes the snapshots of all machines.
-            let written = catch_unwind(AssertUnwindSafe(|| frozen.write_to(writer)));
-            written.unwrap_or_else(|_| {
-                Err(io::Error::other("the application panicked while it wrote its state"))
-            })
-        });
-        self.store.snapshots().take_checked(machine, meta, write, read_back, move |result| {
-            inputs.push(DriverInput::SnapshotTaken { instance, result });
-        });
+        let done = move |result| inputs.push(DriverInput::SnapshotTaken { instance, result });
+        frozen.store(self.store.snapshots(), machine, meta, Box::new(done));
     }
 
     pub(crate) fn snapshot_taken(

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::io;
 
 use crate::driver::Frozen;
-use crate::storage::SnapshotContent;
+use crate::storage::{RunStream, SnapshotContent};
 
 /// Only this crate can make one.
 pub struct FileBacking<S> {
@@ -12,6 +12,8 @@ pub struct FileBacking<S> {
     pub(crate) open: fn(&mut SnapshotContent) -> io::Result<S>,
     /// In place of `StateMachine::snapshot`.
     pub(crate) merge: fn(&mut S) -> (Frozen, ReadMerged<S>),
+    /// Its stored runs as one whole snapshot.
+    pub(crate) runs: fn(&S) -> Option<RunStream>,
 }
 
 /// Reads a new snapshot back before it replaces the old one. Blocks.

@@ -37,6 +37,7 @@ pub use log::{RecoveredLog, SetAside, Write, WriteFault};
 pub use page::{read_page, write_page};
 pub use real_disk::RealDisk;
 pub use sim_disk::{DiskCosts, DiskFaults, SimDisk};
+pub(crate) use snapshot::{OlderRuns, OnWritten, RunPieces, RunSource, RunStream};
 pub(crate) use snapshot::{ReadBack, SnapshotCheck, SnapshotContent, SnapshotFile, SnapshotLane};
 pub use snapshot::{SnapshotBody, SnapshotFault, SnapshotReader, SnapshotReceiver, Snapshots};
 pub use start::OpenStore;

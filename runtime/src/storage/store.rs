@@ -281,9 +281,13 @@ impl Store {
     /// [`WriteFault::Failed`] when the log had failed or could not be made durable, or was closed before.
     pub async fn close(&self) -> Result<(), WriteFault> {
         let (sender, closed) = tokio::sync::oneshot::channel();
-        let log = self.log.clone();
-        // Who asked may have lost interest.
-        self.snapshots.submit(move || log.close(move |result| drop(sender.send(result))));
+        let (log, snapshots) = (self.log.clone(), self.snapshots.clone());
+        self.snapshots.submit(move || {
+            snapshots.end_merges();
+            drop(snapshots);
+            // Who asked may have lost interest.
+            log.close(move |result| drop(sender.send(result)));
+        });
         closed.await.unwrap_or(Err(WriteFault::Failed))
     }
 }

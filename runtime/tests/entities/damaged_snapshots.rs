@@ -53,11 +53,11 @@ fn write(world: &World, node: &str, path: &Path, at: usize, bytes: &[u8]) {
         .unwrap();
 }
 
-/// Changes a byte in the snapshot of shard 0.
+/// Changes a byte in the file with [`RECORD`].
 pub(super) fn damage(world: &World, node: &str, place: &[u8]) {
     let find = |bytes: &[u8], part: &[u8]| bytes.windows(part.len()).position(|it| it == part);
-    let (path, bytes) =
-        files(world, node, "snapshot").into_iter().find(|(_, it)| find(it, RECORD).is_some()).unwrap();
+    let stored = [files(world, node, "snapshot"), files(world, node, "run")].concat();
+    let (path, bytes) = stored.into_iter().find(|(_, it)| find(it, RECORD).is_some()).unwrap();
     let at = find(&bytes, place).unwrap();
     write(world, node, &path, at, &[b"9", &bytes[at + 1..]].concat());
 }

@@ -14,7 +14,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::entities::ledger::{Add, Count, List, Note};
 use crate::entities::snapshot_disk::{MERGE_STEPS, SnapshotTrouble};
-use crate::entities::world::{HOSTS, NAMES, SHARDS, TIMEOUT, World, is_short_of_memory, run, run_cluster};
+use crate::entities::world::{
+    HOSTS, NAMES, SHARDS, TIMEOUT, World, is_short_of_memory, run, run_cluster, writes_runs,
+};
 use crate::setup::{Disturbance, disturb};
 use crate::sim_nodes::named;
 
@@ -226,6 +228,9 @@ async fn written_under(world: World, pace: Duration, trouble: impl AsyncFn(&Worl
     let writer = |writer| actix::spawn(write(world.clone(), pace, writer, told.clone(), Rc::clone(&is_over)));
     let writers: Vec<_> = (0..WRITERS).map(writer).collect();
     trouble(&world, world.simulation.seed()).await;
+    if writes_runs(world.simulation.seed()) {
+        world.await_merged_runs().await;
+    }
     is_over.replace(true);
     for writer in writers {
         writer.await.expect("no writer panics");

@@ -55,7 +55,13 @@ pub(crate) const fn is_short_of_memory(seed: u64) -> bool {
     seed % 3 == 2
 }
 
+/// With two thirds of those, their small shards write runs. Tests of single seeds count costs, and keep to the first twenty.
+pub(crate) const fn writes_runs(seed: u64) -> bool {
+    is_short_of_memory(seed) && seed % 9 != 2 && seed >= 20
+}
+
 pub(crate) fn budgeted(kinds: Kinds, seed: u64) -> Kinds {
+    let kinds = if writes_runs(seed) { kinds.with_runs_at_any_size() } else { kinds };
     if is_short_of_memory(seed) { kinds.with_memory_budget(0) } else { kinds }
 }
 
@@ -315,6 +321,19 @@ impl World {
         }
         let (plan, shards) = (entities.plan(&[], &[]).await, entities.shards().await);
         panic!("seed {}: the shards do not come to rest: {plan:?} {shards:?}", self.simulation.seed());
+    }
+
+    /// Waits, while others write, until a running host has merged runs.
+    pub(crate) async fn await_merged_runs(&self) {
+        let is_counted =
+            |line: &str| line.strip_prefix("synod_entity_run_merges_total ").is_some_and(|it| it != "0");
+        for _ in 0..120 {
+            if self.running().iter().any(|node| node.metrics().render().lines().any(is_counted)) {
+                return;
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        panic!("seed {}: no host merges runs", self.simulation.seed());
     }
 
     pub(crate) fn entities(&self) -> Arc<Entities> {

@@ -20,6 +20,7 @@ const LEVELS: [(Capability, &str); 3] = [
         Capability::FormatLevel3,
         "new keys for the calls of a workflow whose id is used again, if the earlier one ends after the finish; \
      retries of transactions over several pools after a change of their messages; \
+     large shards that write only their changes; \
      shares of callers for transactions and child workflows; \
      strict routes and their new keys",
     ),

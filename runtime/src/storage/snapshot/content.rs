@@ -2,13 +2,17 @@
 
 use std::io::{self, BufRead, Read};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use bytes::{Buf, Bytes};
+use synod_protocols::log::SnapshotMeta;
 
 use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::format::{CHUNK, Manifest, SnapshotFrame};
+use crate::storage::snapshot::names::RunName;
 use crate::storage::snapshot::open_file::{PAGE_BYTES, PageChecksums, SnapshotFile};
+use crate::storage::snapshot::run_stream::RunSource;
 use crate::telemetry::Counter;
 
 /// Reads a new snapshot before it replaces the old one. Its result runs once the new one is in place and durable.
@@ -17,6 +21,14 @@ pub(crate) type OnPlaced = Box<dyn FnOnce() + Send>;
 
 /// Reads a snapshot from its start, one verified chunk at a time. With a stored index, it reads only the pages that are asked for.
 pub(crate) struct SnapshotContent {
+    pub(crate) meta: SnapshotMeta,
+    /// When a machine is opened, the runs before this newest one. The first is a whole snapshot.
+    pub(crate) older: Vec<Self>,
+    /// An application that writes runs sets it, so that they can be sent.
+    pub(crate) source: Option<RunSource>,
+    /// While it is set, the machine's next snapshot has to be whole.
+    pub(crate) is_in_doubt: Arc<AtomicBool>,
+    pub(super) name: RunName,
     cursor: Cursor,
     chunk: Bytes,
     /// The position behind `chunk`.
@@ -36,11 +48,32 @@ pub(crate) struct SnapshotContent {
 pub(super) type NewIndex = (Manifest, Arc<SnapshotFile>, Bytes);
 
 impl SnapshotContent {
-    pub(super) fn new(cursor: Cursor, stored: Option<(PageChecksums, Bytes)>, damaged: Counter) -> Self {
+    pub(super) fn new(
+        (name, meta): (RunName, SnapshotMeta),
+        cursor: Cursor,
+        stored: Option<(PageChecksums, Bytes)>,
+        damaged: Counter,
+    ) -> Self {
         let (pages, index) = stored.unzip();
         let file = pages.map(|pages| Arc::new(SnapshotFile::new(cursor.clone(), pages, damaged.clone())));
         let (chunk, end, outcome, pages, manifest) = Default::default();
-        Self { cursor, chunk, end, outcome, damaged, pages, file, manifest, index }
+        let (older, source, is_in_doubt) = Default::default();
+        Self {
+            meta,
+            older,
+            source,
+            is_in_doubt,
+            name,
+            cursor,
+            chunk,
+            end,
+            outcome,
+            damaged,
+            pages,
+            file,
+            manifest,
+            index,
+        }
     }
 
     /// How many bytes were read.
@@ -74,7 +107,7 @@ impl SnapshotContent {
     pub(super) fn finish(mut self) -> Result<Option<NewIndex>, SnapshotFault> {
         let file = self.file();
         self.outcome.transpose()?;
-        if file.has_failed_read() {
+        if file.damage().is_some() {
             return Err(SnapshotFault::io("read", self.cursor.path())(io::ErrorKind::InvalidData.into()));
         }
         Ok(self.manifest.zip(self.index).map(|(manifest, index)| (manifest, file, index)))

@@ -1,7 +1,8 @@
-//! The snapshots of a node's machines: one whole file per machine, and what is on its way to become one.
+//! The snapshots of a node's machines: one whole file per machine, its runs, and what is on its way to become one.
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use synod_protocols::NodeId;
 use synod_protocols::log::SnapshotMeta;
@@ -14,7 +15,8 @@ use crate::storage::snapshot::body::SnapshotBody;
 use crate::storage::snapshot::content::{ReadBack, SnapshotContent};
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::format::SnapshotFrame;
-use crate::storage::snapshot::inventory::{SnapshotInventory, directory};
+use crate::storage::snapshot::inventory::SnapshotInventory;
+use crate::storage::snapshot::names::directory;
 use crate::storage::snapshot::reader::SnapshotReader;
 use crate::storage::snapshot::receiver::SnapshotReceiver;
 use crate::storage::snapshot::survey::SnapshotSurvey;
@@ -26,7 +28,7 @@ use crate::telemetry::Metrics;
 /// unless said otherwise.
 #[derive(Clone)]
 pub struct Snapshots {
-    inventory: Arc<SnapshotInventory>,
+    pub(super) inventory: Arc<SnapshotInventory>,
     log: Log,
 }
 
@@ -36,13 +38,10 @@ impl Snapshots {
         disk: Arc<dyn Disk>,
         worker: Arc<dyn Worker>,
         log: Log,
-        SnapshotSurvey { whole, partial, indexed, .. }: SnapshotSurvey,
+        found: SnapshotSurvey,
         metrics: &Metrics,
     ) -> Self {
-        Self {
-            inventory: Arc::new(SnapshotInventory::new(disk, worker, whole, partial, indexed, metrics)),
-            log,
-        }
+        Self { inventory: Arc::new(SnapshotInventory::new(disk, worker, found, metrics)), log }
     }
 
     /// Gives transfers a worker of their own. Call it once, before the first job.
@@ -96,9 +95,9 @@ impl Snapshots {
         self.newest(machine).is_some() || self.inventory.is_indexed(machine)
     }
 
-    /// Whether the index of an earlier snapshot could not be removed.
+    /// Whether the index of an earlier snapshot, or a replaced run, could not be removed.
     pub(crate) fn has_stale_index(&self, machine: MachineId) -> bool {
-        self.inventory.has_stale_index(machine)
+        self.inventory.has_stale_index(machine) || self.inventory.runs.has_leftovers(machine)
     }
 
     /// Whether the last attempt to write a machine's snapshot failed because the disk is full.
@@ -221,16 +220,10 @@ impl Snapshots {
         read: impl FnOnce(&SnapshotMeta, &mut SnapshotContent) -> T,
     ) -> Result<(SnapshotMeta, T), SnapshotFault> {
         let inventory = &self.inventory;
-        let (mut content, meta) = inventory.content(machine)?;
-        let read = read(&meta, &mut content);
-        let index = content.finish().inspect_err(|fault| inventory.count(fault))?;
-        if index.is_some() {
-            if inventory.store_index(machine, index).is_err() {
-                inventory.remove_index(machine);
-            }
-            // Without an index, the next start reads all of the snapshot again.
-            let _ = inventory.disk.sync_directory(directory());
-        }
+        let mut newest = inventory.content(machine)?;
+        let meta = newest.meta.clone();
+        let read = read(&meta, &mut newest);
+        finish_reading(inventory, newest)?;
         Ok((meta, read))
     }
 
@@ -243,8 +236,11 @@ impl Snapshots {
 
     /// [`Disk::free_bytes`] between two snapshots, so that no draft counts as used. `None` also after the node's end.
     pub(crate) async fn free_bytes(&self) -> Option<u64> {
-        let (disk, (done, free)) = (Arc::clone(&self.inventory.disk), tokio::sync::oneshot::channel());
-        self.submit(move || _ = done.send(disk.free_bytes()));
+        let (inventory, (done, free)) = (Arc::clone(&self.inventory), tokio::sync::oneshot::channel());
+        self.submit(move || {
+            let drafted = inventory.drafted_bytes.load(Ordering::Relaxed);
+            let _ = done.send(inventory.disk.free_bytes().map(|bytes| bytes.saturating_add(drafted)));
+        });
         free.await.ok().flatten()
     }
 
@@ -288,6 +284,22 @@ impl Snapshots {
     }
 }
 
+/// Verifies the files that had no index, and stores their new ones.
+fn finish_reading(inventory: &SnapshotInventory, mut newest: SnapshotContent) -> Result<(), SnapshotFault> {
+    inventory.runs.note_source(newest.name.machine, newest.source.take());
+    for content in std::mem::take(&mut newest.older).into_iter().chain([newest]) {
+        let (name, index) = (content.name, content.finish().inspect_err(|fault| inventory.count(fault))?);
+        if index.is_some() {
+            if inventory.store_index(name, index).is_err() && name.is_whole() {
+                inventory.remove_index(name.machine);
+            }
+            // Without an index, the next start reads all of the file again.
+            let _ = inventory.disk.sync_directory(directory());
+        }
+    }
+    Ok(())
+}
+
 fn put_in_place(
     inventory: &SnapshotInventory,
     machine: MachineId,
@@ -302,7 +314,7 @@ fn put_in_place(
     let placed = if received.meta == *meta {
         inventory
             .verify_received(machine, &received.path)
-            .and_then(|()| inventory.place(machine, &received.path, meta))
+            .and_then(|()| inventory.place(machine, &received.path, meta, None))
     } else {
         Err(SnapshotFault::Different)
     };
@@ -319,6 +331,11 @@ fn load(
     inventory: &SnapshotInventory,
     machine: MachineId,
 ) -> Result<(SnapshotMeta, SnapshotBody), SnapshotFault> {
+    if let Some(run) = inventory.runs.of(machine).first() {
+        return Err(SnapshotFault::io("load", &run.path())(io::Error::other(
+            "only its shard can read a run",
+        )));
+    }
     let (mut cursor, meta) = inventory.cursor(machine)?;
     let mut chunks = Vec::new();
     while let (_, SnapshotFrame::Chunk(chunk)) = cursor.next()? {

@@ -1,12 +1,12 @@
 //! The directory of the snapshots and what is known of its files.
 //!
-//! The file of a machine's snapshot is replaced by rename only; everything else in the directory is on its way to become one, and
-//! goes when the node starts, unless the rest of it may yet come.
+//! The file of a machine's snapshot is replaced by rename only. Drafts and parts go when the node starts, unless their rest may yet come.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use parking_lot::Mutex;
 use synod_protocols::NodeId;
@@ -19,7 +19,10 @@ use crate::storage::snapshot::content::{NewIndex, OnPlaced, ReadBack, SnapshotCo
 use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::index_file::{read_index, write_index};
+use crate::storage::snapshot::names::{RunName, directory, index_path, set_aside, snapshot_path, sync_names};
 use crate::storage::snapshot::partial::Partial;
+use crate::storage::snapshot::run_lists::RunLists;
+use crate::storage::snapshot::survey::SnapshotSurvey;
 use crate::storage::snapshot::workers::{SnapshotLane, SnapshotWorkers};
 use crate::storage::snapshot::writer::SnapshotWriter;
 use crate::storage::worker::Worker;
@@ -35,6 +38,12 @@ pub(super) struct SnapshotInventory {
     pub(super) bytes: Counter,
     pub(super) damaged: Counter,
     pub(super) turns: Semaphore,
+    pub(super) runs: RunLists,
+    /// Held while names change, because several workers change those of one machine.
+    pub(super) placing: Mutex<()>,
+    pub(super) is_closed: AtomicBool,
+    /// The size of the runs that are being written.
+    pub(super) drafted_bytes: AtomicU64,
     state: Mutex<State>,
 }
 
@@ -62,41 +71,12 @@ pub(super) struct ReceivedSnapshot {
     pub(super) meta: SnapshotMeta,
 }
 
-/// The directory of the snapshots.
-pub(in crate::storage) fn directory() -> &'static Path {
-    Path::new("snapshots")
-}
-
-/// Where a machine's snapshot is.
-pub(in crate::storage) fn snapshot_path(machine: MachineId) -> PathBuf {
-    directory().join(format!("{:016x}.snapshot", machine.0))
-}
-
-pub(super) fn index_path(machine: MachineId) -> PathBuf {
-    snapshot_path(machine).with_extension("index")
-}
-
-/// Gives a damaged snapshot a name under which it is kept and not looked for.
-pub(in crate::storage) fn set_aside(disk: &dyn Disk, machine: MachineId) -> Result<PathBuf, SnapshotFault> {
-    let path = snapshot_path(machine);
-    let names = disk.list(directory()).map_err(SnapshotFault::io("list", directory()))?;
-    let aside = (1u64..)
-        .map(|number| path.with_extension(format!("damaged-{number}")))
-        .find(|aside| !names.iter().any(|name| Some(name.as_os_str()) == aside.file_name()))
-        .expect("a directory holds fewer names than there are numbers");
-    disk.rename(&path, &aside).map_err(SnapshotFault::io("rename", &path))?;
-    disk.sync_directory(directory()).map_err(SnapshotFault::io("sync", directory()))?;
-    Ok(aside)
-}
-
 impl SnapshotInventory {
     /// The directory, in which `whole` snapshots were found, and the beginnings of others in `left`.
     pub(super) fn new(
         disk: Arc<dyn Disk>,
         worker: Arc<dyn Worker>,
-        whole: BTreeMap<MachineId, SnapshotMeta>,
-        left: BTreeMap<MachineId, Partial>,
-        indexed: BTreeSet<MachineId>,
+        SnapshotSurvey { whole, partial: left, indexed, runs, .. }: SnapshotSurvey,
         metrics: &Metrics,
     ) -> Self {
         let parts = left.values().map(|partial| partial.number).max().unwrap_or(0);
@@ -106,6 +86,10 @@ impl SnapshotInventory {
             bytes: metrics.counter("synod_snapshot_bytes", "Bytes of snapshots written"),
             damaged: metrics.counter("synod_snapshot_corruptions", "Snapshots found damaged"),
             turns: Semaphore::new(SENT_AT_ONCE),
+            runs: RunLists::new(&runs),
+            placing: Mutex::default(),
+            is_closed: AtomicBool::default(),
+            drafted_bytes: AtomicU64::default(),
             state: Mutex::new(State { newest: whole, indexed, left, parts, ..State::default() }),
         }
     }
@@ -128,7 +112,7 @@ impl SnapshotInventory {
         if let Err(fault) = self.check_newer(machine, &meta) {
             return done(Err(fault));
         }
-        let path = self.draft(machine);
+        let (path, name) = (self.draft(machine), RunName::whole(machine, meta.index));
         let written = || {
             let file = self.disk.open(&path, true)?;
             let mut writer = SnapshotWriter::begin(&*file, machine, &meta)?;
@@ -140,7 +124,7 @@ impl SnapshotInventory {
         let written = written().map_err(SnapshotFault::io("write", &path));
         let verified = written.and_then(|length| {
             self.bytes.inc_by(length);
-            let read = read_back.map(|read_back| self.read_back(machine, &path, read_back)).transpose()?;
+            let read = read_back.map(|it| self.read_back(name, &meta, &path, it)).transpose()?;
             Ok((length, read.unzip()))
         });
         let inventory = Arc::clone(self);
@@ -148,9 +132,7 @@ impl SnapshotInventory {
             lane,
             Box::new(move || {
                 let placed = verified.and_then(|(length, (index, then))| {
-                    // The old index must not stay, because it may name erased records.
-                    inventory.store_index(machine, index.flatten())?;
-                    inventory.place(machine, &path, &meta)?;
+                    inventory.place(machine, &path, &meta, index.flatten())?;
                     then.into_iter().for_each(|then| then());
                     Ok((meta, length))
                 });
@@ -160,41 +142,54 @@ impl SnapshotInventory {
         );
     }
 
-    fn read_back(
+    pub(super) fn read_back(
         &self,
-        machine: MachineId,
+        name: RunName,
+        meta: &SnapshotMeta,
         path: &Path,
         read_back: ReadBack,
     ) -> Result<(Option<NewIndex>, OnPlaced), SnapshotFault> {
-        let cursor = Cursor::open_uncached(&*self.disk, path)?.named(snapshot_path(machine));
-        let mut content = SnapshotContent::new(cursor, None, self.damaged.clone());
+        let cursor = Cursor::open_uncached(&*self.disk, path)?.named(name.path());
+        let mut content = SnapshotContent::new((name, meta.clone()), cursor, None, self.damaged.clone());
+        content.is_in_doubt = self.runs.with(name.machine, |list| list.is_in_doubt.clone());
         let then = read_back(&mut content);
+        self.runs.note_source(name.machine, content.source.take());
         let index = content.finish().inspect_err(|fault| self.count(fault))?;
         let then = then.map_err(SnapshotFault::io("read back", path))?;
         Ok((index, then))
     }
 
-    /// Opens the machine's snapshot, with its index if that fits.
-    pub(super) fn content(
-        &self,
-        machine: MachineId,
-    ) -> Result<(SnapshotContent, SnapshotMeta), SnapshotFault> {
+    /// Opens the machine's snapshot and runs, each with its index if that fits.
+    pub(super) fn content(&self, machine: MachineId) -> Result<SnapshotContent, SnapshotFault> {
+        let _placing = self.placing.lock();
+        // A merge would change the files without telling the state that opens them now.
+        self.runs.with(machine, |list| list.cancel());
+        let open = |name: RunName, cursor: Cursor| -> Result<SnapshotContent, SnapshotFault> {
+            let manifest = cursor.manifest()?;
+            let stored = read_index(&*self.disk, &name.index_path(), &manifest);
+            let mut content =
+                SnapshotContent::new((name, manifest.meta), cursor, stored, self.damaged.clone());
+            content.is_in_doubt = self.runs.with(machine, |list| list.is_in_doubt.clone());
+            Ok(content)
+        };
         let (cursor, meta) = self.cursor(machine)?;
-        let stored = read_index(&*self.disk, &index_path(machine), &cursor.manifest()?);
-        Ok((SnapshotContent::new(cursor, stored, self.damaged.clone()), meta))
+        let (mut newest, mut older) = (open(RunName::whole(machine, meta.index), cursor)?, Vec::new());
+        for run in self.runs.of(machine).into_iter().filter(|run| run.last > meta.index) {
+            older.push(std::mem::replace(&mut newest, open(run, Cursor::open(&*self.disk, &run.path())?)?));
+        }
+        newest.older = older;
+        Ok(newest)
     }
 
     /// The name of a new file is durable once the directory is synced.
-    pub(super) fn store_index(
-        &self,
-        machine: MachineId,
-        index: Option<NewIndex>,
-    ) -> Result<(), SnapshotFault> {
-        let (Some((manifest, file, index)), path) = (index, index_path(machine)) else { return Ok(()) };
-        self.state.lock().indexed.insert(machine);
+    pub(super) fn store_index(&self, name: RunName, index: Option<NewIndex>) -> Result<(), SnapshotFault> {
+        let (Some((manifest, file, index)), path) = (index, name.index_path()) else { return Ok(()) };
+        self.state.lock().indexed.insert(name.machine);
         write_index(&*self.disk, &path, (&manifest, &file.pages, &index))
             .map_err(SnapshotFault::io("write", &path))?;
-        self.state.lock().stale_indexes.remove(&machine);
+        if name.is_whole() {
+            self.state.lock().stale_indexes.remove(&name.machine);
+        }
         Ok(())
     }
 
@@ -227,6 +222,7 @@ impl SnapshotInventory {
 
     /// Keeps the machine's snapshot under another name, if it has one.
     pub(super) fn set_aside(&self, machine: MachineId) -> Result<(), SnapshotFault> {
+        let _placing = self.placing.lock();
         if self.newest(machine).is_some() {
             let path = set_aside(&*self.disk, machine)?;
             self.state.lock().newest.remove(&machine);
@@ -236,7 +232,7 @@ impl SnapshotInventory {
     }
 
     /// Notes how an attempt to write a machine's snapshot ended. A cause that stays is logged once.
-    fn note(&self, machine: MachineId, fault: Option<&SnapshotFault>) {
+    pub(super) fn note(&self, machine: MachineId, fault: Option<&SnapshotFault>) {
         let unwritten = &mut self.state.lock().unwritten;
         let Some(fault) = fault else {
             unwritten.remove(&machine);
@@ -263,16 +259,30 @@ impl SnapshotInventory {
         machine: MachineId,
         part: &Path,
         meta: &SnapshotMeta,
+        index: Option<NewIndex>,
     ) -> Result<(), SnapshotFault> {
+        let _placing = self.placing.lock();
         self.check_newer(machine, meta)?;
+        // The old index must not stay, because it may name erased records.
+        self.store_index(RunName::whole(machine, meta.index), index)?;
         self.disk.rename(part, &snapshot_path(machine)).map_err(SnapshotFault::io("rename", part))?;
-        self.disk.sync_directory(directory()).map_err(SnapshotFault::io("sync", directory()))?;
-        self.state.lock().newest.insert(machine, meta.clone());
+        sync_names(&*self.disk).inspect_err(|_| self.runs.note_failed_sync(machine))?;
+        self.advance(machine, meta);
+        self.runs.clear(&*self.disk, machine);
         Ok(())
+    }
+
+    /// A file with this end is durable.
+    pub(super) fn advance(&self, machine: MachineId, meta: &SnapshotMeta) {
+        if self.check_newer(machine, meta).is_ok() {
+            self.state.lock().newest.insert(machine, meta.clone());
+        }
     }
 
     /// Removes the machine's snapshot, if there is one, durably, and what was on its way to become one.
     pub(super) fn remove(&self, machine: MachineId) -> Result<(), SnapshotFault> {
+        let _placing = self.placing.lock();
+        self.runs.clear(&*self.disk, machine);
         for part in self.take_parts(machine) {
             self.remove_part(&part);
         }
@@ -284,10 +294,10 @@ impl SnapshotInventory {
         }
         let path = snapshot_path(machine);
         self.disk.remove(&path).map_err(SnapshotFault::io("remove", &path))?;
-        self.disk.sync_directory(directory()).map_err(SnapshotFault::io("sync", directory()))
+        sync_names(&*self.disk)
     }
 
-    /// Opens the machine's snapshot.
+    /// Opens the machine's whole snapshot, without the runs that follow it.
     pub(super) fn cursor(&self, machine: MachineId) -> Result<(Cursor, SnapshotMeta), SnapshotFault> {
         if self.newest(machine).is_none() {
             return Err(SnapshotFault::Missing);
@@ -319,7 +329,7 @@ impl SnapshotInventory {
     }
 
     /// The same for what this node writes of its own state, which nobody else can go on with.
-    fn draft(&self, machine: MachineId) -> PathBuf {
+    pub(super) fn draft(&self, machine: MachineId) -> PathBuf {
         self.fresh(machine, "draft")
     }
 
@@ -386,10 +396,4 @@ impl SnapshotInventory {
             Some(_) | None => Ok(()),
         }
     }
-}
-
-/// Whose snapshot or index has this file name.
-pub(super) fn machine_of(name: &Path, suffix: &str) -> Option<MachineId> {
-    let stem = name.to_str()?.strip_suffix(suffix)?;
-    u64::from_str_radix(stem, 16).ok().map(MachineId)
 }

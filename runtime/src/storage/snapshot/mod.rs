@@ -1,6 +1,7 @@
 //! Snapshots as files: written in checked chunks beside the log, given a name when they are whole and durable.
 //!
 //! What a snapshot holds is the application's business. A file and the stream that carries it to a peer are the same bytes.
+//! Runs of changes may follow a whole snapshot, in files of the same form. A peer gets them as one whole snapshot.
 
 mod body;
 mod content;
@@ -10,11 +11,15 @@ mod files;
 mod format;
 mod index_file;
 mod inventory;
+mod names;
 mod open_file;
 mod partial;
 mod reader;
 mod reassembler;
 mod receiver;
+mod run_lists;
+mod run_stream;
+mod run_writing;
 mod survey;
 mod workers;
 mod writer;
@@ -24,10 +29,12 @@ pub(crate) use content::{ReadBack, SnapshotContent};
 pub use fault::SnapshotFault;
 pub use files::Snapshots;
 pub(super) use format::{Chain, FRAME_HEADER, FormatFault, PROLOGUE, SnapshotFrame, VERSION};
-pub(super) use inventory::{directory, set_aside, snapshot_path};
+pub(super) use names::{directory, set_aside, snapshot_path};
 pub(crate) use open_file::{SnapshotCheck, SnapshotFile};
 pub use reader::SnapshotReader;
 pub use receiver::SnapshotReceiver;
+pub(crate) use run_stream::{RunPieces, RunSource, RunStream};
+pub(crate) use run_writing::{OlderRuns, OnWritten};
 pub(super) use survey::{SnapshotSurvey, survey};
 pub(crate) use workers::SnapshotLane;
 pub(super) use writer::SnapshotWriter;

@@ -12,7 +12,8 @@ use crate::address::MachineId;
 use crate::storage::disk::DiskFile;
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::format::{Chain, FormatFault};
-use crate::storage::snapshot::inventory::{ReceivedSnapshot, SnapshotInventory, directory};
+use crate::storage::snapshot::inventory::{ReceivedSnapshot, SnapshotInventory};
+use crate::storage::snapshot::names::directory;
 use crate::storage::snapshot::partial::Partial;
 use crate::storage::snapshot::reassembler::Reassembler;
 

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use synod_protocols::LogIndex;
 use synod_protocols::log::SnapshotMeta;
@@ -13,13 +13,15 @@ use crate::address::MachineId;
 use crate::storage::disk::Disk;
 use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
-use crate::storage::snapshot::inventory::{directory, index_path, machine_of, snapshot_path};
+use crate::storage::snapshot::names::{
+    RunName, directory, index_path, list_names, machine_of, rename_aside, snapshot_path, sync_names,
+};
 use crate::storage::snapshot::partial::{Partial, part_of};
 
 /// What is in the directory of the snapshots.
 #[derive(Debug, Default)]
 pub(in crate::storage) struct SnapshotSurvey {
-    /// What the whole ones say of themselves.
+    /// What the whole ones say of themselves, or their newest runs do.
     pub(in crate::storage) whole: BTreeMap<MachineId, SnapshotMeta>,
     /// What is wrong with the others.
     pub(in crate::storage) damaged: BTreeMap<MachineId, SnapshotFault>,
@@ -27,6 +29,8 @@ pub(in crate::storage) struct SnapshotSurvey {
     pub(in crate::storage) partial: BTreeMap<MachineId, Partial>,
     /// The machines with an index file. Of their snapshots only the manifests were read.
     pub(in crate::storage) indexed: BTreeSet<MachineId>,
+    /// The runs that follow the whole ones, in order for each machine.
+    pub(super) runs: Vec<RunName>,
 }
 
 /// Makes the directory if there is none, reads the snapshots, and removes what was on its way to become one, unless the rest of it may yet
@@ -35,16 +39,17 @@ pub(in crate::storage) fn survey(disk: &dyn Disk) -> Result<SnapshotSurvey, Snap
     disk.create_directory(directory()).map_err(SnapshotFault::io("make", directory()))?;
     disk.sync_directory(Path::new("")).map_err(SnapshotFault::io("sync", Path::new("")))?;
     let (mut survey, mut parts) = (SnapshotSurvey::default(), Vec::new());
-    for name in disk.list(directory()).map_err(SnapshotFault::io("list", directory()))? {
-        let path = directory().join(&name);
+    let names = list_names(disk)?;
+    for name in &names {
+        let path = directory().join(name);
         let extension = name.extension().and_then(OsStr::to_str);
         if extension == Some("part") {
             parts.push(name);
         } else if extension == Some("draft") {
             disk.remove(&path).map_err(SnapshotFault::io("remove", &path))?;
-        } else if let Some(machine) = machine_of(&name, ".index") {
+        } else if let Some(machine) = machine_of(name, ".index") {
             survey.indexed.insert(machine);
-        } else if let Some(machine) = machine_of(&name, ".snapshot") {
+        } else if let Some(machine) = machine_of(name, ".snapshot") {
             match read_meta(disk, &path, machine) {
                 Ok(meta) => drop(survey.whole.insert(machine, meta)),
                 Err(fault) if fault.is_damage() => drop(survey.damaged.insert(machine, fault)),
@@ -52,13 +57,15 @@ pub(in crate::storage) fn survey(disk: &dyn Disk) -> Result<SnapshotSurvey, Snap
             }
         }
     }
+    survey.follow_runs(disk, &names)?;
     let indexed = survey.indexed.clone();
     survey.verify(disk, &|machine| !indexed.contains(&machine))?;
     for name in parts {
-        survey.consider(disk, &name)?;
+        survey.consider(disk, name)?;
     }
     // A name found here may be in a cache only, and the log will come to rely on it.
-    disk.sync_directory(directory()).map_err(SnapshotFault::io("sync", directory()))?;
+    sync_names(disk)?;
+    survey.remove_other_runs(disk, &names)?;
     Ok(survey)
 }
 
@@ -70,13 +77,10 @@ impl SnapshotSurvey {
         is_due: &dyn Fn(MachineId) -> bool,
     ) -> Result<(), SnapshotFault> {
         for machine in Vec::from_iter(self.whole.keys().copied().filter(|machine| is_due(*machine))) {
-            match Cursor::open(disk, &snapshot_path(machine)).and_then(Cursor::verify) {
-                Ok(()) => {}
-                Err(fault) if fault.is_damage() => {
-                    self.whole.remove(&machine);
-                    self.damaged.insert(machine, fault);
-                }
-                Err(fault) => return Err(fault),
+            let runs = self.runs.iter().filter(|run| run.machine == machine).map(|run| run.path());
+            let paths = Vec::from_iter(runs.chain([snapshot_path(machine)]));
+            if let Err(fault) = paths.iter().try_for_each(|path| Cursor::open(disk, path)?.verify()) {
+                self.note_damage(machine, fault)?;
             }
         }
         Ok(())
@@ -96,6 +100,56 @@ impl SnapshotSurvey {
             disk.remove(&path).map_err(SnapshotFault::io("remove", &path))?;
             self.indexed.remove(&machine);
         }
+        Ok(())
+    }
+
+    /// Of the runs that begin where a file ends, the longest one counts. It has replaced the others.
+    fn follow_runs(&mut self, disk: &dyn Disk, names: &[PathBuf]) -> Result<(), SnapshotFault> {
+        let found = Vec::from_iter(names.iter().filter_map(|name| RunName::parse(name, ".run")));
+        for machine in found.iter().map(|run| run.machine) {
+            while let Some(end) = self.whole.get(&machine).map(|meta| meta.index) {
+                let next = found.iter().filter(|run| run.machine == machine && run.after == end);
+                let Some(&run) = next.max_by_key(|run| run.last) else { break };
+                match read_meta(disk, &run.path(), machine) {
+                    Ok(meta) if meta.index == run.last => {
+                        self.runs.push(run);
+                        self.whole.insert(machine, meta);
+                    }
+                    Ok(meta) => {
+                        let reason = format!("this run ends at entry {}", meta.index);
+                        self.note_damage(machine, SnapshotFault::Damaged { path: run.path(), reason })?;
+                    }
+                    Err(fault) => self.note_damage(machine, fault)?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes replaced runs and their indexes. A run behind a missing file may be the last copy of its data, and is set aside.
+    fn remove_other_runs(&self, disk: &dyn Disk, names: &[PathBuf]) -> Result<(), SnapshotFault> {
+        let is_other = |run: &RunName| !self.runs.contains(run) && !self.damaged.contains_key(&run.machine);
+        for name in names {
+            let (path, run) = (directory().join(name), RunName::parse(name, ".run").filter(is_other));
+            if run.is_some_and(|run| self.whole.get(&run.machine).is_none_or(|meta| meta.index < run.last)) {
+                let aside = rename_aside(disk, names, &path)?;
+                tracing::warn!(path = %aside.display(), "a run is set aside, because the file before it is missing");
+            } else if run.or(RunName::parse(name, ".index").filter(is_other)).is_some() {
+                disk.remove(&path).map_err(SnapshotFault::io("remove", &path))?;
+                sync_names(disk)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives any other fault back.
+    fn note_damage(&mut self, machine: MachineId, fault: SnapshotFault) -> Result<(), SnapshotFault> {
+        if !fault.is_damage() {
+            return Err(fault);
+        }
+        self.whole.remove(&machine);
+        self.runs.retain(|run| run.machine != machine);
+        self.damaged.insert(machine, fault);
         Ok(())
     }
 

@@ -1,48 +1,73 @@
-//! The two workers of a node's snapshots, which keep transfers and backups from waiting for a merge.
+//! The workers of a node's snapshots, which keep flushes, transfers and backups from waiting for a merge.
 //!
-//! Each job passes through the queue of transfers first, so it runs after all earlier jobs of that lane. Those overtake ordered jobs.
+//! An ordered job passes through the queues of transfers and flushes first, so it runs after their earlier jobs. Those overtake ordered jobs.
 
 use std::sync::{Arc, OnceLock};
 
 use crate::storage::worker::Worker;
 
+/// The names of the workers for flushes, merges and small merges.
+pub(super) const RUN_WORKERS: [&str; 3] = ["flushes", "merges", "small-merges"];
+
 /// Where a job runs.
 #[derive(Clone, Copy)]
 pub(crate) enum SnapshotLane {
-    /// After all earlier jobs: merges, installations of shards, and removals.
+    /// After all earlier jobs but merges: whole snapshots, installations of shards, and removals.
     Ordered,
     /// Beside those: pieces of transfers, and snapshots of states in memory.
     Transfers,
+    /// Runs of changes.
+    Flushes,
+    /// Merges of runs. No other job waits for them.
+    Merges,
+    /// Those that must not wait for a long one.
+    SmallMerges,
 }
 
 pub(super) struct SnapshotWorkers {
     ordered: Arc<dyn Worker>,
-    /// Without it, one worker runs both lanes.
+    /// The ordered worker runs the lanes that have none.
     pub(super) transfers: OnceLock<Arc<dyn Worker>>,
+    pub(super) runs: OnceLock<[Arc<dyn Worker>; 3]>,
 }
 
 impl SnapshotWorkers {
     pub(super) fn new(ordered: Arc<dyn Worker>) -> Arc<Self> {
-        Arc::new(Self { ordered, transfers: OnceLock::new() })
+        Arc::new(Self { ordered, transfers: OnceLock::new(), runs: OnceLock::new() })
     }
 
     pub(super) fn submit(self: &Arc<Self>, lane: SnapshotLane, job: Box<dyn FnOnce() + Send>) {
-        match (self.transfers.get(), lane) {
-            (None, _) => self.ordered.submit(job),
-            (Some(transfers), SnapshotLane::Transfers) => transfers.submit(job),
-            (Some(transfers), SnapshotLane::Ordered) => {
-                // One thread drops both workers. Otherwise each could wait for the other's end.
-                let workers = Arc::clone(self);
-                transfers.submit(Box::new(move || workers.ordered.submit(job)));
-            }
+        match self.own_worker(lane) {
+            Some(worker) => worker.submit(job),
+            None => self.submit_behind(&[SnapshotLane::Transfers, SnapshotLane::Flushes], job),
         }
     }
 
     /// Ends the calling job of this lane, as [`Worker::conclude_job`] does.
     pub(super) fn conclude_job(&self, lane: SnapshotLane, end: Box<dyn FnOnce() + Send>) {
-        match (self.transfers.get(), lane) {
-            (Some(transfers), SnapshotLane::Transfers) => transfers.conclude_job(end),
-            (None, _) | (Some(_), SnapshotLane::Ordered) => self.ordered.conclude_job(end),
+        self.own_worker(lane).unwrap_or(&self.ordered).conclude_job(end);
+    }
+
+    /// The lane in which a job would run now. Its end has to be in the same one.
+    pub(super) fn present_lane(&self, lane: SnapshotLane) -> SnapshotLane {
+        if self.own_worker(lane).is_some() { lane } else { SnapshotLane::Ordered }
+    }
+
+    fn submit_behind(self: &Arc<Self>, lanes: &'static [SnapshotLane], job: Box<dyn FnOnce() + Send>) {
+        let Some((lane, further)) = lanes.split_first() else { return self.ordered.submit(job) };
+        let Some(worker) = self.own_worker(*lane) else { return self.submit_behind(further, job) };
+        // One thread drops all workers. Otherwise two could wait for each other's end.
+        let workers = Arc::clone(self);
+        worker.submit(Box::new(move || workers.submit_behind(further, job)));
+    }
+
+    fn own_worker(&self, lane: SnapshotLane) -> Option<&Arc<dyn Worker>> {
+        match lane {
+            SnapshotLane::Ordered => None,
+            SnapshotLane::Transfers => self.transfers.get(),
+            SnapshotLane::Flushes => Some(&self.runs.get()?[0]),
+            SnapshotLane::Merges => Some(&self.runs.get()?[1]),
+            SnapshotLane::SmallMerges => Some(&self.runs.get()?[2]),
         }
     }
 }

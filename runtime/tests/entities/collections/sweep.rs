@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use crate::entities::collections::shelf::{DEADLINE, Shelf, ShelfModel, Step, kinds, script, shelf};
 use crate::entities::snapshot_disk::{MERGE_STEPS, SnapshotTrouble};
 use crate::entities::sweep::{trouble, trouble_while_shards_move};
-use crate::entities::world::{NAMES, World, id_in, run_cluster, run_on};
+use crate::entities::world::{NAMES, World, id_in, run_cluster, run_on, writes_runs};
 use crate::seeds::seeds_or;
 
 async fn until_ok<T, E: std::fmt::Debug>(attempt: impl AsyncFn() -> Result<T, E>) -> T {
@@ -65,6 +65,9 @@ async fn follow_model(world: &World, pace: Duration, faults: impl Future<Output 
     };
     let faults = async {
         faults.await;
+        if writes_runs(world.simulation.seed()) {
+            world.await_merged_runs().await;
+        }
         is_over.set(true);
     };
     let (models, ()) = join(join_all((0..3).map(write)), faults).await;
@@ -92,9 +95,10 @@ fn each_read_follows_a_model_under_faults_and_moves() {
 #[test]
 #[ignore = "slow"]
 fn each_read_follows_a_model_when_merges_of_the_only_copy_fail_or_crash() {
-    for seed in seeds_or(0..1) {
+    for seed in seeds_or(0..2) {
         run_on(&["a"], LogOptions::sim(), seed, async |world| {
-            world.restart(Some(kinds(0))).await;
+            let has_runs = seed.is_multiple_of(2);
+            world.restart(Some(if has_runs { kinds(0).with_runs_at_any_size() } else { kinds(0) })).await;
             let set = async |trouble, millis| {
                 *world.disk("a").trouble.lock() = trouble;
                 sleep(Duration::from_millis(millis)).await;
@@ -109,6 +113,9 @@ fn each_read_follows_a_model_when_merges_of_the_only_copy_fail_or_crash() {
                 set(SnapshotTrouble::Full, 3_000).await;
                 set(SnapshotTrouble::Garbles, 3_000).await;
                 set(SnapshotTrouble::None, 6_000).await;
+                if has_runs {
+                    world.await_merged_runs().await;
+                }
                 assert!(world.gauge("a", "synod_entity_reruns_total{pool=\"default\"}") > 0);
             };
             follow_model(&world, Duration::from_millis(300), faults).await;

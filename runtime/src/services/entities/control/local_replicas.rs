@@ -19,8 +19,10 @@ use crate::services::entities::backup::restore::restore_shard;
 use crate::services::entities::hosting::backlog::ROUND_HEAD_BYTES;
 use crate::services::entities::hosting::region::{HostContext, RegionSettings};
 use crate::services::entities::hosting::region_spawner::RegionSpawner;
+use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::messages::interfaces::ShardApi;
 use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::merge_policy::{RUNS_FROM_BYTES, RunLimits};
 use crate::services::entities::persistence::paging::page_out;
 use crate::services::entities::recovery::install::{install, is_due};
 use crate::services::error::ServiceError;
@@ -63,6 +65,18 @@ struct LocalReplica {
     since: u64,
 }
 
+/// Among the settings of [`Kinds`].
+struct RunsAtAnySize;
+
+impl Kinds {
+    /// Lets small shards write runs as large ones do. For tests.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_runs_at_any_size(self) -> Self {
+        self.with_settings(Arc::new(RunsAtAnySize))
+    }
+}
+
 impl LocalReplicas {
     pub(crate) fn new(node: Node, host: Arc<HostContext>) -> Self {
         let regions = RegionSpawner::new(host.clone());
@@ -82,12 +96,18 @@ impl LocalReplicas {
         shards.iter().filter_map(|(shard, local)| Some((*shard, local.as_ref()?.journal.clone()))).collect()
     }
 
+    /// `None` until the upgrade is finished, because release 0.2.1 reads no runs.
+    pub(super) fn run_limits(&self) -> Option<RunLimits> {
+        let from_bytes = self.host.kinds.settings.peek::<RunsAtAnySize>().map_or(RUNS_FROM_BYTES, |_| 0);
+        self.host.system.may_write_level_3().then(|| RunLimits::new(from_bytes, self.host.options.shards))
+    }
+
     pub(crate) fn damaged(&self) -> Vec<DamagedReplica> {
         let mut damaged = self.unreadable.lock().clone();
         damaged.extend(self.shards.lock().iter().filter_map(|(&shard, local)| {
             let LocalReplica { journal, since, .. } = local.as_ref()?;
-            let file = journal.inspect(|it| it.records().file())?;
-            let (reason, needs_other_replica) = (file.damage()?.to_owned(), file.has_failed_read());
+            let reason = journal.inspect(|it| it.records().damage().map(str::to_owned))?;
+            let needs_other_replica = journal.inspect(|it| it.records().needs_other_replica());
             Some(DamagedReplica { shard, since: *since, reason, needs_other_replica })
         }));
         damaged
@@ -212,7 +232,9 @@ impl LocalReplicas {
             let failed = |fault| ServiceError::Settings(format!("cannot recover {name}: {fault}"));
             install(node, &name, place).await.map_err(failed)?;
         }
-        let journal = node.replicated_with(&name, &group, Journal::default(), adjust).await?;
+        let mut initial = Journal::default();
+        initial.run_limits = self.run_limits();
+        let journal = node.replicated_with(&name, &group, initial, adjust).await?;
         page_out(&host.pages, &journal, host.memory_share()).await;
         let seeds = Prng::fork(node.env().seed, since << 16 | u64::from(shard));
         let region = self.regions.spawn(settings, journal.clone(), seeds).await?;

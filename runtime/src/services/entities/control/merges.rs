@@ -1,4 +1,4 @@
-//! Starts the merges of a host's shards, to free memory or disk space, and watches the room that they need.
+//! Starts the flushes and merges of a host's shards, to free memory or disk space, and watches the room that they need.
 
 use std::cmp::Reverse;
 use std::pin::pin;
@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::services::entities::control::run_merges::KeptShard;
 use crate::services::entities::control::table_upkeep::{
     MergeFailure, PACED_INTERVAL, PAUSE, POLL_INTERVAL, RETRY_DELAY, TableUpkeep, is_stuck,
 };
@@ -23,9 +24,11 @@ const RECLAIM_INTERVAL: Duration = Duration::from_secs(10);
 const SHORTAGES_MIN: u32 = 3;
 /// With so much room to spare, the disk is measured less often.
 const AMPLE_BYTES: u64 = 2 << 30;
+/// A merge that frees the memory of tombstones writes at most so many bytes for each of theirs.
+const STORED_PER_TOMBSTONE_BYTE: u64 = 64;
 
 impl TableUpkeep {
-    /// Merges the shards with the most changes, until the rest fits.
+    /// Flushes the shards with the most changes, until the rest fits.
     pub(super) async fn free_memory(&self) {
         let changes_of = |journal: &Replicated<Journal>| journal.inspect(|it| it.usage().changes);
         loop {
@@ -42,7 +45,11 @@ impl TableUpkeep {
                 if changes <= least || self.measure(&self.shards()).0 <= self.budget.part() {
                     break;
                 }
-                match self.merge(&journal).await {
+                if self.runs.holds_flush(&journal) {
+                    least = least.max(changes / 2);
+                    continue;
+                }
+                match self.flush(&journal).await {
                     Some(Ok(())) => {
                         // An older failure is of a shard that no longer needs its merge.
                         self.failures
@@ -74,14 +81,23 @@ impl TableUpkeep {
             if searched.elapsed() < RECLAIM_INTERVAL && !self.is_short.load(Ordering::Relaxed) {
                 continue;
             }
-            for (.., journal) in self.shards() {
-                if !is_stuck(&journal) {
-                    let pause = self.reclaim(pages, journal).await;
+            for shard in self.shards() {
+                if !is_stuck(&shard.2) {
+                    let pause = self.reclaim(pages, shard).await;
                     sleep(pause).await;
                 }
             }
             searched = Instant::now();
         }
+    }
+
+    /// Merges runs of like size, as far as the disk has room.
+    pub(super) async fn merge_runs(&self) {
+        let source = || {
+            let is_short = self.is_short.load(Ordering::Relaxed);
+            (self.shards(), if is_short { self.free_bytes.load(Ordering::Relaxed) / 2 } else { u64::MAX })
+        };
+        self.runs.run(&source).await;
     }
 
     /// Compares the free space with what merges need. It ends on a disk that cannot tell, where only a failed merge shows the lack.
@@ -106,11 +122,11 @@ impl TableUpkeep {
         self.is_short.store(false, Ordering::Relaxed);
     }
 
-    /// Merges a shard, however long that takes. `None` if the replica is stuck or does not begin, or after the end of a merge that was already running.
-    pub(super) async fn merge(&self, journal: &Replicated<Journal>) -> Option<Result<(), ReplicaError>> {
-        let (began, running) = (Instant::now(), journal.inspect(|it| it.table().last_merge()));
+    /// Flushes a shard, however long that takes. `None` if the replica is stuck or does not begin, or after the end of a flush that was already running.
+    pub(super) async fn flush(&self, journal: &Replicated<Journal>) -> Option<Result<(), ReplicaError>> {
+        let (began, running) = (Instant::now(), journal.inspect(|it| it.table().last_flush()));
         if running.strong_count() > 1 {
-            // Raft would answer a request with a second merge.
+            // Raft would answer a request with a second flush.
             while running.strong_count() > 1 && !is_stuck(journal) {
                 sleep(PACED_INTERVAL).await;
             }
@@ -123,7 +139,7 @@ impl TableUpkeep {
                 break result;
             }
             // A replica that installs a snapshot does not answer, and other shards need their turn.
-            let is_merging = journal.inspect(|it| it.table().last_merge().strong_count() > 1);
+            let is_merging = journal.inspect(|it| it.table().last_flush().strong_count() > 1);
             idle_polls = if is_merging { 0 } else { idle_polls + 1 };
             if idle_polls == 2 || is_stuck(journal) {
                 return None;
@@ -140,22 +156,26 @@ impl TableUpkeep {
     }
 
     /// Merges a shard if that frees enough space. Gives the pause that leaves the disk's workers to other jobs.
-    async fn reclaim(&self, pages: &Pages, journal: Replicated<Journal>) -> Duration {
-        let began = Instant::now();
-        estimate_dead_bytes(pages, &journal).await;
+    async fn reclaim(&self, pages: &Pages, shard: KeptShard) -> Duration {
+        let (began, journal) = (Instant::now(), &shard.2);
+        estimate_dead_bytes(pages, journal).await;
         let space = journal.inspect(Journal::space);
         let is_due = if self.is_short.load(Ordering::Relaxed) {
             (self.gate.lacks_room() || space.is_wasteful())
                 && space.can_make_room(self.free_bytes.load(Ordering::Relaxed))
         } else {
-            space.is_wasteful()
+            let tombstones = journal.inspect(|it| it.records().runs().map_or(0, |it| it.tombstone_bytes()));
+            let share = self.budget.slack() / shard.0.host.options.shards as usize;
+            space.is_wasteful() || tombstones > share.max((space.stored / STORED_PER_TOMBSTONE_BYTE) as usize)
         };
-        if !is_due {
+        let is_merging = journal.inspect(|it| {
+            it.records().files().first().is_some_and(|it| it.is_merging.load(Ordering::Relaxed))
+        });
+        if !is_due || is_merging {
             return PAUSE.min(began.elapsed() * 20);
         }
-        match self.merge(&journal).await {
-            Some(Err(_)) => RETRY_DELAY.max(began.elapsed() * 4),
-            Some(Ok(())) | None => began.elapsed(),
-        }
+        let Some(flushed) = self.flush(journal).await else { return began.elapsed() };
+        let merged = self.runs.merge_all(&shard).await;
+        if flushed.is_ok() && merged.is_ok() { began.elapsed() } else { RETRY_DELAY.max(began.elapsed() * 4) }
     }
 }

@@ -12,6 +12,7 @@ mod purge;
 pub(crate) mod purge_schedule;
 pub(crate) mod reconfiguration;
 mod replica_health;
+mod run_merges;
 pub(crate) mod stored_problems;
 pub(crate) mod table_upkeep;
 mod write_pace;

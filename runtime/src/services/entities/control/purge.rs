@@ -15,6 +15,8 @@ use tokio::time::{Instant, sleep};
 use crate::address::MachineId;
 use crate::boxed_join::join_all;
 use crate::services::entities::control::local_replicas::LocalReplicas;
+use crate::services::entities::control::run_merges::RunMerges;
+use crate::services::entities::control::table_upkeep::TableUpkeep;
 use crate::services::entities::persistence::erasure::without_erased;
 use crate::services::entities::persistence::feed_segments::{FEEDS, split_segment};
 use crate::services::entities::persistence::journal::Journal;
@@ -35,11 +37,13 @@ const STOPPED: &str = "the node shuts down";
 pub(super) async fn purge(pools: &[Arc<LocalReplicas>], copies: &mut Vec<Weak<()>>) -> Result<(), String> {
     let first = pools.first().ok_or(STOPPED)?;
     let (store, mut failures) = (first.node.drivers().ok_or(STOPPED)?.store(), Vec::new());
+    let upkeep = first.node.service::<TableUpkeep>().ok_or(STOPPED)?;
     sleep(SETTLING).await;
     for pool in pools {
-        let failed = purge_shards(pool, store, copies).await;
+        let failed = purge_shards(pool, store, &upkeep.runs, copies).await;
         failures.extend(failed.first().map(|reason| pool.host.placements.pool.label(reason)));
     }
+    upkeep.runs.settle().await;
     let until = Instant::now() + STALL_TIMEOUT;
     while !copies.is_empty() && Instant::now() < until {
         sleep(POLL_INTERVAL).await;
@@ -57,8 +61,13 @@ pub(super) async fn purge(pools: &[Arc<LocalReplicas>], copies: &mut Vec<Weak<()
     failures.into_iter().next().map_or(Ok(()), Err)
 }
 
-/// Replaces the log of each shard by a snapshot. Gives the failures.
-async fn purge_shards(replicas: &LocalReplicas, store: &Store, copies: &mut Vec<Weak<()>>) -> Vec<String> {
+/// Replaces the log and the runs of each shard by a whole snapshot. Gives the failures.
+async fn purge_shards(
+    replicas: &Arc<LocalReplicas>,
+    store: &Store,
+    runs: &RunMerges,
+    copies: &mut Vec<Weak<()>>,
+) -> Vec<String> {
     let (journals, host) = (replicas.journals(), &replicas.host);
     let machine_of = |shard| MachineId::of(Raft::NAME, &host.placements.pool.group(shard));
     let (mut failures, mut snapshots) = (Vec::new(), Vec::new());
@@ -84,6 +93,9 @@ async fn purge_shards(replicas: &LocalReplicas, store: &Store, copies: &mut Vec<
             }
             Err(reason) => failures.push(format!("shard {shard} has no new snapshot: {reason}")),
         }
+        if let Err(fault) = runs.merge_all(&(replicas.clone(), *shard, journal.clone())).await {
+            failures.push(format!("the runs of shard {shard} were not merged: {fault}"));
+        }
         copies.push(journal.inspect(Journal::copies_so_far));
     }
     sleep(SETTLING).await;
@@ -100,8 +112,9 @@ async fn purge_shards(replicas: &LocalReplicas, store: &Store, copies: &mut Vec<
         }
     }
     for shard in (0..host.options.shards).filter(|it| store.snapshots().has_stale_index(machine_of(*it))) {
-        failures
-            .push(format!("an old index of shard {shard} cannot be removed: check the disk, and restart"));
+        failures.push(format!(
+            "an old index of shard {shard}, or a run, cannot be removed: check the disk, and restart"
+        ));
     }
     if store.restored().count(&host.placements.pool.backup_part()) > 0 {
         failures.push("the files of a restored backup are still in use".to_owned());

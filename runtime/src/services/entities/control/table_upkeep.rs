@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join3, join5};
+use futures_util::future::{BoxFuture, join4, join5};
 use parking_lot::Mutex;
 use synod_protocols::NodeId;
 use synod_protocols::raft::Role;
@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::node::{Problem, ProblemKind, Service};
 use crate::services::entities::control::local_replicas::{DamagedReplica, LocalReplicas};
 use crate::services::entities::control::replica_health::is_impaired;
+use crate::services::entities::control::run_merges::{KeptShard, RunMerges, writes_runs};
 use crate::services::entities::control::write_pace::WritePace;
 use crate::services::entities::memory_budget::MemoryBudget;
 use crate::services::entities::persistence::change::ShardCommand;
@@ -55,6 +56,7 @@ pub(crate) struct TableUpkeep {
     gauges: [Gauge; 6],
     pub(super) needed_room: Gauge,
     pub(super) merges: Counter,
+    pub(super) runs: RunMerges,
 }
 
 pub(super) struct MergeFailure {
@@ -62,9 +64,6 @@ pub(super) struct MergeFailure {
     pub(super) lacks_room: bool,
     pub(super) reason: String,
 }
-
-/// A replica with its pool and its number.
-type KeptShard = (Arc<LocalReplicas>, u32, Replicated<Journal>);
 
 impl TableUpkeep {
     pub(crate) fn new(budget: Arc<MemoryBudget>, metrics: &Metrics) -> Arc<Self> {
@@ -100,6 +99,7 @@ impl TableUpkeep {
             gauges,
             needed_room,
             merges,
+            runs: RunMerges::new(metrics),
         })
     }
 
@@ -110,7 +110,8 @@ impl TableUpkeep {
 
     /// Runs until it is dropped.
     pub(crate) async fn run(self: Arc<Self>, pages: Arc<Pages>, store: Store) {
-        let merging = join3(self.free_memory(), self.free_disk(&pages), self.watch_room(&store));
+        let merging =
+            join4(self.free_memory(), self.free_disk(&pages), self.watch_room(&store), self.merge_runs());
         join5(self.watch(), self.hand_over(), merging, self.check(&pages), self.confirm_counts(&pages)).await;
     }
 
@@ -164,7 +165,7 @@ impl TableUpkeep {
             // Reads need an election, and that needs an entry.
             if has_excess && standing.leader.is_some() {
                 // Each repetition makes Raft merge again.
-                let is_merging = journal.inspect(|it| it.table().last_merge().strong_count() > 1);
+                let is_merging = journal.inspect(|it| it.table().last_flush().strong_count() > 1);
                 let told =
                     before.get(&group).copied().filter(|told| is_merging || told.elapsed() < RETRY_DELAY);
                 if told.is_none() {
@@ -233,7 +234,8 @@ impl TableUpkeep {
         for (.., journal) in shards {
             let (usage, file_bytes, space) =
                 journal.inspect(|it| (it.usage(), it.table().file_bytes(), it.space()));
-            (largest, dead) = (largest.max(space.stored), dead + space.dead);
+            let flushed = if journal.inspect(|it| writes_runs(it)) { space.unmerged } else { space.stored };
+            (largest, dead) = (largest.max(flushed), dead + space.dead);
             unmerged += space.unmerged;
             pinned += journal.inspect(|it| it.outbox().reminder_bytes());
             // A replica that cannot merge must not hold the writers of other shards.
@@ -251,7 +253,7 @@ impl TableUpkeep {
             };
             cached = shards.iter().map(|(.., journal)| journal.inspect(shrink)).sum();
         }
-        self.set_gate(changes, largest, unmerged);
+        self.set_gate(shards, changes, largest, unmerged);
         let rows: u64 = shards.iter().map(|(.., journal)| journal.inspect(|it| it.rows().file_bytes())).sum();
         let values = [
             total as i64,
@@ -266,7 +268,9 @@ impl TableUpkeep {
     }
 
     /// Tells the regions how far writers may go.
-    fn set_gate(&self, changes: usize, largest_bytes: u64, unmerged_bytes: u64) {
+    fn set_gate(&self, shards: &[KeptShard], changes: usize, largest_bytes: u64, unmerged_bytes: u64) {
+        // Flushes would go on until the disk is too full to merge even after deletes.
+        let keeps_refusing = self.runs.survey(shards) && self.gate.lacks_room();
         let (gate, part, now) = (&self.gate, self.budget.part(), Instant::now());
         let (mut failures, mut pace, was_blocked) =
             (self.failures.lock(), self.pace.lock(), gate.is_blocked());
@@ -285,7 +289,7 @@ impl TableUpkeep {
         // Until memory or the log needs a merge, its lack of room harms no write.
         let needs_merge = changes > part
             || unmerged_bytes > UNMERGED_BYTES_MIN.max(self.free_bytes.load(Ordering::Relaxed) / 4);
-        let expects_no_room = needs_merge && self.is_short.load(Ordering::Relaxed);
+        let expects_no_room = (needs_merge || keeps_refusing) && self.is_short.load(Ordering::Relaxed);
         gate.lacks_room.store(found_no_room || expects_no_room, Ordering::Relaxed);
         if gate.is_blocked() != was_blocked {
             self.blockage_changed.notify_one();
@@ -297,18 +301,20 @@ impl TableUpkeep {
         for turn in 0_usize.. {
             sleep(PAUSE).await;
             let mut shards = self.shards();
-            shards.retain(|(.., journal)| journal.inspect(|it| it.table().file().is_some()));
-            let at = turn % shards.len().max(1);
+            shards.retain(|(.., journal)| journal.inspect(|it| !it.records().files().is_empty()));
+            let (at, step) = (turn % shards.len().max(1), turn / shards.len().max(1));
             let Some((.., journal)) = shards.into_iter().nth(at) else { continue };
-            let Some(file) = journal.inspect(|it| it.table().file()) else { continue };
+            let Some(file) = journal.inspect(|it| it.records().runs()?.checked_at(step)) else { continue };
             pages.on_reader(move || file.check_next()).await;
-            if journal.inspect(|it| it.records().is_damaged()) && !is_stuck(&journal) {
+            if journal.inspect(|it| it.records().runs().is_some_and(|it| it.need_rewrite()))
+                && !is_stuck(&journal)
+            {
                 // A new snapshot needs a new entry. This one changes nothing. After a failure, the next check tries again.
                 let nothing = ShardCommand::Write { tenure: 0, round: 0, changes: Vec::new() };
                 let _ = journal.execute_unsessioned(&nothing, PAUSE).await;
                 let _ = journal.query_here((), PAUSE).await;
                 // It succeeds if memory has the damaged part. Otherwise it shows that another replica is needed.
-                let _ = self.merge(&journal).await;
+                let _ = self.flush(&journal).await;
             }
         }
     }
@@ -346,7 +352,7 @@ impl Service for TableUpkeep {
             Some(pool.host.placements.pool.label(&format!("shard {shard}: {reason}: {advice}")))
         });
         let damage = damage.map(|text| Problem::new("shards", text));
-        Box::pin(ready(damage.into_iter().chain(self.write_problem()).collect()))
+        Box::pin(ready(damage.into_iter().chain(self.write_problem()).chain(self.runs.problem()).collect()))
     }
 }
 

@@ -36,7 +36,7 @@ impl RegionHandler<AskReplica> for Region {
                 has_voice: membership.member(status.id).is_some() && !status.flaws.contains_key(&status.id),
                 knows_leader: status.leader.is_some(),
                 is_impaired,
-                snapshot_bytes: journal.inspect(|it| it.records().file()).map_or(0, |file| file.length()),
+                snapshot_bytes: journal.inspect(|it| it.records().stored_bytes()),
             })
         })
     }
@@ -64,19 +64,21 @@ impl RegionHandler<VerifySnapshot> for Region {
     type Result = ResponseFuture<bool>;
 
     fn handle(&mut self, _: VerifySnapshot) -> Self::Result {
-        let (file, pages) = (self.journal.inspect(|it| it.records().file()), self.host.pages.clone());
+        let (mut runs, pages) =
+            (self.journal.inspect(|it| it.records().files().to_vec()), self.host.pages.clone());
         Box::pin(async move {
-            let (Some(file), mut check) = (file, SnapshotCheck::default()) else { return true };
-            // One chunk at a time, because entities that wake up need the same reader.
-            while file.damage().is_none() {
-                let file = file.clone();
-                match pages.on_reader(move || file.check(check)).await {
-                    Some(Ok(Some(next))) => check = next,
-                    Some(Ok(None)) => return true,
-                    Some(Err(_)) | None => break,
+            while let Some(run) = runs.pop() {
+                let mut next = Some(SnapshotCheck::default());
+                // One chunk at a time, because entities that wake up need the same reader.
+                while let Some(check) = next {
+                    let file = run.file.clone();
+                    match pages.on_reader(move || file.check(check)).await {
+                        Some(Ok(further)) if run.file.damage().is_none() => next = further,
+                        Some(_) | None => return false,
+                    }
                 }
             }
-            false
+            true
         })
     }
 }

@@ -14,8 +14,8 @@ impl Journal {
     /// With the last estimate.
     pub(crate) fn space(&mut self) -> ShardSpace {
         ShardSpace {
-            stored: self.records().file().map_or(0, |file| file.length()),
-            dead: self.records().table_file().map_or(0, |file| file.dead_bytes.load(Ordering::Relaxed)),
+            stored: self.records().stored_bytes(),
+            dead: self.records().runs().map_or(0, |file| file.dead_bytes.load(Ordering::Relaxed)),
             unmerged: (self.table().usage().unmerged + self.row_view().unmerged_bytes()) as u64,
         }
     }
@@ -24,8 +24,7 @@ impl Journal {
 /// Renews the estimate, unless the snapshot is small or no entry has come since the last one.
 pub(crate) async fn estimate_dead_bytes(pages: &Pages, journal: &Replicated<Journal>) {
     let (journal, applied) = (journal.clone(), journal.query_stale(()).1.0);
-    let (file, rows, space) =
-        journal.inspect(|it| (it.records().table_file(), it.row_view().clone(), it.space()));
+    let (file, rows, space) = journal.inspect(|it| (it.records().runs(), it.row_view().clone(), it.space()));
     let Some(file) = file.filter(|it| it.estimated_at.load(Ordering::Relaxed) != applied) else { return };
     if space.stored < GAIN_BYTES_MIN {
         return;

@@ -14,6 +14,7 @@ use crate::services::entities::persistence::erasure::{AT_ERASURE, TOMBSTONES, er
 use crate::services::entities::persistence::far_reminders::{
     FAR_BYTES_MAX, FAR_DELAY, FAR_MARK, FarReminder, far_name, is_far,
 };
+use crate::services::entities::persistence::merge_policy::RunLimits;
 use crate::services::entities::persistence::outbox::{Outbox, OutboxMessage, later};
 use crate::services::entities::persistence::packed_changes::read_command;
 use crate::services::entities::persistence::record::EntityRecord;
@@ -23,9 +24,11 @@ use crate::services::entities::persistence::side_records::{
     FAR_REMINDERS, SideRecord, expiry_after, split_owner,
 };
 use crate::services::entities::persistence::snapshot::{
-    FrozenJournal, JournalHead, read_notes, read_start, skip_start,
+    FrozenJournal, JournalHead, read_notes, read_start, stream_of,
 };
+use crate::services::entities::persistence::table::file_layout::JournalStart;
 use crate::services::entities::persistence::table::record_table::RecordTable;
+use crate::services::entities::persistence::table::runs::TableRuns;
 use crate::services::entities::persistence::table::slot::SlotUsage;
 use crate::services::entities::persistence::table::table_file::TableFile;
 use crate::services::entities::persistence::table::view::TableView;
@@ -52,6 +55,8 @@ pub(crate) struct Journal {
     news: Watched<u64>,
     /// Each copy of records holds a clone, because it keeps their pages on the disk.
     copies: Arc<()>,
+    /// Without them, each snapshot is whole.
+    pub(crate) run_limits: Option<RunLimits>,
 }
 
 impl Default for Journal {
@@ -67,6 +72,7 @@ impl Default for Journal {
             far_marked: None,
             news: Watched::new(0),
             copies: Arc::default(),
+            run_limits: None,
         }
     }
 }
@@ -260,7 +266,7 @@ impl Journal {
 
     /// Completes a journal whose snapshot was read up to the end of its records.
     fn assemble(
-        (shards, (succession, receipts, outbox)): (u32, JournalHead),
+        (JournalStart { shards, .. }, (succession, receipts, outbox)): (JournalStart, JournalHead),
         rows: RowTable,
         table: RecordTable,
         rest: &mut dyn BufRead,
@@ -271,31 +277,30 @@ impl Journal {
     }
 
     fn open(content: &mut SnapshotContent) -> io::Result<Self> {
-        let (section, start) = read_start(content)?;
-        let file = TableFile::open(content, section)?;
-        let rest = file.read_rest()?;
-        Self::assemble(start, RowTable::open(file.rows.clone())?, RecordTable::open(file)?, &mut &rest[..])
+        let (position, start) = (content.position(), read_start(content)?);
+        let runs = TableRuns::open(content, position, start.0)?;
+        let notes = runs.newest().read_notes()?;
+        Self::assemble(start, RowTable::open(runs.row_files())?, RecordTable::open(runs)?, &mut &notes[..])
     }
 
-    fn merge(&mut self) -> (Frozen, ReadMerged<Self>) {
-        let merge = self.table.begin_merge();
-        let recent = self.rows.begin_merge();
-        let read_merged: ReadMerged<Self> = Box::new(move |content| {
-            let section = skip_start(content)?;
-            let file = TableFile::open(content, section)?;
-            let mut blocks =
-                file.rows.as_ref().map(|rows| recent.read(rows)).transpose()?.unwrap_or_default();
+    fn flush(&mut self) -> (Frozen, ReadMerged<Self>) {
+        let (flush, recent) = (self.table.begin_flush(), self.rows.begin_flush());
+        let read_back: ReadMerged<Self> = Box::new(move |content| {
+            let file = TableFile::open(content)?;
+            let blocks = file.rows.as_ref().map(|rows| recent.read(rows)).transpose()?.unwrap_or_default();
             Ok(Box::new(move |journal| {
-                if !journal.table.is_last_merge(&merge) {
+                if !journal.table.is_last_flush(&flush) {
                     return Box::new(file);
                 }
-                let replaced = (journal.table.file(), journal.rows.end_merge(file.rows.clone()));
-                journal.rows.note_read(&mut blocks);
-                journal.table.end_merge(merge, file);
+                let runs = TableRuns::after_flush(journal.table.runs().as_deref(), file);
+                let replaced = (journal.table.runs(), journal.rows.end_flush(runs.row_files(), blocks));
+                journal.table.end_flush(flush, runs);
                 Box::new(replaced)
             }))
         });
-        (self.snapshot(), read_merged)
+        let older = self.table.runs().filter(|runs| self.run_limits.is_some_and(|it| it.allow_run(runs)));
+        let Some(older) = older else { return (self.snapshot(), read_back) };
+        (self.freeze().into_run(older, self.table.freeze_changes(), self.rows.frozen_changes()), read_back)
     }
 }
 
@@ -307,7 +312,7 @@ impl StateMachine for Journal {
 
     const VERIFIES: bool = false;
     const FILE_BACKING: Option<FileBacking<Self>> =
-        Some(FileBacking { open: Self::open, merge: Self::merge });
+        Some(FileBacking { open: Self::open, merge: Self::flush, runs: |it| stream_of(it.table.files()) });
 
     fn apply(&mut self, at: Applied, command: ShardCommand) -> ShardCommandResult {
         self.time = at.time;
@@ -350,13 +355,15 @@ impl StateMachine for Journal {
 
     fn restore(reader: &mut dyn Read) -> io::Result<Self> {
         let reader = &mut BufReader::new(reader);
-        let (section, start) = read_start(reader)?;
-        Self::assemble(start, RowTable::load(section, reader)?, RecordTable::load(reader)?, reader)
+        let start = read_start(reader)?;
+        let rows = RowTable::load(start.0.section, reader)?;
+        Self::assemble(start, rows, RecordTable::load(reader)?, reader)
     }
 
     fn adopt(&mut self, previous: &mut Self) {
         std::mem::swap(&mut self.news, &mut previous.news);
         std::mem::swap(&mut self.copies, &mut previous.copies);
+        self.run_limits = previous.run_limits;
         self.tell();
     }
 

@@ -1,29 +1,34 @@
 //! The snapshot of a journal: magic, number of shards, head, sorted rows if it has any, number of records, the records, and notes on reminders.
+//!
+//! A run of changes has the same form, with a summary before the notes. Flushes, merges, transfers and backups all write through here.
 
 use std::io::{self, BufRead, Read};
 use std::ops::ControlFlow;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::BytesMut;
 use serde::de::DeserializeOwned;
+use synod_protocols::LogIndex;
 use synod_protocols::shard::{OwnershipHistory, Receipts};
 
 use crate::services::Frozen;
 use crate::services::entities::persistence::erasure::without_erased;
 use crate::services::entities::persistence::feed_segments::split_segment;
-use crate::services::entities::persistence::framing::{invalid, read_number, read_part, write_part};
+use crate::services::entities::persistence::framing::{invalid, read_part, write_part};
 use crate::services::entities::persistence::outbox::{Outbox, ReminderNotes};
 use crate::services::entities::persistence::rows::block::write_blocks;
 use crate::services::entities::persistence::rows::file::RowSection;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
+use crate::services::entities::persistence::rows::runs::RowRuns;
 use crate::services::entities::persistence::rows::scan::{RowScan, RowView};
+use crate::services::entities::persistence::table::file_layout::{JournalStart, RunSummary, magic_of};
 use crate::services::entities::persistence::table::format::TableRow;
+use crate::services::entities::persistence::table::runs::TableRuns;
+use crate::services::entities::persistence::table::table_file::TableFile;
 use crate::services::entities::persistence::table::view::TableView;
+use crate::storage::{OlderRuns, RunPieces, RunStream, SnapshotFile};
 use crate::wire::{Form, decode, encode, encode_body};
 
-const MAGIC: &[u8; 8] = b"synoden1";
-/// That of a snapshot with rows, which earlier versions refuse.
-const MAGIC_WITH_ROWS: &[u8; 8] = b"synoden2";
 /// A piece of a snapshot ends after the record that takes it beyond this size.
 const PIECE_BYTES: usize = 128 << 10;
 /// The same for one step of counting the records.
@@ -40,6 +45,10 @@ pub(crate) struct FrozenJournal {
     /// `None` once it is written. Until then the records are counted.
     head: Option<JournalHead>,
     count: u64,
+    /// The result of the count. The attempts of a transfer share it.
+    counted: Arc<OnceLock<u64>>,
+    /// Set for a run of changes.
+    summary: Option<RunSummary>,
     /// `None` once it is written, which is the end.
     notes: Option<ReminderNotes>,
     /// The last record that was counted or written.
@@ -57,7 +66,22 @@ impl FrozenJournal {
     ) -> Self {
         let notes = Some(head.2.take_notes());
         let rows = Some((rows, RowSpan::of_prefix(&[])));
-        Self { shards, table, rows, head: Some(head), count: 0, notes, last: None, copy: Some(copy) }
+        let (count, counted, summary, last) = Default::default();
+        Self { shards, table, rows, head: Some(head), count, counted, summary, notes, last, copy: Some(copy) }
+    }
+
+    /// The run into which these merge. Blocks.
+    fn of_runs(files: Vec<Arc<TableFile>>) -> io::Result<Self> {
+        let runs = TableRuns::new(files, SnapshotFile::sample);
+        let (newest, rows) = (runs.newest(), RowView::of_runs(RowRuns::new(runs.row_files(), None)));
+        let (shards, head) = (newest.start.shards, decode_value(&newest.read_head()?)?);
+        let notes = Some(read_notes(&mut &newest.read_notes()?[..])?);
+        let summary = (runs.files[0].after > 0).then(|| runs.summary());
+        Ok(Self {
+            notes,
+            summary,
+            ..Self::new(shards, head, TableView::of_runs(runs)?, rows, Arc::default())
+        })
     }
 
     /// `None` after the last. The first ones may be empty. Blocks if records are on the disk.
@@ -71,13 +95,14 @@ impl FrozenJournal {
         }
         let Some(notes) = &self.notes else { return Ok(None) };
         self.last = self.table.scan("", self.last.as_deref(), &mut |found| {
-            let (name, expiry) = (found.name, found.expiry);
+            let (name, effect, expiry) = (found.name, found.effect, found.expiry);
             if let Some(at) = split_segment(name) {
                 let record = found.record()?;
                 let cleared = without_erased(&self.table, at, &record);
-                TableRow { name, expiry, parts: cleared.unwrap_or(record).bytes() }.write(&mut piece)?;
+                TableRow { name, effect, expiry, parts: cleared.unwrap_or(record).bytes() }
+                    .write(&mut piece)?;
             } else {
-                TableRow { name, expiry, parts: &found.parts()? }.write(&mut piece)?;
+                TableRow { name, effect, expiry, parts: &found.parts()? }.write(&mut piece)?;
             }
             self.count = self.count.wrapping_sub(1);
             Ok(if piece.len() < PIECE_BYTES { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
@@ -87,6 +112,9 @@ impl FrozenJournal {
         }
         if self.count != 0 {
             return Err(invalid("the records differ from their count"));
+        }
+        if let Some(summary) = &self.summary {
+            write_part(&mut piece, &[&encode_body(summary)])?;
         }
         if *notes != ReminderNotes::default() {
             write_part(&mut piece, &[&encode_body(notes)])?;
@@ -104,15 +132,32 @@ impl FrozenJournal {
         })
     }
 
+    /// The same with only these changes, as the run that follows `older`.
+    pub(super) fn into_run(mut self, older: Arc<TableRuns>, table: TableView, rows: RowView) -> Frozen {
+        (self.table, self.rows) = (table, Some((rows, RowSpan::of_prefix(&[]))));
+        let (last, bytes) = (older.newest().meta.index, older.bytes());
+        let mut frozen = Frozen::new(move |writer| {
+            self.summary = Some(self.table.summary_above(&older)?);
+            self.into_frozen().write_to(writer)
+        });
+        frozen.older = Some(OlderRuns { last, bytes });
+        frozen
+    }
+
     /// Writes the next part of all that precedes the records.
     fn write_start(&mut self, piece: &mut Vec<u8>) -> io::Result<ControlFlow<()>> {
         let Some((view, rest)) = &mut self.rows else { return Ok(ControlFlow::Break(())) };
-        let found = view.read(&[], &RowScan { bytes_max: 2 * PIECE_BYTES, ..RowScan::all(rest.clone()) })?;
-        let has_rows = self.head.is_none() || !found.rows.is_empty();
+        let scan = RowScan { bytes_max: 2 * PIECE_BYTES, ..RowScan::all(rest.clone()) };
+        let found = if self.summary.is_some() { view.read_changes(&scan) } else { view.read(&[], &scan) }?;
+        let section = match self.summary {
+            Some(_) => RowSection::Changes,
+            None if self.head.is_none() || !found.rows.is_empty() => RowSection::Present,
+            None => RowSection::Absent,
+        };
         if let Some(head) = self.head.take() {
             let mut encoded = BytesMut::new();
             encode(&head, Form::Compact, &mut encoded).map_err(io::Error::other)?;
-            piece.extend_from_slice(if has_rows { MAGIC_WITH_ROWS } else { MAGIC });
+            piece.extend_from_slice(magic_of(section));
             piece.extend_from_slice(&self.shards.to_le_bytes());
             write_part(piece, &[&encoded])?;
         }
@@ -121,7 +166,10 @@ impl FrozenJournal {
             *rest = rest.clone().after(last, RowOrder::Ascending);
             return Ok(ControlFlow::Continue(()));
         }
-        if has_rows {
+        if let Some(summary) = &mut self.summary {
+            summary.cleared = view.removed_spans();
+        }
+        if section != RowSection::Absent {
             write_part(piece, &[])?;
         }
         piece.extend_from_slice(&u32::try_from(self.count).map_err(io::Error::other)?.to_le_bytes());
@@ -130,44 +178,56 @@ impl FrozenJournal {
     }
 
     fn count_some(&mut self) -> io::Result<ControlFlow<()>> {
+        if let Some(&count) = self.counted.get() {
+            (self.count, self.last) = (count, None);
+            return Ok(ControlFlow::Break(()));
+        }
         let mut bytes = 0;
         self.last = self.table.scan("", self.last.as_deref(), &mut |found| {
             (self.count, bytes) = (self.count + 1, bytes + found.bytes_read());
             Ok(if bytes < COUNTED_BYTES { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
         })?;
-        Ok(if self.last.is_some() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+        if self.last.is_some() {
+            return Ok(ControlFlow::Continue(()));
+        }
+        self.counted.get_or_init(|| self.count);
+        Ok(ControlFlow::Break(()))
     }
 }
 
-/// Reads all that precedes the rows.
-pub(super) fn read_start(reader: &mut dyn Read) -> io::Result<(RowSection, (u32, JournalHead))> {
-    Ok((read_magic(reader)?, (read_number(reader)?, read_value(reader)?)))
+/// Adjacent runs as one, behind the sessions of the newest. With the oldest run, that is a whole snapshot of the released form.
+pub(super) fn stream_of(files: &[Arc<TableFile>]) -> Option<RunStream> {
+    let (newest, files, counted) = (files.last()?.clone(), files.to_vec(), Arc::<OnceLock<u64>>::default());
+    let (after, meta) = (LogIndex(files[0].after), newest.meta.clone());
+    let bytes = files.iter().map(|it| it.file.length()).sum();
+    let open = move || -> io::Result<RunPieces> {
+        let mut sessions = Some(newest.file.sample(0, newest.position as usize)?.to_vec());
+        let mut journal =
+            FrozenJournal { counted: counted.clone(), ..FrozenJournal::of_runs(files.clone())? };
+        Ok(Box::new(move || if sessions.is_some() { Ok(sessions.take()) } else { journal.next_piece() }))
+    };
+    Some(RunStream { after, meta, bytes, open: Arc::new(open) })
 }
 
-/// The same without decoding the head.
-pub(super) fn skip_start(reader: &mut dyn Read) -> io::Result<RowSection> {
-    let (section, _shards) = (read_magic(reader)?, read_number(reader)?);
-    let length = read_number(reader)?;
-    io::copy(&mut reader.take(length.into()), &mut io::sink()).map(|_| section)
+/// Reads all that precedes the rows.
+pub(super) fn read_start(reader: &mut dyn Read) -> io::Result<(JournalStart, JournalHead)> {
+    let (start, mut head) = (JournalStart::read(reader)?, Vec::new());
+    if reader.take(start.head_bytes.into()).read_to_end(&mut head)? < start.head_bytes as usize {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    Ok((start, decode_value(&head)?))
 }
 
 /// Release dea9174 writes no notes, and stops reading before them.
 pub(super) fn read_notes(reader: &mut dyn BufRead) -> io::Result<ReminderNotes> {
-    if reader.fill_buf()?.is_empty() { Ok(ReminderNotes::default()) } else { read_value(reader) }
-}
-
-fn read_magic(reader: &mut dyn Read) -> io::Result<RowSection> {
-    let mut magic = [0; MAGIC.len()];
-    reader.read_exact(&mut magic)?;
-    match &magic {
-        MAGIC => Ok(RowSection::Absent),
-        MAGIC_WITH_ROWS => Ok(RowSection::Present),
-        _ => Err(invalid("this is no snapshot of entities, or one of a later version")),
+    if reader.fill_buf()?.is_empty() {
+        return Ok(ReminderNotes::default());
     }
-}
-
-fn read_value<T: DeserializeOwned>(reader: &mut dyn Read) -> io::Result<T> {
     let mut part = Vec::new();
     read_part(reader, u32::MAX, &mut part)?;
-    decode(&part[4..], usize::MAX).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    decode_value(&part[4..])
+}
+
+fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+    decode(bytes, usize::MAX).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }

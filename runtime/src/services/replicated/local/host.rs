@@ -21,6 +21,7 @@ use crate::services::replicated::local::shared::{SharedReplica, State};
 use crate::services::replicated::membership::names::{Names, SHARD_GROUPS};
 use crate::services::replicated::payload::{LogResult, body};
 use crate::services::state_machine::{Applied, StateMachine};
+use crate::storage::RunSource;
 use crate::wire::{Form, decode, encode};
 
 /// A session table above this was not written by us.
@@ -112,14 +113,16 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
             }
             None => (state.application.snapshot(&self.names.service), None),
         };
-        let sessions = state.sessions.freeze();
+        let (sessions, older) = (state.sessions.freeze(), machine.older);
         let mut frozen = Frozen::new(move |writer| {
             write_sessions(&sessions, writer)?;
             machine.write_to(writer)
         });
         if let Some(read_merged) = read_merged {
             let shared = Arc::clone(&self.shared);
+            frozen.older = older;
             frozen.read_back = Some(Box::new(move |content| {
+                content.source = Some(source_of(&shared));
                 read_sessions(content)?;
                 let rebase = read_merged(content)?;
                 Ok(Box::new(move || {
@@ -140,6 +143,10 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
         if let Some(backing) = S::FILE_BACKING {
             let shared = Arc::clone(&self.shared);
             thaw.open = Some(Box::new(move |meta, content| {
+                content.source = Some(source_of(&shared));
+                for older in &mut content.older {
+                    read_sessions(older)?;
+                }
                 let sessions = read_sessions_within(content, limits)?;
                 let mut restored = Application::new((backing.open)(content)?);
                 restored.applied = meta.index;
@@ -220,6 +227,11 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
             }
         }
     }
+}
+
+fn source_of<S: StateMachine>(shared: &Arc<SharedReplica<S>>) -> RunSource {
+    let shared = Arc::downgrade(shared);
+    Arc::new(move || (S::FILE_BACKING?.runs)(&shared.upgrade()?.state().application.machine))
 }
 
 fn thawed<S: StateMachine>(

@@ -1,6 +1,7 @@
 //! The key spaces of rows, and ranges of keys.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::services::entities::keys::parts::prefix_end;
 
@@ -20,7 +21,7 @@ pub(crate) enum RowSpace {
 }
 
 /// The keys from `start` up to `end`, without `end`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RowSpan {
     pub(crate) start: Bytes,
     pub(crate) end: Bytes,
@@ -87,6 +88,22 @@ impl RowSpan {
         }
     }
 
+    /// The part up to where `other` ends in this order.
+    pub(super) fn through(self, other: &Self, order: RowOrder) -> Self {
+        match order {
+            RowOrder::Ascending => Self { start: self.start, end: self.end.min(other.end.clone()) },
+            RowOrder::Descending => Self { start: self.start.max(other.start.clone()), end: self.end },
+        }
+    }
+
+    /// The part from there on.
+    pub(super) fn behind(self, other: &Self, order: RowOrder) -> Self {
+        match order {
+            RowOrder::Ascending => Self { start: self.start.max(other.end.clone()), end: self.end },
+            RowOrder::Descending => Self { start: self.start, end: self.end.min(other.start.clone()) },
+        }
+    }
+
     pub(crate) fn within(&self, other: &Self) -> Self {
         Self { start: (&self.start).max(&other.start).clone(), end: (&self.end).min(&other.end).clone() }
     }
@@ -111,6 +128,11 @@ impl RowOrder {
             Self::Descending => items.next_back(),
         })
     }
+}
+
+/// Whether `start` is the only key before `end`.
+pub(super) fn is_one_key(start: &[u8], end: &[u8]) -> bool {
+    matches!(end.strip_prefix(start), Some([0]))
 }
 
 pub(super) fn is_pinned_key(key: &[u8]) -> bool {

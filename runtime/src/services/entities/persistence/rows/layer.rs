@@ -1,11 +1,11 @@
-//! Changes to rows, which hide the rows of older layers and of the file.
+//! Changes to rows, which hide the rows of older layers and of the runs.
 //!
 //! Tombstones are ranges, and are kept apart from the rows. So a scan never steps through them.
 
 use bytes::Bytes;
 
 use crate::services::entities::persistence::change::RowUpdate;
-use crate::services::entities::persistence::rows::keys::RowSpan;
+use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan, is_one_key};
 use crate::services::entities::persistence::shared_map::SharedMap;
 
 /// About how much memory a row or a tombstone takes beside its bytes.
@@ -100,9 +100,42 @@ impl RowLayer {
             || self.tombstones.range(&span.start, &span.end).next().is_some()
     }
 
+    /// The span without a tombstone at its beginning in this order.
+    pub(super) fn skip_removed(&self, span: RowSpan, order: RowOrder) -> RowSpan {
+        let removed = match order {
+            RowOrder::Ascending => self.tombstone_at(&span.start).map(span_of),
+            RowOrder::Descending => self
+                .tombstones
+                .range(&Bytes::new(), &span.end)
+                .next_back()
+                .map(span_of)
+                .filter(|it| it.end >= span.end),
+        };
+        match removed {
+            Some(removed) => span.behind(&removed, order),
+            None => span,
+        }
+    }
+
+    /// The keys with a tombstone of their own, and no newer row.
+    pub(super) fn removed_keys<'a>(&'a self, span: &'a RowSpan) -> impl Iterator<Item = &'a Bytes> {
+        let single =
+            self.tombstones.range(&span.start, &span.end).filter(|(start, end)| is_one_key(start, end));
+        single.map(|(key, _)| key).filter(move |key| self.rows.get(key).is_none())
+    }
+
+    /// The other tombstones.
+    pub(super) fn removed_spans(&self) -> impl Iterator<Item = RowSpan> {
+        self.tombstones.iter().filter(|(start, end)| !is_one_key(start, end)).map(span_of)
+    }
+
     fn tombstone_at(&self, key: &Bytes) -> Option<(&Bytes, &Bytes)> {
         self.tombstones.last_up_to(key).filter(|(_, end)| key < *end)
     }
+}
+
+fn span_of((start, end): (&Bytes, &Bytes)) -> RowSpan {
+    RowSpan { start: start.clone(), end: end.clone() }
 }
 
 /// Gives the memory that they took.

@@ -1,15 +1,17 @@
-//! Reads a range of rows through layers of changes and the file.
+//! Reads a range of rows through layers of changes and the runs.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::services::entities::persistence::rows::block::{RowBlock, SortedRow};
-use crate::services::entities::persistence::rows::emptied_blocks::EmptiedBlocks;
-use crate::services::entities::persistence::rows::file::RowFile;
+use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
 use crate::services::entities::persistence::rows::layer::RowLayer;
+use crate::services::entities::persistence::rows::runs::{
+    BlockSource, RowRun, RowRuns, RunWalk, UncachedBlocks,
+};
 
 /// A scan ends with the row that reaches a limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,21 +33,18 @@ pub(crate) struct ScannedRows {
 /// The committed rows of a shard. A clone stays as it is while they change, and can be read on another thread.
 #[derive(Clone, Default)]
 pub(crate) struct RowView {
-    /// All pinned rows, with a tombstone over their copies in the file.
+    /// All pinned rows, with a tombstone over their copies in the runs.
     pub(super) pinned: Arc<RowLayer>,
-    /// The changes since the last merge began.
+    /// The changes since the last flush began.
     pub(super) active: Arc<RowLayer>,
-    /// The changes before that, until a merge has succeeded.
+    /// The changes before that, until a flush has succeeded.
     pub(super) merging: Arc<RowLayer>,
-    pub(super) file: Option<Arc<RowFile>>,
-    /// Those that scans have found.
-    pub(super) emptied: Arc<EmptiedBlocks>,
+    pub(super) stored: Option<Arc<RowRuns>>,
+    /// Tombstones where scans have found all stored rows outdated. Otherwise each read of a queue would visit all that it has consumed.
+    pub(super) gaps: Arc<RowLayer>,
 }
 
-/// Gives the block with a number.
-pub(super) type BlockSource<'a> = &'a mut dyn FnMut(&RowFile, usize) -> io::Result<Arc<RowBlock>>;
-
-/// The first rows of one layer or of the file.
+/// The first rows of one layer or of the runs.
 #[derive(Default)]
 struct ScanRun {
     found: ScannedRows,
@@ -104,9 +103,49 @@ impl RowScan {
 }
 
 impl RowView {
-    /// Scans without a cache. Blocks if there is a file.
+    pub(crate) fn of_runs(stored: Option<Arc<RowRuns>>) -> Self {
+        Self { stored, ..Self::default() }
+    }
+
+    /// The changes that a flush has just frozen, and the pinned rows.
+    pub(crate) fn frozen_changes(&self) -> Self {
+        Self { pinned: self.pinned.clone(), merging: self.merging.clone(), ..Self::default() }
+    }
+
+    /// Scans without a cache. Blocks if there are runs.
     pub(crate) fn read(&self, newer: &[&RowLayer], scan: &RowScan) -> io::Result<ScannedRows> {
-        self.scan_from(newer, scan, &mut |file, block| file.read(block).map(Arc::new))
+        self.scan_from(newer, scan, &mut UncachedBlocks)
+    }
+
+    /// The same in the form of a run of changes, with the tombstones of single keys. It is for an ascending scan of runs or of frozen changes.
+    pub(crate) fn read_changes(&self, scan: &RowScan) -> io::Result<ScannedRows> {
+        let marked = |value: Bytes| Bytes::from([&[1_u8][..], &value[..]].concat());
+        let (mut put, mut others) = (scan.in_layers(&[&*self.pinned, &*self.merging]), ScanRun::default());
+        put.rows.iter_mut().for_each(|(_, value)| *value = marked(std::mem::take(value)));
+        let span = scan.open_span(&put);
+        let mut visit = |key: &Bytes, value: Option<Bytes>| {
+            others.push(scan, (key.clone(), value.map(marked).unwrap_or_default()));
+            others.flow()
+        };
+        let _ = self.merging.removed_keys(&span).try_for_each(|key| visit(key, None));
+        let walk =
+            RunWalk { runs: self.runs(), order: scan.order, committed: &[], staged: &[], visit: &mut visit };
+        walk.run(span, &mut UncachedBlocks)?;
+        Ok(scan.merged(put, others.found))
+    }
+
+    /// The tombstones that [`RowView::read_changes`] leaves out.
+    pub(crate) fn removed_spans(&self) -> Vec<RowSpan> {
+        let mut all = RowLayer::default();
+        for layer in self.runs().iter().map(|run| &run.file.cleared).chain([&*self.pinned, &*self.merging]) {
+            layer.removed_spans().for_each(|span| all.remove(span));
+        }
+        all.removed_spans().collect()
+    }
+
+    /// The newest first.
+    pub(super) fn runs(&self) -> &[RowRun] {
+        self.stored.as_ref().map_or(&[][..], |runs| &runs.0[..])
     }
 
     /// The rows in a part of a pinned space.
@@ -116,10 +155,10 @@ impl RowView {
 
     /// Whether it may have rows that are not pinned.
     pub(crate) fn is_used(&self) -> bool {
-        self.file.is_some() || !self.active.is_empty() || !self.merging.is_empty()
+        self.stored.is_some() || !self.active.is_empty() || !self.merging.is_empty()
     }
 
-    /// Whether the file's row with this key is outdated. It stays so for as long as the file is in use.
+    /// Whether the stored rows with this key are outdated. They stay so.
     pub(super) fn hides(&self, key: &Bytes) -> bool {
         self.active.hides(key) || self.merging.hides(key)
     }
@@ -129,22 +168,29 @@ impl RowView {
         &self,
         newer: &[&RowLayer],
         scan: &RowScan,
-        source: BlockSource<'_>,
+        source: &mut dyn BlockSource,
     ) -> io::Result<ScannedRows> {
         let own = [&*self.pinned, &*self.active, &*self.merging];
         let layers = Vec::from_iter(newer.iter().copied().chain(own).filter(|layer| !layer.is_empty()));
         let found = scan.in_layers(&layers);
         let (span, mut run) = (scan.open_span(&found), ScanRun::default());
-        let Some((file, layers)) = self.file.as_ref().zip(touching(&layers, &span)) else { return Ok(found) };
-        for number in self.emptied.skip(file.blocks_in(&span), scan.order) {
-            let Some(newer) = touching(&layers, &file.span_of(number).within(&span)) else { continue };
-            let block = source(file, number)?;
-            let rows = block.rows_in(&span).iter().map(|(key, value)| (key, value));
-            run.extend(scan, &mut scan.order.arrange(rows), &newer);
-            if run.found.is_full {
-                break;
-            }
+        if self.stored.is_none() {
+            return Ok(found);
         }
+        let committed = touching(&[own[0], own[1], own[2], &*self.gaps], &span);
+        let Some((committed, staged)) = committed.zip(touching(newer, &span)) else { return Ok(found) };
+        let mut visit = |key: &Bytes, value: Option<Bytes>| {
+            value.into_iter().for_each(|value| run.push(scan, (key.clone(), value)));
+            run.flow()
+        };
+        RunWalk {
+            runs: self.runs(),
+            order: scan.order,
+            committed: &committed,
+            staged: &staged,
+            visit: &mut visit,
+        }
+        .run(span, source)?;
         Ok(scan.merged(found, run.found))
     }
 }
@@ -162,6 +208,10 @@ impl ScanRun {
                 break;
             }
         }
+    }
+
+    const fn flow(&self) -> ControlFlow<()> {
+        if self.found.is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
     fn push(&mut self, scan: &RowScan, row: SortedRow) {

@@ -1,7 +1,6 @@
-//! Changes the committed rows of a shard, and caches the blocks of their file.
+//! Changes the committed rows of a shard, and caches the blocks of all their runs.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::io::{self, Read};
 use std::ops::Deref;
 use std::sync::{Arc, Weak};
@@ -9,21 +8,27 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 
 use crate::services::entities::persistence::change::RowUpdate;
+use crate::services::entities::persistence::framing::invalid;
 use crate::services::entities::persistence::rows::block::{RowBlock, SortedRow};
 use crate::services::entities::persistence::rows::file::{RowFile, RowSection};
-use crate::services::entities::persistence::rows::keys::{RowSpan, is_pinned_key};
+use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan, is_pinned_key};
 use crate::services::entities::persistence::rows::layer::RowLayer;
+use crate::services::entities::persistence::rows::runs::{BlockSource, RowRun, RowRuns};
 use crate::services::entities::persistence::rows::scan::{RowScan, RowView, ScannedRows};
 
-/// Maximum size of the blocks that a merge leaves in the cache.
+/// Maximum size of the blocks that a flush leaves in the cache.
 const RECENT_BYTES_MAX: usize = 8 << 20;
+
+/// Blocks by their keys, each with the scan that used it last. They may lack outdated rows.
+type BlockMap = BTreeMap<usize, (Arc<RowBlock>, u64)>;
+/// Blocks, each with its key or number.
+type BlockList = Vec<(usize, Arc<RowBlock>)>;
 
 /// It reads like its [`RowView`].
 #[derive(Default)]
 pub(crate) struct RowTable {
     view: RowView,
-    /// Blocks by number, each with the scan that used it last. They may lack outdated rows.
-    cache: BTreeMap<usize, (Arc<RowBlock>, u64)>,
+    cache: BlockMap,
     cached_bytes: usize,
     scans: u64,
 }
@@ -38,18 +43,33 @@ struct PendingScan {
     view: RowView,
     newer: Vec<RowLayer>,
     /// Those that the cache had.
-    blocks: Vec<(usize, Arc<RowBlock>)>,
+    blocks: BlockList,
 }
 
-/// Blocks of one file. Once a cache has them, it keeps them for as long as this value exists.
+/// Blocks of one list of runs. Once a cache has them, it keeps them for as long as this value exists.
 #[derive(Default)]
 pub(crate) struct FetchedBlocks {
-    file: Weak<RowFile>,
+    runs: Weak<RowRuns>,
     /// In the form of the cache, because each type of map takes much code.
-    blocks: BTreeMap<usize, (Arc<RowBlock>, u64)>,
+    blocks: BlockMap,
+    gaps: Vec<RowSpan>,
 }
 
-/// The rows that memory had when a merge began.
+/// Gives a scan the blocks of the cache, and fails at any other.
+struct CachedBlocks<'a> {
+    cache: &'a mut BlockMap,
+    scan: u64,
+    used: BlockList,
+    gaps: Vec<RowSpan>,
+}
+
+/// Gives scans blocks from the disk, and keeps those that they need again.
+struct BlockFetch<'a> {
+    view: &'a RowView,
+    fetched: FetchedBlocks,
+}
+
+/// The rows that memory had when a flush began.
 pub(crate) struct RecentRows {
     cached: Vec<RowSpan>,
     changed: Arc<RowLayer>,
@@ -67,6 +87,9 @@ impl Deref for RowTable {
 impl RowTable {
     /// Reads the rows of a snapshot into memory.
     pub(crate) fn load(section: RowSection, reader: &mut dyn Read) -> io::Result<Self> {
+        if section == RowSection::Changes {
+            return Err(invalid("a run is missing"));
+        }
         let mut table = Self::default();
         while let Some(block) = section.next_block(reader)? {
             table.put_copies(&block.rows);
@@ -75,10 +98,10 @@ impl RowTable {
     }
 
     /// Reads only the pinned ones. Blocks.
-    pub(crate) fn open(file: Option<Arc<RowFile>>) -> io::Result<Self> {
-        let (mut table, stored) = (Self::default(), RowView { file, ..RowView::default() });
+    pub(crate) fn open(files: Vec<Arc<RowFile>>) -> io::Result<Self> {
+        let (mut table, stored) = (Self::default(), RowView::of_runs(RowRuns::new(files, None)));
         table.put_copies(&stored.read(&[], &RowScan::all(RowSpan::pinned()))?.rows);
-        table.view.file = stored.file;
+        table.view.stored = stored.stored;
         Ok(table)
     }
 
@@ -107,42 +130,29 @@ impl RowTable {
         scan: &RowScan,
     ) -> Result<ScannedRows, UnreadRows> {
         self.scans += 1;
-        let (Self { view, cache, cached_bytes, scans }, mut blocks) = (self, Vec::new());
-        let scanned = view.scan_from(newer, scan, &mut |_, number| {
-            let (block, used) = cache.get_mut(&number).ok_or(io::ErrorKind::WouldBlock)?;
-            // A queue would otherwise step through all its removed rows again and again.
-            if [block.rows.first(), block.rows.last()]
-                .iter()
-                .all(|row| row.is_some_and(|(key, _)| view.hides(key)))
-            {
-                *cached_bytes -= block.memory_bytes;
-                *block = Arc::new(block.without(&|key| view.hides(key)));
-                *cached_bytes += block.memory_bytes;
-            }
-            *used = *scans;
-            blocks.push((number, block.clone()));
-            Ok(block.clone())
-        });
-        for (number, _) in blocks.iter().filter(|(_, block)| block.rows.is_empty()) {
-            Arc::make_mut(&mut view.emptied).insert(*number);
-        }
+        let mut source =
+            CachedBlocks { cache: &mut self.cache, scan: self.scans, used: Vec::new(), gaps: Vec::new() };
+        let scanned = self.view.scan_from(newer, scan, &mut source);
+        let CachedBlocks { used: blocks, gaps, .. } = source;
+        self.add_gaps(gaps);
         scanned.map_err(|_| {
             let newer = newer.iter().copied().cloned().collect();
             UnreadRows(Box::new(PendingScan {
                 scan: scan.clone(),
                 others: Vec::new(),
-                view: view.clone(),
+                view: self.view.clone(),
                 newer,
                 blocks,
             }))
         })
     }
 
-    /// Caches blocks, unless a merge has replaced their file.
+    /// Caches blocks, unless the runs have changed.
     pub(crate) fn note_read(&mut self, fetched: &mut FetchedBlocks) {
         if !fetched.is_of(&self.view) {
             return;
         }
+        self.add_gaps(std::mem::take(&mut fetched.gaps));
         for (number, (block, _)) in &mut fetched.blocks {
             let (cached, _) = self.cache.entry(*number).or_insert_with(|| {
                 self.cached_bytes += block.memory_bytes;
@@ -172,31 +182,69 @@ impl RowTable {
 
     /// The memory of changes, of the cache, and of the rest.
     pub(crate) fn usage(&self) -> [usize; 3] {
-        let index = self.file.as_ref().map_or(0, |file| file.memory_bytes);
+        let index = self.gaps.bytes() + self.runs().iter().map(|run| run.file.memory_bytes).sum::<usize>();
         [self.active.bytes() + self.merging.bytes(), self.cached_bytes, self.view.pinned.bytes() + index]
     }
 
-    pub(crate) fn file_bytes(&self) -> u64 {
-        self.file.as_ref().map_or(0, |file| file.disk_bytes)
-    }
-
-    /// A merge that fails needs no further call.
-    pub(crate) fn begin_merge(&mut self) -> RecentRows {
+    /// A flush that fails needs no further call.
+    pub(crate) fn begin_flush(&mut self) -> RecentRows {
         let active = std::mem::take(&mut self.view.active);
         if self.merging.is_empty() {
             self.view.merging = active;
         } else {
             Arc::make_mut(&mut self.view.merging).absorb(&active);
         }
-        let cached =
-            self.file.iter().flat_map(|file| self.cache.keys().map(|block| file.span_of(*block))).collect();
+        let span_of = |key: &usize| self.run_of(*key).map(|run| run.file.span_of(key - run.first));
+        let cached = self.cache.keys().filter_map(span_of).collect();
         RecentRows { cached, changed: self.merging.clone(), bytes: self.cached_bytes + self.merging.bytes() }
     }
 
-    /// `file` has the rows as they were when the last merge began. Gives the old table, which takes long to drop.
-    pub(crate) fn end_merge(&mut self, file: Option<Arc<RowFile>>) -> Self {
-        let view = RowView { file, merging: Arc::default(), emptied: Arc::default(), ..self.view.clone() };
-        std::mem::replace(self, Self { view, ..Self::default() })
+    /// `files` have the rows as they were when the last flush began. `recent` are blocks of the newest. Gives what takes long to drop.
+    pub(crate) fn end_flush(&mut self, files: Vec<Arc<RowFile>>, recent: BlockList) -> Self {
+        let replaced = self.replace_runs(files);
+        let flushed = std::mem::take(&mut self.view.merging);
+        for gap in std::mem::take(&mut self.view.gaps).removed_spans() {
+            let outer = flushed.rows(&gap).next().zip(flushed.rows(&gap).next_back());
+            self.add_gaps(match outer {
+                Some(((first, _), (last, _))) => {
+                    vec![
+                        gap.clone().after(first, RowOrder::Descending),
+                        gap.clone().after(last, RowOrder::Ascending),
+                    ]
+                }
+                None => vec![gap.clone()],
+            });
+        }
+        for (number, block) in recent {
+            self.cached_bytes += block.memory_bytes;
+            self.cache.insert(self.view.runs()[0].first + number, (block, self.scans));
+        }
+        replaced
+    }
+
+    /// Takes other runs, the newest first, and keeps the cached blocks of those that stay. Gives what takes long to drop.
+    pub(crate) fn replace_runs(&mut self, files: Vec<Arc<RowFile>>) -> Self {
+        if self.runs().last().map(|run| Arc::as_ptr(&run.file)) != files.last().map(Arc::as_ptr) {
+            self.view.gaps = Arc::default();
+        }
+        let view = RowView { stored: RowRuns::new(files, self.stored.as_deref()), ..self.view.clone() };
+        let next = Self { view, scans: self.scans, ..Self::default() };
+        let replaced = std::mem::replace(self, next);
+        for (key, cached) in &replaced.cache {
+            if self.run_of(*key).is_some() {
+                self.cached_bytes += cached.0.memory_bytes;
+                self.cache.insert(*key, cached.clone());
+            }
+        }
+        replaced
+    }
+
+    fn run_of(&self, key: usize) -> Option<&RowRun> {
+        self.runs().iter().find(|run| (run.first..run.end()).contains(&key))
+    }
+
+    fn add_gaps(&mut self, gaps: Vec<RowSpan>) {
+        gaps.into_iter().for_each(|gap| Arc::make_mut(&mut self.view.gaps).remove(gap));
     }
 
     fn put_copies(&mut self, rows: &[SortedRow]) {
@@ -208,11 +256,10 @@ impl RowTable {
     fn remove(&mut self, span: RowSpan) {
         let is_merging = self.merging.rows(&span).next().is_some();
         if is_merging {
-            // Scans would step through them. The merge has its own copy.
+            // Scans would step through them. The flush has its own copy.
             Arc::make_mut(&mut self.view.merging).drop_rows(&span);
         }
-        let has_older =
-            is_merging || self.file.as_ref().is_some_and(|file| !file.blocks_in(&span).is_empty());
+        let has_older = is_merging || self.runs().iter().any(|run| !run.file.blocks_in(&span).is_empty());
         let layer = self.layer_of(&span.start);
         if has_older { layer.remove(span) } else { layer.drop_rows(&span) }
     }
@@ -240,7 +287,7 @@ impl UnreadRows {
         self.0.others.extend(others.into_iter().chain([scan]));
     }
 
-    /// Whether these blocks are of the file that it reads.
+    /// Whether these blocks are of the runs that it reads.
     pub(crate) fn shares_file(&self, fetched: &FetchedBlocks) -> bool {
         fetched.is_of(&self.0.view)
     }
@@ -248,30 +295,53 @@ impl UnreadRows {
     /// Completes the scan. Gives its blocks, and those of the `further` scans. Blocks.
     pub(crate) fn read(self, further: &[RowScan]) -> io::Result<(ScannedRows, FetchedBlocks)> {
         let PendingScan { scan, others, view, newer, blocks: cached } = *self.0;
-        let (newer, mut blocks) = (Vec::from_iter(&newer), BTreeMap::new());
-        blocks.extend(cached.into_iter().map(|(number, block)| (number, (block, 0))));
-        let mut source = |file: &RowFile, number: usize| {
-            if let Some((block, _)) = blocks.get(&number) {
-                return Ok(Arc::clone(block));
-            }
-            let (block, span) = (file.read(number)?, file.span_of(number));
-            let is_changed = view.active.touches(&span) || view.merging.touches(&span);
-            let block = Arc::new(if is_changed { block.without(&|key| view.hides(key)) } else { block });
-            blocks.insert(number, (block.clone(), 0));
-            Ok(block)
-        };
+        let (newer, mut source) =
+            (Vec::from_iter(&newer), BlockFetch { view: &view, fetched: FetchedBlocks::default() });
+        source.fetched.runs = view.stored.as_ref().map(Arc::downgrade).unwrap_or_default();
+        source.fetched.blocks.extend(cached.into_iter().map(|(key, block)| (key, (block, 0))));
         for scan in further.iter().chain(&others) {
             view.scan_from(&newer, scan, &mut source)?;
         }
         let rows = view.scan_from(&newer, &scan, &mut source)?;
-        Ok((rows, FetchedBlocks { file: view.file.as_ref().map(Arc::downgrade).unwrap_or_default(), blocks }))
+        Ok((rows, source.fetched))
+    }
+}
+
+impl BlockSource for CachedBlocks<'_> {
+    fn block(&mut self, run: &RowRun, number: usize) -> io::Result<Arc<RowBlock>> {
+        let (block, used) = self.cache.get_mut(&(run.first + number)).ok_or(io::ErrorKind::WouldBlock)?;
+        *used = self.scan;
+        self.used.push((run.first + number, block.clone()));
+        Ok(block.clone())
+    }
+
+    fn note_gap(&mut self, gap: &RowSpan, _key: usize) {
+        push_gap(&mut self.gaps, gap);
+    }
+}
+
+impl BlockSource for BlockFetch<'_> {
+    fn block(&mut self, run: &RowRun, number: usize) -> io::Result<Arc<RowBlock>> {
+        if let Some((block, _)) = self.fetched.blocks.get(&(run.first + number)) {
+            return Ok(Arc::clone(block));
+        }
+        let (view, block, span) = (self.view, run.file.read(number)?, run.file.span_of(number));
+        let is_changed = view.active.touches(&span) || view.merging.touches(&span);
+        let block = Arc::new(if is_changed { block.without(&|key| view.hides(key)) } else { block });
+        self.fetched.blocks.insert(run.first + number, (block.clone(), 0));
+        Ok(block)
+    }
+
+    fn note_gap(&mut self, gap: &RowSpan, key: usize) {
+        push_gap(&mut self.fetched.gaps, gap);
+        self.fetched.blocks.remove(&key);
     }
 }
 
 impl RecentRows {
-    /// Their blocks in the new file, in about as much memory as they took. Busy entities then need no read after the merge. Blocks.
-    pub(crate) fn read(self, file: &Arc<RowFile>) -> io::Result<FetchedBlocks> {
-        let mut fetched = FetchedBlocks { file: Arc::downgrade(file), blocks: BTreeMap::new() };
+    /// Their blocks in the new file, in about as much memory as they took. Busy entities then need no read after the flush. Blocks.
+    pub(crate) fn read(self, file: &RowFile) -> io::Result<BlockList> {
+        let mut blocks = BlockList::new();
         let all = file.blocks_in(&RowSpan::of_prefix(&[]));
         let changed = all.filter(|block| self.changed.touches(&file.span_of(*block)));
         let mut bytes = 0;
@@ -279,18 +349,19 @@ impl RecentRows {
             if bytes >= self.bytes.min(RECENT_BYTES_MAX) {
                 break;
             }
-            if let Entry::Vacant(entry) = fetched.blocks.entry(number) {
-                bytes += entry.insert((Arc::new(file.read(number)?), 0)).0.memory_bytes;
+            if let Err(at) = blocks.binary_search_by_key(&number, |(known, _)| *known) {
+                blocks.insert(at, (number, Arc::new(file.read(number)?)));
+                bytes += blocks[at].1.memory_bytes;
             }
         }
-        Ok(fetched)
+        Ok(blocks)
     }
 }
 
 impl FetchedBlocks {
-    /// Adds later ones, which replace those of another file.
+    /// Adds later ones, which replace those of other runs.
     pub(crate) fn add(&mut self, later: Self) {
-        if self.file.ptr_eq(&later.file) { self.blocks.extend(later.blocks) } else { *self = later }
+        if self.runs.ptr_eq(&later.runs) { self.blocks.extend(later.blocks) } else { *self = later }
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
@@ -298,6 +369,12 @@ impl FetchedBlocks {
     }
 
     fn is_of(&self, view: &RowView) -> bool {
-        view.file.as_ref().is_some_and(|file| Arc::as_ptr(file) == self.file.as_ptr())
+        view.stored.as_ref().is_some_and(|runs| Arc::as_ptr(runs) == self.runs.as_ptr())
     }
+}
+
+/// A scan reports a gap again and again while it grows.
+fn push_gap(gaps: &mut Vec<RowSpan>, gap: &RowSpan) {
+    gaps.pop_if(|last| last.within(gap) == *last);
+    gaps.push(gap.clone());
 }

@@ -14,7 +14,7 @@ use crate::services::entities::persistence::table::format::{RecordExpiry, is_exp
 const COUNTED: [SideRecord; 5] =
     [SideRecord::Open, SideRecord::Runnable, SideRecord::Paused, SideRecord::Ended, SideRecord::Answer];
 
-/// A number may be too low, even negative, while the table takes a new name for a stored one.
+/// A number may be too low, even negative, while the table takes a new name for a stored one. A run of changes stores differences.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct RecordCounts {
     kinds: Vec<(Box<str>, i64)>,
@@ -23,7 +23,8 @@ pub(crate) struct RecordCounts {
     expiring: VecDeque<(u64, SideCounts)>,
     /// When the last such record of each kind expires.
     last_expiries: Vec<(Box<str>, u64)>,
-    now: u64,
+    /// The log time of the last expiry.
+    pub(super) now: u64,
 }
 
 /// In the order of [`COUNTED`].
@@ -34,30 +35,45 @@ impl RecordCounts {
     /// A record was added (1) or removed (-1).
     pub(super) fn add(&mut self, name: &str, expiry: RecordExpiry, by: i32) {
         if !is_counter(name) {
-            let kind = kind_of(name);
-            return match self.kinds.binary_search_by(|(known, _)| (**known).cmp(kind)) {
-                Ok(at) => self.kinds[at].1 += i64::from(by),
-                Err(at) => self.kinds.insert(at, (kind.into(), by.into())),
-            };
+            return self.add_kind(kind_of(name), by.into());
         }
         if name.starts_with(FAR_REMINDERS) {
-            // Until a merge finds none.
-            return self.keep_kind(name, u64::MAX);
+            // Until a merge of all runs finds none.
+            return self.keep_kind(owning_kind(name), u64::MAX);
         }
         let counted = COUNTED.iter().position(|record| name.starts_with(record.prefix()));
         let Some(counted) = counted.filter(|_| !is_expired(expiry, self.now)) else { return };
         self.side.0[counted] += by;
         let Some(due) = expiry.map(u64::from) else { return };
+        self.expiring_at(due).0[counted] += by;
+        self.keep_kind(owning_kind(name), due);
+    }
+
+    /// Adds those of another run.
+    pub(super) fn absorb(&mut self, other: &Self) {
+        other.kinds.iter().for_each(|(kind, count)| self.add_kind(kind, *count));
+        self.side.absorb(other.side);
+        other.expiring.iter().for_each(|(due, counts)| self.expiring_at(*due).absorb(*counts));
+        other.last_expiries.iter().for_each(|(kind, due)| self.keep_kind(kind, *due));
+        self.expire(self.now.max(other.now));
+    }
+
+    fn add_kind(&mut self, kind: &str, by: i64) {
+        match self.kinds.binary_search_by(|(known, _)| (**known).cmp(kind)) {
+            Ok(at) => self.kinds[at].1 += by,
+            Err(at) => self.kinds.insert(at, (kind.into(), by)),
+        }
+    }
+
+    fn expiring_at(&mut self, due: u64) -> &mut SideCounts {
         let at = self.expiring.binary_search_by_key(&due, |(due, _)| *due).unwrap_or_else(|at| {
             self.expiring.insert(at, (due, SideCounts::default()));
             at
         });
-        self.expiring[at].1.0[counted] += by;
-        self.keep_kind(name, due);
+        &mut self.expiring[at].1
     }
 
-    fn keep_kind(&mut self, name: &str, due: u64) {
-        let kind = kind_of(entity_of(split_owner(name).0));
+    fn keep_kind(&mut self, kind: &str, due: u64) {
         match self.last_expiries.iter_mut().find(|(known, _)| **known == *kind) {
             Some((_, last)) => *last = due.max(*last),
             None => self.last_expiries.push((kind.into(), due)),
@@ -98,6 +114,14 @@ impl SideCounts {
         let [open, running, paused, ended, keys] = self.0;
         [running, open - running - paused, paused, ended, keys].map(|count| count.max(0) as u32)
     }
+
+    fn absorb(&mut self, other: Self) {
+        self.0.iter_mut().zip(other.0).for_each(|(count, added)| *count += added);
+    }
+}
+
+fn owning_kind(record: &str) -> &str {
+    kind_of(entity_of(split_owner(record).0))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::table::format::{RecordExpiry, is_expired};
-use crate::services::entities::persistence::table::table_file::TableFile;
+use crate::services::entities::persistence::table::runs::TableRuns;
 
 pub(crate) enum RecordLookup {
     /// The whole record, or that there is none.
@@ -16,8 +16,8 @@ pub(crate) enum RecordLookup {
 
 /// A record as it was at the lookup. Later changes and merges do not disturb the read.
 pub(crate) struct UnreadRecord {
-    /// The file that may have its first part.
-    pub(super) file: Option<Arc<TableFile>>,
+    /// The runs that may have its first part.
+    pub(super) file: Option<Arc<TableRuns>>,
     /// The rest, from this offset on. It may have pages.
     pub(super) rest: Option<(EntityRecord, u32)>,
     pub(super) now: u64,

@@ -1,13 +1,16 @@
-//! The records of a shard: a sorted table in its snapshot, and in memory the changes since then and a cache.
+//! The records of a shard: sorted runs on the disk, and in memory the changes since then and a cache.
 //!
-//! Applying an entry never reads the disk. The next snapshot merges the changes into a new table.
+//! Applying an entry never reads the disk. A flush writes the changes as a further run, or merges them into the only one.
 
 pub(crate) mod counts;
-mod filter;
+pub(crate) mod file_layout;
 pub(crate) mod format;
 pub(crate) mod lookup;
+mod opening;
 mod owned_records;
 pub(crate) mod record_table;
+mod run_scan;
+pub(crate) mod runs;
 pub(crate) mod slot;
 pub(crate) mod table_file;
 pub(crate) mod view;

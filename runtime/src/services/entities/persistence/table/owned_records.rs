@@ -6,7 +6,7 @@ use crate::services::entities::persistence::side_records::{
 use crate::services::entities::persistence::table::record_table::RecordTable;
 
 impl RecordTable {
-    /// Removes all side records and far reminders of an entity. Those that are only in the file are counted until the next merge.
+    /// Removes all side records and far reminders of an entity. Those that are only on the disk are counted until all runs merge.
     pub(crate) fn remove_side_records(&mut self, entity: &str) {
         for side in SideRecord::ALL {
             let prefix = side.name(entity, "");

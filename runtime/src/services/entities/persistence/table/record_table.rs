@@ -1,22 +1,20 @@
 //! Changes the records of a shard, and decides which of them are in memory.
 //!
-//! Each merge ends a generation. Once its file is durable, the slots that have not changed since then are only a cache.
+//! Each flush ends a generation. Once its file is durable, the slots that have not changed since then are only a cache.
 
 use std::collections::VecDeque;
-use std::io::{self, BufRead};
 use std::ops::Deref;
 use std::sync::{Arc, Weak};
 
-use crate::services::entities::persistence::framing::read_number;
 use crate::services::entities::persistence::pages::RecordPage;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::table::counts::RecordCounts;
 use crate::services::entities::persistence::table::format::{
-    BUCKETS, RecordExpiry, TableRow, bucket_of, is_expired, is_pinned,
+    BUCKETS, RecordExpiry, bucket_of, is_expired, is_pinned,
 };
 use crate::services::entities::persistence::table::lookup::{FetchedRecord, UnreadRecord};
+use crate::services::entities::persistence::table::runs::TableRuns;
 use crate::services::entities::persistence::table::slot::{InFile, SlotUsage, TableSlot};
-use crate::services::entities::persistence::table::table_file::TableFile;
 use crate::services::entities::persistence::table::view::TableView;
 
 /// Maximum number of records that are paged out together, and of their bytes.
@@ -31,7 +29,7 @@ pub(crate) struct RecordTable {
     /// The last generation that has ended, and the last one that the file has.
     ended: u32,
     merged: u32,
-    /// Tells the last merge from earlier ones, and from those of a table that this one has replaced.
+    /// Tells the last flush from earlier ones, and from those of a table that this one has replaced.
     merge: Arc<()>,
     counts: RecordCounts,
     usage: SlotUsage,
@@ -44,8 +42,8 @@ pub(crate) struct RecordTable {
     next_evicted: usize,
 }
 
-/// A merge that has begun.
-pub(crate) struct TableMerge {
+/// A flush that has begun.
+pub(crate) struct TableFlush {
     frozen: TableView,
     id: Arc<()>,
 }
@@ -59,23 +57,6 @@ impl Deref for RecordTable {
 }
 
 impl RecordTable {
-    /// Reads the count and the records of a snapshot into memory.
-    pub(crate) fn load(reader: &mut dyn BufRead) -> io::Result<Self> {
-        let (mut table, count) = (Self::default(), read_number(reader)?);
-        TableRow::read_each(reader, count, &mut |row, _| table.put_row(row))?;
-        Ok(table)
-    }
-
-    /// The same, but leaves them in the file. Blocks.
-    pub(crate) fn open(file: TableFile) -> io::Result<Self> {
-        let mut table = Self::default();
-        file.read_pinned(&mut |row| table.put_row(row))?;
-        file.segments().for_each(|(name, record)| table.put(name, record, None));
-        table.view.is_complete = false;
-        table.adopt(file);
-        Ok(table)
-    }
-
     /// Adds an event to a record, which is empty at first.
     pub(crate) fn push(&mut self, name: &str, event: &[u8]) {
         self.change(name, |slot| slot.record.get_or_insert_default().push(event));
@@ -126,12 +107,8 @@ impl RecordTable {
 
     /// Its memory, with the file's index and filter as pinned.
     pub(crate) fn usage(&self) -> SlotUsage {
-        let pinned = self.usage.pinned + self.file.as_ref().map_or(0, |file| file.memory_bytes);
+        let pinned = self.usage.pinned + self.files().iter().map(|file| file.memory_bytes).sum::<usize>();
         SlotUsage { pinned, changes: self.usage.changes + ERASED_BYTES * self.erased.len(), ..self.usage }
-    }
-
-    pub(crate) fn file_bytes(&self) -> u64 {
-        self.file.as_ref().map_or(0, |file| file.disk_bytes)
     }
 
     /// Whether any record may be on the disk only.
@@ -144,14 +121,19 @@ impl RecordTable {
         self.view.clone()
     }
 
-    /// Ends the generation. A merge that fails needs no further call.
-    pub(crate) fn begin_merge(&mut self) -> TableMerge {
-        (self.ended, self.merge) = (self.ended + 1, Arc::default());
-        TableMerge { frozen: self.freeze(), id: self.merge.clone() }
+    /// The slots that a flush writes as a run of changes.
+    pub(crate) fn freeze_changes(&self) -> TableView {
+        TableView { file: None, changes_after: Some(self.merged), ..self.freeze() }
     }
 
-    /// It has more than one strong reference for as long as the last merge runs.
-    pub(crate) fn last_merge(&self) -> Weak<()> {
+    /// Ends the generation. A flush that fails needs no further call.
+    pub(crate) fn begin_flush(&mut self) -> TableFlush {
+        (self.ended, self.merge) = (self.ended + 1, Arc::default());
+        TableFlush { frozen: self.freeze(), id: self.merge.clone() }
+    }
+
+    /// It has more than one strong reference for as long as the last flush runs.
+    pub(crate) fn last_flush(&self) -> Weak<()> {
         Arc::downgrade(&self.merge)
     }
 
@@ -161,12 +143,12 @@ impl RecordTable {
         is_expired(expiry, self.now) || is_replaced.unwrap_or_else(|| self.file_with(name).is_none())
     }
 
-    pub(crate) fn is_last_merge(&self, merge: &TableMerge) -> bool {
+    pub(crate) fn is_last_flush(&self, merge: &TableFlush) -> bool {
         Arc::ptr_eq(&merge.id, &self.merge)
     }
 
-    /// `file` has the records as they were when the last merge began.
-    pub(crate) fn end_merge(&mut self, TableMerge { frozen, .. }: TableMerge, file: TableFile) {
+    /// `runs` have the records as they were when the last flush began.
+    pub(crate) fn end_flush(&mut self, TableFlush { frozen, .. }: TableFlush, runs: TableRuns) {
         let (merged, now) = (self.ended, self.now);
         for (bucket, frozen) in self.view.buckets.iter_mut().zip(frozen.buckets) {
             let frozen = Some(frozen).filter(|frozen| !Arc::ptr_eq(bucket, frozen));
@@ -190,15 +172,27 @@ impl RecordTable {
             });
         }
         Arc::make_mut(&mut self.view.erased).retain(|_, generation| *generation > merged);
-        for (name, record) in file.segments() {
-            // This frees its pages, which may keep the old file open.
-            let slot = self.slot(name).filter(|slot| slot.changed <= merged);
+        self.merged = merged;
+        self.replace_runs(runs.files.len() - 1, runs);
+    }
+
+    /// Takes runs with the same records, of which the one at `new` was just written.
+    pub(crate) fn replace_runs(&mut self, new: usize, runs: TableRuns) {
+        for (name, _) in runs.files[new].segments() {
+            // This frees its pages, which may keep an old file open.
+            let slot = self.slot(name).filter(|slot| slot.is_stored_segment(name, self.merged));
             if slot.and_then(|slot| slot.record.as_ref()).is_some_and(|it| it.page_count() > 0) {
-                self.update(name, |slot| slot.record = Some(record));
+                self.update(name, |slot| slot.record = runs.segment(name));
             }
         }
-        self.merged = merged;
-        self.adopt(file);
+        self.adopt(runs);
+    }
+
+    /// Completes a table that has only the pinned records of these runs.
+    pub(super) fn leave_rest_in(&mut self, runs: TableRuns) {
+        (self.view.is_complete, self.view.now) = (false, runs.counts().now);
+        (self.ended, self.merged) = (1, 1);
+        self.adopt(runs);
     }
 
     /// Caches what a read has found in the file, if that is still the same one.
@@ -298,13 +292,9 @@ impl RecordTable {
         is_same
     }
 
-    fn put_row(&mut self, row: TableRow<'_>) -> io::Result<()> {
-        row.record().map(|record| self.put(row.name, record, row.expiry))
-    }
-
-    /// Takes another file, and counts anew.
-    fn adopt(&mut self, file: TableFile) {
-        (self.counts, self.usage) = (file.counts().clone(), SlotUsage::default());
+    /// Takes other runs, and counts anew.
+    fn adopt(&mut self, file: TableRuns) {
+        (self.counts, self.usage) = (file.counts(), SlotUsage::default());
         self.counts.expire(self.view.now);
         for (name, slot) in self.view.buckets.iter().flat_map(|bucket| bucket.iter()) {
             self.usage.add(name, slot, self.merged, 1);
@@ -315,6 +305,9 @@ impl RecordTable {
             {
                 self.counts.add(name, None, -1);
             }
+            if slot.in_file == InFile::Unknown {
+                self.unknown |= 1 << bucket_of(name);
+            }
             if let Some(expiry) = slot.presence() {
                 self.counts.add(name, expiry, 1);
             }
@@ -323,7 +316,7 @@ impl RecordTable {
         self.trim_queue();
     }
 
-    fn change(&mut self, name: &str, change: impl FnOnce(&mut TableSlot)) {
+    pub(super) fn change(&mut self, name: &str, change: impl FnOnce(&mut TableSlot)) {
         let (number, generation) = (bucket_of(name), self.ended + 1);
         let slot = match Arc::make_mut(&mut self.view.buckets[number]).get_mut(name) {
             Some(slot) => {

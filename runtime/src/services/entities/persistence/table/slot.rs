@@ -1,7 +1,7 @@
 //! The state of one name in memory: a change since the snapshot, or a cached copy.
 
 use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::persistence::table::format::{RecordExpiry, is_pinned};
+use crate::services::entities::persistence::table::format::{RecordExpiry, is_full_segment, is_pinned};
 
 /// About how much memory a slot takes beside its name and its bytes, and a page beside that.
 const SLOT_BYTES: usize = 176;
@@ -38,7 +38,7 @@ pub(super) enum InFile {
 /// The memory of a table's slots, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SlotUsage {
-    /// A merge turns these into `cached`.
+    /// A flush turns these into `cached`.
     pub(crate) changes: usize,
     pub(crate) cached: usize,
     pub(crate) pinned: usize,
@@ -57,6 +57,12 @@ impl TableSlot {
     /// The bytes that paging it out would free.
     pub(super) fn pageable(&self) -> usize {
         self.record.as_ref().map(|it| it.bytes().len()).filter(|bytes| *bytes >= PAGE_BYTES_MIN).unwrap_or(0)
+    }
+
+    /// Whether it is a full segment of a feed that the runs have, with the generations up to `merged`.
+    pub(super) fn is_stored_segment(&self, name: &str, merged: u32) -> bool {
+        let length = self.record.as_ref().map_or(0, |it| it.bytes().len() + it.paged_bytes());
+        self.changed <= merged && is_full_segment(name, length)
     }
 
     /// Whether the file, which has the generations up to `merged`, makes it unnecessary.

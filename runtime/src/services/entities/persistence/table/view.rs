@@ -6,17 +6,14 @@ use std::io;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::persistence::side_records::{
-    FAR_REMINDERS, SideRecord, entity_of, split_owner,
-};
+use crate::services::entities::persistence::table::file_layout::RunSummary;
 use crate::services::entities::persistence::table::format::{
-    BUCKETS, RecordExpiry, TableRow, bucket_of, is_expired, is_pinned,
+    BUCKETS, RecordEffect, RecordExpiry, TableRow, bucket_of, has_erased_owner, is_expired, is_pinned,
 };
 use crate::services::entities::persistence::table::lookup::{RecordLookup, UnreadRecord, joined};
-use crate::services::entities::persistence::table::slot::TableSlot;
+use crate::services::entities::persistence::table::runs::{RecordSearch, TableRuns};
+use crate::services::entities::persistence::table::slot::{InFile, TableSlot};
 use crate::services::entities::persistence::table::table_file::TableFile;
 use crate::storage::SnapshotFile;
 
@@ -24,7 +21,7 @@ use crate::storage::SnapshotFile;
 pub(crate) struct TableView {
     /// A write to a bucket copies it while a clone exists.
     pub(super) buckets: Vec<Arc<BTreeMap<Box<str>, TableSlot>>>,
-    pub(super) file: Option<Arc<TableFile>>,
+    pub(super) file: Option<Arc<TableRuns>>,
     /// Whether the slots have all records, so that the file is not read.
     pub(super) is_complete: bool,
     /// Entities whose side records in the file are erased, each with the generation of the erasure.
@@ -32,11 +29,14 @@ pub(crate) struct TableView {
     pub(super) erased: Arc<BTreeMap<Box<str>, u32>>,
     /// The log time of the last expiry.
     pub(super) now: u64,
+    /// If it is set, scans give a run of changes, without the slots up to this generation.
+    pub(super) changes_after: Option<u32>,
 }
 
 /// A record that a scan has met.
 pub(crate) struct ScannedRecord<'a> {
     pub(crate) name: &'a str,
+    pub(crate) effect: RecordEffect,
     pub(crate) expiry: RecordExpiry,
     stored: Option<TableRow<'a>>,
     rest: Option<(&'a EntityRecord, u32)>,
@@ -48,7 +48,7 @@ pub(crate) type ScanVisitor<'a> = &'a mut dyn FnMut(ScannedRecord<'_>) -> io::Re
 impl Default for TableView {
     fn default() -> Self {
         let buckets = vec![Arc::default(); BUCKETS];
-        Self { buckets, file: None, is_complete: true, erased: Arc::default(), now: 0 }
+        Self { buckets, file: None, is_complete: true, erased: Arc::default(), now: 0, changes_after: None }
     }
 }
 
@@ -126,22 +126,60 @@ impl TableView {
         (self, end >= BUCKETS)
     }
 
-    /// The file, whether it is needed or not.
-    pub(crate) fn file(&self) -> Option<Arc<SnapshotFile>> {
-        self.file.as_ref().map(|table| table.file.clone())
-    }
-
-    pub(crate) fn table_file(&self) -> Option<Arc<TableFile>> {
+    /// The runs, whether they are needed or not.
+    pub(crate) fn runs(&self) -> Option<Arc<TableRuns>> {
         self.file.clone()
     }
 
+    /// The same, the oldest first.
+    pub(crate) fn files(&self) -> &[Arc<TableFile>] {
+        self.file.as_ref().map_or(&[][..], |runs| &runs.files[..])
+    }
+
+    /// The size of their files.
+    pub(crate) fn stored_bytes(&self) -> u64 {
+        self.file.as_ref().map_or(0, |runs| runs.bytes())
+    }
+
+    /// The size of the records in them.
+    pub(crate) fn file_bytes(&self) -> u64 {
+        self.files().iter().map(|file| file.disk_bytes).sum()
+    }
+
+    pub(crate) fn damage(&self) -> Option<&str> {
+        self.files().iter().find_map(|it| it.file.damage())
+    }
+
     pub(crate) fn is_damaged(&self) -> bool {
-        self.file.as_ref().is_some_and(|table| table.file.damage().is_some())
+        self.damage().is_some()
     }
 
     /// Whether some records are only in a damaged file, so that no merge can succeed.
     pub(crate) fn needs_other_replica(&self) -> bool {
-        self.file.as_ref().is_some_and(|table| table.file.has_failed_read())
+        self.files().iter().any(|it| it.file.has_failed_read())
+    }
+
+    /// The summary for a flush of these changes, without the rows. It reads the old records that memory knows too little of. Blocks.
+    pub(crate) fn summary_above(&self, older: &TableRuns) -> io::Result<RunSummary> {
+        let (after, erased) = (older.newest().meta.index.0, self.erased.keys().cloned().collect());
+        let mut summary = RunSummary { after, erased, ..RunSummary::default() };
+        let mut search = RecordSearch::new(&older.files, SnapshotFile::sample);
+        summary.counts.expire(self.now);
+        for (name, slot) in self.buckets.iter().flat_map(|bucket| bucket.iter()) {
+            if is_pinned(name) || Some(slot.changed) <= self.changes_after {
+                continue;
+            }
+            let stored = match slot.in_file {
+                InFile::Nothing => None,
+                InFile::Lasting => Some(None),
+                InFile::Unknown | InFile::Expiring => {
+                    search.find(name)?.filter(|it| it.effect != RecordEffect::Remove).map(|it| it.expiry)
+                }
+            };
+            stored.into_iter().for_each(|expiry| summary.counts.add(name, expiry, -1));
+            slot.presence().into_iter().for_each(|expiry| summary.counts.add(name, expiry, 1));
+        }
+        Ok(summary)
     }
 
     pub(crate) const fn is_complete(&self) -> bool {
@@ -152,25 +190,17 @@ impl TableView {
         self.buckets[bucket_of(name)].get(name)
     }
 
-    /// The file, if it may have a record for a name without a slot.
-    pub(super) fn file_with(&self, name: &str) -> Option<&Arc<TableFile>> {
+    /// The runs, if they may have a record for a name without a slot.
+    pub(super) fn file_with(&self, name: &str) -> Option<&Arc<TableRuns>> {
         self.file_for(name).filter(|file| file.may_contain(name) && !self.is_erased(name))
     }
 
-    fn file_for(&self, prefix: &str) -> Option<&Arc<TableFile>> {
+    fn file_for(&self, prefix: &str) -> Option<&Arc<TableRuns>> {
         self.file.as_ref().filter(|_| !self.is_complete && !is_pinned(prefix))
     }
 
     fn is_erased(&self, name: &str) -> bool {
-        if !self.erased.is_empty() && name.starts_with(FAR_REMINDERS) {
-            let owner = split_owner(name).0;
-            return [entity_of(owner), &name[..FAR_REMINDERS.len() + owner.len()]]
-                .iter()
-                .any(|it| self.erased.contains_key(*it));
-        }
-        !self.erased.is_empty()
-            && SideRecord::ALL.iter().any(|side| name.starts_with(side.prefix()))
-            && self.erased.contains_key(split_owner(name).0)
+        !self.erased.is_empty() && has_erased_owner(name, &|owner| self.erased.contains_key(owner))
     }
 
     fn record_in<'a>(&self, slot: &'a TableSlot) -> Option<&'a EntityRecord> {
@@ -200,26 +230,18 @@ impl TableView {
         let mut stops_at = |name: &str, slot: Option<&TableSlot>, stored: Option<TableRow<'_>>| {
             self.scanned(name, slot, stored).map_or(Ok(false), |record| visit(record).map(|it| it.is_break()))
         };
-        if let Some(file) = self.file_for(prefix) {
-            let mut blocks = file.blocks_of(bucket, prefix, last.unwrap_or_default().max(prefix));
-            while let Some(read) = file.read_next(&mut blocks).transpose() {
-                let bytes = read.or_else(|error| on_fault(error).map(|()| Bytes::new()))?;
-                let mut rest = &bytes[..];
-                while !rest.is_empty() {
-                    let row = TableRow::take(&mut rest)?;
-                    if !row.name.starts_with(prefix) || Some(row.name) <= last {
-                        continue;
-                    }
-                    while let Some((name, slot)) = slots.next_if(|(name, _)| *name < row.name) {
-                        if stops_at(name, Some(slot), None)? {
-                            return Ok(Some(name.to_owned()));
-                        }
-                    }
-                    let slot = slots.next_if(|(name, _)| *name == row.name).map(|(_, slot)| slot);
-                    if stops_at(row.name, slot, Some(row))? {
-                        return Ok(Some(row.name.to_owned()));
+        if let Some(runs) = self.file_for(prefix) {
+            let mut visit_row = |row: TableRow<'_>| -> io::Result<Option<String>> {
+                while let Some((name, slot)) = slots.next_if(|(name, _)| *name < row.name) {
+                    if stops_at(name, Some(slot), None)? {
+                        return Ok(Some(name.to_owned()));
                     }
                 }
+                let slot = slots.next_if(|(name, _)| *name == row.name).map(|(_, slot)| slot);
+                Ok(stops_at(row.name, slot, Some(row))?.then(|| row.name.to_owned()))
+            };
+            if let Some(name) = runs.scan_bucket((bucket, prefix, last), &mut visit_row, on_fault)? {
+                return Ok(Some(name));
             }
         }
         for (name, slot) in slots {
@@ -236,16 +258,48 @@ impl TableView {
         slot: Option<&'a TableSlot>,
         stored: Option<TableRow<'a>>,
     ) -> Option<ScannedRecord<'a>> {
+        if let Some(generation) = self.changes_after {
+            return ScannedRecord::change(name, slot, stored, generation);
+        }
+        let (effect, stored) = (RecordEffect::Put, stored.filter(|row| row.effect != RecordEffect::Remove));
         let stored = stored.filter(|row| !is_expired(row.expiry, self.now) && !self.is_erased(name));
         let Some(slot) = slot else {
-            return Some(ScannedRecord { name, expiry: stored?.expiry, stored, rest: None });
+            return Some(ScannedRecord { name, effect, expiry: stored?.expiry, stored, rest: None });
         };
         let (stored, rest) = (stored.filter(|_| slot.tail_from > 0), (self.record_in(slot)?, slot.tail_from));
-        Some(ScannedRecord { name, expiry: slot.expiry, stored, rest: Some(rest) })
+        Some(ScannedRecord { name, effect, expiry: slot.expiry, stored, rest: Some(rest) })
     }
 }
 
-impl ScannedRecord<'_> {
+impl<'a> ScannedRecord<'a> {
+    /// Tombstones and expired records stay, because they hide those of older runs.
+    fn change(
+        name: &'a str,
+        slot: Option<&'a TableSlot>,
+        stored: Option<TableRow<'a>>,
+        generation: u32,
+    ) -> Option<Self> {
+        let Some(slot) = slot else {
+            return stored.map(|row| Self {
+                name,
+                effect: row.effect,
+                expiry: row.expiry,
+                stored,
+                rest: None,
+            });
+        };
+        if slot.is_cached(name, generation) {
+            return None;
+        }
+        let (effect, rest) = match &slot.record {
+            None => (RecordEffect::Remove, None),
+            Some(_) if slot.is_stored_segment(name, generation) => (RecordEffect::Append, None),
+            Some(record) if slot.tail_from > 0 => (RecordEffect::Append, Some((record, slot.tail_from))),
+            Some(record) => (RecordEffect::Put, Some((record, 0))),
+        };
+        Some(Self { name, effect, expiry: slot.expiry, stored: None, rest })
+    }
+
     /// Blocks if it has pages.
     pub(crate) fn record(&self) -> io::Result<EntityRecord> {
         let stored = self.stored.map(TableRow::record).transpose()?;
