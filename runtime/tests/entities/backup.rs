@@ -24,7 +24,9 @@ use tokio::time::{Instant, sleep};
 use crate::entities::ledger::{Add, Count, Note};
 use crate::entities::sweep::{seeds, trouble_while_shards_move};
 use crate::entities::transfers::{Open, PURSES, Pay, Purses, check, open};
-use crate::entities::world::{HOSTS, NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster, run_without_pause};
+use crate::entities::world::{
+    HOSTS, NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster, run_without_pause, with_run_seeds,
+};
 use crate::sim_nodes::named;
 
 /// For each purse, the number of coins that it was known to have sent.
@@ -176,7 +178,7 @@ fn a_coin_that_arrives_between_the_freezes_of_receiver_and_sender_is_not_lost() 
 #[test]
 #[ignore = "slow"]
 fn each_backup_restores_every_coin_while_nodes_fail_and_shards_move() {
-    for seed in crate::seeds::seeds_or(0..1) {
+    for seed in with_run_seeds(crate::seeds::seeds_or(0..1)) {
         run_cluster(&NAMES, seed, |world| async move {
             world.rest().await;
             let (payers, mut backups) = (Payers::start(&world, Duration::from_millis(120)), Vec::new());

@@ -22,7 +22,7 @@ use crate::entities::feed_sink::Delivery::{AtLeastOnce, ExactlyOnce};
 use crate::entities::feed_sink::{KIND, ReadSide};
 use crate::entities::ledger::{Add, Burn, Ledger, Ledgers, List, Note, Stumble};
 use crate::entities::sweep::trouble_while_shards_move;
-use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, run, run_cluster};
+use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, run, run_cluster, with_run_seeds};
 use crate::sim_nodes::named;
 
 /// Longer than a projection takes to start, or to try again.
@@ -82,7 +82,7 @@ async fn host_of_first_shard(world: &World) -> String {
 #[test]
 #[ignore = "slow"]
 fn each_projection_equals_the_states_while_nodes_and_sinks_fail_and_shards_move() {
-    for seed in crate::seeds::seeds_or(0..1) {
+    for seed in with_run_seeds(crate::seeds::seeds_or(0..1)) {
         run_cluster(&NAMES, seed, |world| async move {
             // With the smaller feed, projections fall behind now and then.
             world.restart(with_feed(if seed % 2 == 0 { 8 } else { 1 })).await;

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::entities::backup::{back_up, contents};
 use crate::entities::beyond_memory::{Model, kinds};
 use crate::entities::workflows::job::seconds;
-use crate::entities::world::{HOSTS, NAMES, TIMEOUT, World, id_in, run_cluster, writes_runs};
+use crate::entities::world::{HOSTS, NAMES, TIMEOUT, World, id_in, run_cluster, with_run_seeds, writes_runs};
 use crate::seeds::seeds_or;
 use crate::sim_nodes::{named, poll_until};
 
@@ -149,6 +149,10 @@ async fn operate(
     assert!(began.elapsed() < LONG, "seed {seed}: the backup waited for the merge");
     merged(world, "b").await;
     if writes_runs(seed) {
+        assert!(
+            began.elapsed() < LONG + USUAL_TIMEOUT,
+            "seed {seed}: a flush took as long as a merge of all"
+        );
         world.await_merged_runs().await;
     } else {
         assert!(began.elapsed() > LONG, "seed {seed}: the merge was not slow");
@@ -193,7 +197,7 @@ async fn read_beside_a_burst(world: &World, written: u32) {
 #[test]
 #[ignore = "slow"]
 fn each_backup_move_and_restore_ends_under_steady_writes() {
-    for seed in seeds_or(0..1) {
+    for seed in with_run_seeds(seeds_or(0..1)) {
         run_cluster(&NAMES, seed, async |world| {
             let (mut rng, written, is_over) = (Prng::new(seed), Cell::new(DIARIES), Cell::new(false));
             fill(&world, rng.between(0, 16 << 10) as usize, DIARIES).await;

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use crate::entities::backup::back_up;
 use crate::entities::transfers::{Open, Pay, Purse, Purses};
-use crate::entities::world::{HOSTS, NAMES, TIMEOUT, World, id_in, run_cluster};
+use crate::entities::world::{HOSTS, NAMES, TIMEOUT, World, id_in, run_cluster, with_run_seeds};
 use crate::sim_nodes::named;
 
 const STRIDE: u64 = 1 << 40;
@@ -149,7 +149,7 @@ fn hosts_that_were_only_cut_off_give_their_shard_up_and_hosts_that_answer_keep_i
 #[test]
 #[ignore = "slow"]
 fn a_survivor_that_is_killed_during_its_recovery_keeps_its_whole_log() {
-    for seed in crate::seeds::seeds_or(0..2) {
+    for seed in with_run_seeds(crate::seeds::seeds_or(0..2)) {
         run_cluster(&HOSTS, seed, |world| async move {
             let payments = Payments::new(&world).await;
             let [emptied @ .., survivor] = payments.nodes;

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use crate::entities::ledger::{Add, Count, List, Note};
 use crate::entities::snapshot_disk::{MERGE_STEPS, SnapshotTrouble};
 use crate::entities::world::{
-    HOSTS, NAMES, SHARDS, TIMEOUT, World, is_short_of_memory, run, run_cluster, writes_runs,
+    HOSTS, NAMES, SHARDS, TIMEOUT, World, is_short_of_memory, run, run_cluster, with_run_seeds, writes_runs,
 };
 use crate::setup::{Disturbance, disturb};
 use crate::sim_nodes::named;
@@ -242,7 +242,7 @@ async fn written_under(world: World, pace: Duration, trouble: impl AsyncFn(&Worl
 
 fn sweep(run: impl Fn(u64) -> (Tally, Told)) {
     let (mut faults, mut answered) = (Tally::default(), 0);
-    for seed in seeds() {
+    for seed in with_run_seeds(seeds()) {
         let (struck, told) = run(seed);
         println!(
             "seed {seed}: {} notes answered, {} refused, {} in doubt, {} reads, longest wait {:?}",

@@ -12,7 +12,7 @@ use synod::services::entities::{Entity, Live, Receive};
 use tokio::time::sleep;
 
 use crate::entities::sweep::{seeds, trouble, trouble_while_shards_move};
-use crate::entities::world::{NAMES, TIMEOUT, World, run, run_cluster};
+use crate::entities::world::{NAMES, TIMEOUT, World, run, run_cluster, with_run_seeds};
 
 pub(crate) const PURSES: [&str; 4] = ["ann", "bob", "cid", "dot"];
 
@@ -152,7 +152,7 @@ pub(crate) fn check(purses: &BTreeMap<&str, Purse>, seed: u64) -> usize {
 fn each_coin_arrives_once_and_in_order_and_each_reminder_too() {
     let mut paid = 0;
     // The first seed also runs with shards that move, which takes longer.
-    for (seed, moves) in seeds().map(|seed| (seed, false)).chain([(seeds().start, true)]) {
+    for (seed, moves) in with_run_seeds(seeds()).map(|seed| (seed, false)).chain([(seeds().start, true)]) {
         let pace = Duration::from_millis(if moves { 120 } else { 40 });
         let story = |world: World| async move {
             let is_over = Rc::default();

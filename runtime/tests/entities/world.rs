@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,6 +31,8 @@ pub(crate) const SHARDS: u32 = 4;
 pub(crate) const AWAKE_MAX: usize = 120;
 /// How long a message may take when nothing fails any more.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
+/// It is above the seeds that `.ci/run` takes from the date.
+const FIRST_RUN_SEED: u64 = 30_000_000_000_000;
 
 #[derive(Clone)]
 pub(crate) struct World {
@@ -55,9 +57,15 @@ pub(crate) const fn is_short_of_memory(seed: u64) -> bool {
     seed % 3 == 2
 }
 
-/// With two thirds of those, their small shards write runs. Tests of single seeds count costs, and keep to the first twenty.
+/// With these seeds, small shards write runs.
 pub(crate) const fn writes_runs(seed: u64) -> bool {
-    is_short_of_memory(seed) && seed % 9 != 2 && seed >= 20
+    seed / FIRST_RUN_SEED == 1
+}
+
+/// Adds one seed with runs and without memory for each seven, at least one.
+pub(crate) fn with_run_seeds(seeds: Range<u64>) -> impl Iterator<Item = u64> {
+    let sources = seeds.clone().step_by(7).filter(|seed| *seed < FIRST_RUN_SEED / 3);
+    seeds.chain(sources.map(|seed| FIRST_RUN_SEED + 3 * seed + 2))
 }
 
 pub(crate) fn budgeted(kinds: Kinds, seed: u64) -> Kinds {

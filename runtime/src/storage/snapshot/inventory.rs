@@ -265,8 +265,7 @@ impl SnapshotInventory {
         self.check_newer(machine, meta)?;
         // The old index must not stay, because it may name erased records.
         self.store_index(RunName::whole(machine, meta.index), index)?;
-        self.disk.rename(part, &snapshot_path(machine)).map_err(SnapshotFault::io("rename", part))?;
-        sync_names(&*self.disk).inspect_err(|_| self.runs.note_failed_sync(machine))?;
+        self.runs.rename(&*self.disk, part, RunName::whole(machine, meta.index))?;
         self.advance(machine, meta);
         self.runs.clear(&*self.disk, machine);
         Ok(())

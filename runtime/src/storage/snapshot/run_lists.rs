@@ -2,7 +2,7 @@
 //!
 //! The names of the files are the durable list: each run begins where the one before it ends. So one rename commits a flush or a merge.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
@@ -25,7 +25,7 @@ pub(super) struct RunList {
     runs: Vec<RunName>,
     /// Replacing it cancels the flushes and merges that have begun.
     permit: Arc<()>,
-    /// Set after a failed sync, when it is unknown which names a restart finds. Only a whole snapshot may follow.
+    /// Set after a failed rename or sync, when it is unknown which names a restart finds. Only a whole snapshot may follow.
     pub(super) is_in_doubt: Arc<AtomicBool>,
     /// Whether the directory may have runs or their indexes that are not in `runs`.
     pub(super) has_leftovers: bool,
@@ -58,8 +58,14 @@ impl RunLists {
         }
     }
 
-    pub(super) fn note_failed_sync(&self, machine: MachineId) {
-        self.with(machine, |list| list.is_in_doubt.store(true, Ordering::Relaxed));
+    /// Gives a synced file its durable name. A rename that fails may have taken effect, unless it lacked a resource. Blocks.
+    pub(super) fn rename(&self, disk: &dyn Disk, from: &Path, to: RunName) -> Result<(), SnapshotFault> {
+        let renamed = disk.rename(from, &to.path()).map_err(SnapshotFault::io("rename", from));
+        let synced = renamed.and_then(|()| sync_names(disk));
+        if synced.as_ref().is_err_and(|fault| !fault.may_pass()) {
+            self.with(to.machine, |list| list.is_in_doubt.store(true, Ordering::Relaxed));
+        }
+        synced
     }
 
     /// A machine's snapshot was replaced or is being removed. Removes its runs, and cancels those to come. Blocks.

@@ -1,6 +1,7 @@
 //! Writes a run, for a flush or a merge: draft, sync, read-back, index, rename, and removal of the runs that it replaces.
 
 use std::io::{self, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -14,7 +15,7 @@ use crate::storage::snapshot::content::{NewIndex, ReadBack};
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::files::Snapshots;
 use crate::storage::snapshot::inventory::SnapshotInventory;
-use crate::storage::snapshot::names::{RunName, sync_names};
+use crate::storage::snapshot::names::RunName;
 use crate::storage::snapshot::run_stream::RunStream;
 use crate::storage::snapshot::workers::{RUN_WORKERS, SnapshotLane};
 use crate::storage::snapshot::writer::SnapshotWriter;
@@ -120,11 +121,14 @@ impl RunDraft {
         let lane = workers.present_lane(lane);
         let job = move || {
             let (inventory, path) = (Arc::clone(&self.inventory), self.inventory.draft(self.name.machine));
-            let written = self.write(&path, write).map_err(SnapshotFault::io("write", &path));
-            let verified = written.and_then(|length| {
+            // A panic must not leave a draft for each attempt, or Raft waiting for its flush.
+            let attempt = catch_unwind(AssertUnwindSafe(|| -> Result<_, SnapshotFault> {
+                let length = self.write(&path, write).map_err(SnapshotFault::io("write", &path))?;
                 inventory.bytes.inc_by(length);
                 inventory.read_back(self.name, &self.meta, &path, read_back).map(|read| (length, read))
-            });
+            }));
+            let verified = attempt
+                .unwrap_or_else(|_| Err(SnapshotFault::io("write", &path)(io::Error::other("it panicked"))));
             let conclude = move || {
                 let verified = verified.map_err(|fault| self.check().err().unwrap_or(fault));
                 let placed = verified.and_then(|(length, (index, then))| {
@@ -158,10 +162,9 @@ impl RunDraft {
         let (inventory, machine) = (&*self.inventory, self.name.machine);
         let (disk, _placing) = (&*inventory.disk, inventory.placing.lock());
         self.check()?;
-        let placed = inventory.store_index(self.name, index).and_then(|()| {
-            disk.rename(path, &self.name.path()).map_err(SnapshotFault::io("rename", path))?;
-            sync_names(disk).inspect_err(|_| inventory.runs.note_failed_sync(machine))
-        });
+        let placed = inventory
+            .store_index(self.name, index)
+            .and_then(|()| inventory.runs.rename(disk, path, self.name));
         placed.inspect_err(|_| inventory.runs.with(machine, |list| list.has_leftovers = true))?;
         inventory.runs.with(machine, |list| list.insert(self.name));
         inventory.advance(machine, &self.meta);

@@ -228,7 +228,7 @@ fn an_entity_has_a_million_rows() {
         assert!(stored > 1_000_000 * u64::from(bytes) && memory < stored / 20);
         let reads = vec![Step::Down(0, i32::MAX, 50), Step::Get(123_456), Step::Up(654_321, i32::MAX, 5_000)];
         model.send(&world, "one", &[reads.clone(), vec![Step::Delete], reads]).await;
-        seconds(15).await;
+        seconds(5).await;
         assert_eq!(world.gauge("a", ROW_BYTES), 0);
     });
 }

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use crate::entities::collections::shelf::{DEADLINE, Shelf, ShelfModel, Step, kinds, script, shelf};
 use crate::entities::snapshot_disk::{MERGE_STEPS, SnapshotTrouble};
 use crate::entities::sweep::{trouble, trouble_while_shards_move};
-use crate::entities::world::{NAMES, World, id_in, run_cluster, run_on, writes_runs};
+use crate::entities::world::{NAMES, World, id_in, run_cluster, run_on, with_run_seeds, writes_runs};
 use crate::seeds::seeds_or;
 
 async fn until_ok<T, E: std::fmt::Debug>(attempt: impl AsyncFn() -> Result<T, E>) -> T {
@@ -80,7 +80,7 @@ async fn follow_model(world: &World, pace: Duration, faults: impl Future<Output 
 #[test]
 #[ignore = "slow"]
 fn each_read_follows_a_model_under_faults_and_moves() {
-    for seed in seeds_or(1..3) {
+    for seed in with_run_seeds(seeds_or(1..3)) {
         run_cluster(&NAMES, seed, async |world| {
             world.restart(Some(kinds(60_000 * (seed % 5) as usize))).await;
             if seed.is_multiple_of(2) {
@@ -95,10 +95,9 @@ fn each_read_follows_a_model_under_faults_and_moves() {
 #[test]
 #[ignore = "slow"]
 fn each_read_follows_a_model_when_merges_of_the_only_copy_fail_or_crash() {
-    for seed in seeds_or(0..2) {
+    for seed in with_run_seeds(seeds_or(0..1)) {
         run_on(&["a"], LogOptions::sim(), seed, async |world| {
-            let has_runs = seed.is_multiple_of(2);
-            world.restart(Some(if has_runs { kinds(0).with_runs_at_any_size() } else { kinds(0) })).await;
+            world.restart(Some(kinds(0))).await;
             let set = async |trouble, millis| {
                 *world.disk("a").trouble.lock() = trouble;
                 sleep(Duration::from_millis(millis)).await;
@@ -113,9 +112,6 @@ fn each_read_follows_a_model_when_merges_of_the_only_copy_fail_or_crash() {
                 set(SnapshotTrouble::Full, 3_000).await;
                 set(SnapshotTrouble::Garbles, 3_000).await;
                 set(SnapshotTrouble::None, 6_000).await;
-                if has_runs {
-                    world.await_merged_runs().await;
-                }
                 assert!(world.gauge("a", "synod_entity_reruns_total{pool=\"default\"}") > 0);
             };
             follow_model(&world, Duration::from_millis(300), faults).await;

@@ -15,7 +15,7 @@ use crate::entities::indexes::items::{
     with_items,
 };
 use crate::entities::sweep::{trouble, trouble_while_shards_move};
-use crate::entities::world::{HOSTS, NAMES, World};
+use crate::entities::world::{HOSTS, NAMES, World, with_run_seeds};
 
 /// Longer than any fault, so that each outcome is known.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -23,7 +23,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 #[test]
 #[ignore = "slow"]
 fn each_index_equals_a_full_scan_whatever_happens() {
-    for seed in crate::seeds::seeds_or(1..3) {
+    for seed in with_run_seeds(crate::seeds::seeds_or(1..3)) {
         with_items(seed, kinds::<Unindexed>(), async |world| {
             fill(&world, (0..40).map(|it| (it, it.to_string()))).await;
             let is_over = Cell::new(false);

@@ -15,7 +15,7 @@ use super::list::{
 };
 use crate::entities::backup::back_up;
 use crate::entities::pool_site::{CORE, Site, run};
-use crate::entities::world::TIMEOUT;
+use crate::entities::world::{TIMEOUT, with_run_seeds};
 use crate::sim_nodes::named;
 
 const CLIENTS: u64 = 6;
@@ -26,7 +26,7 @@ const QUIET: Duration = Duration::from_secs(6);
 #[test]
 #[ignore = "slow"]
 fn each_history_of_transactions_is_strictly_serializable_and_each_backup_is_whole() {
-    for seed in crate::seeds::seeds_or(1..3) {
+    for seed in with_run_seeds(crate::seeds::seeds_or(1..3)) {
         println!("SYNOD_SEEDS={seed}..{}", seed + 1);
         run(seed, &[], sweep);
     }

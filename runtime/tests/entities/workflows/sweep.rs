@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use crate::entities::sweep::{seeds, trouble, trouble_while_shards_move};
 use crate::entities::workflows::job::Action::{Ask, Call, Change, Join, Race, Signal, Sleep};
 use crate::entities::workflows::job::{Attempt, JobFollow, Shared, Site, Step, kinds, results, step};
-use crate::entities::world::{NAMES, World, run, run_cluster};
+use crate::entities::world::{NAMES, World, run, run_cluster, with_run_seeds};
 
 const JOBS: [&str; 4] = ["ann", "bob", "cid", "dot"];
 
@@ -147,7 +147,7 @@ fn check_calls(ended: &BTreeMap<String, Vec<String>>, attempts: &[Attempt]) -> u
 fn each_step_takes_effect_as_promised_and_each_workflow_ends() {
     let mut totals = [0; 3];
     // The first seed also runs with shards that move, which takes longer.
-    for (seed, moves) in seeds().map(|seed| (seed, false)).chain([(seeds().start, true)]) {
+    for (seed, moves) in with_run_seeds(seeds()).map(|seed| (seed, false)).chain([(seeds().start, true)]) {
         println!("SYNOD_SEEDS={seed}..{} replays this", seed + 1);
         let story = |world| story(world, moves);
         let counts = if moves { run_cluster(&NAMES, seed, story) } else { run(seed, story) };

@@ -13,6 +13,7 @@ use crate::services::entities::control::table_upkeep::{
 };
 use crate::services::entities::persistence::dead_bytes::estimate_dead_bytes;
 use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::merge_policy::RUNS_FROM_BYTES;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::shard_space::ShardSpace;
 use crate::services::replicated::{ReplicaCause, ReplicaError, Replicated};
@@ -78,16 +79,16 @@ impl TableUpkeep {
         let mut searched = Instant::now();
         loop {
             sleep(PAUSE).await;
-            if searched.elapsed() < RECLAIM_INTERVAL && !self.is_short.load(Ordering::Relaxed) {
-                continue;
-            }
+            let is_due = searched.elapsed() >= RECLAIM_INTERVAL || self.is_short.load(Ordering::Relaxed);
             for shard in self.shards() {
-                if !is_stuck(&shard.2) {
+                if (is_due || has_new_tombstones(&shard.2)) && !is_stuck(&shard.2) {
                     let pause = self.reclaim(pages, shard).await;
                     sleep(pause).await;
                 }
             }
-            searched = Instant::now();
+            if is_due {
+                searched = Instant::now();
+            }
         }
     }
 
@@ -178,4 +179,13 @@ impl TableUpkeep {
         let merged = self.runs.merge_all(&shard).await;
         if flushed.is_ok() && merged.is_ok() { began.elapsed() } else { RETRY_DELAY.max(began.elapsed() * 4) }
     }
+}
+
+/// Whether the runs of a large shard have tombstones of ranges or owners, and no estimate yet. One of those can free most of it.
+fn has_new_tombstones(journal: &Replicated<Journal>) -> bool {
+    journal.inspect(|it| it.records().runs()).is_some_and(|runs| {
+        runs.estimated_at.load(Ordering::Relaxed) == 0
+            && runs.tombstone_bytes() > 0
+            && runs.bytes() >= RUNS_FROM_BYTES
+    })
 }

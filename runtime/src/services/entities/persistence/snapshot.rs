@@ -138,6 +138,8 @@ impl FrozenJournal {
         let (last, bytes) = (older.newest().meta.index, older.bytes());
         let mut frozen = Frozen::new(move |writer| {
             self.summary = Some(self.table.summary_above(&older)?);
+            // A merge that ends from now on closes its old files itself, which takes long.
+            drop(older);
             self.into_frozen().write_to(writer)
         });
         frozen.older = Some(OlderRuns { last, bytes });

@@ -18,7 +18,7 @@ use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpace, RowSpan};
 use crate::services::entities::persistence::rows::scan::RowScan;
 use crate::services::entities::persistence::side_records::SideRecord;
-use crate::storage::Disk;
+use crate::storage::{Disk, RecoverError};
 
 fn act(name: &str, deed: EntityAction) -> ShardChange {
     ShardChange::Entity { name: name.to_owned(), deed }
@@ -216,6 +216,50 @@ fn a_long_merge_keeps_no_other_replaced_file() {
     assert!(replica.merge(0..3));
     assert_eq!(replica.disk.open_files(), open - 2, "no segment keeps its old run");
     replica.check();
+}
+
+#[test]
+fn a_flush_that_has_written_its_run_keeps_no_replaced_file() {
+    let mut replica = four_runs();
+    let ((mut frozen, _), open) = (replica.begin_flush(), replica.disk.open_files());
+    let _read_back = frozen.read_back.take();
+    frozen.write_to(&mut std::io::sink()).unwrap();
+    assert!(replica.merge(1..4));
+    assert_eq!(replica.disk.open_files(), open - 2);
+}
+
+#[test]
+fn a_panic_in_a_read_back_fails_the_flush_and_leaves_no_draft() {
+    let mut replica = four_runs();
+    replica.apply([event("k/a", 4, 1)]);
+    let (mut frozen, index) = replica.begin_flush();
+    frozen.read_back = Some(Box::new(|_| std::panic::resume_unwind(Box::new(()))));
+    assert!(replica.end_flush((frozen, index)).is_none() && replica.files("draft").is_empty());
+    replica.flush([]).unwrap();
+    replica.crash(1).check();
+}
+
+#[test]
+fn a_rename_that_fails_after_it_took_effect_loses_no_later_run() {
+    let mut replica = four_runs();
+    let merge = replica.begin_merge(0..2);
+    let (draft, snapshot) = (replica.files("draft").remove(0), replica.files(".snapshot").remove(0));
+    replica.disk.rename(Path::new(&draft), Path::new(&snapshot)).unwrap();
+    assert!(!replica.end_merge(merge) && !replica.merge(1..3));
+    replica.flush([remove("k/a", 2)]).unwrap();
+    replica.crash(1).check();
+}
+
+#[test]
+fn a_replica_does_not_start_without_any_run_that_its_log_relies_on() {
+    for missing in 0..3 {
+        // A start compacts this log up to the newest run.
+        let replica = four_runs().restart();
+        assert_eq!(replica.runs(), 4);
+        replica.disk.remove(Path::new(&replica.files(".run")[missing])).unwrap();
+        let recovered = replica.restart().store.recover(MACHINE);
+        assert!(matches!(recovered, Err(RecoverError::SnapshotMissing { .. })), "{recovered:?}");
+    }
 }
 
 #[test]

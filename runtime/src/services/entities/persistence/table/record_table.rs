@@ -129,7 +129,8 @@ impl RecordTable {
     /// Ends the generation. A flush that fails needs no further call.
     pub(crate) fn begin_flush(&mut self) -> TableFlush {
         (self.ended, self.merge) = (self.ended + 1, Arc::default());
-        TableFlush { frozen: self.freeze(), id: self.merge.clone() }
+        // Without the runs. If a merge replaced them meanwhile, the flush's end would close large files under the shard's lock.
+        TableFlush { frozen: self.freeze_changes(), id: self.merge.clone() }
     }
 
     /// It has more than one strong reference for as long as the last flush runs.

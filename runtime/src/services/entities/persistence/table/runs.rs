@@ -98,7 +98,7 @@ impl TableRuns {
         self.files.iter().rev().filter_map(|it| it.rows.clone()).collect()
     }
 
-    /// Whether only a whole snapshot can follow, after damage or a failed sync.
+    /// Whether only a whole snapshot can follow, after damage or a failed rename.
     pub(crate) fn need_rewrite(&self) -> bool {
         self.files.iter().any(|it| it.file.damage().is_some() || it.is_in_doubt.load(Ordering::Relaxed))
     }
