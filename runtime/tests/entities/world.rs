@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,6 +31,8 @@ pub(crate) const SHARDS: u32 = 4;
 pub(crate) const AWAKE_MAX: usize = 120;
 /// How long a message may take when nothing fails any more.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
+/// It is above the seeds that `.ci/run` takes from the date.
+const FIRST_RUN_SEED: u64 = 30_000_000_000_000;
 
 #[derive(Clone)]
 pub(crate) struct World {
@@ -55,7 +57,19 @@ pub(crate) const fn is_short_of_memory(seed: u64) -> bool {
     seed % 3 == 2
 }
 
+/// With these seeds, small shards write runs.
+pub(crate) const fn writes_runs(seed: u64) -> bool {
+    seed / FIRST_RUN_SEED == 1
+}
+
+/// Adds one seed with runs and without memory for each seven, at least one.
+pub(crate) fn with_run_seeds(seeds: Range<u64>) -> impl Iterator<Item = u64> {
+    let sources = seeds.clone().step_by(7).filter(|seed| *seed < FIRST_RUN_SEED / 3);
+    seeds.chain(sources.map(|seed| FIRST_RUN_SEED + 3 * seed + 2))
+}
+
 pub(crate) fn budgeted(kinds: Kinds, seed: u64) -> Kinds {
+    let kinds = if writes_runs(seed) { kinds.with_runs_at_any_size() } else { kinds };
     if is_short_of_memory(seed) { kinds.with_memory_budget(0) } else { kinds }
 }
 
@@ -315,6 +329,19 @@ impl World {
         }
         let (plan, shards) = (entities.plan(&[], &[]).await, entities.shards().await);
         panic!("seed {}: the shards do not come to rest: {plan:?} {shards:?}", self.simulation.seed());
+    }
+
+    /// Waits, while others write, until a running host has merged runs.
+    pub(crate) async fn await_merged_runs(&self) {
+        let is_counted =
+            |line: &str| line.strip_prefix("synod_entity_run_merges_total ").is_some_and(|it| it != "0");
+        for _ in 0..120 {
+            if self.running().iter().any(|node| node.metrics().render().lines().any(is_counted)) {
+                return;
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        panic!("seed {}: no host merges runs", self.simulation.seed());
     }
 
     pub(crate) fn entities(&self) -> Arc<Entities> {

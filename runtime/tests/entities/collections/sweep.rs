@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use crate::entities::collections::shelf::{DEADLINE, Shelf, ShelfModel, Step, kinds, script, shelf};
 use crate::entities::snapshot_disk::{MERGE_STEPS, SnapshotTrouble};
 use crate::entities::sweep::{trouble, trouble_while_shards_move};
-use crate::entities::world::{NAMES, World, id_in, run_cluster, run_on};
+use crate::entities::world::{NAMES, World, id_in, run_cluster, run_on, with_run_seeds, writes_runs};
 use crate::seeds::seeds_or;
 
 async fn until_ok<T, E: std::fmt::Debug>(attempt: impl AsyncFn() -> Result<T, E>) -> T {
@@ -65,6 +65,9 @@ async fn follow_model(world: &World, pace: Duration, faults: impl Future<Output 
     };
     let faults = async {
         faults.await;
+        if writes_runs(world.simulation.seed()) {
+            world.await_merged_runs().await;
+        }
         is_over.set(true);
     };
     let (models, ()) = join(join_all((0..3).map(write)), faults).await;
@@ -77,7 +80,7 @@ async fn follow_model(world: &World, pace: Duration, faults: impl Future<Output 
 #[test]
 #[ignore = "slow"]
 fn each_read_follows_a_model_under_faults_and_moves() {
-    for seed in seeds_or(1..3) {
+    for seed in with_run_seeds(seeds_or(1..3)) {
         run_cluster(&NAMES, seed, async |world| {
             world.restart(Some(kinds(60_000 * (seed % 5) as usize))).await;
             if seed.is_multiple_of(2) {
@@ -92,7 +95,7 @@ fn each_read_follows_a_model_under_faults_and_moves() {
 #[test]
 #[ignore = "slow"]
 fn each_read_follows_a_model_when_merges_of_the_only_copy_fail_or_crash() {
-    for seed in seeds_or(0..1) {
+    for seed in with_run_seeds(seeds_or(0..1)) {
         run_on(&["a"], LogOptions::sim(), seed, async |world| {
             world.restart(Some(kinds(0))).await;
             let set = async |trouble, millis| {
