@@ -86,25 +86,33 @@ impl RegionHandler<VerifySnapshot> for Region {
 impl RegionHandler<AskStoredKinds> for Region {
     type Result = ResponseFuture<Option<Vec<String>>>;
 
-    fn handle(&mut self, AskStoredKinds { mut kinds }: AskStoredKinds) -> Self::Result {
+    fn handle(&mut self, AskStoredKinds { kinds }: AskStoredKinds) -> Self::Result {
         let Some(tenure) = self.owner.tenure() else {
             // Wakes a group that sleeps.
             self.host_elsewhere();
             return Box::pin(ready(None));
         };
-        let journal = self.journal.clone();
+        let (journal, pages) = (self.journal.clone(), self.host.pages.clone());
         Box::pin(async move {
             // An owner that was replaced lacks the latest entities.
             journal.replica().answer(Audience::Members, LeaderRequest::ReadIndex(Proof::Round)).await.ok()?;
-            journal.inspect(|journal| {
-                kinds.retain(|kind| stores(journal, kind));
-                (journal.succession().tenure() == tenure).then_some(kinds)
-            })
+            let mut stored = Vec::new();
+            for kind in kinds {
+                let (mut is_stored, table) = journal.inspect(|it| (stores(it, &kind), it.table().freeze()));
+                let prefix = format!("{kind}/");
+                if !is_stored && table.has_unconfirmed(&prefix) {
+                    is_stored = pages.on_reader(move || table.has_record(&prefix)).await?.ok()?;
+                }
+                if is_stored {
+                    stored.push(kind);
+                }
+            }
+            journal.inspect(|it| it.succession().tenure() == tenure).then_some(stored)
         })
     }
 }
 
-/// Whether an entity of the kind has a record or a reminder.
+/// Whether an entity of the kind has a record or a reminder, as far as memory and the counts show.
 fn stores(journal: &mut Journal, kind: &str) -> bool {
     let outbox = journal.outbox();
     let fired = outbox.after(0).filter(|(number, _)| outbox.is_cancelled(*number).is_some());

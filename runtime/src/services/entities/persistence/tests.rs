@@ -150,6 +150,18 @@ fn nothing_deleted_comes_back_when_newer_runs_merge_without_the_oldest() {
 }
 
 #[test]
+fn a_kind_is_found_while_the_erasure_of_a_deleted_entity_lowers_its_count() {
+    let mut replica = four_runs();
+    assert!(!replica.with(|it| it.records().has_unconfirmed("k/")));
+    for (erased, is_stored) in [("k/deleted", true), ("k/a", false)] {
+        replica.apply([erasure_of(erased, 2)]);
+        let table = replica.with(|it| it.table().freeze());
+        assert!(table.has_unconfirmed("k/") && !table.has_unconfirmed("other/"));
+        assert_eq!(table.has_record("k/").unwrap(), is_stored);
+    }
+}
+
+#[test]
 fn a_record_that_changes_during_its_flush_is_stored_once() {
     let mut replica = four_runs();
     replica.apply([event("k/new", 1, 1), event("k/a", 4, 1)]);

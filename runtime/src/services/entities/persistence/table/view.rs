@@ -116,6 +116,17 @@ impl TableView {
         Ok(None)
     }
 
+    /// Whether the count of the records with this prefix may be too low. Filters also pass the names of deleted records.
+    pub(crate) fn has_unconfirmed(&self, prefix: &str) -> bool {
+        let is_unknown = |slot: &TableSlot| slot.in_file == InFile::Unknown;
+        (0..BUCKETS).any(|bucket| self.slots_of(bucket, prefix, None).any(|(_, slot)| is_unknown(slot)))
+    }
+
+    /// Whether any record has this prefix. Blocks.
+    pub(crate) fn has_record(&self, prefix: &str) -> io::Result<bool> {
+        Ok(self.scan(prefix, None, &mut |_| Ok(ControlFlow::Break(())))?.is_some())
+    }
+
     /// A view only for a scan after `last`, which ends after about one in `parts` of all records. Writes to the rest copy nothing.
     /// Also gives whether that scan reaches the table's end.
     pub(crate) fn part_after(mut self, last: Option<&str>, parts: usize) -> (Self, bool) {
