@@ -1,4 +1,7 @@
 //! Moves records of entities from memory to the disk, on every replica of a shard.
+//!
+//! A flush does not replace this. Large states would force one for each 3/8 of the budget, and without runs each rewrites its shard.
+//! Segments of feeds are pinned and start no flush, so only paging bounds their memory.
 
 use std::sync::Arc;
 
