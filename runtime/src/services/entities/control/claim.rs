@@ -152,15 +152,16 @@ impl KindClaim {
         schemas
             .admit(&self.schema)
             .map_err(|text| ClaimObstacle::Refused(pool.label(&text) + WITHOUT_DATA))?;
-        let entering = async {
-            let Some(directory) = &directory else { return true };
-            directory.write(map).await.unwrap_or(false)
-        };
-        let written = join(entering, schemas.write(map)).await;
-        match written {
-            (true, Ok(true)) => *self.status.lock() = schemas.status(&self.schema),
+        // First, so that the pool keeps no schema of a kind that another pool wins.
+        if let Some(directory) = directory
+            && !directory.write(map).await.unwrap_or(false)
+        {
+            return Err(ClaimObstacle::Retry);
+        }
+        match schemas.write(map).await {
+            Ok(true) => *self.status.lock() = schemas.status(&self.schema),
             // With a full disk, a host still has to serve reads and deletes.
-            (true, Err(error @ KvError { cause: KvCause::TooLarge { .. } | KvCause::NoSpace, .. })) => {
+            Err(error @ KvError { cause: KvCause::TooLarge { .. } | KvCause::NoSpace, .. }) => {
                 tracing::warn!(%pool, %error, "the schema is not stored, so later programs are not compared with it");
             }
             _ => return Err(ClaimObstacle::Retry),
