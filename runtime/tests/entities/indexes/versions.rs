@@ -1,11 +1,13 @@
 //! Entities, callers and cursors that do not fit the present version of an index.
 
+use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use synod::error::Cause;
 use synod::prelude::*;
 use synod::services::entities::IndexError;
+use synod::storage::Disk;
 use tokio::time::sleep;
 
 use crate::entities::indexes::builds::{fill_one_shard, remaining};
@@ -59,8 +61,12 @@ fn an_entity_that_does_not_wake_loses_the_keys_of_another_version_until_it_is_re
     with_one_host(kinds::<Edited>(), async |world| {
         set(&world, "a", &[offer("ann", 1)]).await;
         set(&world, "b", &[offer("bo", 1), offer("bo", 2)]).await;
-        world.entities().quarantine("item", "b").await.unwrap();
-        world.rest().await;
+        // The watchdog leaves this file when an entity hangs as it wakes.
+        let list = r#"{"entries":[{"entity":"item/b","work":"wake","state":"set_aside","reason":"","aborts_ms":[]}]}"#;
+        let file = world.disk("d").open(Path::new("set-aside.json"), true).unwrap();
+        file.write_at(0, list.as_bytes()).unwrap();
+        file.sync().unwrap();
+        world.disk("d").sync_directory(Path::new("")).unwrap();
         world.restart(Some(kinds::<Item>())).await;
         let (ids, _, problems) = listed(&world).await;
         assert!(ids == "abb" && problems.contains("by_count of item leaves out"), "{ids} {problems}");
