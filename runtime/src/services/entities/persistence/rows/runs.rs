@@ -78,7 +78,7 @@ impl RunWalk<'_> {
         let (runs, order, is_point) = (self.runs, self.order, is_one_key(&rest.start, &rest.end));
         let (mut behind_rows, mut open) = (rest.clone(), Vec::<OpenBlock>::new());
         loop {
-            rest = self.committed.iter().fold(rest, |rest, layer| layer.skip_removed(rest, order));
+            rest = self.skip_removed(rest);
             let next = self.next_blocks(&rest);
             if next.is_empty() {
                 return Ok(());
@@ -117,6 +117,18 @@ impl RunWalk<'_> {
                     source.note_gap(&gap, runs[depth].first + number);
                 }
             }
+        }
+    }
+
+    /// Skips adjacent tombstones in any order of their layers. So a new gap changes no later window, and a repeated scan needs no other block.
+    fn skip_removed(&self, mut rest: RowSpan) -> RowSpan {
+        loop {
+            let next =
+                self.committed.iter().fold(rest.clone(), |it, layer| layer.skip_removed(it, self.order));
+            if next == rest || next.is_empty() {
+                return next;
+            }
+            rest = next;
         }
     }
 
