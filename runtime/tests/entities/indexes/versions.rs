@@ -1,13 +1,11 @@
 //! Entities, callers and cursors that do not fit the present version of an index.
 
-use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use synod::error::Cause;
 use synod::prelude::*;
-use synod::services::entities::IndexError;
-use synod::storage::Disk;
+use synod::services::entities::{IndexError, SetAsideWork};
 use tokio::time::sleep;
 
 use crate::entities::indexes::builds::{fill_one_shard, remaining};
@@ -16,6 +14,11 @@ use crate::entities::indexes::items::{
     kinds, offer, pages, set,
 };
 use crate::entities::world::{TIMEOUT, World, run_cluster};
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct StoredList {
+    entries: Vec<SetAsideWork>,
+}
 
 /// The host is `d`.
 pub(super) fn with_one_host(kinds: Kinds, test: impl AsyncFnOnce(World)) {
@@ -61,12 +64,13 @@ fn an_entity_that_does_not_wake_loses_the_keys_of_another_version_until_it_is_re
     with_one_host(kinds::<Edited>(), async |world| {
         set(&world, "a", &[offer("ann", 1)]).await;
         set(&world, "b", &[offer("bo", 1), offer("bo", 2)]).await;
-        // The watchdog leaves this file when an entity hangs as it wakes.
-        let list = r#"{"entries":[{"entity":"item/b","work":"wake","state":"set_aside","reason":"","aborts_ms":[]}]}"#;
-        let file = world.disk("d").open(Path::new("set-aside.json"), true).unwrap();
-        file.write_at(0, list.as_bytes()).unwrap();
-        file.sync().unwrap();
-        world.disk("d").sync_directory(Path::new("")).unwrap();
+        world.entities().quarantine("item", "b").await.unwrap();
+        // The watchdog lists this when an entity hangs as it wakes.
+        let mut entries = world.entities().set_aside().await.unwrap();
+        entries[0].work = "wake".to_owned();
+        let list = world.node("d").rows::<StoredList>("synod-set-aside").unwrap();
+        list.update("list", |_| Some(StoredList { entries: entries.clone() })).await.unwrap();
+        world.rest().await;
         world.restart(Some(kinds::<Item>())).await;
         let (ids, _, problems) = listed(&world).await;
         assert!(ids == "abb" && problems.contains("by_count of item leaves out"), "{ids} {problems}");
