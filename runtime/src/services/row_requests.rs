@@ -8,11 +8,19 @@ use bytes::Bytes;
 use synod_protocols::LogIndex;
 
 use crate::services::kv::{
-    Call, Consistency, DeleteOutcome, Expect, KeyValue, Kv, KvError, Put, PutOutcome, Range,
+    Call, Compare, Consistency, DeleteOutcome, Expect, KeyValue, Kv, KvError, Operation, Put, PutOutcome,
+    Range, Txn,
 };
 
 /// Maximum number of rows in one read.
 pub(crate) const PAGE: usize = 1000;
+
+/// A new value for a row that was last written at `before`, or is absent for `None`.
+pub(crate) struct ConditionalWrite {
+    pub(crate) key: String,
+    pub(crate) before: Option<LogIndex>,
+    pub(crate) value: Bytes,
+}
 
 /// All rows whose keys begin with `prefix`, in order. Each page is a linearizable read.
 pub(crate) async fn list(map: &Kv, prefix: &str) -> Result<Vec<KeyValue>, KvError> {
@@ -59,4 +67,14 @@ pub(crate) async fn write_if_unchanged(
             DeleteOutcome::Absent { .. } | DeleteOutcome::Conflict { .. } => None,
         },
     })
+}
+
+/// Writes all these rows, unless one of them has changed. Returns whether it did.
+pub(crate) async fn write_together(map: &Kv, writes: Vec<ConditionalWrite>) -> Result<bool, KvError> {
+    let mut txn = Txn { compare: Vec::new(), then: Vec::new(), otherwise: Vec::new() };
+    for ConditionalWrite { key, before, value } in writes {
+        txn.compare.push(Compare { key: key.clone(), expect: before.map_or(Expect::Absent, Expect::Index) });
+        txn.then.push(Operation::Put { key, value, lease: None });
+    }
+    Ok(txn.then.is_empty() || map.txn(txn, Call::default()).await?.succeeded)
 }

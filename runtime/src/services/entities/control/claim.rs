@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join, ready};
+use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 use serde_json::Value;
 use synod_protocols::LogIndex;
@@ -20,11 +20,13 @@ use crate::services::entities::error::PlacementError;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::placement_key::changed_placement;
 use crate::services::entities::pool::PoolName;
-use crate::services::entities::routing::directory::{KindDirectory, stored_placement};
+use crate::services::entities::routing::directory::{self, KindDirectory, stored_placement};
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::stored_schema::pool_schemas::PoolSchemas;
-use crate::services::kv::{KvCause, KvError};
+use crate::services::kv::{Consistency, KvCause, KvError, Versioned};
 use crate::services::members::Cluster;
+use crate::services::replicated::DEADLINE;
+use crate::services::row_requests::write_together;
 use crate::wire::SchemaNode;
 
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_millis(500));
@@ -112,11 +114,16 @@ impl KindClaim {
         }
     }
 
-    /// Gives the directory with the new kinds, if there are any. Changes nothing.
-    pub(crate) async fn check(&self) -> Result<Option<KindDirectory>, ClaimObstacle> {
+    /// Gives the directory with the new kinds, if there are any, and the pool's schemas. Changes nothing.
+    pub(crate) async fn check(&self) -> Result<(Option<KindDirectory>, PoolSchemas), ClaimObstacle> {
         let pool = &self.placements.pool;
         self.placements.read().await?;
-        let (mut directory, mut new) = (KindDirectory::read(self.cluster.map()).await?, Vec::new());
+        let keys = vec![directory::KEY.to_owned(), PoolSchemas::key(pool)];
+        let read = self.cluster.map().several_within(DEADLINE, keys, Consistency::Linearizable).await;
+        let mut rows = read.map_err(PlacementError::Map)?.value.into_iter();
+        let mut next = || rows.next().flatten().map(|it| Versioned { value: it.value, index: it.index });
+        let (mut directory, mut new) = (KindDirectory::of_row(next())?, Vec::new());
+        let schemas = PoolSchemas::of_row(pool, next());
         for kind in &self.kinds {
             match directory.kinds.get(kind) {
                 Some(owner) if owner != pool.as_str() => return Err(self.taken(kind, owner)),
@@ -142,26 +149,25 @@ impl KindClaim {
         }
         let is_changed = !new.is_empty();
         directory.kinds.extend(new.into_iter().map(|kind| (kind, pool.to_string())));
-        Ok(is_changed.then_some(directory))
+        Ok((is_changed.then_some(directory), schemas))
     }
 
     async fn attempt(&self) -> Result<(), ClaimObstacle> {
         let (map, pool) = (self.cluster.map(), &self.placements.pool);
-        let (directory, schemas) = join(Box::pin(self.check()), PoolSchemas::read(map, pool)).await;
-        let (directory, mut schemas) = (directory?, schemas?);
+        let (directory, mut schemas) = Box::pin(self.check()).await?;
         schemas
             .admit(&self.schema)
             .map_err(|text| ClaimObstacle::Refused(pool.label(&text) + WITHOUT_DATA))?;
-        // First, so that the pool keeps no schema of a kind that another pool wins.
-        if let Some(directory) = directory
-            && !directory.write(map).await.unwrap_or(false)
-        {
-            return Err(ClaimObstacle::Retry);
-        }
-        match schemas.write(map).await {
+        let entry = || Vec::from_iter(directory.as_ref().map(KindDirectory::to_write));
+        let mut writes = entry();
+        writes.extend(schemas.to_write());
+        match write_together(map, writes).await {
             Ok(true) => *self.status.lock() = schemas.status(&self.schema),
             // With a full disk, a host still has to serve reads and deletes.
             Err(error @ KvError { cause: KvCause::TooLarge { .. } | KvCause::NoSpace, .. }) => {
+                if !write_together(map, entry()).await.unwrap_or(false) {
+                    return Err(ClaimObstacle::Retry);
+                }
                 tracing::warn!(%pool, %error, "the schema is not stored, so later programs are not compared with it");
             }
             _ => return Err(ClaimObstacle::Retry),

@@ -17,12 +17,11 @@ use crate::services::entities::error::PlacementError;
 use crate::services::entities::messages::interfaces::{PLACEMENT_SERVER, PlacementApi};
 use crate::services::entities::messages::placement::{AskPools, PoolListing};
 use crate::services::entities::pool::PoolName;
-use crate::services::kv::{Consistency, Kv, KvError, Read};
-use crate::services::replicated::DEADLINE;
-use crate::services::row_requests::compare_and_set;
+use crate::services::kv::{Consistency, Kv, Read, Versioned};
+use crate::services::row_requests::ConditionalWrite;
 use crate::wire::{decode, encode_body};
 
-const KEY: &str = "synod/entities/kinds";
+pub(crate) const KEY: &str = "synod/entities/kinds";
 /// How long the first map or a host may take.
 pub(crate) const LISTING_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -38,16 +37,17 @@ pub(crate) struct KindDirectory {
 
 impl KindDirectory {
     pub(crate) async fn read(map: &Kv) -> Result<Self, PlacementError> {
-        let Some(row) = map.get(KEY, Consistency::Linearizable).await?.value else {
-            return Ok(Self::default());
-        };
+        Self::of_row(map.get(KEY, Consistency::Linearizable).await?.value)
+    }
+
+    pub(crate) fn of_row(row: Option<Versioned>) -> Result<Self, PlacementError> {
+        let Some(row) = row else { return Ok(Self::default()) };
         let directory: Self = decode(&row.value, usize::MAX).map_err(|_| PlacementError::Unreadable)?;
         Ok(Self { index: Some(row.index), ..directory })
     }
 
-    /// Writes the row, unless it has changed since it was read. Says whether it did.
-    pub(crate) async fn write(&self, map: &Kv) -> Result<bool, KvError> {
-        compare_and_set(map, KEY, self.index, Some(encode_body(self)), DEADLINE).await
+    pub(crate) fn to_write(&self) -> ConditionalWrite {
+        ConditionalWrite { key: KEY.to_owned(), before: self.index, value: encode_body(self) }
     }
 }
 

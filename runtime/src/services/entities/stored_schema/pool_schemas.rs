@@ -7,9 +7,8 @@ use crate::services::entities::error::PlacementError;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::stored_schema::comparison::{compare_kind, compare_schemas};
 use crate::services::entities::stored_schema::difference::{DifferenceClass, SchemaDifference};
-use crate::services::kv::{Consistency, Kv, KvError};
-use crate::services::replicated::DEADLINE;
-use crate::services::row_requests::compare_and_set;
+use crate::services::kv::{Consistency, Kv, KvError, Versioned};
+use crate::services::row_requests::{ConditionalWrite, write_together};
 use crate::wire::SchemaNode;
 
 /// Above this size, the row drops its oldest schemas. The newest of each kind stays.
@@ -28,24 +27,33 @@ pub(crate) struct PoolSchemas {
 
 impl PoolSchemas {
     pub(crate) async fn read(map: &Kv, pool: &PoolName) -> Result<Self, PlacementError> {
-        let key = format!("synod/entities/schemas/{pool}");
-        let row = map.get(&key, Consistency::Linearizable).await?.value;
+        Ok(Self::of_row(pool, map.get(&Self::key(pool), Consistency::Linearizable).await?.value))
+    }
+
+    pub(crate) fn key(pool: &PoolName) -> String {
+        format!("synod/entities/schemas/{pool}")
+    }
+
+    pub(crate) fn of_row(pool: &PoolName, row: Option<Versioned>) -> Self {
         // A row that cannot be read must not stop the pool.
         let schemas = row.as_ref().and_then(|row| SchemaNode::parse(str::from_utf8(&row.value).ok()?));
-        Ok(Self {
-            key,
+        Self {
+            key: Self::key(pool),
             index: row.map(|row| row.index),
             schemas: schemas.unwrap_or_default(),
             is_changed: false,
-        })
+        }
     }
 
     /// Stores the changes, unless the row was written since it was read. Says whether the row has them.
     pub(crate) async fn write(&self, map: &Kv) -> Result<bool, KvError> {
-        if !self.is_changed {
-            return Ok(true);
-        }
-        compare_and_set(map, &self.key, self.index, Some(text_of(&self.schemas).into()), DEADLINE).await
+        write_together(map, Vec::from_iter(self.to_write())).await
+    }
+
+    /// `None` without changes.
+    pub(crate) fn to_write(&self) -> Option<ConditionalWrite> {
+        let (key, before) = (self.key.clone(), self.index);
+        self.is_changed.then(|| ConditionalWrite { key, before, value: text_of(&self.schemas).into() })
     }
 
     /// Adds the schemas of a program, unless it would misread.
