@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-/// A place in a kind, what has changed there, and what to do.
+/// One difference between a stored schema and that of a program, with its class, its path and advice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SchemaDifference {
     pub(super) class: DifferenceClass,
