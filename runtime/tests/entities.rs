@@ -28,6 +28,7 @@ mod pools;
 mod rebalancing;
 mod recovery;
 mod reminders;
+mod renames;
 mod repetitions;
 mod runs;
 mod schemas;

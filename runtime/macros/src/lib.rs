@@ -65,6 +65,7 @@ pub fn interface(input: TokenStream) -> TokenStream {
 /// | `strict` | an `Err` changes nothing, a cancel fails all later steps, and keys that would sort wrongly are refused |
 /// | `clients` | opens the kind to clients and to HTTP |
 /// | `gateway` | opens only what the routes of the API gateway name |
+/// | `was = "old"` | renames the kind, which keeps this name on the disk, on the wire and in rights |
 /// | `transact_last` | puts the kind last in transactions, where it holds no lock |
 /// | `collections(A, B)` | declares collections that only code outside the block uses |
 /// | `messages(A, B)` | adds hand-written messages to the interface |

@@ -30,6 +30,7 @@ pub(crate) use encoding::renamed_fields::{check_decoded, check_names, check_name
 pub use encoding::scan::DEPTH_LIMIT;
 pub(crate) use encoding::scan::{check_nesting, has_hollow, parts};
 pub(crate) use encoding::unknown_fields::{unknown_in, unknown_name};
+pub(crate) use encoding::upgrade::{StructFinder, StructUpgrade};
 pub(crate) use encoding::wide_header::{has_wide_header, widen_header};
 #[doc(hidden)]
 pub use envelope::{Call, Grant, Head, Reserved};

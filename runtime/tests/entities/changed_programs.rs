@@ -141,13 +141,21 @@ fn only_an_entity_with_rows_in_an_unknown_collection_is_refused() {
 fn an_undeclared_collection_works_unless_its_kind_is_strict() {
     let (mut listed, mut indirect) = (TestEntity::<Listed>::new("1"), TestEntity::<Indirect>::new("1"));
     listed.call(|it| it.fill()).unwrap();
-    indirect.restore(&listed.stored()).unwrap();
-    indirect.call(|it| it.look()).expect("its code has only moved out of the block");
     indirect.call(|it| it.fill()).unwrap();
     indirect.restart().unwrap();
     indirect.call(|it| it.look()).unwrap();
     assert!(indirect.rows(first::SEATS).is_ok() && indirect.rows(swapped::SEATS).is_err());
     assert_eq!(listed.call(|it| it.fill_unlisted()), Err(AskError::not_executed(Cause::Encode)));
+}
+
+#[test]
+fn a_kind_that_may_use_any_collection_refuses_one_that_is_no_longer_declared() {
+    let (mut old, mut new) = (TestEntity::<first::Hall>::new("1"), TestEntity::<Indirect>::new("1"));
+    old.call(|it| it.sell("ann")).unwrap();
+    new.restore(&old.stored()).unwrap();
+    assert_eq!(new.call(|it| it.fill_unlisted()), Err(AskError::not_executed(Cause::Decode)));
+    new.call(|it| it.fill()).expect("its code has only moved out of the block");
+    new.call(|it| it.look()).unwrap();
 }
 
 #[test]

@@ -15,12 +15,13 @@ use synod::services::entities::{IdempotencyError, json_of};
 use synod::wire::{Form, decode, encode};
 
 use crate::auth::authenticator::Caller;
-use crate::auth::clients::token_hash;
+use crate::auth::clients::{Need, token_hash};
 use crate::fault::Fault;
 use crate::request::body;
 use crate::request::deadline::Deadline;
 use crate::request::key;
 use crate::request::query::{Query, idempotency_key};
+use crate::routes::kind_names::{entity_key, permitted_kind, stored_message};
 use crate::routes::pools::for_call;
 use crate::routing::HttpError;
 use crate::state::gateway_state::GatewayState;
@@ -33,6 +34,8 @@ pub(crate) async fn post(
 ) -> Result<HttpResponse> {
     let (kind, id, message) = parts(request.uri().path())?;
     let entities = for_call(&state, &kind).await?;
+    let message = stored_message(&request, &kind, message);
+    let kind = permitted_kind(&request, kind, &id, |key| Need::Write(key))?;
     let key = key_of_client(&request)?;
     let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
     let body = message_of(&request, payload, &state, deadline).await?;
@@ -113,7 +116,7 @@ fn copy_nulls(plain: &Value, answer: &mut Value) {
 /// The key of the first map whose rights cover an entity.
 pub(crate) fn right_key(request: &HttpRequest) -> Result<String, Fault> {
     let (kind, id, _) = parts(request.uri().path())?;
-    Ok(format!("entities/{kind}/{id}"))
+    Ok(entity_key(request, &kind, &id))
 }
 
 /// Reads a body of JSON, and encodes it as a message.

@@ -13,6 +13,7 @@ use synod::services::entities::{Entities, ErasureError, InspectError, PlacementE
 
 use crate::fault::Fault;
 use crate::request::query::Query;
+use crate::routes::kind_names::stored_kind;
 use crate::routes::pools::{chosen, for_call};
 use crate::routing::HttpError;
 use crate::state::gateway_state::GatewayState;
@@ -42,6 +43,7 @@ pub(crate) async fn forget_schemas(request: HttpRequest, state: Data<GatewayStat
     let query = Query::of(&request, &["kind", "timeout_ms"])?;
     let (deadline, kind) = (query.deadline(&request, &state.config)?, required(&query, "kind")?);
     let pool = deadline.wait(pool_of(&state, &kind)).await??;
+    let kind = stored_kind(&state, kind);
     let forgotten = deadline.finish(pool.forget_schemas(&kind)).await?.map_err(schemas_error)?;
     Ok(HttpResponse::Ok().json(serde_json::json!({ "forgotten": forgotten })))
 }
@@ -63,6 +65,7 @@ pub(crate) async fn ids(request: HttpRequest, state: Data<GatewayState>) -> Resu
     let (kind, after) = (required(&query, "kind")?, query.text("after")?);
     let count = query.number("limit")?.map_or(PAGE, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
     let pool = deadline.wait(pool_of(&state, &kind)).await??;
+    let kind = stored_kind(&state, kind);
     Ok(answer(pool.ids(&kind, after.as_deref(), count, deadline.left()).await)?)
 }
 
@@ -72,6 +75,7 @@ pub(crate) async fn entity(request: HttpRequest, state: Data<GatewayState>) -> R
     let deadline = query.deadline(&request, &state.config)?;
     let (kind, id) = (required(&query, "kind")?, required(&query, "id")?);
     let pool = deadline.wait(pool_of(&state, &kind)).await??;
+    let kind = stored_kind(&state, kind);
     Ok(answer(pool.inspect(&kind, &id, deadline.left()).await)?)
 }
 
@@ -81,6 +85,7 @@ pub(crate) async fn erase(request: HttpRequest, state: Data<GatewayState>) -> Re
     let deadline = query.deadline(&request, &state.config)?;
     let (kind, id) = (required(&query, "kind")?, required(&query, "id")?);
     let pool = deadline.wait(pool_of(&state, &kind)).await??;
+    let kind = stored_kind(&state, kind);
     let erased = match query.number("erased_ms")? {
         Some(erased_ms) => pool.erase_again(&kind, &id, erased_ms, deadline.left()).await,
         None => pool.erase(&kind, &id, deadline.left()).await.map(|()| true),

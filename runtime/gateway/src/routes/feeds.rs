@@ -7,9 +7,11 @@ use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use synod::services::entities::FeedOffset;
 
+use crate::auth::clients::Need;
 use crate::request::key;
 use crate::request::query::{Query, malformed};
 use crate::routes::entity_admin::{answer, pool_of};
+use crate::routes::kind_names::permitted_kind;
 use crate::routing::HttpError;
 use crate::state::gateway_state::GatewayState;
 
@@ -28,6 +30,7 @@ pub(crate) async fn get(request: HttpRequest, state: Data<GatewayState>) -> Resu
         return Err(malformed("wait_ms", &format!("it is at most {WAIT_MS_MAX}")).into());
     }
     let (pool, mut stopping) = (deadline.wait(pool_of(&state, &kind)).await??, state.stopping.clone());
+    let kind = permitted_kind(&request, kind, "", |key| Need::Read(key))?;
     let page = pool.read_feed(&kind, shard, after.as_ref(), Duration::from_millis(wait_ms), deadline.left());
     tokio::select! {
         biased;

@@ -5,9 +5,11 @@ use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use synod::services::entities::{IndexError, RawIndexQuery};
 
+use crate::auth::clients::Need;
 use crate::request::key;
 use crate::request::query::Query;
 use crate::routes::entity_admin::required;
+use crate::routes::kind_names::{permitted_kind, stored_kind};
 use crate::routes::pools::for_call;
 use crate::routing::HttpError;
 use crate::state::gateway_state::GatewayState;
@@ -16,6 +18,7 @@ use crate::state::gateway_state::GatewayState;
 pub(crate) async fn get(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
     let query = Query::of(&request, &[&RawIndexQuery::PARAMETERS[..], &["timeout_ms"]].concat())?;
     let (kind, index) = (key::parameter(&request, "kind")?, key::parameter(&request, "index")?);
+    let kind = permitted_kind(&request, kind, "", |key| Need::Read(key))?;
     page(prepare(&request, &state, &query, &kind, &index).await?.for_outsider()).await
 }
 
@@ -23,7 +26,7 @@ pub(crate) async fn get(request: HttpRequest, state: Data<GatewayState>) -> Resu
 pub(crate) async fn inspect(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
     let query =
         Query::of(&request, &[&RawIndexQuery::PARAMETERS[..], &["kind", "index", "timeout_ms"]].concat())?;
-    let (kind, index) = (required(&query, "kind")?, required(&query, "index")?);
+    let (kind, index) = (stored_kind(&state, required(&query, "kind")?), required(&query, "index")?);
     page(prepare(&request, &state, &query, &kind, &index).await?).await
 }
 

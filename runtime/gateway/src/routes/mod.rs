@@ -10,6 +10,7 @@ pub(crate) mod feeds;
 pub(crate) mod groups;
 pub(crate) mod health;
 pub(crate) mod indexes;
+pub(crate) mod kind_names;
 pub(crate) mod leader;
 pub(crate) mod map;
 pub(crate) mod members;

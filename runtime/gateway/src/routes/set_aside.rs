@@ -10,6 +10,7 @@ use synod::services::entities::SetAsideError;
 use crate::fault::Fault;
 use crate::request::query::Query;
 use crate::routes::entity_admin::{pool_of, required};
+use crate::routes::kind_names::stored_kind;
 use crate::routes::pools::for_call;
 use crate::routing::HttpError;
 use crate::state::gateway_state::GatewayState;
@@ -28,6 +29,7 @@ pub(crate) async fn change(request: HttpRequest, state: Data<GatewayState>) -> R
     let deadline = query.deadline(&request, &state.config)?;
     let (kind, id, work) = (required(&query, "kind")?, required(&query, "id")?, query.text("work")?);
     let pool = deadline.wait(pool_of(&state, &kind)).await??;
+    let kind = stored_kind(&state, kind);
     let changed = match request.match_info().query("change") {
         "quarantine" if work.is_some() => {
             Err(SetAsideError::Invalid("a quarantine covers the whole entity: leave \"work\" out".to_owned()))

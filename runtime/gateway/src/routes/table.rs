@@ -6,7 +6,8 @@ use crate::auth::clients::Need;
 use crate::request::key::KEYS;
 use crate::routes::map::{kv, leases, txn};
 use crate::routes::{
-    actors, backup, cluster_backup, entities, entity_admin, feeds, groups, health, indexes, recovery,
+    actors, backup, cluster_backup, entities, entity_admin, feeds, groups, health, indexes, kind_names,
+    recovery,
 };
 use crate::routes::{leader, members, nodes, pools, registers, sends, set_aside, shards, snapshot};
 use crate::routes::{transactions, unique_values, verdict, workflow_admin, workflows};
@@ -30,9 +31,10 @@ pub(crate) fn built_in() -> Vec<Route> {
     routes.push(Route::new(GET, "/status/may-stop", Right::client(), verdict::may_stop));
     routes.push(Route::new(GET, "/admin/actors", Right::admin("lets its actors be listed"), actors::list));
     routes.extend(of_entity_admin());
-    routes.push(Route::new(GET, "/feeds/{kind}/{shard}", Right::read("entities/{kind}/"), feeds::get));
+    routes.push(Route::new(GET, "/feeds/{kind}/{shard}", Right::read_of(kind_names::right_key), feeds::get));
     routes.push(
-        Route::new(GET, "/indexes/{kind}/{index}", Right::read("entities/{kind}/"), indexes::get).optional(),
+        Route::new(GET, "/indexes/{kind}/{index}", Right::read_of(kind_names::right_key), indexes::get)
+            .optional(),
     );
     routes.push(Route::new(GET, "/admin/entities/index", Right::INSPECT, indexes::inspect));
     let claim = Right::admin("lets unique values be claimed or freed");

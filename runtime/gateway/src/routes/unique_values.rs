@@ -7,6 +7,7 @@ use synod::services::entities::TransactionError;
 
 use crate::request::query::Query;
 use crate::routes::entity_admin::{answer, pool_of, required};
+use crate::routes::kind_names::stored_kind;
 use crate::routing::HttpError;
 use crate::state::gateway_state::GatewayState;
 
@@ -16,6 +17,7 @@ pub(crate) async fn claim(request: HttpRequest, state: Data<GatewayState>) -> Re
     let deadline = query.deadline(&request, &state.config)?;
     let (kind, name, after) = (required(&query, "kind")?, required(&query, "name")?, query.text("after")?);
     let pool = deadline.wait(pool_of(&state, &kind)).await??;
+    let kind = stored_kind(&state, kind);
     let page = deadline.finish(pool.claim_values(&kind, &name, after.as_deref(), deadline.left())).await;
     Ok(answer(page?)?)
 }

@@ -12,6 +12,7 @@ use crate::fault::Fault;
 use crate::request::deadline::Deadline;
 use crate::request::query::{Query, malformed};
 use crate::routes::entity_admin::{answer, pool_of, required};
+use crate::routes::kind_names::stored_kind;
 use crate::routes::pools::chosen;
 use crate::routing::HttpError;
 use crate::state::gateway_state::GatewayState;
@@ -92,6 +93,7 @@ async fn page_of(query: &Query<'_>, state: &GatewayState) -> Result<(Arc<Entitie
         (Some(kind), None) => pool_of(state, kind).await?,
         (_, name) => chosen(state, name).await?,
     };
+    wanted.kind = wanted.kind.take().map(|kind| stored_kind(state, kind));
     Ok((pool, wanted))
 }
 
@@ -102,7 +104,8 @@ async fn named(
 ) -> Result<(Arc<Entities>, [String; 3], Deadline), Fault> {
     let query = Query::of(request, &["kind", "entity", "id", "timeout_ms"])?;
     let deadline = query.deadline(request, &state.config)?;
-    let name = [required(&query, "kind")?, required(&query, "entity")?, required(&query, "id")?];
-    let pool = deadline.wait(pool_of(state, &name[0])).await??;
-    Ok((pool, name, deadline))
+    let [kind, entity, id] =
+        [required(&query, "kind")?, required(&query, "entity")?, required(&query, "id")?];
+    let pool = deadline.wait(pool_of(state, &kind)).await??;
+    Ok((pool, [stored_kind(state, kind), entity, id], deadline))
 }

@@ -14,11 +14,13 @@ use synod::error::{AskError, Cause, Outcome, outcome_text};
 use synod::services::entities::{RawWorkflow, WorkflowError, WorkflowStatus};
 use tokio::sync::SemaphorePermit;
 
+use crate::auth::clients::Need;
 use crate::fault::Fault;
 use crate::request::deadline::Deadline;
 use crate::request::query::Query;
 use crate::routes::entities::{answer_json, converted, explained, message_of, parts_below};
 use crate::routes::entity_admin::required;
+use crate::routes::kind_names::{entity_key, permitted_kind, stored_kind, stored_message};
 use crate::routes::pools::for_call;
 use crate::routing::HttpError;
 use crate::state::gateway_state::GatewayState;
@@ -32,13 +34,15 @@ pub(crate) async fn start(
     let query = Query::of(&request, &["workflow", "wait_ms", "timeout_ms"])?;
     let deadline = query.deadline(&request, &state.config)?;
     let (workflow, name) = (named(&request, &state, deadline).await?, required(&query, "workflow")?);
+    let kind = parts(&request)?.0;
+    let name = stored_message(&request, &kind, name);
     let (wait, _place) = admit_wait(&query, &state)?;
     let input = message_of(&request, payload, &state, deadline).await?;
     let _ticket = state.admit("start", deadline).await?;
     let starter = workflow.clone().deadline(deadline.left());
     match converted(&name, starter.start(&name, input.clone()).boxed_local()).await? {
         Err(WorkflowError::Ask(error)) if error.cause == Cause::Decode => {
-            return Err(explained(error, &state, (&parts(&request)?.0, &name), &input, deadline)
+            return Err(explained(error, &state, (&stored_kind(&state, kind), &name), &input, deadline)
                 .await
                 .into());
         }
@@ -98,7 +102,7 @@ pub(crate) async fn cancel(request: HttpRequest, state: Data<GatewayState>) -> R
 /// The key of the first map whose rights cover a workflow. It is that of its entity.
 pub(crate) fn right_key(request: &HttpRequest) -> Result<String, Fault> {
     let (kind, entity, _) = parts(request)?;
-    Ok(format!("entities/{kind}/{entity}"))
+    Ok(entity_key(request, &kind, &entity))
 }
 
 impl From<WorkflowError> for HttpError {
@@ -127,6 +131,7 @@ async fn named(
 ) -> Result<RawWorkflow, Fault> {
     let (kind, entity, id) = parts(request)?;
     let pool = deadline.wait(for_call(state, &kind)).await??;
+    let kind = permitted_kind(request, kind, &entity, |key| Need::Write(key))?;
     Ok(pool.workflow(&kind, &entity, &id).for_outsider())
 }
 

@@ -38,13 +38,13 @@ pub(super) fn items(
             let conversions = refusal_conversions(owner, options, methods);
             quote! { const IS_STRICT_INTERFACE: bool = true; #conversions }
         });
+        let new_name = options.new_name().map(|name| quote! { const NEW_NAME: &'static str = #name; });
         let last =
             options.transact_last.as_ref().map(|_| quote! { const IS_LAST_IN_TRANSACTIONS: bool = true; });
         quote! {
             impl #synod::services::entities::EntityKind for #api {
                 const KIND: &'static str = #kind;
-                #last
-                #strict
+                #new_name #last #strict
                 type Api = Self;
                 type Ref = #client;
             }

@@ -104,6 +104,7 @@ impl Host<'_> {
 
             impl #entities::EntityKind for #ty {
                 const KIND: &'static str = <#api as #entities::EntityKind>::KIND;
+                const NEW_NAME: &'static str = <#api as #entities::EntityKind>::NEW_NAME;
                 type Api = #api;
                 type Ref = <#api as #entities::EntityKind>::Ref;
             }

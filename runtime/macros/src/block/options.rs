@@ -1,6 +1,7 @@
 //! The arguments of `#[entity(…)]` and `#[actor(…)]`.
 
 use proc_macro2::{Span, TokenStream};
+use quote::ToTokens;
 use syn::parse::{ParseStream, Parser};
 use syn::punctuated::Punctuated;
 use syn::{Error, LitStr, Meta, Path, Token};
@@ -16,6 +17,8 @@ pub(super) struct BlockOptions {
     pub(super) target: Target,
     /// The kind of an entity, or the name of an actor's interface.
     name: Option<LitStr>,
+    /// The name under which a renamed kind is stored.
+    was: Option<LitStr>,
     /// Hand-written messages of the interface.
     pub(super) messages: Vec<Path>,
     pub(super) derives: Vec<Path>,
@@ -34,13 +37,20 @@ impl BlockOptions {
             Ok((name, Punctuated::<Meta, Token![,]>::parse_terminated(input)?))
         };
         let (name, list) = parser.parse2(tokens)?;
-        let mut options =
-            Self { target, name, messages: vec![], derives: vec![], transact_last: None, hosting: vec![] };
+        let mut options = Self {
+            target,
+            name,
+            was: None,
+            messages: vec![],
+            derives: vec![],
+            transact_last: None,
+            hosting: vec![],
+        };
         list.into_iter().try_for_each(|option| options.add(option))?;
         Ok(options)
     }
 
-    /// The name, which a block that declares an interface has to give.
+    /// The name on the disk and the wire. A block that declares an interface has to give one.
     pub(super) fn name(&self) -> syn::Result<&LitStr> {
         let Some(name) = &self.name else {
             let cure = match self.target {
@@ -49,6 +59,16 @@ impl BlockOptions {
             };
             return Err(Error::new(Span::call_site(), cure));
         };
+        self.checked(name)?;
+        self.checked(self.was.as_ref().unwrap_or(name))
+    }
+
+    /// The name of a renamed kind.
+    pub(super) fn new_name(&self) -> Option<&LitStr> {
+        self.was.as_ref().and(self.name.as_ref())
+    }
+
+    fn checked<'a>(&self, name: &'a LitStr) -> syn::Result<&'a LitStr> {
         let text = name.value();
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         let mut parts = text.splitn(if self.target == Target::Entity { 2 } else { 1 }, '@');
@@ -68,7 +88,8 @@ impl BlockOptions {
     /// Refuses the options of an interface on the implementation of a trait.
     pub(super) fn refuse_declaration(&self) -> syn::Result<()> {
         let cure = "move this to the attribute of the trait, which declares the interface";
-        match (&self.name, self.messages.iter().chain(&self.derives).chain(&self.transact_last).next()) {
+        let name = self.name.as_ref().or(self.was.as_ref());
+        match (name, self.messages.iter().chain(&self.derives).chain(&self.transact_last).next()) {
             (Some(name), _) => Err(Error::new(name.span(), cure)),
             (None, Some(path)) => Err(Error::new_spanned(path, cure)),
             (None, None) => Ok(()),
@@ -88,6 +109,12 @@ impl BlockOptions {
                 self.hosting.push(option)
             }
             ("collections", Target::Entity) => self.hosting.push(option),
+            ("was", Target::Entity) => {
+                let stored = syn::parse2(option.require_name_value()?.value.to_token_stream())?;
+                if self.was.replace(stored).is_some() {
+                    return Err(Error::new_spanned(option, "write `was` once, with the kind's first name"));
+                }
+            }
             ("transact_last", Target::Entity) => {
                 self.transact_last = Some(option.require_path_only()?.clone())
             }
@@ -96,7 +123,7 @@ impl BlockOptions {
             }
             (_, Target::Entity) => {
                 let cure = "write the kind in quotes, then `clients`, `gateway`, `strict`, `transact_last`, \
-                            `collections(…)`, `messages(…)` or `derive(…)`";
+                            `was = \"…\"`, `collections(…)`, `messages(…)` or `derive(…)`";
                 return Err(Error::new_spanned(option, cure));
             }
             (_, Target::Actor) => {

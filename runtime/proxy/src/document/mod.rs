@@ -14,6 +14,7 @@ pub(crate) mod matcher;
 pub(crate) mod mesh_names;
 mod new_keys;
 pub(crate) mod path_pattern;
+mod renamed_kinds;
 pub(crate) mod route;
 pub(crate) mod run_scope;
 mod separators;

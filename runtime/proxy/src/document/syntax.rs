@@ -12,7 +12,7 @@ use crate::message::scheme::Scheme;
 pub(super) type Text = Spanned<String>;
 pub(super) type Key<T> = Option<Spanned<T>>;
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct DocumentSyntax {
     pub(super) strict: Option<bool>,
@@ -145,7 +145,7 @@ pub(super) struct HeaderEditsSyntax {
     pub(super) remove: Vec<Text>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct JwtSyntax {
     pub(super) issuer: String,

@@ -40,6 +40,7 @@ pub struct RouteTable {
     pub(crate) newest_key: Option<&'static str>,
     /// The reasons for which a strict document would be refused, and that need no program.
     pub(crate) mismatches: Vec<String>,
+    pub(super) syntax: Box<DocumentSyntax>,
 }
 
 impl RouteTable {
@@ -85,7 +86,7 @@ impl RouteTable {
         Err(allowed)
     }
 
-    fn read(syntax: &DocumentSyntax) -> Checked<Self> {
+    pub(super) fn read(syntax: &DocumentSyntax) -> Checked<Self> {
         check_defaults(&syntax.defaults)?;
         if let Some(route) = syntax.route.get(ROUTES_MAX) {
             return Err(Mistake::at(route, format_args!("a document has at most {ROUTES_MAX} routes")));
@@ -139,6 +140,7 @@ impl RouteTable {
             new_key: first_new_key(syntax),
             newest_key: first_newest_key(syntax),
             mismatches,
+            syntax: Box::new(syntax.clone()),
             ..Self::of(routes)
         })
     }
@@ -158,6 +160,7 @@ impl RouteTable {
             new_key: None,
             newest_key: None,
             mismatches: Vec::new(),
+            syntax: Box::default(),
         }
     }
 }

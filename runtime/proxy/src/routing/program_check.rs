@@ -22,6 +22,8 @@ const PROBLEMS_MAX: usize = 20;
 
 /// Checks strict routes to the kinds that this node hosts. Other hosts may start later.
 pub(super) fn at_start(node: &Node, table: &RouteTable) -> Checked<()> {
+    let renamed = table.with_stored_kinds(node.cluster().ok().and_then(|it| it.pools()).as_deref())?;
+    let table = renamed.as_ref().unwrap_or(table);
     targets(table).filter(|(route, _)| route.is_strict).try_for_each(|(route, to)| {
         let schemas =
             to.target.kind().and_then(|kind| node.reach_pools().hosted_schemas(kind, route.json_form()));
@@ -34,7 +36,14 @@ pub(super) async fn before_storing(node: &Node, table: &RouteTable, text: &str) 
     if !table.routes.iter().any(|it| it.is_strict) {
         return Ok(());
     }
-    let schemas = schemas(node, table).await;
+    let mut fetched = schemas(node, table).await;
+    // The fetch has read the directory of kinds.
+    let renamed = table.with_stored_kinds(node.cluster().ok().and_then(|it| it.pools()).as_deref());
+    let renamed = renamed.map_err(|it| it.in_text(text).to_string())?;
+    if let Some(renamed) = &renamed {
+        fetched = schemas(node, renamed).await;
+    }
+    let (table, schemas) = (renamed.as_ref().unwrap_or(table), fetched);
     let all = targets(table)
         .zip(schemas)
         .filter_map(|((route, to), it)| check(node, route, to, it.as_deref()).err());

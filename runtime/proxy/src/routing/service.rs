@@ -46,6 +46,7 @@ pub(crate) struct Routing {
     pub(super) connections_max: usize,
     inputs: Mutex<TableInputs>,
     registry: Registry,
+    cluster: Cluster,
     has_login: AtomicBool,
     /// Where the routes in force do not fit the program.
     mismatches: Mutex<Vec<String>>,
@@ -152,6 +153,7 @@ impl Routing {
             streams: ShareCounter::default(),
             connections_max,
             registry,
+            cluster: node.cluster()?,
             inputs: Mutex::new(inputs),
             has_login: false.into(),
             mismatches: Mutex::default(),
@@ -211,12 +213,31 @@ impl Routing {
             let (live, mut pause) = (tables.borrow_and_update().clone(), POLL_INTERVAL);
             if let Some(node) = cluster.node().filter(|node| !synod_app::is_starting(node)) {
                 let found = program_check::problems(&node, &live).await;
+                if self.follow_renames() {
+                    sleep(POLL_INTERVAL).await;
+                    continue;
+                }
                 let mut known = self.mismatches.lock();
                 found.iter().filter(|it| !known.contains(it)).for_each(|it| tracing::warn!("{it}"));
                 (*known, pause) = (found, CHECK_INTERVAL);
             }
             let _due = timeout(pause, tables.changed()).await;
         }
+    }
+
+    /// Replaces the routes if this node has learned that they have the new name of a kind. Says whether it did.
+    fn follow_renames(&self) -> bool {
+        let table = self.tables.borrow().table.clone();
+        let is_outdated = self.with_stored_kinds(&table).is_some();
+        if is_outdated {
+            self.change(|_| ());
+        }
+        is_outdated
+    }
+
+    /// After a mistake, the routes with a new name reach no kind, which is reported as a mismatch.
+    fn with_stored_kinds(&self, table: &RouteTable) -> Option<RouteTable> {
+        table.with_stored_kinds(self.cluster.pools().as_deref()).ok()?
     }
 
     fn change(&self, change: impl FnOnce(&mut TableInputs)) {
@@ -227,6 +248,7 @@ impl Routing {
             RouteSource::Defaults => inputs.defaults.clone(),
             RouteSource::Unknown | RouteSource::Unreadable => Arc::default(),
         };
+        let table = self.with_stored_kinds(&table).map_or(table, Arc::new);
         inputs.key_sets.follow_only(&table.issuers);
         self.tables.send_replace(Arc::new(LiveTable::new(inputs.source, table, &mut inputs.families)));
     }
@@ -234,6 +256,8 @@ impl Routing {
 
 impl Service for Routing {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
+        // So that the first requests after a start find their kinds.
+        self.follow_renames();
         let obstacle = self.tables.borrow().source.obstacle();
         Box::pin(ready(obstacle.map_or(Ok(()), |text| Err(Problem::new("proxy", text)))))
     }

@@ -20,6 +20,7 @@ mod openapi;
 mod origin;
 mod program_port;
 mod refusals;
+mod renamed_kinds;
 mod sign_in;
 mod strict;
 mod sweep;

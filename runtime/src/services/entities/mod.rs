@@ -128,7 +128,7 @@ pub use messages::placement::ShardStatus;
 pub use messages::transactions::OpenTransaction;
 pub use messages::workflow_inspection::{WorkflowState, WorkflowSummary};
 #[doc(hidden)]
-pub use name::ID_BYTES_MAX;
+pub use name::{ID_BYTES_MAX, KindAlias};
 pub(crate) use name::checked_name;
 pub use options::EntityOptions;
 pub(crate) use pool::{PLACEMENT_KEY, PoolName};

@@ -8,6 +8,40 @@ pub const ID_BYTES_MAX: usize = 1024;
 /// The kind and the id of an entity, as `kind/id`.
 pub(crate) type EntityName = Arc<str>;
 
+/// The new name of a renamed kind.
+#[derive(Clone, Debug)]
+pub struct KindAlias {
+    pub(crate) name: String,
+    /// The kind's name on the disk, on the wire and in rights.
+    pub stored: String,
+}
+
+impl KindAlias {
+    /// Makes `reservation.Cancel` of `booking.Cancel`. Other ids stay.
+    #[must_use]
+    pub fn stored_message(&self, id: &str) -> String {
+        let [new, stored] = [&self.name, &self.stored].map(|it| it.split('@').next().unwrap_or_default());
+        match id.rsplit_once('.') {
+            Some((kind, method)) if kind == new => format!("{stored}.{method}"),
+            _ => id.to_owned(),
+        }
+    }
+
+    /// Its entry in the directory of kinds. Release 0.2.1 keeps it as a kind that no call can name.
+    pub(crate) fn entry(&self) -> String {
+        format!("{}={}", self.name, self.stored)
+    }
+
+    pub(crate) fn of_entry(entry: &str) -> Option<Self> {
+        let (name, stored) = entry.split_once('=')?;
+        Some(Self { name: name.to_owned(), stored: stored.to_owned() })
+    }
+
+    pub(crate) fn refusal(&self, reason: &str) -> String {
+        format!("the kind {:?} cannot be renamed to {:?}: {reason}", self.stored, self.name)
+    }
+}
+
 /// The name of an entity, if it can have one.
 pub(crate) fn name_of(kind: &str, id: &str) -> Option<String> {
     (id.len() <= ID_BYTES_MAX && is_kind(kind)).then(|| format!("{kind}/{id}"))

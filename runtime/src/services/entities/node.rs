@@ -124,6 +124,7 @@ impl Node {
         if let Some(mistake) = &kinds.mistake {
             return Err(ServiceError::Settings(mistake.clone()));
         }
+        kinds.check_aliases().map_err(ServiceError::Settings)?;
         PeerName::new(name).ok_or_else(|| ServiceError::Name(name.to_owned()))?;
         let placements = self.placements(PoolName::new(name), founders, &options)?;
         let names: Vec<String> = kinds.names().map(str::to_owned).collect();

@@ -1,5 +1,6 @@
 //! Reads the stored state and events of an entity through its versions, and refuses what this program may misread.
 
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -7,13 +8,19 @@ use crate::services::entities::entity::{Entity, encoded};
 use crate::services::entities::state_version::{
     PreviousVersion, Rebuilt, StateVersion, VersionTypes, untagged,
 };
-use crate::wire::{Rewriter, check_names, decode, has_wide_header, probe_type, unknown_in};
+use crate::wire::{
+    Rewriter, StructFinder, StructUpgrade, check_names, decode, encode_named, has_wide_header, probe_type,
+    unknown_in,
+};
 
 impl<E: Entity> StateVersion<E> {
     /// The version that follows `P`. Maximum 255 versions.
     ///
     /// `P` applies the events that it stored, and `From` converts the resulting state. That happens at each wake until the state is saved, so
     /// it may depend only on the old state. Old events are converted only for projections.
+    ///
+    /// A state with named fields is also converted in the arguments, step results and signals of its pool's workflows. It has no number there,
+    /// and counts as the newest version that reads it and knows all its fields. So rename a field whose meaning changes.
     #[must_use]
     pub const fn after<P: Entity + Into<E>>() -> Self
     where
@@ -26,6 +33,8 @@ impl<E: Entity> StateVersion<E> {
             event: |stored| {
                 encoded::<E::Event>(&event_of::<P>(stored)?.into()).map_err(|cause| cause.to_string())
             },
+            inferred: |bytes| read_fully::<P>(bytes).or_else(|| read_earlier::<P>(bytes)).map(Into::into),
+            upgrade: StructUpgrade { finder: StructFinder::of::<E>(), convert: converted::<E> },
             types: versions_of::<P>,
         };
         Self {
@@ -38,7 +47,13 @@ impl<E: Entity> StateVersion<E> {
 /// The types of an entity's versions, the oldest first.
 pub(super) fn versions_of<E: Entity>() -> Vec<VersionTypes> {
     let mut all = E::STATE_VERSION.previous.map_or_else(Vec::new, |previous| (previous.types)());
-    all.push(VersionTypes { state: probe_type::<E>, event: probe_type::<E::Event>, removed: E::REMOVED });
+    let upgrade = E::STATE_VERSION.previous.map(|previous| previous.upgrade);
+    all.push(VersionTypes {
+        state: probe_type::<E>,
+        event: probe_type::<E::Event>,
+        removed: E::REMOVED,
+        upgrade,
+    });
     all
 }
 
@@ -97,4 +112,24 @@ fn of_version(stored: &[u8], own: u8) -> Result<&[u8], String> {
         ));
     }
     Ok(bytes)
+}
+
+/// An untagged state in the bytes of this version. `None` unless it is of an earlier one.
+fn converted<E: Entity>(bytes: &[u8]) -> Option<Bytes> {
+    if read_fully::<E>(bytes).is_some() {
+        return None;
+    }
+    encode_named(&read_earlier::<E>(bytes)?, None)
+}
+
+fn read_earlier<E: Entity>(bytes: &[u8]) -> Option<E> {
+    (E::STATE_VERSION.previous?.inferred)(bytes)
+}
+
+/// An untagged state, if this version knows all its fields.
+fn read_fully<E: Entity>(bytes: &[u8]) -> Option<E> {
+    // A client may have sent it, and only this read limits the memory.
+    Rewriter::of::<E>().rewrite(bytes)?;
+    let (state, unknown) = read::<E>(bytes, 1, E::REMOVED).ok()?;
+    unknown.is_none().then_some(state)
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::wire::TraceFn;
+use crate::wire::{StructUpgrade, TraceFn};
 
 /// Begins a state or an event from version 2 on. The number follows. MessagePack never uses this byte, so release 0.2.0 refuses the value.
 const TAG: u8 = 0xC1;
@@ -52,6 +52,9 @@ pub(super) struct PreviousVersion<E> {
     pub(super) state: RebuildFn<E>,
     /// Gives an event in the bytes of this version, without a tag.
     pub(super) event: fn(&[u8]) -> Result<Bytes, String>,
+    /// Converts a state that has no tag, as in a workflow.
+    pub(super) inferred: fn(&[u8]) -> Option<E>,
+    pub(super) upgrade: StructUpgrade,
     /// The oldest first.
     pub(super) types: fn() -> Vec<VersionTypes>,
 }
@@ -62,6 +65,8 @@ pub(crate) struct VersionTypes {
     pub(crate) state: TraceFn,
     pub(crate) event: TraceFn,
     pub(crate) removed: &'static [&'static str],
+    /// `None` for the first version.
+    pub(crate) upgrade: Option<StructUpgrade>,
 }
 
 type RebuildFn<E> = fn(Option<&[u8]>, &mut dyn Iterator<Item = &[u8]>) -> Rebuilt<E>;

@@ -23,7 +23,12 @@ use crate::services::error::ServiceError;
 )]
 pub trait EntityKind: 'static {
     /// The name of the kind, under which its entities are stored.
+    ///
+    /// For `#[entity("booking", was = "reservation")]` it is `reservation`. See [`Kinds::renamed`].
     const KIND: &'static str;
+    /// Empty unless the attribute has `was`.
+    #[doc(hidden)]
+    const NEW_NAME: &'static str = "";
     /// Whether transactions visit this kind after all others. The option `transact_last` of `#[entity]` sets it for the interface.
     const IS_LAST_IN_TRANSACTIONS: bool = false;
     /// Whether the attribute that declares the interface has `strict`.
@@ -147,6 +152,7 @@ impl Kinds {
         let kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
         let kinds = if E::IS_STRICT_KIND { kinds.strict(E::KIND) } else { kinds };
         let kinds = if E::IS_OPEN_TO_GATEWAY { kinds.open_to_gateway(E::KIND) } else { kinds };
+        let kinds = if E::NEW_NAME.is_empty() { kinds } else { kinds.renamed(E::KIND, E::NEW_NAME) };
         let kinds = E::add_declared_unique_values(kinds);
         if E::IS_OPEN { kinds.open_to_clients(E::KIND) } else { kinds }
     }

@@ -15,6 +15,7 @@ pub(crate) mod renamed_fields;
 pub(crate) mod scan;
 pub(crate) mod tokens;
 pub(crate) mod unknown_fields;
+pub(crate) mod upgrade;
 pub(crate) mod value_error;
 pub(crate) mod value_reader;
 pub(crate) mod wide_header;

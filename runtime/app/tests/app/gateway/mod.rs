@@ -7,4 +7,5 @@ mod indexes;
 mod node;
 mod owners;
 mod redis;
+mod renamed_kinds;
 mod workflows;

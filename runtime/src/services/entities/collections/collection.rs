@@ -66,6 +66,16 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
         Self { form: StoredForm::new(name), key: PhantomData }
     }
 
+    /// Renames a collection. Its rows stay under `stored`, its first name, which schemas and reports show too.
+    ///
+    /// # Panics
+    /// As [`Collection::new`].
+    #[must_use]
+    pub const fn was(mut self, stored: &'static str) -> Self {
+        self.form.name = Self::new(stored).form.name;
+        self
+    }
+
     /// Declares that the values once had the type `P`. Such rows are converted when they are read.
     ///
     /// Name all earlier types, the oldest first, and never remove one. A program with fewer of them refuses the rows that this one writes.
@@ -149,7 +159,12 @@ impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> CollectionProbe<'_, C
     /// That of the collection.
     #[must_use]
     pub fn collection_definition(&self) -> Option<CollectionDefinition> {
-        Some(CollectionDefinition { name: self.0.form.name, key: probe_type::<K>, rows: self.0.form.types() })
+        Some(CollectionDefinition {
+            label: self.0.form.label,
+            name: self.0.form.name,
+            key: probe_type::<K>,
+            rows: self.0.form.types(),
+        })
     }
 }
 

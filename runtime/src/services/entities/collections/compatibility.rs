@@ -22,17 +22,20 @@ const KEY_TEXT_BYTES_MAX: usize = 8 << 10;
 /// Fails a turn whose entity has rows in a collection that this program lacks. Call it after the handler, which may use an undeclared one.
 pub(crate) fn check_collections(turn: &EntityTurn) -> Result<(), Failed> {
     let marks = &turn.rows.marks;
-    for CollectionMark { kind, collection, is_own, .. } in marks.all() {
+    for CollectionMark { kind, collection, is_own, is_explicit, .. } in marks.all() {
         if is_own.get().is_some() || kind != kind_of(&turn.name) {
             continue;
         }
+        let lacks = |own: &DeclaredKind| {
+            if *is_explicit { !own.names_collection(collection) } else { own.lacks_collection(collection) }
+        };
         let is_unknown = DeclaredKind::find(&turn.settings, kind)
-            .is_some_and(|own| own.lacks_collection(collection) && !own.has_removed(collection));
+            .is_some_and(|own| lacks(own) && !own.has_removed(collection));
         // This very program may have written an undeclared one.
         if !is_unknown || marks.of(kind, collection).any(|mark| !mark.is_declared) {
             continue;
         }
-        let reason = "this program lacks it: run the version that wrote it, name it in `collections(…)` of #[entity], or list it in Entity::REMOVED";
+        let reason = "this program lacks it: run the version that wrote it, rename it with `.was(…)`, name it in `collections(…)` of #[entity], or list it in Entity::REMOVED";
         let (why, reason) = match turn.rows.had_any(RowSpan::of_prefix(&row_key(&turn.name, collection, &[])))
         {
             Ok(false) => continue,
@@ -79,12 +82,20 @@ fn own_mark(turn: &EntityTurn, collection: &str, key: TraceFn) -> CollectionMark
     let kind = kind_of(&turn.name).to_owned();
     let own = DeclaredKind::find(&turn.settings, &kind);
     let is_declared = own.is_some_and(|it| !it.lacks_collection(collection));
+    let is_explicit = own.is_some_and(|it| it.names_collection(collection));
     let declared_key = own.and_then(|it| it.collection_parts(collection).into_iter().next());
     let mut key = declared_key.unwrap_or_else(|| trace_key(key)).to_string();
     if key.len() > KEY_TEXT_BYTES_MAX {
         key = SchemaNode::new("key", UNCHECKED, Vec::new()).to_string();
     }
-    CollectionMark { kind, collection: collection.to_owned(), is_declared, key, is_own: OnceLock::new() }
+    CollectionMark {
+        kind,
+        collection: collection.to_owned(),
+        is_declared,
+        is_explicit,
+        key,
+        is_own: OnceLock::new(),
+    }
 }
 
 /// Gives whether the two are equal.
@@ -94,5 +105,5 @@ fn compare_mark(stored: &CollectionMark, own: &CollectionMark) -> Result<bool, R
     {
         return Err(fault(&own.collection, TurnRefusal::Unreadable, &reason));
     }
-    Ok(*stored.is_own.get_or_init(|| stored.key == own.key && stored.is_declared == own.is_declared))
+    Ok(*stored.is_own.get_or_init(|| stored.is_same(own)))
 }

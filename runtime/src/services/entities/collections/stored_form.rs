@@ -31,6 +31,8 @@ const EARLIER_VERSIONS_MAX: usize = 15;
 type ReadVersion<V> = fn(&[u8], u8, &[&str]) -> Rebuilt<V>;
 
 pub(super) struct StoredForm<V> {
+    /// Its name in the program, which differs after a rename.
+    pub(super) label: &'static str,
     pub(super) name: &'static str,
     version: u8,
     /// From version 1 on.
@@ -53,6 +55,7 @@ impl<V: Serialize + DeserializeOwned> StoredForm<V> {
             "a collection's name has 1 to 63 letters, digits, dots, hyphens and underscores"
         );
         Self {
+            label: name,
             name,
             version: 1,
             earlier: [None; EARLIER_VERSIONS_MAX],

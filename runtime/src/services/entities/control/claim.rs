@@ -18,6 +18,7 @@ use crate::services::backup_parts::pending::read_pending_row;
 use crate::services::entities::control::kind_survey::stored_kind;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::name::KindAlias;
 use crate::services::entities::placement_key::changed_placement;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::directory::{self, KindDirectory, stored_placement};
@@ -39,6 +40,7 @@ pub(crate) struct KindClaim {
     cluster: Cluster,
     placements: Arc<PlacementStore>,
     kinds: Vec<String>,
+    aliases: Vec<KindAlias>,
     schema: Vec<SchemaNode>,
     /// How that stands to the earlier ones of the pool.
     status: Mutex<Option<Value>>,
@@ -76,11 +78,13 @@ impl KindClaim {
     /// `None` outside a cluster.
     pub(crate) fn new(placements: &Arc<PlacementStore>, kinds: &Kinds) -> Option<Arc<Self>> {
         let (cluster, placements) = (placements.cluster.clone()?, placements.clone());
+        let aliases = kinds.aliases().to_vec();
         let (schema, kinds) = (kinds.schema(), kinds.names().map(str::to_owned).collect());
         Some(Arc::new(Self {
             cluster,
             placements,
             kinds,
+            aliases,
             schema,
             status: Mutex::default(),
             problem: Mutex::default(),
@@ -123,6 +127,7 @@ impl KindClaim {
         let mut rows = read.map_err(PlacementError::Map)?.value.into_iter();
         let mut next = || rows.next().flatten().map(|it| Versioned { value: it.value, index: it.index });
         let (mut directory, mut new) = (KindDirectory::of_row(next())?, Vec::new());
+        directory.check_names(&self.kinds, &self.aliases).map_err(ClaimObstacle::Refused)?;
         let schemas = PoolSchemas::of_row(pool, next());
         for kind in &self.kinds {
             match directory.kinds.get(kind) {
@@ -147,6 +152,7 @@ impl KindClaim {
                 self.check_default_pool(&new).await?;
             }
         }
+        new.extend(self.aliases.iter().map(KindAlias::entry).filter(|it| !directory.kinds.contains_key(it)));
         let is_changed = !new.is_empty();
         directory.kinds.extend(new.into_iter().map(|kind| (kind, pool.to_string())));
         Ok((is_changed.then_some(directory), schemas))

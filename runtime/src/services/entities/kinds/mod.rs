@@ -7,6 +7,7 @@ pub(crate) mod index_definition;
 pub(crate) mod kind_types;
 mod program_schema;
 pub(crate) mod registry;
+mod renamed_kinds;
 mod strict_kinds;
 pub(crate) mod unique_definition;
 pub(crate) mod workflow_definition;

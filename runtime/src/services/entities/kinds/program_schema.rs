@@ -35,6 +35,13 @@ impl Kinds {
         kind: &str,
         collections: Vec<Option<CollectionDefinition>>,
     ) -> Self {
+        for CollectionDefinition { label, name, .. } in collections.iter().flatten() {
+            if collections.iter().flatten().any(|it| it.name == *name && it.label != *label) {
+                self.mistake.get_or_insert(format!(
+                    "two collections of the kind {kind:?} are stored as {name:?}: give the new one another name"
+                ));
+            }
+        }
         DeclaredKind::set_collections(&mut self.settings, kind, collections);
         self
     }

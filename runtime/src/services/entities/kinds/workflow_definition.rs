@@ -11,13 +11,14 @@ use crate::actor::RemoteMessage;
 use crate::services::entities::entity::{Entity, stored};
 use crate::services::entities::kinds::kind_types::CallTypes;
 use crate::services::entities::repetition::equivalence::is_repetition;
+use crate::services::entities::stored_schema::declared::upgraded;
 use crate::services::entities::workflow_steps::context::{Workflow, decode_foreign};
 use crate::services::entities::workflow_steps::error::StepError;
 use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflow_steps::options::WorkflowOptions;
 use crate::services::entities::workflow_steps::pending::SharedScope;
 use crate::services::entities::workflow_steps::step_record::StepResult;
-use crate::wire::{DecodeError, JsonCodec, Rewriter, Schema, check_decoded};
+use crate::wire::{DecodeError, JsonCodec, Rewriter, Schema, StructFinder, check_decoded};
 
 /// A function that runs. It gives its result, or the reason why that cannot be stored.
 pub(crate) type WorkflowFuture = LocalBoxFuture<'static, Result<StepResult, String>>;
@@ -47,6 +48,8 @@ impl WorkflowDefinition {
         F: Future<Output = Result<M::Result, StepError>> + 'static,
     {
         let begin = move |scope: SharedScope, input: &Bytes| -> Result<WorkflowFuture, DecodeError> {
+            let input = upgraded(&scope.settings, input, StructFinder::of::<M>());
+            let input = &*input.map_err(|reason| DecodeError::Mismatch(reason.to_owned()))?;
             let message: M = decode_foreign(scope.node.clone(), input)?;
             check_decoded(input, scope.removed, Rewriter::of::<M>()).map_err(DecodeError::Mismatch)?;
             let running = async move {

@@ -16,6 +16,7 @@ use crate::error::Cause;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::messages::interfaces::{PLACEMENT_SERVER, PlacementApi};
 use crate::services::entities::messages::placement::{AskPools, PoolListing};
+use crate::services::entities::name::KindAlias;
 use crate::services::entities::pool::PoolName;
 use crate::services::kv::{Consistency, Kv, Read, Versioned};
 use crate::services::row_requests::ConditionalWrite;
@@ -28,7 +29,7 @@ pub(crate) const LISTING_TIMEOUT: Duration = Duration::from_secs(1);
 /// The value of the row. New fields go last and have defaults.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct KindDirectory {
-    /// The name of each kind's pool.
+    /// The name of each kind's pool. A renamed kind also has its [`KindAlias::entry`].
     pub(crate) kinds: BTreeMap<String, String>,
     /// Where the row was last written.
     #[serde(skip)]
@@ -44,6 +45,20 @@ impl KindDirectory {
         let Some(row) = row else { return Ok(Self::default()) };
         let directory: Self = decode(&row.value, usize::MAX).map_err(|_| PlacementError::Unreadable)?;
         Ok(Self { index: Some(row.index), ..directory })
+    }
+
+    /// Fails if a name would mean two kinds.
+    pub(crate) fn check_names(&self, kinds: &[String], aliases: &[KindAlias]) -> Result<(), String> {
+        let mut taken = aliases.iter().find(|it| self.kinds.contains_key(&it.name));
+        for KindAlias { name, stored } in self.kinds.keys().filter_map(|it| KindAlias::of_entry(it)) {
+            if kinds.contains(&name) {
+                return Err(format!(
+                    "the kind {name:?} is stored as {stored:?}, and would start empty: write `was = {stored:?}`"
+                ));
+            }
+            taken = taken.or(aliases.iter().find(|it| it.name == name && it.stored != stored));
+        }
+        taken.map_or(Ok(()), |it| Err(it.refusal("another kind of this cluster has had that name")))
     }
 
     pub(crate) fn to_write(&self) -> ConditionalWrite {

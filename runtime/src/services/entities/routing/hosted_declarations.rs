@@ -19,6 +19,7 @@ pub(crate) struct HostedDeclarations {
 
 impl HostedDeclarations {
     pub(crate) fn add(pools: &Pools, kinds: &Kinds) {
+        pools.add_aliases(kinds.aliases());
         let hosted = pools.feature_or_init(Arc::<Self>::default);
         hosted.unique_values.lock().extend_from_slice(UniqueDefinition::all(&kinds.settings));
         for kind in kinds.names() {

@@ -20,7 +20,7 @@ use crate::boxed_join::join_all;
 use crate::error::AskError;
 use crate::node::{Node, Service};
 use crate::services::entities::messages::placement::PoolListing;
-use crate::services::entities::name::kind_of;
+use crate::services::entities::name::{KindAlias, is_kind, kind_of};
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::directory::{LISTING_TIMEOUT, listing_in, listing_on_host};
 use crate::services::entities::routing::handle::Entities;
@@ -124,8 +124,24 @@ impl Pools {
     #[must_use]
     pub fn kinds(&self, pool: &str) -> Vec<String> {
         let routes = self.routes.read();
-        let kinds = routes.listed.iter().flatten().filter(|(_, of)| of.as_str() == pool);
+        let kinds = routes.listed.iter().flatten().filter(|(kind, of)| of.as_str() == pool && is_kind(kind));
         kinds.map(|(kind, _)| kind.clone()).collect()
+    }
+
+    /// `None` unless this node knows the name as the new one of a kind.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn alias(&self, name: &str) -> Option<KindAlias> {
+        let routes = self.routes.read();
+        if routes.listed.is_none() && routes.pools.is_empty() {
+            // Such a node does not read the directory by itself.
+            self.wanted.notify_one();
+        }
+        routes.alias(name).cloned()
+    }
+
+    pub(crate) fn add_aliases(&self, aliases: &[KindAlias]) {
+        self.routes.write().aliases.extend_from_slice(aliases);
     }
 
     pub(crate) fn of(system: &ActorSystem) -> Option<Arc<Self>> {
@@ -272,6 +288,11 @@ impl Pools {
     }
 
     fn learn(&self, routes: &mut KindRoutes, PoolListing { kinds, shards }: PoolListing) {
+        for alias in kinds.iter().filter_map(|(entry, _)| KindAlias::of_entry(entry)) {
+            if routes.alias(&alias.name).is_none() {
+                routes.aliases.push(alias);
+            }
+        }
         let kinds = kinds.into_iter().map(|(kind, pool)| (kind, PoolName::new(&pool)));
         routes.listed.get_or_insert_default().extend(kinds);
         for (pool, shards) in shards.into_iter().filter(|(_, shards)| (1..=4096).contains(shards)) {

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use crate::actor::EntityEnvelope;
 use crate::error::Cause;
-use crate::services::entities::name::kind_of;
+use crate::services::entities::name::{KindAlias, kind_of};
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::shard_queue::WAITING_MAX;
@@ -22,6 +22,8 @@ pub(crate) struct KindRoutes {
     pub(crate) hosted: BTreeMap<String, PoolName>,
     /// The kinds in the directory. `None` until it was read.
     pub(crate) listed: Option<BTreeMap<String, PoolName>>,
+    /// Those of this program and of the directory. The first of a name counts, so a name never changes its meaning.
+    pub(crate) aliases: Vec<KindAlias>,
     /// Messages without a route, each with the number of its arrival.
     waiting: Vec<(u64, EntityEnvelope)>,
     bytes: usize,
@@ -44,11 +46,16 @@ impl KindRoutes {
     }
 
     pub(crate) fn pool_of(&self, kind: &str) -> Option<&PoolName> {
+        let kind = self.alias(kind).map_or(kind, |it| it.stored.as_str());
         self.listed_pool_of(kind).or_else(|| self.hosted.get(kind))
     }
 
     pub(crate) fn listed_pool_of(&self, kind: &str) -> Option<&PoolName> {
         self.listed.as_ref()?.get(kind)
+    }
+
+    pub(crate) fn alias(&self, name: &str) -> Option<&KindAlias> {
+        self.aliases.iter().find(|it| it.name == name)
     }
 
     pub(crate) const fn has_waiting(&self) -> bool {

@@ -11,6 +11,7 @@ use crate::services::entities::persistence::journal::Journal;
 
 const PREFIX: &str = "#:t/";
 const DECLARED: &str = "declared";
+const EXPLICIT: &str = "explicit";
 /// Maximum number of marks in a shard. A program may make up names while it runs.
 const MARKS_MAX: usize = 1_024;
 
@@ -20,6 +21,8 @@ pub(crate) struct CollectionMark {
     pub(crate) collection: String,
     /// False if the program that wrote it seemed to lack the collection. Such a mark refuses no entity.
     pub(crate) is_declared: bool,
+    /// Whether the schema of that program had the collection. Then a kind that may use any collection has to name it too.
+    pub(crate) is_explicit: bool,
     /// The text of the key's schema.
     pub(crate) key: String,
     /// Whether this program would write the same mark. It is set once a turn has used the collection with a key that fits.
@@ -33,15 +36,24 @@ pub(crate) struct CollectionMarks(Option<Arc<Vec<CollectionMark>>>);
 impl CollectionMark {
     pub(crate) fn change(&self) -> ShardChange {
         let Self { kind, collection, key, .. } = self;
+        let declared = if self.is_explicit { EXPLICIT } else { DECLARED };
         let name =
-            format!("{PREFIX}{kind}/{collection}/{}/{key}", if self.is_declared { DECLARED } else { "" });
+            format!("{PREFIX}{kind}/{collection}/{}/{key}", if self.is_declared { declared } else { "" });
         ShardChange::Entity { name, deed: EntityAction::State(Bytes::new()) }
+    }
+
+    /// For two marks of one collection.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        self.key == other.key
+            && self.is_declared == other.is_declared
+            && self.is_explicit == other.is_explicit
     }
 
     fn of_record(name: &str) -> Option<Self> {
         let mut parts = name.strip_prefix(PREFIX)?.splitn(4, '/').map(str::to_owned);
-        let (kind, collection, is_declared) = (parts.next()?, parts.next()?, parts.next()? == DECLARED);
-        Some(Self { kind, collection, is_declared, key: parts.next()?, is_own: OnceLock::new() })
+        let (kind, collection, declared) = (parts.next()?, parts.next()?, parts.next()?);
+        let (is_declared, is_explicit) = (!declared.is_empty(), declared == EXPLICIT);
+        Some(Self { kind, collection, is_declared, is_explicit, key: parts.next()?, is_own: OnceLock::new() })
     }
 }
 
@@ -79,10 +91,7 @@ impl CollectionMarks {
 
     fn add(&mut self, record: &str) {
         let Some(new) = CollectionMark::of_record(record) else { return };
-        if !self
-            .of(&new.kind, &new.collection)
-            .any(|it| it.key == new.key && it.is_declared == new.is_declared)
-        {
+        if !self.of(&new.kind, &new.collection).any(|it| it.is_same(&new)) {
             Arc::make_mut(self.0.get_or_insert_default()).push(new);
         }
     }

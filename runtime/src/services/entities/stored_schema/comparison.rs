@@ -29,7 +29,8 @@ pub(crate) fn compare_schemas(stored: &[SchemaNode], program: &[SchemaNode]) -> 
         }
     }
     for old in stored.iter().filter(|old| program.iter().all(|own| own.name != old.name)) {
-        all.add(Refuses, &old.name, LACKING);
+        let text = format!("{LACKING}: write `was = {:?}` in #[entity] if you renamed it", old.name);
+        all.add(Refuses, &old.name, &text);
     }
     all.found
 }
@@ -77,7 +78,7 @@ impl SchemaComparison<'_> {
                     self.add(
                         Unchecked,
                         &path,
-                        "the earlier program does not declare it, and may overlook its rows",
+                        "the earlier program does not declare it, and may refuse the entities that have rows in it",
                     );
                 }
                 (_, None, _) => self.add(OneWay, &path, NEW),
@@ -85,11 +86,12 @@ impl SchemaComparison<'_> {
                 ("collection", _, None) if self.is_removed(name) => {
                     self.add(OneWay, &path, "it is removed: the earlier program would read outdated rows");
                 }
-                ("collection", _, None) if own.form == OPEN_KIND => {
+                ("collection", _, None) => {
+                    let others = "or name it in `collections(…)` or in Entity::REMOVED";
                     self.add(
-                        Unchecked,
+                        Refuses,
                         &path,
-                        "this program does not declare it: name it in `collections(…)` or in Entity::REMOVED",
+                        &format!("{LACKING}: write .was({name:?}) if you renamed it, {others}"),
                     );
                 }
                 (_, _, None) => self.add(Refuses, &path, LACKING),

@@ -1,10 +1,13 @@
 //! The stored types of a program's kinds, before they are traced.
 
+use std::borrow::Cow;
 use std::sync::Arc;
+
+use bytes::Bytes;
 
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::state_version::VersionTypes;
-use crate::wire::{SchemaNode, TraceFn, UNCHECKED, trace_key, trace_value};
+use crate::wire::{SchemaNode, StructFinder, TraceFn, UNCHECKED, trace_key, trace_value};
 
 /// The form of a kind that may use collections beside those in its schema.
 pub(super) const OPEN_KIND: &str = "kind with any collections";
@@ -12,6 +15,8 @@ pub(super) const OPEN_KIND: &str = "kind with any collections";
 /// A collection without its types.
 #[derive(Clone)]
 pub struct CollectionDefinition {
+    /// Its name in the program, which differs after a rename.
+    pub(crate) label: &'static str,
     pub(crate) name: &'static str,
     pub(crate) key: TraceFn,
     /// The oldest type first.
@@ -56,6 +61,11 @@ impl DeclaredKind {
         self.collections.iter().all(|it| it.as_ref().is_some_and(|it| it.name != name))
     }
 
+    /// Whether the kind's schema has it.
+    pub(crate) fn names_collection(&self, name: &str) -> bool {
+        self.collections.iter().flatten().any(|it| it.name == name)
+    }
+
     pub(crate) fn has_removed(&self, name: &str) -> bool {
         self.versions.iter().any(|version| version.removed.contains(&name))
     }
@@ -98,6 +108,16 @@ impl DeclaredKind {
         }
         parts
     }
+}
+
+/// A value that a workflow has stored, with each state of the pool's kinds in its present version.
+pub(crate) fn upgraded<'a>(
+    settings: &EntitySettings,
+    value: &'a Bytes,
+    finder: StructFinder,
+) -> Result<Cow<'a, Bytes>, &'static str> {
+    let kinds = settings.peek::<Vec<DeclaredKind>>().into_iter().flatten();
+    finder.upgrade(value, &Vec::from_iter(kinds.filter_map(|kind| kind.versions.last()?.upgrade)))
 }
 
 fn trace_version(role: &str, earlier: usize, trace: TraceFn) -> SchemaNode {

@@ -17,9 +17,14 @@ use crate::services::entities::name::{id_of, kind_of, name_of};
 use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::refusal_conversion::RefusalConversion;
 use crate::services::entities::routing::hosted_declarations::HostedDeclarations;
+use crate::services::entities::settings::EntitySettings;
+use crate::services::entities::stored_schema::declared::upgraded;
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::typed::EntityKind;
-use crate::wire::{Decoder, Encodable, Form, Rewriter, Wire, check_decoded, encode_body, encode_erased};
+use crate::services::entities::workflow_steps::pending::TaskScope;
+use crate::wire::{
+    Decoder, Encodable, Form, Rewriter, StructFinder, Wire, check_decoded, encode_body, encode_erased,
+};
 
 /// The messages of a transaction: one call of an entity's method, or a tuple, `Vec` or `Option` of such messages.
 #[diagnostic::on_unimplemented(
@@ -59,6 +64,8 @@ pub struct TransactionAnswers {
     decoder: Decoder,
     /// As for [`check_decoded`].
     removed: Option<&'static [&'static str]>,
+    /// Empty outside a workflow.
+    settings: EntitySettings,
 }
 
 impl TransactionCalls {
@@ -126,9 +133,10 @@ impl TransactionAnswers {
         messages: &T,
         answers: Vec<Bytes>,
         node: AnyNode,
-        removed: Option<&'static [&'static str]>,
+        workflow: Option<&TaskScope>,
     ) -> Option<T::Answers> {
-        let mut list = Self { answers: answers.into_iter(), decoder: Decoder::new(node), removed };
+        let (removed, settings) = workflow.map(|it| (it.removed, it.settings.clone())).unwrap_or_default();
+        let mut list = Self { answers: answers.into_iter(), decoder: Decoder::new(node), removed, settings };
         messages.take_answers(&mut list).filter(|_| list.answers.next().is_none())
     }
 }
@@ -144,8 +152,9 @@ impl<I: Accepts<M> + EntityKind, M: RemoteMessage> Transactable for Invocation<I
 
     fn take_answers(&self, list: &mut TransactionAnswers) -> Option<M::Result> {
         let bytes = list.answers.next()?;
-        let answer = list.decoder.decode(&bytes, usize::MAX).ok()?;
-        check_decoded(&bytes, list.removed, Rewriter::of::<M::Result>()).is_ok().then_some(answer)
+        let bytes = &*upgraded(&list.settings, &bytes, StructFinder::of::<M::Result>()).ok()?;
+        let answer = list.decoder.decode(bytes, usize::MAX).ok()?;
+        check_decoded(bytes, list.removed, Rewriter::of::<M::Result>()).is_ok().then_some(answer)
     }
 }
 

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 
 use crate::scope::{DecodeGuard, DecodeRefusals};
 use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
+use crate::services::entities::stored_schema::declared::upgraded;
 use crate::services::entities::workflow_steps::error::{CallError, StepError};
 use crate::services::entities::workflow_steps::pending::{
     CallPermit, Observation, PendingStep, PollState, SharedScope, StepAction, StepPhase, StepPolicy,
@@ -20,7 +21,7 @@ use crate::services::entities::workflow_steps::pending::{
 use crate::services::entities::workflow_steps::step_record::StepResult;
 use crate::services::entities::workflow_steps::wakers::CallWaker;
 use crate::telemetry::TraceContext;
-use crate::wire::{Rewriter, check_decoded, decode, decode_any_json};
+use crate::wire::{Rewriter, StructFinder, check_decoded, decode, decode_any_json};
 
 /// A step for as long as the function awaits it.
 pub(crate) struct AwaitedStep<'a> {
@@ -68,8 +69,18 @@ impl<'a> AwaitedStep<'a> {
         poll_fn(|context| self.poll_result(context))
     }
 
-    pub(crate) async fn value<T: Serialize + DeserializeOwned>(self) -> Result<T, StepError> {
+    /// The result, with each state in its present version.
+    pub(crate) async fn upgraded_result(&self, finder: StructFinder) -> StepResult {
         let bytes = self.result().await?;
+        let reason = match upgraded(&self.scope.settings, &bytes, finder) {
+            Ok(value) => return Ok(value.into_owned()),
+            Err(reason) => reason,
+        };
+        pause(self.scope, &self.name, reason).await
+    }
+
+    pub(crate) async fn value<T: Serialize + DeserializeOwned>(self) -> Result<T, StepError> {
+        let bytes = self.upgraded_result(StructFinder::of::<T>()).await?;
         let value = self.decoded(&bytes, DecodeRefusals::NONE).await;
         match check_decoded(&bytes, self.scope.removed, Rewriter::of::<T>()) {
             Ok(()) => Ok(value),

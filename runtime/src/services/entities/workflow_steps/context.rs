@@ -20,6 +20,8 @@ use crate::scope::{AnyNode, DecodeRefusals};
 use crate::services::entities::entity::{Entity, Live, millis, stored};
 use crate::services::entities::name::{checked_name, id_of, kind_of};
 use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::settings::EntitySettings;
+use crate::services::entities::stored_schema::declared::upgraded;
 use crate::services::entities::strict::{is_error, is_result};
 use crate::services::entities::workflow_steps::awaited::{AwaitedStep, pause};
 use crate::services::entities::workflow_steps::error::{CallError, StepError};
@@ -28,7 +30,7 @@ use crate::services::entities::workflow_steps::pending::{
     CancelMode, ChangeFn, SharedScope, StepAction, StepPolicy, StepTimer,
 };
 use crate::telemetry::TraceSpan;
-use crate::wire::{DecodeError, Decoder, check_arguments, decode_any_json};
+use crate::wire::{DecodeError, Decoder, StructFinder, check_arguments, decode_any_json};
 
 /// A running workflow of an entity of type `E`. Each step has a name of its own, and its result is stored under that name.
 ///
@@ -173,12 +175,16 @@ impl<E: Entity> Workflow<E> {
         name: impl Into<String>,
         deadline: Duration,
     ) -> Result<Option<T>, StepError> {
-        let check = |bytes: &Bytes| match check_arguments::<T>(bytes).and(decode_any_json::<T>(bytes))? {
-            Some(_) => Ok(()),
-            None => decode_foreign::<T>(Arc::new(()), bytes).map(drop).map_err(|it| it.to_string()),
+        let check = |settings: &EntitySettings, bytes: &Bytes| -> Result<(), String> {
+            let bytes = &*upgraded(settings, bytes, StructFinder::of::<T>())?;
+            match check_arguments::<T>(bytes).and(decode_any_json::<T>(bytes))? {
+                Some(_) => Ok(()),
+                None => decode_foreign::<T>(Arc::new(()), bytes).map(drop).map_err(|it| it.to_string()),
+            }
         };
-        let step = self.enter(name.into(), StepAction::Signal(StepTimer::After(millis(deadline)), check));
-        let bytes = step.result().await?;
+        let timer = StepTimer::After(millis(deadline));
+        let step = self.enter(name.into(), StepAction::Signal(timer, self.scope.settings.clone(), check));
+        let bytes = step.upgraded_result(StructFinder::of::<T>()).await?;
         if let Some(value) = step.signalled(&bytes) {
             return Ok(Some(value));
         }

@@ -168,7 +168,7 @@ pub(crate) enum StepAction {
     Continue(WorkflowStart),
     Sleep(StepTimer),
     /// The deadline, and the check that a signal has the step's type.
-    Signal(StepTimer, fn(&Bytes) -> Result<(), String>),
+    Signal(StepTimer, EntitySettings, fn(&EntitySettings, &Bytes) -> Result<(), String>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

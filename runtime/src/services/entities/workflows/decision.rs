@@ -82,7 +82,7 @@ pub(crate) fn decide(
         StepAction::Call => StepStart::Call,
         StepAction::Child(start) => StepStart::Child(start.clone()),
         StepAction::Continue(start) => StepStart::Continue(start.clone()),
-        StepAction::Sleep(timer) | StepAction::Signal(timer, _) => StepStart::Timer(*timer),
+        StepAction::Sleep(timer) | StepAction::Signal(timer, ..) => StepStart::Timer(*timer),
     })
 }
 
@@ -99,9 +99,9 @@ fn arrival(
     history: &WorkflowHistory,
 ) -> Option<(u64, StepDecision)> {
     match (&step.action, &record.signal, &record.state) {
-        (StepAction::Signal(_, check), Some((position, value)), _) => {
+        (StepAction::Signal(_, settings, check), Some((position, value)), _) => {
             let dropped = |error| shortened(format!("a signal of another type was dropped: {error}"));
-            let checked = history.signal_refusals().during(|| check(value));
+            let checked = history.signal_refusals().during(|| check(settings, value));
             let decision = checked.map(|()| StepDecision::Store(Ok(value.clone())));
             Some((*position, decision.unwrap_or_else(|error| StepDecision::DropSignal(dropped(error)))))
         }

@@ -108,8 +108,8 @@ impl Execution {
         let temporary = self.task.take_if(|_| is_paused);
         let steps = temporary.as_ref().or(self.task.as_ref()).map(|task| task.scope.steps.borrow());
         match steps.as_ref().and_then(|steps| steps.by_name.get(step)).map(|step| &step.action) {
-            Some(StepAction::Signal(_, check)) => {
-                let checked = self.history.signal_refusals().during(|| check(value));
+            Some(StepAction::Signal(_, settings, check)) => {
+                let checked = self.history.signal_refusals().during(|| check(settings, value));
                 checked.map(|()| WorkflowReply::Accepted).map_err(|_| TurnRefusal::Error(Cause::Decode))
             }
             Some(_) => Ok(WorkflowReply::TooLate),

@@ -42,7 +42,7 @@ impl<E: Entity> Workflow<E> {
             };
         match reply
             .into_answers()
-            .map(|it| TransactionAnswers::decode(&messages, it, self.scope.node.clone(), self.scope.removed))
+            .map(|it| TransactionAnswers::decode(&messages, it, self.scope.node.clone(), Some(&*self.scope)))
         {
             Ok(Some(answers)) => Ok(Ok(answers)),
             Ok(None) => pause(&self.scope, &name, "its stored answers do not fit its messages").await,

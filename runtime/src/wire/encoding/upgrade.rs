@@ -1,0 +1,85 @@
+//! Replaces earlier versions of a struct anywhere inside an encoded value.
+//!
+//! The value's type is asked to read it. A struct announces its fields before it can fail, which shows where the type expects it.
+
+use std::borrow::Cow;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+
+use super::codec::decode_declared;
+use super::declaration::Declaration;
+use super::scan::first_value;
+use super::tokens::NIL;
+use super::unknown_fields::is_alike;
+
+/// Maximum memory of a value that is read, in bytes.
+const MEMORY_BYTES_MAX: usize = 256 << 20;
+/// Maximum number of bytes that are read for one value. Each replacement reads it again.
+const READ_BYTES_MAX: usize = 64 << 20;
+
+/// Lists the structs that one type reads in a value, up to the first error.
+#[derive(Clone, Copy)]
+pub(crate) struct StructFinder(fn(&[u8], &mut Vec<Declaration>));
+
+/// A struct that has earlier versions.
+#[derive(Clone, Copy)]
+pub(crate) struct StructUpgrade {
+    pub(crate) finder: StructFinder,
+    /// `None` unless the bytes are of an earlier version.
+    pub(crate) convert: fn(&[u8]) -> Option<Bytes>,
+}
+
+impl StructFinder {
+    pub(crate) const fn of<T: DeserializeOwned>() -> Self {
+        Self(|bytes, found| {
+            let _read = decode_declared::<T>(bytes, MEMORY_BYTES_MAX, found);
+        })
+    }
+
+    /// The value with the present version of each of these structs.
+    pub(crate) fn upgrade<'a>(
+        self,
+        value: &'a Bytes,
+        upgrades: &[StructUpgrade],
+    ) -> Result<Cow<'a, Bytes>, &'static str> {
+        if upgrades.is_empty() {
+            return Ok(Cow::Borrowed(value));
+        }
+        let replaced = catch_unwind(AssertUnwindSafe(|| self.replace_all(value.clone(), upgrades)));
+        replaced.unwrap_or(Err("the conversion of an earlier version panicked")).map(Cow::Owned)
+    }
+
+    fn replace_all(self, mut value: Bytes, upgrades: &[StructUpgrade]) -> Result<Bytes, &'static str> {
+        let fields =
+            Vec::from_iter(upgrades.iter().map(|it| it.finder.find(&[NIL]).first().map(|it| it.names)));
+        let (mut found, mut next, mut read_bytes) = (self.find(&value), 0, 0);
+        while let Some(Declaration { address, names, .. }) = found.get(next).copied() {
+            next += 1;
+            let start = address.wrapping_sub(value.as_ptr().addr());
+            let Some(old) = value.get(start..).and_then(first_value) else { continue };
+            let alike = upgrades.iter().zip(&fields).filter(|(_, own)| **own == Some(names));
+            let converted = Vec::from_iter(alike.filter_map(|(it, _)| (it.convert)(old)));
+            let Some(new) = converted.first() else { continue };
+            if converted.iter().any(|other| !is_alike(other, new)) {
+                return Err("it has an earlier version that fits two types of states");
+            }
+            read_bytes += value.len();
+            if read_bytes > READ_BYTES_MAX {
+                return Err("it has too many states of an earlier version");
+            }
+            let replaced = [&value[..start], &new[..], &value[start + old.len()..]].concat();
+            value = replaced.into();
+            found = self.find(&value);
+        }
+        Ok(value)
+    }
+
+    fn find(self, value: &[u8]) -> Vec<Declaration> {
+        let mut found = Vec::new();
+        // The decode that follows reports a panic.
+        let _panic = catch_unwind(AssertUnwindSafe(|| self.0(value, &mut found)));
+        found
+    }
+}
