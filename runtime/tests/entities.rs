@@ -15,6 +15,7 @@ mod feeds;
 mod idempotency;
 mod indexes;
 mod inspection;
+mod jobs;
 mod large_shards;
 pub(crate) mod ledger;
 mod limits;

@@ -16,6 +16,7 @@ mod erasure;
 mod fake_node;
 mod find;
 mod group;
+mod jobs;
 mod kv;
 mod member;
 mod mesh;

@@ -82,6 +82,7 @@ impl StatusCommand {
                     + &mends(&voteless, &options)
                     + &repair_notes(&answers)
                     + &schema_notes(&answers)
+                    + &job_notes(&answers)
                     + &upgrade_note(&answers).unwrap_or_default(),
             )?,
             Form::Programs => print_json(&answers)?,
@@ -273,6 +274,12 @@ fn repair_notes(answers: &[Answered]) -> String {
     let reports = answers.iter().flat_map(|answer| &answer.status);
     let notes = crate::repair::notes(&reports.filter_map(|it| it.services.get("repair")).collect::<Vec<_>>());
     notes.iter().map(|note| format!("note: {}\n", printable(note))).collect()
+}
+
+fn job_notes(answers: &[Answered]) -> String {
+    let reports = answers.iter().flat_map(|answer| &answer.status);
+    let notes = reports.filter_map(|it| it.services.get("jobs")).flat_map(crate::jobs::notes);
+    notes.map(|note| format!("note: {}\n", printable(&note))).collect()
 }
 
 /// A line for each schema that a host runs, if its kind has had others.

@@ -11,7 +11,7 @@ use synod::error::{AskError, Outcome};
 use synod::node::GroupError;
 use synod::services::caches::CacheError;
 use synod::services::entities::{
-    LiveReadError, ParseOffsetError, PlacementError, TransactionError, UniqueError,
+    JobError, LiveReadError, ParseOffsetError, PlacementError, TransactionError, UniqueError,
 };
 use synod::services::locks::LockError;
 use synod::services::members::DepartureError;
@@ -62,6 +62,18 @@ impl From<UniqueError> for HttpError {
         match error {
             UniqueError::Transaction(error) => error.into(),
             UniqueError::Taken => Self::new(StatusCode::CONFLICT, error),
+            _ => unavailable(error),
+        }
+    }
+}
+
+impl From<JobError> for HttpError {
+    fn from(error: JobError) -> Self {
+        match error {
+            JobError::Ask(error) => error.into(),
+            JobError::Invalid(_) => Self::bad_request(error),
+            JobError::Conflict => Self::new(StatusCode::CONFLICT, error),
+            JobError::NotFound => Self::new(StatusCode::NOT_FOUND, error),
             _ => unavailable(error),
         }
     }

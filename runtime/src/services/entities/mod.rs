@@ -13,7 +13,7 @@
 //! 1. `persistence` stores a shard, and `entity` and `workflow_steps` are what a program's code calls.
 //! 2. `kinds` has a program's declarations, and `messages` what nodes send each other.
 //! 3. `routing` reaches a shard from any node, and `shard_turn` reaches it on its host.
-//! 4. The features use those two: `feeds`, `idempotency`, `transactions`, `indexes`, `workflows`, `live`, `admin` and `erasure`.
+//! 4. The features use those two: `feeds`, `idempotency`, `transactions`, `indexes`, `jobs`, `workflows`, `live`, `admin` and `erasure`.
 //! 5. `hosting` calls the features, and `control` and `node` start it.
 
 mod admin;
@@ -29,6 +29,7 @@ mod feeds;
 mod hosting;
 mod idempotency;
 mod indexes;
+mod jobs;
 mod keys;
 mod kinds;
 mod live;
@@ -100,6 +101,8 @@ pub use indexes::page::{IndexCount, IndexCursor, IndexEntry, IndexPage};
 pub use indexes::query::IndexQuery;
 #[doc(hidden)]
 pub use indexes::raw_query::RawIndexQuery;
+pub use jobs::handle::{EntityJob, JobError};
+pub use jobs::progress::{JobProgress, JobState};
 pub use keys::typed::{KeyLike, KeyTuple};
 pub use kinds::index_definition::EntityIndex;
 #[doc(hidden)]

@@ -29,6 +29,7 @@ use crate::services::entities::feeds::registry::Projections;
 use crate::services::entities::hosting::metrics::HostMetrics;
 use crate::services::entities::hosting::region::HostContext;
 use crate::services::entities::indexes::host::IndexHost;
+use crate::services::entities::jobs::host::host_jobs;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::live::questions::LiveQuestions;
 use crate::services::entities::messages::interfaces::PLACEMENT_SERVER;
@@ -144,7 +145,7 @@ impl Node {
         let resources = self.host_resources(&pools, store).await?;
         let shares = KeptShares::new(&kinds.settings, kinds.keys_kept());
         let kinds = kinds.with_settings(UniqueIds::new(self.env().seed, name)).with_settings(shares);
-        let kinds = ClaimBackfills::add(self, kinds);
+        let kinds = host_jobs(self, &pools, ClaimBackfills::add(self, kinds));
         Projections::host(self, &kinds);
         HostedDeclarations::add(&pools, &kinds);
         resources.quarantine.watch_kinds(&kinds);

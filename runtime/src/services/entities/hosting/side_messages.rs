@@ -10,10 +10,10 @@ use crate::services::entities::hosting::region::Region;
 use crate::services::entities::hosting::ruled_turn::RuledTurn;
 use crate::services::entities::messages::erasure::EraseEntity;
 use crate::services::entities::messages::gateway::RULED;
-use crate::services::entities::messages::idempotency::KeyedMessage;
+use crate::services::entities::messages::idempotency::{KeyedMessage, VISIT};
 use crate::services::entities::messages::live::LIVE_ASK;
 use crate::services::entities::messages::workflows::{StepAsk, WorkflowOperation, WorkflowRequest};
-use crate::services::entities::name::{ID_BYTES_MAX, id_of};
+use crate::services::entities::name::{ID_BYTES_MAX, id_of, kind_of};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::{EXPIRE, SideRecord};
 use crate::services::entities::routing::packing::EntityCall;
@@ -45,6 +45,7 @@ impl Region {
             ERASE => |region, message| handle_erase(region, message),
             LIVE_ASK => Self::handle_live_ask,
             RULED => Self::handle_ruled_call,
+            VISIT => Self::handle_visit,
             EXPIRY => Self::expire_record,
             _ => return None,
         })
@@ -79,7 +80,7 @@ impl Region {
                 }
                 names
             }),
-            KEYED => {
+            KEYED | VISIT => {
                 side_body(call).map(|KeyedMessage { key, .. }| vec![SideRecord::Answer.name(name, &key)])
             }
             RULED => {
@@ -92,6 +93,25 @@ impl Region {
             _ => Ok(Vec::new()),
         };
         names.unwrap_or_default()
+    }
+
+    fn handle_visit(&mut self, visit: SideMessage<'_>) -> Result<CallOutcome, Unhandled> {
+        let SideMessage { entity, call, .. } = visit;
+        if call.flags.is_foreign {
+            return Err(Cause::Denied.into());
+        }
+        let KeyedMessage { key, message, body, .. } = side_body(call)?;
+        // This comes before the waking, so that the job does not blame the entity for an older program.
+        let rewriter = self.host.kinds.find(kind_of(entity)).and_then(|it| it.rewriter(message));
+        rewriter.and_then(|it| it.rewrite(&body)).ok_or(Cause::Unsupported)?;
+        if self.keys.kept_answer(self, &SideRecord::Answer.name(entity, &key))?.is_none() {
+            self.ensure_awake(entity)?;
+            let resident = self.residents.find(entity, self.host.system.core.now());
+            if !resident.is_some_and(|it| it.saving.is_stored()) {
+                return Err(Cause::NoSuchActor.into());
+            }
+        }
+        self.with_keys(|keys, turn| keys.handle(turn, visit))
     }
 
     fn expire_record(&mut self, message: SideMessage<'_>) -> Result<CallOutcome, Unhandled> {

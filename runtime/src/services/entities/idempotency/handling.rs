@@ -9,7 +9,7 @@ use crate::error::Cause;
 use crate::services::entities::caller_shares::{KEPT_ADVICE, KeptBudget, KeptShares, OVER_SHARE};
 use crate::services::entities::entity::millis;
 use crate::services::entities::kinds::registry::{EntityWork, Kinds};
-use crate::services::entities::messages::idempotency::{KeptAnswer, KeyedMessage, KeyedReply};
+use crate::services::entities::messages::idempotency::{KeptAnswer, KeyedMessage, KeyedReply, VISIT};
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::{
@@ -23,6 +23,8 @@ use crate::wire::{decode, encode_body};
 
 /// Maximum size of an answer that is kept.
 const KEPT_BYTES_MAX: usize = 64 << 10;
+/// Minimum time for which the key of a job's visit is kept.
+const VISIT_KEPT_MS: u64 = 7 * 86_400_000;
 
 /// The keys of a shard during one tenure.
 #[derive(Default)]
@@ -79,7 +81,8 @@ impl IdempotencyKeys {
             request: kept_request(&body),
         };
         let bytes_max = KEPT_BYTES_MAX.min(turn.shard().round_bytes_max / 4);
-        let kept_ms = millis(turn.shard().kinds.keys_kept());
+        let least_ms = if keyed.call.message == VISIT { VISIT_KEPT_MS } else { 0 };
+        let kept_ms = millis(turn.shard().kinds.keys_kept()).max(least_ms);
         let keep = if turn.shard().system.is_upgrade_finished() { kept_for } else { kept_until_reminder };
         let mut is_stored = false;
         let outcome = turn.run_and_reply(keyed, EntityWork::Message(message, &body), &mut |answer| {

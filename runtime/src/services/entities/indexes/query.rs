@@ -24,7 +24,7 @@ use crate::services::entities::typed::{EntitiesOf, EntityKind};
 /// `Rest` is the part of the key that has no condition yet.
 #[must_use = "a query does nothing until it is awaited"]
 pub struct IndexQuery<K, Rest = K> {
-    pub(super) raw: RawIndexQuery,
+    pub(crate) raw: RawIndexQuery,
     types: PhantomData<fn() -> (K, Rest)>,
 }
 

@@ -148,6 +148,15 @@ impl RawIndexQuery {
         }
     }
 
+    pub(crate) fn of_selection(system: &ActorSystem, selection: IndexSelection) -> Self {
+        Self { selection, ..Self::new(system, "", "") }
+    }
+
+    pub(crate) fn into_selection(self) -> Result<IndexSelection, IndexError> {
+        self.selection.check_limits()?;
+        self.mistake.map_or(Ok(self.selection), Err)
+    }
+
     pub(super) fn continue_at(&mut self, cursor: Option<IndexCursor>) {
         let parts = cursor.as_ref().map(IndexCursor::split);
         self.selection.after = parts.map(|(entry, _)| Bytes::copy_from_slice(entry));
@@ -164,7 +173,7 @@ impl RawIndexQuery {
         key.inspect_err(|error| self.refuse(&error.0)).unwrap_or_default().into()
     }
 
-    pub(super) fn page<K: 'static>(
+    pub(crate) fn page<K: 'static>(
         self,
         read: fn(&[u8]) -> Result<K, KeyError>,
     ) -> BoxFuture<'static, Result<IndexPage<K>, IndexError>> {

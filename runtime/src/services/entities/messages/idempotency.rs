@@ -5,7 +5,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
-use crate::actor::CallerShare;
+use crate::actor::{CallerShare, number_of};
+use crate::wire::WireId;
+
+pub(crate) const VISIT: u32 = number_of(VisitEntity::ID);
 
 /// Wraps a message to an entity. Release dea9174 refuses it, so no host ignores a key.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
@@ -19,6 +22,12 @@ pub(crate) struct KeyedMessage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) share: Option<CallerShare>,
 }
+
+/// The same from a job, in the same encoding. It fails with `NoSuchActor` unless the entity is stored.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "KeyedReply")]
+#[wire(id = "synod.entities.Visit")]
+pub(crate) struct VisitEntity(pub(crate) KeyedMessage);
 
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]
 pub(crate) enum KeyedReply {

@@ -1,0 +1,23 @@
+//! The notes of `synod status` on running jobs.
+
+use serde_json::Value;
+
+/// Sentences from the `services.jobs` of a node.
+pub(crate) fn notes(status: &Value) -> Vec<String> {
+    let mut notes = Vec::new();
+    for (name, job) in status.as_object().into_iter().flatten() {
+        let (done, total, failed) = (&job["done"], &job["total"], &job["failed"]);
+        let delay = job["delay"].as_str().map(|it| format!(". It is delayed: {it}")).unwrap_or_default();
+        notes.push(format!("the job {name} is at {done} of about {total} entities, {failed} failed{delay}"));
+    }
+    notes
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_running_job_has_a_note() {
+        let status = serde_json::json!({ "order.jobs/tax": { "done": 3, "total": 9, "failed": 1 } });
+        assert_eq!(super::notes(&status), ["the job order.jobs/tax is at 3 of about 9 entities, 1 failed"]);
+    }
+}

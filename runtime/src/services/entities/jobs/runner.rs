@@ -1,0 +1,199 @@
+//! The task of a job: lists ids into its queue, and visits them in passes over that queue.
+//!
+//! A kind is listed a page at a time. A range is listed whole before the first visit, because entities move within an index.
+//! A visit without an outcome stays in the queue for the next pass, and the others go on.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::actor::{ActorSystem, EntityTarget};
+use crate::boxed_join::join_all;
+use crate::error::{AskError, Cause, Outcome};
+use crate::services::entities::indexes::raw_query::RawIndexQuery;
+use crate::services::entities::jobs::running::{JobTenure, RunningJobs};
+use crate::services::entities::jobs::stored_job::{AdvanceJob, JobBatch, JobPlan, JobPosition, JobStep};
+use crate::services::entities::messages::idempotency::{KeyedMessage, KeyedReply, VisitEntity};
+use crate::services::entities::messages::index_error::IndexError;
+use crate::services::entities::messages::indexes::IndexSelection;
+use crate::services::entities::routing::pools::Pools;
+use crate::services::entities::strict::is_error;
+use crate::services::replicated::DEADLINE;
+use crate::wire::json::untyped::json_of;
+
+/// The ids of one step of a listing. The listing of a kind pauses while as many visits are delayed.
+const PAGE_IDS: usize = 500;
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+const FAILURES_MAX: usize = 10;
+const REASON_CHARS_MAX: usize = 200;
+
+pub(super) struct JobRunner {
+    pub(super) system: ActorSystem,
+    pub(super) running: Arc<RunningJobs>,
+    pub(super) tenure: JobTenure,
+}
+
+enum VisitOutcome {
+    Visited,
+    Skipped,
+    Failed(String),
+    Delayed(String),
+}
+
+impl JobRunner {
+    pub(super) fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.take_steps().await;
+            self.running.report(&self.tenure, None);
+        })
+    }
+
+    /// Ends with the job or the tenure, and after an error. The job's reminder starts the next task.
+    async fn take_steps(&self) {
+        let job = EntityTarget::new(self.tenure.0.clone(), Some(self.system.core.clone()));
+        // `delayed` counts the visits that this pass has left in the queue.
+        let (mut last, mut delayed) = (None, 0);
+        loop {
+            let answer = job.ask(AdvanceJob { token: self.tenure.1, step: last }, DEADLINE).await;
+            let Ok(Some(JobBatch { plan, position, ids })) = answer else { return };
+            self.running.report(&self.tenure, Some(&position.progress));
+            let mut step = JobStep { position, ..JobStep::default() };
+            if delayed == 0 {
+                step.position.progress.delay = None;
+            }
+            let needs_ids = plan.range.is_some() || (ids.is_empty() && delayed < PAGE_IDS);
+            if needs_ids && !step.position.is_listed {
+                delayed = 0;
+                self.list(&plan, &mut step).await;
+            } else if ids.is_empty() {
+                delayed = 0;
+                sleep(RETRY_DELAY).await;
+            } else {
+                let until = Instant::now() + Duration::from_secs(ids.len() as u64) / plan.per_second.max(1);
+                self.visit_all(&plan, &ids, &mut step).await;
+                delayed += ids.len() - step.done.len();
+                sleep_until(until).await;
+            }
+            last = Some(step);
+        }
+    }
+
+    async fn list(&self, plan: &JobPlan, step: &mut JobStep) {
+        let listed = match &plan.range {
+            Some(range) => self.list_range(range, &mut step.position).await,
+            None => self.list_kind(&plan.kind, &mut step.position).await,
+        };
+        match listed {
+            Ok(ids) => (step.listed, step.position.is_listed) = (ids, step.position.cursor.is_none()),
+            Err(reason) => {
+                step.position.progress.delay = Some(reason);
+                sleep(RETRY_DELAY).await;
+            }
+        }
+    }
+
+    async fn list_kind(&self, kind: &str, position: &mut JobPosition) -> Result<Vec<String>, String> {
+        let unknown = "no pool of shards is known that hosts its kind";
+        let pool = Pools::of(&self.system).ok_or(unknown)?.route(kind).await.ok_or(unknown)?;
+        if position.cursor.is_none() {
+            let all = pool.kinds(DEADLINE).await.map_err(|it| it.to_string())?;
+            position.progress.total = all.kinds.iter().find(|it| it.name == kind).map_or(0, |it| it.entities);
+        }
+        let page = pool
+            .ids(kind, position.cursor.as_deref(), PAGE_IDS, DEADLINE)
+            .await
+            .map_err(|it| it.to_string())?;
+        position.cursor = page.next;
+        Ok(page.ids)
+    }
+
+    async fn list_range(
+        &self,
+        range: &IndexSelection,
+        position: &mut JobPosition,
+    ) -> Result<Vec<String>, String> {
+        let mut query = RawIndexQuery::of_selection(
+            &self.system,
+            IndexSelection { limit: PAGE_IDS as u32, ..range.clone() },
+        );
+        match &position.cursor {
+            Some(cursor) => query = query.parameter("after", cursor),
+            None => position.progress.total = 0,
+        }
+        let page = query.page(|_| Ok(())).await;
+        // A deploy has built the index again.
+        if matches!(page, Err(IndexError::Invalid(_))) {
+            position.cursor = None;
+        }
+        let page = page.map_err(|it| it.to_string())?;
+        position.cursor = page.next.map(String::from);
+        position.progress.total += page.entries.len() as u64;
+        position.progress.is_partial |= page.is_partial;
+        Ok(page.entries.into_iter().map(|it| it.id).collect())
+    }
+
+    async fn visit_all(&self, plan: &JobPlan, ids: &[String], step: &mut JobStep) {
+        let mut visits = Vec::new();
+        for id in ids {
+            visits.push(self.visit(plan, step.position.run, id));
+        }
+        let outcomes = join_all(visits).await;
+        let progress = &mut step.position.progress;
+        for (id, outcome) in ids.iter().zip(outcomes) {
+            let (count, label) = match outcome {
+                VisitOutcome::Visited => (&mut progress.visited, "visited"),
+                VisitOutcome::Skipped => (&mut progress.skipped, "skipped"),
+                VisitOutcome::Failed(reason) => {
+                    if progress.failures.len() < FAILURES_MAX {
+                        tracing::warn!(job = &*self.tenure.0, id = id.as_str(), "a job's visit has failed");
+                        progress.failures.push((id.clone(), reason.chars().take(REASON_CHARS_MAX).collect()));
+                    }
+                    (&mut progress.failed, "failed")
+                }
+                VisitOutcome::Delayed(reason) => {
+                    progress.delay = Some(reason);
+                    continue;
+                }
+            };
+            *count += 1;
+            self.running
+                .visits
+                .get_or_create(&vec![("kind", plan.kind.clone()), ("outcome", label.to_owned())])
+                .inc();
+            step.done.push(id.clone());
+        }
+        step.after = ids.last().cloned();
+    }
+
+    async fn visit(&self, plan: &JobPlan, run: u64, id: &str) -> VisitOutcome {
+        let entity = EntityTarget::new(format!("{}/{id}", plan.kind).into(), Some(self.system.core.clone()));
+        let key = format!("job {run:x}");
+        let keyed = KeyedMessage { key, message: plan.message, body: plan.body.clone(), share: None };
+        match entity.ask(VisitEntity(keyed), DEADLINE).await {
+            Ok(KeyedReply::Answer(answer)) if plan.is_fallible && is_error(&answer) => {
+                VisitOutcome::Failed(json_of(&answer).unwrap_or_default().to_string())
+            }
+            Ok(KeyedReply::Answer(_) | KeyedReply::NotKept) => VisitOutcome::Visited,
+            Ok(KeyedReply::Conflict | KeyedReply::OverShare) => {
+                VisitOutcome::Failed("its idempotency key was refused".to_owned())
+            }
+            Err(error) => outcome_of(error),
+        }
+    }
+}
+
+fn outcome_of(error: AskError) -> VisitOutcome {
+    let AskError { cause, outcome } = error;
+    let is_set_aside = matches!(cause, Cause::Quarantined | Cause::Cancelled);
+    if cause == Cause::NoSuchActor {
+        VisitOutcome::Skipped
+    } else if cause == Cause::Unsupported {
+        VisitOutcome::Delayed("a host does not support the message: finish the rollout".to_owned())
+    } else if outcome == Outcome::Unknown || (cause.is_passing() && !is_set_aside) {
+        VisitOutcome::Delayed(format!("an entity does not answer ({cause})"))
+    } else {
+        VisitOutcome::Failed(format!("{error:#}"))
+    }
+}
