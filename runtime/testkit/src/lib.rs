@@ -10,6 +10,7 @@ mod polling;
 mod ports;
 mod process;
 mod process_tree;
+mod traced_fields;
 
 pub use capture::Capture;
 pub use isolation::alone;
@@ -18,3 +19,4 @@ pub use ports::{Ports, silent_address};
 pub use process::{Finished, Process, child_arguments, run, test_as_child};
 pub use process_tree::{has_ended, signal};
 pub use rustix::process::Signal;
+pub use traced_fields::assert_mostly_traced;

@@ -22,6 +22,14 @@ fn refused<T>(reason: &str) -> Result<T, Refusal> {
 }
 
 #[test]
+fn nine_of_ten_stored_fields_are_traced() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("schema.txt");
+    app().assert_schema(&file);
+    synod_testkit::assert_mostly_traced("shop", &["order", "stock", "user"], &file);
+}
+
+#[test]
 fn stock_never_becomes_negative_and_refuses_to_overflow() -> Result<(), AskError> {
     let mut stock = TestEntity::<Stock>::new("apple");
     assert_eq!(stock.call(|it| it.add(1))?, refused("there is no such item"));
