@@ -46,6 +46,10 @@ struct SchemaComparison<'a> {
     /// Its parts are the names in `Entity::REMOVED`.
     removed: Option<&'a SchemaNode>,
     is_in_message: bool,
+    /// Whether another collection is converted from the present one.
+    is_in_source: bool,
+    /// A row that is converted cannot keep the fields that its type lacks.
+    is_in_converted_row: bool,
     found: Vec<SchemaDifference>,
 }
 
@@ -68,6 +72,10 @@ impl SchemaComparison<'_> {
         for part in own.parts.iter().chain(lacking(stored, own)) {
             let path = format!("{outer}/{}", part.name);
             let (role, name) = part.name.split_once(' ').unwrap_or((part.name.as_str(), ""));
+            if role == "collection" {
+                self.is_in_source = own.parts.iter().any(|it| it.part(&format!("source {name}")).is_some());
+            }
+            self.is_in_converted_row = role == "row" && (self.is_in_source || has_later_row(own, part));
             self.is_in_message = role == "message";
             match (role, stored.part(&part.name), own.part(&part.name)) {
                 ("removed", ..) => {}
@@ -168,6 +176,11 @@ impl SchemaComparison<'_> {
                 (Some(old), Some(new)) => self.named(&path, old, new),
                 (None, _) => self.new_field(&path, part, stored, own),
                 _ if is_exact(own) => self.add(Refuses, &path, LACKING),
+                _ if self.is_in_converted_row && !self.is_removed(&part.name) => {
+                    let text =
+                        "the conversion would lose it: add it to the earlier type, or to Entity::REMOVED";
+                    self.add(Refuses, &path, text);
+                }
                 _ if part.presence != FieldPresence::Default => {
                     self.add(OneWay, &path, "it is removed: the earlier program refuses a value without it");
                 }
@@ -234,6 +247,10 @@ fn lacking<'a>(stored: &'a SchemaNode, own: &'a SchemaNode) -> impl Iterator<Ite
 /// Whether a struct has `deny_unknown_fields`.
 fn is_exact(node: &SchemaNode) -> bool {
     node.form.ends_with(" exact")
+}
+
+fn has_later_row(collection: &SchemaNode, row: &SchemaNode) -> bool {
+    collection.parts.iter().rfind(|it| it.name.starts_with("row")).is_some_and(|last| last.name != row.name)
 }
 
 /// Follows the decoder, which also reads a struct from a list, a variant from its number, and a map's numeric key from a text.

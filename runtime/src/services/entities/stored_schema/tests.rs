@@ -70,6 +70,20 @@ fn values_go_by_name() {
 }
 
 #[test]
+fn a_converted_row_keeps_no_unknown_field() {
+    let seats = "hall: kind\n  collection seats: rows\n    row: struct\n";
+    let schema = |rest: &str| SchemaNode::parse(&format!("{seats}{rest}")).unwrap().remove(0);
+    for (rest, class) in [
+        ("", Safe),
+        ("    row v2: u8", Refuses),
+        ("    row v2: u8\n  removed: names\n    note: name", OneWay),
+        ("  collection places: rows\n    source seats: name", Refuses),
+    ] {
+        assert_eq!(worst(&[schema("      note: u8, default")], schema(rest)), class, "{rest}");
+    }
+}
+
+#[test]
 fn keys_go_by_position() {
     assert_eq!(key::<Swapped, Swapped>(), Safe);
     assert_eq!(key::<Value, (u8, u8)>(), Unchecked);
