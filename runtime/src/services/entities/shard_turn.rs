@@ -130,7 +130,7 @@ pub(crate) enum EntityReadiness {
     Awake,
     /// It can wake once this round is settled.
     After(u64),
-    /// A transaction holds it.
+    /// A transaction holds it, or its rows are being converted.
     Locked,
     /// Its record is on the disk.
     Paged,

@@ -1,5 +1,6 @@
 //! Collections: the sorted rows of one entity.
 
+mod converted;
 mod merges;
 mod on_disk;
 mod reruns;

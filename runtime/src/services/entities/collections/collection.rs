@@ -1,7 +1,9 @@
 //! [`Collection`]: the name and the types of sorted rows that each entity of a kind has.
 
+use std::any::Any;
 use std::marker::PhantomData;
 use std::ops::RangeBounds;
+use std::panic::RefUnwindSafe;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -9,16 +11,19 @@ use serde::de::DeserializeOwned;
 use crate::services::entities::collections::compatibility::{check_key, mark_key};
 use crate::services::entities::collections::range::{RowRange, RowSelection};
 use crate::services::entities::collections::stored_form::{
-    KEY_BYTES_MAX, StoredForm, abandon, checked_key, row_key,
+    KEY_BYTES_MAX, StoredForm, abandon, checked_key, row_key, split_row_key, unreadable,
 };
 use crate::services::entities::entity::{Entity, EntityTurn, Live};
+use crate::services::entities::keys::decoding::decode_key;
 use crate::services::entities::keys::encoding::{KeyOrder, encode_key, encode_key_in};
 use crate::services::entities::keys::parts::{KeyError, text_prefix};
 use crate::services::entities::keys::typed::{KeyLike, KeyTuple};
 use crate::services::entities::persistence::change::RowUpdate;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::scan::RowScan;
-use crate::services::entities::stored_schema::declared::CollectionDefinition;
+use crate::services::entities::stored_schema::declared::{
+    CollectionDefinition, ConversionStep, RowConversion,
+};
 use crate::services::entities::turn_rows::RowFault;
 use crate::wire::{TraceFn, probe_type};
 
@@ -87,10 +92,52 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
         Self { form: self.form.with_earlier::<P>(), key: PhantomData }
     }
 
+    /// Declares that this collection replaces `source`, which has another name. `function` gives each row its new key and value.
+    ///
+    /// An entity's next message moves its rows in pages, and its calls wait meanwhile. The function may run again for a row, and has to give
+    /// the same result. If it panics or gives two rows one key, the entity's messages fail with `Decode`, and no row is lost.
+    ///
+    /// The earlier program refuses an entity with rows in this collection. This one refuses the cursors of `source`.
+    ///
+    /// ```
+    /// use synod::services::entities::Collection;
+    ///
+    /// const BY_USER: Collection<(String, u32), u64> = Collection::new("visits");
+    /// const BY_DAY: Collection<(u32, String), u64> =
+    ///     Collection::new("visits-by-day").converted_from(&BY_USER, &|(user, day), count| ((day, user), count));
+    /// ```
+    ///
+    /// # Panics
+    /// If it has a source already. The source may have one of its own.
+    #[must_use]
+    pub const fn converted_from<J, P, F>(
+        mut self,
+        source: &'static Collection<J, P>,
+        function: &'static F,
+    ) -> Self
+    where
+        J: DeserializeOwned + 'static,
+        P: Serialize + DeserializeOwned + 'static,
+        F: Fn(J, P) -> (K, V) + Sync + RefUnwindSafe + 'static,
+    {
+        assert!(self.form.conversion.is_none(), "a collection is converted from at most one other");
+        self.form.conversion = Some(RowConversion {
+            source,
+            function,
+            define_source: |it| {
+                let source = CollectionProbe(with_type::<Collection<J, P>>(it.source));
+                source.collection_definition().expect("it is a collection")
+            },
+            convert_row: convert_row::<J, P, K, V, F>,
+        });
+        self
+    }
+
     /// The value with this key.
     #[must_use]
     pub fn get<E: Entity>(&self, entity: &Live<'_, E>, key: impl KeyLike<K>) -> Option<V> {
         let turn = &*entity.turn;
+        self.form.check_conversion(turn);
         let row = find_row(turn, self.form.name, probe_type::<K>, encode_key(&key)).transpose()?;
         row.and_then(|row| self.form.value(turn, &row, E::REMOVED)).map_err(|fault| abandon(turn, fault)).ok()
     }
@@ -99,6 +146,7 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
     ///
     /// If this message has read the row, it keeps the stored fields that `V` does not know.
     pub fn put<E: Entity>(&self, entity: &mut Live<'_, E>, key: K, value: V) {
+        self.form.check_conversion(entity.turn);
         match mark_key(entity.turn, self.form.name, probe_type::<K>) {
             Ok(true) => warn_of_order(self.form.name, encode_key_in(KeyOrder::Checked, &key)),
             Ok(false) => {}
@@ -112,11 +160,13 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
 
     /// Removes the row with this key, if there is one. It reads none.
     pub fn remove<E: Entity>(&self, entity: &mut Live<'_, E>, key: impl KeyLike<K>) {
+        self.form.check_conversion(entity.turn);
         remove_row(entity.turn, self.form.name, probe_type::<K>, encode_key(&key));
     }
 
     /// Removes all rows. It reads none, and takes a few bytes of the log.
     pub fn clear<E: Entity>(&self, entity: &mut Live<'_, E>) {
+        self.form.check_conversion(entity.turn);
         entity.turn.rows.write(RowUpdate::Clear(row_key(&entity.turn.name, self.form.name, &[])));
     }
 
@@ -164,6 +214,7 @@ impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> CollectionProbe<'_, C
             name: self.0.form.name,
             key: probe_type::<K>,
             rows: self.0.form.types(),
+            conversion: self.0.form.conversion,
         })
     }
 }
@@ -177,6 +228,30 @@ pub trait WithoutCollection {
 }
 
 impl<T> WithoutCollection for CollectionProbe<'_, T> {}
+
+fn convert_row<J, P, K, V, F>(
+    step: &ConversionStep,
+    turn: &mut dyn Any,
+    row: &SortedRow,
+) -> Result<SortedRow, RowFault>
+where
+    J: DeserializeOwned + 'static,
+    P: Serialize + DeserializeOwned + 'static,
+    K: Serialize + DeserializeOwned,
+    V: Serialize + DeserializeOwned,
+    F: Fn(J, P) -> (K, V) + 'static,
+{
+    let turn = turn.downcast_mut::<EntityTurn>().expect("a conversion runs in a turn");
+    let source = &with_type::<Collection<J, P>>(step.conversion.source).form;
+    let key = decode_key::<J>(split_row_key(&row.0).unwrap_or_default().1);
+    let key = key.map_err(|error| unreadable(source.name, &error.0))?;
+    let (key, value) = with_type::<F>(step.conversion.function)(key, source.value(turn, row, step.removed)?);
+    StoredForm::<V>::for_writing(&step.target).row(turn, &key, &value, step.removed)
+}
+
+fn with_type<T: Any>(argument: &dyn Any) -> &T {
+    argument.downcast_ref().expect("converted_from has stored this type")
+}
 
 /// Only a strict kind refuses such a key, because released programs have stored some.
 fn warn_of_order(collection: &str, key: Result<Vec<u8>, KeyError>) {

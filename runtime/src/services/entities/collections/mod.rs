@@ -2,6 +2,7 @@
 
 pub(crate) mod collection;
 pub(crate) mod compatibility;
+pub(crate) mod conversion;
 pub(crate) mod inspection;
 pub(crate) mod page;
 pub(crate) mod range;

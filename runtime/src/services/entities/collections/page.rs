@@ -8,6 +8,9 @@ use synod_macros::Wire;
 
 use crate::services::entities::collections::stored_form::KEY_BYTES_MAX;
 
+/// The cursors of a converted collection have a tag of this size before the key. It begins with 0xff.
+pub(super) const CURSOR_TAG_BYTES: usize = 5;
+
 /// Adjacent rows of a collection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
 #[non_exhaustive]
@@ -65,8 +68,9 @@ impl FromStr for RowCursor {
             Some((text, era)) => (text, Some(era.parse().map_err(|_| ParseRowCursorError)?)),
             None => (text, None),
         };
+        let bytes_max = KEY_BYTES_MAX + if text.starts_with("rff") { CURSOR_TAG_BYTES } else { 0 };
         let digits =
-            text.strip_prefix('r').filter(|it| it.len() <= 2 * KEY_BYTES_MAX).ok_or(ParseRowCursorError)?;
+            text.strip_prefix('r').filter(|it| it.len() <= 2 * bytes_max).ok_or(ParseRowCursorError)?;
         let digit = |byte: &u8| char::from(*byte).to_digit(16);
         let byte = |pair: &[u8]| Some((digit(&pair[0])? << 4 | digit(pair.get(1)?)?) as u8);
         let key: Option<Vec<u8>> = digits.as_bytes().chunks(2).map(byte).collect();

@@ -7,10 +7,11 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::error::Cause;
 use crate::services::entities::collections::compatibility::check_key;
-use crate::services::entities::collections::page::{RowCursor, RowPage};
+use crate::services::entities::collections::page::{CURSOR_TAG_BYTES, RowCursor, RowPage};
 use crate::services::entities::collections::stored_form::{
-    StoredForm, abandon, checked_key, row_key, split_row_key, unreadable,
+    StoredForm, abandon, checked_key, fault, require_conversion, row_key, split_row_key, unreadable,
 };
 use crate::services::entities::entity::{Entity, EntityTurn, Live};
 use crate::services::entities::keys::decoding::decode_key;
@@ -39,6 +40,7 @@ pub(super) struct RowSelection([Bound<Vec<u8>>; 2]);
 struct RawRowRange {
     collection: &'static str,
     key_type: TraceFn,
+    is_converted: bool,
     selection: Result<RowSelection, KeyError>,
     order: RowOrder,
     /// `None` at the end.
@@ -91,7 +93,14 @@ impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> RowRange<K, V> {
 
     pub(super) fn new(form: StoredForm<V>, selection: Result<RowSelection, KeyError>) -> Self {
         let (order, next) = (RowOrder::Ascending, Some(RowCursor::START));
-        let rows = RawRowRange { collection: form.name, key_type: probe_type::<K>, selection, order, next };
+        let rows = RawRowRange {
+            collection: form.name,
+            key_type: probe_type::<K>,
+            is_converted: form.conversion.is_some(),
+            selection,
+            order,
+            next,
+        };
         Self { form, rows, key: PhantomData }
     }
 
@@ -155,23 +164,27 @@ impl RawRowRange {
             (&*followed.read.lock(), self.order),
             (PagesRead::None | PagesRead::Unpaged, RowOrder::Ascending)
         );
-        if let Some(cursor) = self.next.as_mut().filter(|_| is_followable) {
-            cursor.last = cursor.last.take().max(followed.after.as_deref().map(<[u8]>::to_vec));
+        if let Some(cursor) = self.next.as_ref().filter(|_| is_followable) {
+            let last = self.key_at(cursor.last.as_deref())?.max(self.key_at(followed.after.as_deref())?);
+            self.next = Some(RowCursor { last: last.map(|key| self.place_of(key)), era: cursor.era });
         }
         let rows = self.next_page(turn, limit)?;
-        let last = rows.last().map(|row| Bytes::copy_from_slice(key_in(row)));
+        let last = rows.last().map(|row| Bytes::from(self.place_of(key_in(row))));
         *followed.read.lock() = if is_followable { PagesRead::Ascending { last } } else { PagesRead::Other };
         Ok(rows)
     }
 
     fn next_page(&mut self, turn: &EntityTurn, limit: usize) -> Result<Vec<SortedRow>, RowFault> {
         let Some(cursor) = self.next.take() else { return Ok(Vec::new()) };
+        if self.is_converted {
+            require_conversion(turn, self.collection);
+        }
         check_key(turn, self.collection, self.key_type)?;
         let mut span = match &self.selection {
             Ok(selection) => selection.span(&turn.name, self.collection),
             Err(error) => return checked_key(self.collection, Err(error.clone())).map(|_| Vec::new()),
         };
-        if let Some(key) = &cursor.last {
+        if let Some(key) = self.key_at(cursor.last.as_deref())? {
             span = span.after(&row_key(&turn.name, self.collection, key), self.order);
         }
         // One more row shows whether another page follows.
@@ -179,9 +192,32 @@ impl RawRowRange {
             RowScan { span, order: self.order, rows_max: limit.saturating_add(1), bytes_max: PAGE_BYTES };
         let mut found = turn.rows.read(&scan)?;
         found.rows.truncate(limit);
-        let after = |row| RowCursor { last: Some(key_in(row).to_vec()), era: None };
+        let after = |row| RowCursor { last: Some(self.place_of(key_in(row))), era: None };
         self.next = found.is_full.then(|| found.rows.last().map_or(cursor, after));
         Ok(found.rows)
+    }
+
+    /// The content of a cursor at this key.
+    fn place_of(&self, key: &[u8]) -> Vec<u8> {
+        if self.is_converted { [&self.cursor_tag()[..], key].concat() } else { key.to_vec() }
+    }
+
+    /// The reverse. A place among the keys of an earlier collection would skip or repeat rows.
+    fn key_at<'a>(&self, place: Option<&'a [u8]>) -> Result<Option<&'a [u8]>, RowFault> {
+        let Some(place) = place else { return Ok(None) };
+        match place.strip_prefix(&self.cursor_tag()[..]) {
+            None if self.is_converted => {
+                let reason = "the cursor is from before its conversion: begin with the first page";
+                Err(fault(self.collection, Cause::Decode, reason))
+            }
+            key => Ok(key.or(Some(place))),
+        }
+    }
+
+    fn cursor_tag(&self) -> [u8; CURSOR_TAG_BYTES] {
+        let mut tag = [u8::MAX; CURSOR_TAG_BYTES];
+        tag[1..].copy_from_slice(&crc32c::crc32c(self.collection.as_bytes()).to_be_bytes());
+        tag
     }
 }
 

@@ -14,10 +14,12 @@ use crate::services::entities::entity::{EVENT_BYTES_MAX, EntityTurn, stored_reco
 use crate::services::entities::keys::decoding::decode_key;
 use crate::services::entities::keys::encoding::{KeyOrder, encode_key_in};
 use crate::services::entities::keys::parts::KeyError;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::RowSpace;
 use crate::services::entities::rebuild::read;
 use crate::services::entities::state_version::{Rebuilt, StateVersion, untagged};
+use crate::services::entities::stored_schema::declared::{CollectionDefinition, DeclaredKind, RowConversion};
 use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 use crate::services::entities::turn_rows::RowFault;
@@ -38,6 +40,7 @@ pub(super) struct StoredForm<V> {
     /// From version 1 on.
     earlier: [Option<ReadVersion<V>>; EARLIER_VERSIONS_MAX],
     earlier_types: [Option<TraceFn>; EARLIER_VERSIONS_MAX],
+    pub(super) conversion: Option<RowConversion>,
 }
 
 impl<V> Clone for StoredForm<V> {
@@ -60,6 +63,19 @@ impl<V: Serialize + DeserializeOwned> StoredForm<V> {
             version: 1,
             earlier: [None; EARLIER_VERSIONS_MAX],
             earlier_types: [None; EARLIER_VERSIONS_MAX],
+            conversion: None,
+        }
+    }
+
+    /// It cannot read earlier versions.
+    pub(super) fn for_writing(collection: &CollectionDefinition) -> Self {
+        Self { version: collection.rows.len() as u8, ..Self::new(collection.name) }
+    }
+
+    /// Call it before each access.
+    pub(super) fn check_conversion(&self, turn: &EntityTurn) {
+        if self.conversion.is_some() {
+            require_conversion(turn, self.name);
         }
     }
 
@@ -125,6 +141,16 @@ impl<V: Serialize + DeserializeOwned> StoredForm<V> {
             turn.rows.note_unknown(key.clone(), stored.clone());
         }
         Ok(value)
+    }
+}
+
+/// Fails the turn unless its host converts rows into this collection. It would overlook the earlier rows.
+pub(super) fn require_conversion(turn: &EntityTurn, collection: &str) {
+    if !DeclaredKind::find(&turn.settings, kind_of(&turn.name)).is_some_and(|it| it.converts_into(collection))
+    {
+        let reason =
+            "its kind does not convert it: give it a new name, and list it in `collections(…)` of #[entity]";
+        turn.rows.fail(fault(collection, TurnRefusal::Unreadable, reason));
     }
 }
 

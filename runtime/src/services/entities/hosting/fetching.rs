@@ -71,6 +71,9 @@ impl Region {
         if self.bundle.awaits_merge {
             return self.delay_write(letter.id, entity, call);
         }
+        if self.rows.converting.contains(entity) {
+            return self.return_as_locked(letter.id, entity, call);
+        }
         if !self.rows.needs_read() || self.rows.has_failed_read() || self.rows.reading.len() >= WAITING_MAX {
             return self.send_back(letter.id, entity);
         }

@@ -216,6 +216,7 @@ impl Region {
             EntityWork::Change(_) => (WorkSort::Workflow, Ok(None)),
         };
         let running = admitted.map_err(|it| Failed { why: it.into(), is_torn: false, reason: None })?;
+        self.ensure_converted(name, sort)?;
         let span = TraceContext::current().and_then(|parent| self.span_of(parent, name, &work));
         let _entered = span.as_ref().map(TraceSpan::enter);
         let HostContext { system, kinds, .. } = &*self.host;

@@ -48,6 +48,7 @@ struct EntityMetricFamilies {
     locks: GaugeFamily,
     erasures: CounterFamily,
     reruns: CounterFamily,
+    converted_rows: CounterFamily,
     step_failures: CounterFamily,
 }
 
@@ -62,6 +63,7 @@ pub(crate) struct HostMetrics {
     pub(crate) hostless_shards: Gauge,
     pub(crate) erasures: Counter,
     pub(crate) reruns: Counter,
+    pub(crate) converted_rows: Counter,
     workflows: Arc<WorkflowGauges>,
     /// Committed and aborted.
     transactions: [Counter; 2],
@@ -123,6 +125,8 @@ impl EntityMetricFamilies {
             workflows: metrics
                 .gauges("synod_workflows", "Workflows in the shards that this node owns, by state"),
             erasures: metrics.counters("synod_entity_erasures", "Erasures of entities on this host"),
+            converted_rows: metrics
+                .counters("synod_entity_converted_rows", "Rows that were moved out of an earlier collection"),
             reruns: metrics.counters(
                 "synod_entity_reruns",
                 "Handlers that stopped for rows from the disk, to run again",
@@ -162,6 +166,7 @@ impl HostMetrics {
             late_reminders: families.late_reminders.get_or_create_owned(&labels),
             hostless_shards: families.hostless_shards.get_or_create_owned(&labels),
             erasures: families.erasures.get_or_create_owned(&labels),
+            converted_rows: families.converted_rows.get_or_create_owned(&labels),
             reruns: families.reruns.get_or_create_owned(&labels),
             transactions: ["committed", "aborted"].map(|result| {
                 families

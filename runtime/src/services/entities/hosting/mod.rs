@@ -24,6 +24,7 @@ pub(crate) mod reminders;
 pub(crate) mod reply_batch;
 pub(crate) mod resident_entities;
 pub(crate) mod rounds;
+mod row_conversion;
 mod row_waits;
 mod ruled_calls;
 mod ruled_turn;

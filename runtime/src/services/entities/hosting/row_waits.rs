@@ -41,6 +41,8 @@ pub(crate) struct RowWaits {
     waits: Vec<RowWait>,
     /// The entities whose parked messages wait for a read.
     pub(super) reading: BTreeSet<EntityName>,
+    /// The entities whose rows a task is converting. They take no turns.
+    pub(super) converting: BTreeSet<EntityName>,
     /// For each sender, the size of the answers to the parked messages of its last bundle.
     pub(super) answered: VecMap<u64, usize>,
 }
@@ -67,10 +69,10 @@ pub(super) type RowReadResult = (WaitingTurn, io::Result<FetchedBlocks>);
 
 impl RowWaits {
     pub(super) fn new(journal: Replicated<Journal>) -> Self {
-        let (assumed, waits, reading, answered) = Default::default();
+        let (assumed, waits, reading, converting, answered) = Default::default();
         let marks = journal.inspect(|journal| CollectionMarks::stored_in(journal));
         let owned = Arc::new(OwnerRows::new(journal));
-        Self { owned, marks, assumed, followed: None, waits, reading, answered }
+        Self { owned, marks, assumed, followed: None, waits, reading, converting, answered }
     }
 
     /// Lets the next turn see changes that are not gathered yet.

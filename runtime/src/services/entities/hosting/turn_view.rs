@@ -84,7 +84,7 @@ impl ShardTurn for Region {
     }
 
     fn prepare_entity(&mut self, entity: &str) -> Result<EntityReadiness, TurnRefusal> {
-        if self.is_locked(entity) {
+        if self.is_locked(entity) || self.rows.converting.contains(entity) {
             return Ok(EntityReadiness::Locked);
         }
         if let Some(parked) = self.parked.get(entity).filter(|parked| !self.is_settled(parked.round)) {

@@ -105,6 +105,16 @@ impl Region {
         self.bundle.awaits_merge = false;
         self.host.gate.delayed.inc();
         self.rows.release(entity.as_bytes());
+        self.return_as_locked(letter, entity, call)
+    }
+
+    /// Its sender repeats the message after a pause, and goes on with those to other entities.
+    pub(super) fn return_as_locked(
+        &mut self,
+        letter: MessageId,
+        entity: &str,
+        call: &EntityCall,
+    ) -> CallOutcome {
         self.bundle.sent_back.insert(entity.into());
         let answer = if call.flags.knows_locks { CallResult::Locked } else { CallResult::Elsewhere };
         self.answer(letter, None, &answer);

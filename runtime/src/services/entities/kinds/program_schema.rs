@@ -42,7 +42,9 @@ impl Kinds {
                 ));
             }
         }
-        DeclaredKind::set_collections(&mut self.settings, kind, collections);
+        if let Some(mistake) = DeclaredKind::set_collections(&mut self.settings, kind, collections) {
+            self.mistake.get_or_insert(mistake);
+        }
         self
     }
 }

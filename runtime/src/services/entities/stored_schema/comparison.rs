@@ -10,6 +10,7 @@ use crate::wire::{FieldPresence, SchemaNode, UNCHECKED};
 
 const NEW: &str = "it is new: the earlier program refuses the entities that use it";
 const LACKING: &str = "this program lacks it, and refuses the entities that have it";
+const PARTLY_CONVERTED: &str = "only one program converts it, and the other uses its source too: keep converted_from, and add it only under a new name";
 
 /// `program` has one tree for each kind. `stored` may have several, the oldest first.
 ///
@@ -78,9 +79,16 @@ impl SchemaComparison<'_> {
             self.is_in_converted_row = role == "row" && (self.is_in_source || has_later_row(own, part));
             self.is_in_message = role == "message";
             match (role, stored.part(&part.name), own.part(&part.name)) {
-                ("removed", ..) => {}
+                ("removed" | "source", ..) => {}
                 ("message", None, _) => {
                     self.add(OneWay, &path, "it is new: the earlier program does not handle it")
+                }
+                ("collection", None, Some(new)) if sources_of(new).next().is_some() => {
+                    self.add(
+                        OneWay,
+                        &path,
+                        "it is converted: the earlier program refuses the entities that use it",
+                    );
                 }
                 ("collection", None, _) if stored.form == OPEN_KIND => {
                     self.add(
@@ -103,6 +111,11 @@ impl SchemaComparison<'_> {
                     );
                 }
                 (_, _, None) => self.add(Refuses, &path, LACKING),
+                ("collection", Some(old), Some(new))
+                    if keeps_apart(stored, old, new) || keeps_apart(own, new, old) =>
+                {
+                    self.add(Misreads, &path, PARTLY_CONVERTED);
+                }
                 ("collection", Some(old), Some(new)) => self.members(&path, old, new),
                 ("key", Some(old), Some(new)) => {
                     if let Some((class, text)) = compare_keys(old, new) {
@@ -242,6 +255,18 @@ impl SchemaComparison<'_> {
 /// The stored parts that the program does not have.
 fn lacking<'a>(stored: &'a SchemaNode, own: &'a SchemaNode) -> impl Iterator<Item = &'a SchemaNode> {
     stored.parts.iter().filter(move |part| own.part(&part.name).is_none())
+}
+
+/// The names of the collections from which this one is converted.
+fn sources_of(collection: &SchemaNode) -> impl Iterator<Item = &str> {
+    collection.parts.iter().filter_map(|part| part.name.strip_prefix("source "))
+}
+
+/// Whether a kind has a source of `converted`, and does not convert it into its own form of that collection.
+fn keeps_apart(kind: &SchemaNode, collection: &SchemaNode, converted: &SchemaNode) -> bool {
+    sources_of(converted).any(|source| {
+        sources_of(collection).all(|it| it != source) && kind.part(&format!("collection {source}")).is_some()
+    })
 }
 
 /// Whether a struct has `deny_unknown_fields`.

@@ -1,12 +1,16 @@
 //! The stored types of a program's kinds, before they are traced.
 
+use std::any::Any;
 use std::borrow::Cow;
+use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::state_version::VersionTypes;
+use crate::services::entities::turn_failure::Unhandled;
 use crate::wire::{SchemaNode, StructFinder, TraceFn, UNCHECKED, trace_key, trace_value};
 
 /// The form of a kind that may use collections beside those in its schema.
@@ -21,6 +25,30 @@ pub struct CollectionDefinition {
     pub(crate) key: TraceFn,
     /// The oldest type first.
     pub(crate) rows: Vec<TraceFn>,
+    pub(crate) conversion: Option<RowConversion>,
+}
+
+/// The arguments of `Collection::converted_from`, and two functions that have their types.
+#[derive(Clone, Copy)]
+pub(crate) struct RowConversion {
+    pub(crate) source: &'static (dyn Any + Sync + RefUnwindSafe),
+    pub(crate) function: &'static (dyn Any + Sync + RefUnwindSafe),
+    pub(crate) define_source: fn(&RowConversion) -> CollectionDefinition,
+    pub(crate) convert_row: ConvertRow,
+}
+
+/// Its second argument is the `EntityTurn`, whose module imports this one.
+type ConvertRow =
+    fn(&ConversionStep, &mut dyn Any, &SortedRow) -> Result<SortedRow, (Unhandled, Option<String>)>;
+
+/// One conversion of a kind.
+#[derive(Clone)]
+pub(crate) struct ConversionStep {
+    pub(crate) source: CollectionDefinition,
+    pub(crate) target: CollectionDefinition,
+    pub(crate) conversion: RowConversion,
+    /// The kind's `Entity::REMOVED`.
+    pub(crate) removed: &'static [&'static str],
 }
 
 /// A list of them is among the settings of a pool.
@@ -31,29 +59,43 @@ pub(crate) struct DeclaredKind {
     versions: Vec<VersionTypes>,
     /// With a `None`, the kind may use any other too.
     collections: Vec<Option<CollectionDefinition>>,
+    /// In the order in which they run.
+    conversions: Vec<ConversionStep>,
 }
 
 impl DeclaredKind {
     pub(crate) fn add(settings: &mut EntitySettings, kind: &str, versions: Vec<VersionTypes>) {
         let mut all = settings.peek::<Vec<Self>>().cloned().unwrap_or_default();
-        all.push(Self { name: kind.to_owned(), versions, collections: vec![None] });
+        all.push(Self { name: kind.to_owned(), versions, collections: vec![None], conversions: Vec::new() });
         settings.insert(Arc::new(all));
     }
 
+    /// Gives a mistake in their conversions.
     pub(crate) fn set_collections(
         settings: &mut EntitySettings,
         kind: &str,
         collections: Vec<Option<CollectionDefinition>>,
-    ) {
+    ) -> Option<String> {
+        let mut mistake = None;
         let mut all = settings.peek::<Vec<Self>>().cloned().unwrap_or_default();
         if let Some(declared) = all.iter_mut().find(|it| it.name == kind) {
-            declared.collections = collections;
+            declared.collections.clone_from(&collections);
+            mistake = collections.iter().flatten().try_for_each(|it| declared.add_conversions(it)).err();
         }
         settings.insert(Arc::new(all));
+        mistake
     }
 
     pub(crate) fn find<'a>(settings: &'a EntitySettings, kind: &str) -> Option<&'a Self> {
         settings.peek::<Vec<Self>>()?.iter().find(|it| it.name == kind)
+    }
+
+    pub(crate) fn conversions_of<'a>(settings: &'a EntitySettings, kind: &str) -> &'a [ConversionStep] {
+        Self::find(settings, kind).map(|it| it.conversions.as_slice()).unwrap_or_default()
+    }
+
+    pub(crate) fn converts_into(&self, name: &str) -> bool {
+        self.conversions.iter().any(|it| it.target.name == name)
     }
 
     /// Whether the kind surely does not use it.
@@ -84,7 +126,11 @@ impl DeclaredKind {
         for collection in self.collections.iter().flatten() {
             let name = format!("collection {}", collection.name);
             if kind.part(&name).is_none() {
-                kind.parts.push(SchemaNode::new(&name, "rows", self.collection_parts(collection.name)));
+                let mut parts = self.collection_parts(collection.name);
+                for step in self.conversions.iter().filter(|it| it.target.name == collection.name) {
+                    parts.push(SchemaNode::new(&format!("source {}", step.source.name), "name", Vec::new()));
+                }
+                kind.parts.push(SchemaNode::new(&name, "rows", parts));
             }
         }
         if !removed.is_empty() {
@@ -107,6 +153,27 @@ impl DeclaredKind {
             }
         }
         parts
+    }
+
+    /// Declares the collections from which this one is converted, the oldest first.
+    fn add_conversions(&mut self, target: &CollectionDefinition) -> Result<(), String> {
+        let Some(conversion) = target.conversion else { return Ok(()) };
+        let source = (conversion.define_source)(&conversion);
+        self.add_conversions(&source)?;
+        let (from, to) = (source.name, target.name);
+        if self.conversions.iter().any(|it| it.source.name == from && it.target.name == to) {
+            return Ok(());
+        }
+        if from == to || self.conversions.iter().any(|it| [from, to].contains(&it.source.name)) {
+            return Err(format!(
+                "the kind {:?} cannot convert {from:?} into {to:?}: convert each collection once, into one with a new name",
+                self.name
+            ));
+        }
+        let removed = self.versions.last().map(|it| it.removed).unwrap_or_default();
+        self.collections.push(Some(source.clone()));
+        self.conversions.push(ConversionStep { source, target: target.clone(), conversion, removed });
+        Ok(())
     }
 }
 

@@ -26,7 +26,7 @@ pub(crate) fn compare_keys(stored: &SchemaNode, own: &SchemaNode) -> Option<(Dif
         // Two integers of a tuple have changed places.
         || (any(is_widened) && any(|old, new| is_widened(new, old)));
     let (class, effect) = if (has_moved && old.len() == new.len()) || (is_traced && is_other) {
-        (DifferenceClass::Misreads, "restore the type, or copy the rows into a collection with a new name")
+        (DifferenceClass::Misreads, "restore the type, or use a new name and Collection::converted_from")
     } else if is_traced && stored == own {
         return None;
     } else if !is_traced || any(|_, new| new.parts.iter().any(|it| it.name.contains('|'))) {

@@ -1,5 +1,6 @@
 //! Runs one entity without a node, for the unit tests of applications.
 
+mod converted_rows;
 mod schema_file;
 pub(crate) mod sent_message;
 pub(crate) mod stored_state;

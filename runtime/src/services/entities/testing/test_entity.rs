@@ -202,7 +202,7 @@ impl<E: Entity> TestEntity<E> {
     {
         let (mut rows, mut cursor) = (Vec::new(), None);
         loop {
-            let page = collection.range(..).after(cursor).read_page(&self.turn(), usize::MAX, E::REMOVED);
+            let page = collection.range(..).after(cursor).read_page(&self.preview()?, usize::MAX, E::REMOVED);
             let page = page.map_err(|(_, reason)| StoredStateError(reason.unwrap_or_default()))?;
             rows.extend(page.rows);
             let Some(next) = page.next else { return Ok(rows) };
@@ -323,7 +323,7 @@ impl<E: Entity> TestEntity<E> {
     }
 
     pub(super) fn run(&mut self, work: EntityWork<'_>) -> Result<Bytes, AskError> {
-        let turn = self.turn();
+        let turn = self.converted_turn()?;
         // References in messages belong to no node.
         let (decoder, limit) = (&mut Decoder::new(Arc::new(())), Limits::default().message_bytes_max);
         let call = IncomingMessage { work, decoder, limit };
@@ -347,7 +347,7 @@ impl<E: Entity> TestEntity<E> {
         Ok(answer)
     }
 
-    fn turn(&self) -> EntityTurn {
+    pub(super) fn turn(&self) -> EntityTurn {
         let rows = TurnRows::of_journal(&self.journal);
         let turn = EntityTurn::new(self.name.clone(), self.now(), self.kinds.settings.clone());
         EntityTurn { token: self.tenure, rows, ..turn }
@@ -378,7 +378,7 @@ impl<E: Entity> TestEntity<E> {
         self.apply(ShardCommand::Claim { owner: self.tenure, shards: 1 });
     }
 
-    fn write(&mut self, changes: Vec<ShardChange>) {
+    pub(super) fn write(&mut self, changes: Vec<ShardChange>) {
         self.round += 1;
         self.apply(ShardCommand::Write { tenure: self.tenure, round: self.round, changes });
     }
