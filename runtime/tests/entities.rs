@@ -3,6 +3,7 @@
 mod backup;
 mod backup_advice;
 mod backup_moment;
+mod backup_trial;
 mod beyond_memory;
 mod caller_shares;
 mod changed_programs;

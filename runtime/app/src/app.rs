@@ -58,7 +58,7 @@ pub struct App {
     pub(crate) name: &'static str,
     pub(crate) version: Option<&'static str>,
     pub(crate) program: Program,
-    settings: Reader,
+    pub(crate) settings: Reader,
     /// In the order of the calls, each with the name of its section.
     features: Vec<(&'static str, Prepare)>,
     /// The routes of the features.

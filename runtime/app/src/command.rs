@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::app::App;
+use crate::backup_check::BackupCheck;
 use crate::cli::backup::BackupCommand;
 use crate::cli::connection::{Connection, GroupOption};
 use crate::cli::exit::finish;
@@ -44,13 +45,15 @@ struct Arguments {
 enum Offline {
     Backup(BackupCommand),
     Restore(RestoreCommand),
-    /// Compares this program's stored types with those of a running cluster, and prints each difference with its class.
+    /// Compares this program's stored types with those of a running cluster or a backup, and prints each difference with its class.
     ///
     /// Exits with 1 if the program would refuse or misread stored data. It changes nothing.
     Check {
         /// The service to compare. Default: the whole program.
         #[arg(long, value_name = "NAME")]
         service: Option<String>,
+        #[command(flatten)]
+        trial: BackupCheck,
         #[command(flatten)]
         connection: Connection,
     },
@@ -104,10 +107,13 @@ impl Arguments {
         match (self.offline, self.config) {
             (Some(Offline::Backup(backup)), _) => backup.skipping(sections).run(form),
             (Some(Offline::Restore(restore)), _) => restore.skipping(sections).run(form),
-            (Some(Offline::Check { service, connection }), _) => match service {
-                Some(name) => check_cluster(&service_named(services, &name)?, &connection, form),
-                None => check_cluster(&app, &connection, form),
-            },
+            (Some(Offline::Check { service, trial, connection }), _) => {
+                let app = service.map_or(Ok(app), |name| service_named(services, &name))?;
+                match &trial.backup {
+                    Some(place) => trial.run(&app, place, &sections, form),
+                    None => check_cluster(&app, &connection, form),
+                }
+            }
             (Some(Offline::Recover { options, connection }), _) => {
                 options.skipping(sections).run_with(form, |_| {
                     let nodes = connection.options(&GroupOption::default());
@@ -147,6 +153,8 @@ mod tests {
             assert!(accepts(line), "{line}");
         }
         assert!(accepts("a check --service s --addr 127.0.0.1:1 --json"));
+        assert!(accepts("a check --backup f") && accepts("a check --backup d --newest --config f"));
+        assert!(!accepts("a check --backup f --addr 127.0.0.1:1") && !accepts("a check --backup d --newest"));
         assert!(accepts("a recover --shards --addr 127.0.0.1:1"));
         assert!(accepts("a --split --port 1") && accepts("a --config f --service s"));
         assert!(

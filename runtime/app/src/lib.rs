@@ -40,6 +40,7 @@
 
 mod actors;
 mod app;
+mod backup_check;
 mod backup_schedule;
 mod built_in;
 #[doc(hidden)]

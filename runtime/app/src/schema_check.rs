@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use synod::services::entities::SchemaDifference;
 use ureq::Agent;
 use ureq::http::Request;
 
@@ -40,13 +41,23 @@ pub(crate) fn check_cluster(app: &App, connection: &Connection, form: Form) -> R
         None => Vec::new(),
     };
     match form {
-        Form::People if differences.is_empty() => print("No stored type differs.\n")?,
-        Form::People => differences.iter().try_for_each(|it| print(printable(&it.to_string()) + "\n"))?,
+        Form::People => print_differences(&differences)?,
         Form::Programs => {
             let all: Value = differences.iter().map(|it| it.to_json()).collect();
             print_json(&json!({ "differences": all }))?;
         }
     }
+    refuse_breaking(&differences)
+}
+
+pub(crate) fn print_differences(differences: &[SchemaDifference]) -> Result<(), Failure> {
+    if differences.is_empty() {
+        return print("No stored type differs.\n");
+    }
+    differences.iter().try_for_each(|it| print(printable(&it.to_string()) + "\n"))
+}
+
+pub(crate) fn refuse_breaking(differences: &[SchemaDifference]) -> Result<(), Failure> {
     if differences.iter().any(|it| it.is_breaking()) {
         return Err(Failure::new("this program would refuse or misread stored data"));
     }

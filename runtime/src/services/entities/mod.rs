@@ -83,6 +83,8 @@ pub use admin::workflow_export::ExportedWorkflow;
 pub use admin::workflow_inspection::WorkflowQuery;
 pub use admin::workflow_reports::{StepReport, WorkflowPage, WorkflowReport};
 pub(crate) use backup::cut::EntityBackup;
+#[doc(hidden)]
+pub use backup::trial_report::{BackupTrial, TrialCount};
 pub use collections::collection::Collection;
 #[doc(hidden)]
 pub use collections::collection::{CollectionProbe, WithoutCollection};

@@ -39,4 +39,5 @@ pub use model::{
     VALUE_LIMIT, Versioned,
 };
 pub use owner::LeaseOwner;
+pub(crate) use snapshot::find_in_snapshot;
 pub use watch::WatchStream;

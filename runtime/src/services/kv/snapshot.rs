@@ -35,16 +35,7 @@ pub(crate) fn freeze(rows: &SortedRows, leases: &Leases, applied: LogIndex) -> F
 /// What a snapshot holds.
 pub(crate) fn read(reader: &mut dyn Read) -> io::Result<Saved> {
     let mut reader = BufReader::new(reader);
-    if &array::<8>(&mut reader)? != MAGIC {
-        return Err(bad("this is no snapshot of the map, or one of a later version"));
-    }
-    let applied = LogIndex(number(&mut reader)?);
-    let mut leases = Leases::default();
-    for _ in 0..number(&mut reader)? {
-        let id = LeaseId(number(&mut reader)?);
-        let ttl = Duration::from_nanos(number(&mut reader)?);
-        leases.add(id, ttl, LogTime(number(&mut reader)?));
-    }
+    let (applied, mut leases) = read_head(&mut reader)?;
     let (mut rows, mut builder) = (SortedRows::default(), RowBuilder::default());
     for _ in 0..number(&mut reader)? {
         let row = read_row(&mut reader, &mut builder)?;
@@ -52,6 +43,33 @@ pub(crate) fn read(reader: &mut dyn Read) -> io::Result<Saved> {
         rows.insert(row);
     }
     Ok(Saved { rows, leases, applied })
+}
+
+/// The value of one key. It keeps no other row in memory.
+pub(crate) fn find_in_snapshot(reader: &mut dyn Read, key: &str) -> io::Result<Option<Vec<u8>>> {
+    read_head(reader)?;
+    let mut builder = RowBuilder::default();
+    for _ in 0..number(reader)? {
+        let row = read_row(reader, &mut builder)?;
+        if row.key() == key {
+            return Ok(Some(row.value().to_vec()));
+        }
+    }
+    Ok(None)
+}
+
+fn read_head(reader: &mut dyn Read) -> io::Result<(LogIndex, Leases)> {
+    if &array::<8>(reader)? != MAGIC {
+        return Err(bad("this is no snapshot of the map, or one of a later version"));
+    }
+    let applied = LogIndex(number(reader)?);
+    let mut leases = Leases::default();
+    for _ in 0..number(reader)? {
+        let id = LeaseId(number(reader)?);
+        let ttl = Duration::from_nanos(number(reader)?);
+        leases.add(id, ttl, LogTime(number(reader)?));
+    }
+    Ok((applied, leases))
 }
 
 fn write(

@@ -46,7 +46,7 @@ pub(crate) use hosting::vote_repair::{Vacancies, VoteDemand, is_map};
 pub use legacy::lobby::Lobby;
 #[doc(hidden)]
 pub use local::application::Application;
-pub(crate) use local::host::{ReplicaHost, write_no_sessions};
+pub(crate) use local::host::{ReplicaHost, read_sessions, write_no_sessions};
 pub use local::replica::Replica;
 pub(crate) use local::shared::SharedReplica;
 pub use membership::change::Change;

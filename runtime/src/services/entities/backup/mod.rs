@@ -1,5 +1,8 @@
-//! Backs all shards up in one consistent cut, and founds shards from such a backup.
+//! Backs all shards up in one consistent cut, founds shards from such a backup, and tries a program on it.
 
 pub(crate) mod cut;
 pub(crate) mod export;
 pub(crate) mod restore;
+mod trial;
+pub(crate) mod trial_report;
+mod walk;

@@ -205,7 +205,9 @@ impl<K, V> Copy for Collection<K, V> {}
 /// Lets `#[entity]` name a constant that may be no collection: the inherent method hides that of [`WithoutCollection`].
 pub struct CollectionProbe<'a, T>(pub &'a T);
 
-impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> CollectionProbe<'_, Collection<K, V>> {
+impl<K: DeserializeOwned + 'static, V: Serialize + DeserializeOwned + 'static>
+    CollectionProbe<'_, Collection<K, V>>
+{
     /// That of the collection.
     #[must_use]
     pub fn collection_definition(&self) -> Option<CollectionDefinition> {
@@ -213,6 +215,7 @@ impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> CollectionProbe<'_, C
             label: self.0.form.label,
             name: self.0.form.name,
             key: probe_type::<K>,
+            read: self.0.form.reader::<K>(),
             rows: self.0.form.types(),
             conversion: self.0.form.conversion,
         })

@@ -6,4 +6,4 @@ pub(crate) mod conversion;
 pub(crate) mod inspection;
 pub(crate) mod page;
 pub(crate) mod range;
-mod stored_form;
+pub(crate) mod stored_form;

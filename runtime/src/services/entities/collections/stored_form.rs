@@ -3,6 +3,7 @@
 //! A key is the entity, the collection's name, a zero byte and the encoded key. A value is stored as a state is.
 
 use std::panic::resume_unwind;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -19,7 +20,7 @@ use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::RowSpace;
 use crate::services::entities::rebuild::read;
 use crate::services::entities::state_version::{Rebuilt, StateVersion, untagged};
-use crate::services::entities::stored_schema::declared::{CollectionDefinition, DeclaredKind, RowConversion};
+use crate::services::entities::stored_schema::declared::{CollectionDefinition, DeclaredKind, ReadRowFn, RowConversion};
 use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 use crate::services::entities::turn_rows::RowFault;
@@ -130,17 +131,33 @@ impl<V: Serialize + DeserializeOwned> StoredForm<V> {
         (key, stored): &SortedRow,
         removed: &[&str],
     ) -> Result<V, RowFault> {
-        let (version, mut node) = (untagged(stored).0, turn.node.clone());
+        let mut node = turn.node.clone();
         let _bound = DecodeGuard::enter(&mut node, None);
-        let decoded = match self.earlier.get(usize::from(version).wrapping_sub(1)) {
-            Some(Some(convert)) => convert(stored, version, removed),
-            Some(None) | None => read(stored, self.version, removed),
-        };
-        let (value, unknown) = decoded.map_err(|reason| unreadable(self.name, &reason))?;
+        let (value, unknown) =
+            self.decoded(stored, removed).map_err(|reason| unreadable(self.name, &reason))?;
         if unknown.is_some() {
             turn.rows.note_unknown(key.clone(), stored.clone());
         }
         Ok(value)
+    }
+
+    /// Reads rows outside a turn, to find those that a turn would refuse.
+    pub(super) fn reader<K: DeserializeOwned + 'static>(self) -> Arc<ReadRowFn>
+    where
+        V: 'static,
+    {
+        Arc::new(move |key: &[u8], value: &[u8], removed: &[&str]| {
+            decode_key::<K>(key).map_err(|error| format!("a key cannot be read: {error}"))?;
+            self.decoded(value, removed).map(drop).map_err(|reason| format!("a row cannot be read: {reason}"))
+        })
+    }
+
+    fn decoded(&self, stored: &[u8], removed: &[&str]) -> Rebuilt<V> {
+        let version = untagged(stored).0;
+        match self.earlier.get(usize::from(version).wrapping_sub(1)) {
+            Some(Some(convert)) => convert(stored, version, removed),
+            Some(None) | None => read(stored, self.version, removed),
+        }
     }
 }
 
@@ -159,7 +176,7 @@ pub(super) fn row_key(entity: &str, collection: &str, key: &[u8]) -> Bytes {
 }
 
 /// The collection and the encoded key.
-pub(super) fn split_row_key(row: &[u8]) -> Option<(&str, &[u8])> {
+pub(crate) fn split_row_key(row: &[u8]) -> Option<(&str, &[u8])> {
     let mut parts = RowSpace::Collections.split(row)?.1.splitn(2, |byte| *byte == 0);
     Some((std::str::from_utf8(parts.next()?).ok()?, parts.next()?))
 }

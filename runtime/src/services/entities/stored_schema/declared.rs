@@ -16,6 +16,9 @@ use crate::wire::{SchemaNode, StructFinder, TraceFn, UNCHECKED, trace_key, trace
 /// The form of a kind that may use collections beside those in its schema.
 pub(super) const OPEN_KIND: &str = "kind with any collections";
 
+/// Reads an encoded key and a stored value that may have these removed fields.
+pub(crate) type ReadRowFn = dyn Fn(&[u8], &[u8], &[&str]) -> Result<(), String> + Send + Sync;
+
 /// A collection without its types.
 #[derive(Clone)]
 pub struct CollectionDefinition {
@@ -23,6 +26,7 @@ pub struct CollectionDefinition {
     pub(crate) label: &'static str,
     pub(crate) name: &'static str,
     pub(crate) key: TraceFn,
+    pub(crate) read: Arc<ReadRowFn>,
     /// The oldest type first.
     pub(crate) rows: Vec<TraceFn>,
     pub(crate) conversion: Option<RowConversion>,
@@ -110,6 +114,15 @@ impl DeclaredKind {
 
     pub(crate) fn has_removed(&self, name: &str) -> bool {
         self.versions.iter().any(|version| version.removed.contains(&name))
+    }
+
+    /// `Entity::REMOVED` of its present version.
+    pub(crate) fn removed_names(&self) -> &'static [&'static str] {
+        self.versions.last().map(|it| it.removed).unwrap_or_default()
+    }
+
+    pub(crate) fn definitions_of(&self, name: &str) -> impl Iterator<Item = &CollectionDefinition> {
+        self.collections.iter().flatten().filter(move |it| it.name == name)
     }
 
     /// Traces all but its messages.

@@ -89,11 +89,7 @@ impl<E: HostedEntity> TestEntity<E> {
             (kind_of(&self.name), M::ID),
             "the export is of another workflow"
         );
-        // A forced resume would go on anyway, but the test asks whether the program fits.
-        history.run.resumed_from = None;
-        if history.paused.take().is_some() && !history.run.is_observed {
-            history.skippable = 0;
-        }
+        history.forget_pause();
         let date = UNIX_EPOCH + Duration::from_millis(history.run.now_ms.max(history.started_ms));
         self.advance(date.duration_since(self.now()).unwrap_or_default())
             .expect("a reminder of the entity fails");

@@ -220,6 +220,14 @@ impl WorkflowHistory {
         }
     }
 
+    /// For a replay that asks whether a program fits. After a forced resume, it would go on anyway.
+    pub(crate) fn forget_pause(&mut self) {
+        self.run.resumed_from = None;
+        if self.paused.take().is_some() && !self.run.is_observed {
+            self.skippable = 0;
+        }
+    }
+
     /// Keeps only what a caller needs.
     pub(crate) fn end(&mut self, end: WorkflowEnd, now_ms: u64) {
         self.input = kept_request(&self.input);

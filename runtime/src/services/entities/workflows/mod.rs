@@ -7,6 +7,7 @@ mod children;
 mod composition;
 mod decision;
 pub(crate) mod delivery;
+pub(crate) mod dry_run;
 pub(crate) mod execution;
 pub(crate) mod executions;
 pub(crate) mod handle;

@@ -247,7 +247,7 @@ fn thawed<S: StateMachine>(
     })
 }
 
-fn read_sessions_within(reader: &mut dyn Read, limits: SessionLimits) -> io::Result<Sessions> {
+pub(crate) fn read_sessions_within(reader: &mut dyn Read, limits: SessionLimits) -> io::Result<Sessions> {
     let sessions = read_sessions(reader)?;
     if sessions.limits() == limits { Ok(sessions) } else { Err(other_limits(sessions.limits(), limits)) }
 }

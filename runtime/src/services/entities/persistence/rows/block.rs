@@ -21,7 +21,7 @@ pub(crate) type SortedRow = (Bytes, Bytes);
 
 /// Its rows share one allocation.
 pub(crate) struct RowBlock {
-    pub(super) rows: Vec<SortedRow>,
+    pub(crate) rows: Vec<SortedRow>,
     pub(crate) memory_bytes: usize,
 }
 

@@ -81,7 +81,7 @@ impl RowSection {
     }
 
     /// It has a row. `None` at the end of the section.
-    pub(super) fn next_block(self, reader: &mut dyn Read) -> io::Result<Option<RowBlock>> {
+    pub(crate) fn next_block(self, reader: &mut dyn Read) -> io::Result<Option<RowBlock>> {
         if self == Self::Absent {
             return Ok(None);
         }

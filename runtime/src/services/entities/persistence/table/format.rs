@@ -125,7 +125,7 @@ impl<'a> TableRow<'a> {
     }
 
     /// Reads the next `count` rows, each with its length. Only one that crosses the end of the reader's buffer is copied.
-    pub(super) fn read_each(
+    pub(crate) fn read_each(
         reader: &mut dyn BufRead,
         count: u32,
         visit: &mut dyn FnMut(TableRow<'_>, usize) -> io::Result<()>,

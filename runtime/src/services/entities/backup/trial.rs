@@ -1,0 +1,143 @@
+//! Tries a program on the data of a backup, as its hosts would read it. No handler or step runs.
+
+use std::any::Any;
+use std::io::Read;
+use std::path::Path;
+
+use crate::actor::number_of;
+use crate::services::entities::backup::trial_report::BackupTrial;
+use crate::services::entities::backup::walk::{BackupItem, BackupRow, walk_backup};
+use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::kinds::unique_definition::UniqueDefinition;
+use crate::services::entities::messages::transactions::{DECIDE, PREPARE, PREPARE_LAST, TRANSACT_STEP};
+use crate::services::entities::messages::unique_values::CHANGE_CLAIM;
+use crate::services::entities::messages::workflows::{StepAsk, WorkflowOperation, WorkflowRequest};
+use crate::services::entities::name::kind_of;
+use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::side_records::EXPIRE;
+use crate::services::entities::pool::PoolName;
+use crate::services::entities::stored_schema::declared::DeclaredKind;
+use crate::services::entities::strict::is_strict;
+use crate::services::entities::workflows::dry_run::dry_run;
+use crate::storage::BackupFault;
+use crate::wire::{Rewriter, WireId, check_names, decode};
+
+const UNKNOWN_KIND: &str = "this program lacks the kind";
+const STEP_ASK: u32 = number_of(StepAsk::ID);
+const REQUEST: u32 = number_of(WorkflowRequest::ID);
+const EXPIRY: u32 = number_of(EXPIRE);
+
+impl Kinds {
+    /// Tries these kinds on a pool in the backup of a whole cluster. `path` names the backup in errors. Blocks.
+    ///
+    /// # Errors
+    /// [`BackupFault`] if it is no such backup, or is damaged or cut off.
+    #[doc(hidden)]
+    pub fn try_backup(
+        &self,
+        pool: &str,
+        backup: &mut dyn Read,
+        path: &Path,
+    ) -> Result<BackupTrial, BackupFault> {
+        let mut trial = BackupTrial::default();
+        walk_backup((backup, path), &PoolName::new(pool), &mut |item| match item {
+            BackupItem::Schemas(text) => {
+                let text = str::from_utf8(text).ok().filter(|text| !text.is_empty());
+                trial.differences = text.and_then(|text| self.schema_differences(text));
+            }
+            BackupItem::Row(row) => try_row(self, row, &mut trial),
+            BackupItem::Entity(name, record) => try_entity(self, name, &record, &mut trial),
+            BackupItem::Workflow(name, record) => trial.attempt(name.entity(), "workflows", &mut || {
+                dry_run(self, name.clone(), &record)
+                    .map_err(|reason| format!("the workflow {:?}: {reason}", name.id()))
+            }),
+            BackupItem::Message(message) => try_message(self, message, &mut trial),
+        })?;
+        Ok(trial)
+    }
+}
+
+fn try_row(kinds: &Kinds, row: BackupRow<'_>, trial: &mut BackupTrial) {
+    let BackupRow { entity, collection, key, value } = row;
+    let Some(kind) = DeclaredKind::find(&kinds.settings, kind_of(entity)) else {
+        return trial.attempt(entity, "rows", &mut || Err(UNKNOWN_KIND.to_owned()));
+    };
+    let may_be_undeclared = kind.has_removed(collection)
+        || !kind.lacks_collection(collection)
+        || !is_strict(&kinds.settings, entity);
+    if may_be_undeclared && kind.definitions_of(collection).next().is_none() {
+        trial.count_of(entity, "rows").skipped += 1;
+        return;
+    }
+    trial.attempt(entity, "rows", &mut || {
+        // Several constants may share a name, each for some of the rows.
+        let reads = kind.definitions_of(collection).map(|it| (it.read)(key, value, kind.removed_names()));
+        let read = reads.reduce(Result::or).unwrap_or_else(|| Err("this program lacks it".to_owned()));
+        read.map_err(|reason| format!("the collection {collection:?}: {reason}"))
+    });
+}
+
+fn try_entity(kinds: &Kinds, name: &str, record: &EntityRecord, trial: &mut BackupTrial) {
+    let has_keys = !kinds.indexes(kind_of(name)).is_empty()
+        || UniqueDefinition::declared(&kinds.settings, name).next().is_some();
+    let mut keys = None;
+    trial.attempt(name, "entities", &mut || {
+        let entity = kinds.find(kind_of(name)).ok_or(UNKNOWN_KIND)?.wake(Some(record))?;
+        keys = has_keys.then(|| compute_keys(kinds, name, entity.as_any()));
+        Ok(())
+    });
+    if let Some(keys) = keys {
+        trial.attempt(name, "keys", &mut || keys.clone());
+    }
+}
+
+fn compute_keys(kinds: &Kinds, name: &str, state: &dyn Any) -> Result<(), String> {
+    for index in kinds.indexes(kind_of(name)) {
+        index.keys_of(state).map_err(|(_, reason)| reason)?;
+    }
+    for unique in UniqueDefinition::declared(&kinds.settings, name) {
+        unique.value_of(state).map_err(|_| format!("its unique value {} panicked", unique.name))?;
+    }
+    Ok(())
+}
+
+fn try_message(kinds: &Kinds, OutboxMessage { to, message, body }: &OutboxMessage, trial: &mut BackupTrial) {
+    // Another pool may have the kind.
+    let Some(kind) = kinds.find(kind_of(to)) else { return };
+    let method = |number: u32| {
+        let id = kind.messages().iter().copied().find(|id| number_of(id) == number);
+        kind.rewriter(number).map(|rewriter| (id.unwrap_or("a renamed method"), rewriter))
+    };
+    let (receiver, body) = match *message {
+        EXPIRY | CHANGE_CLAIM | TRANSACT_STEP | PREPARE | PREPARE_LAST | DECIDE => return,
+        STEP_ASK => {
+            let Ok(ask) = decode::<StepAsk>(body, usize::MAX) else { return };
+            (method(ask.message), ask.body)
+        }
+        REQUEST => {
+            let operation = decode::<WorkflowRequest>(body, usize::MAX).map(|it| it.operation);
+            let Ok(
+                WorkflowOperation::Start { workflow, input }
+                | WorkflowOperation::StartChild { workflow, input, .. },
+            ) = operation
+            else {
+                return;
+            };
+            let definition = kinds.workflows(kind_of(to)).definitions.lookup(workflow.as_str());
+            (definition.map(|it| (it.id, it.rewriter)), input)
+        }
+        number => (method(number), body.clone()),
+    };
+    trial.attempt(to, "messages", &mut || {
+        let (id, rewriter) = receiver.ok_or("this program lacks the method of a send or reminder")?;
+        read_message(kinds, to, rewriter, &body)
+            .map_err(|reason| format!("a send or reminder of {id}: {reason}"))
+    });
+}
+
+fn read_message(kinds: &Kinds, to: &str, rewriter: Rewriter, body: &[u8]) -> Result<(), String> {
+    rewriter.rewrite(body).ok_or("its parameters cannot be read")?;
+    let strict = DeclaredKind::find(&kinds.settings, kind_of(to)).filter(|_| is_strict(&kinds.settings, to));
+    strict.map_or(Ok(()), |kind| check_names(body, kind.removed_names(), rewriter))
+}

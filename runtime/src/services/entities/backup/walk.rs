@@ -1,0 +1,115 @@
+//! Walks what the entities in a backup have stored, in one pass and without a node. It runs no code of the program.
+
+use std::io::{self, BufReader, Read};
+use std::path::Path;
+
+use crate::node::KV;
+use crate::services::entities::backup::export::read_head;
+use crate::services::entities::collections::stored_form::split_row_key;
+use crate::services::entities::persistence::annotations::is_counter;
+use crate::services::entities::persistence::far_reminders::FarReminder;
+use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::rows::keys::RowSpace;
+use crate::services::entities::persistence::sequential::{JournalEntry, read_journal};
+use crate::services::entities::persistence::side_records::{FAR_REMINDERS, SideRecord};
+use crate::services::entities::pool::PoolName;
+use crate::services::entities::stored_schema::pool_schemas::PoolSchemas;
+use crate::services::entities::workflow_steps::name::WorkflowName;
+use crate::services::kv::find_in_snapshot;
+use crate::services::replicated::{part_of_service, read_sessions};
+use crate::storage::{ArchiveReader, BackupFault, BackupReader, SectionHeader};
+
+/// The schemas come first. Each shard then gives its rows in the order of their keys, and the rest in any order.
+pub(crate) enum BackupItem<'a> {
+    /// The text of the pool's schemas. Release 0.2.1 stores none.
+    Schemas(&'a [u8]),
+    Row(BackupRow<'a>),
+    /// With its name. An entity that has only rows or reminders has no record.
+    Entity(&'a str, EntityRecord),
+    /// The history of one that has not ended.
+    Workflow(WorkflowName, EntityRecord),
+    /// A send or reminder. Those of all pools come, because a sender keeps them.
+    Message(&'a OutboxMessage),
+}
+
+/// A row of a collection, as it is stored.
+#[derive(Clone, Copy)]
+pub(crate) struct BackupRow<'a> {
+    pub(crate) entity: &'a str,
+    pub(crate) collection: &'a str,
+    pub(crate) key: &'a [u8],
+    pub(crate) value: &'a [u8],
+}
+
+/// Visits the items of a pool. They count only after success, because a file can be cut off. `path` names it in errors. Blocks.
+pub(crate) fn walk_backup(
+    (backup, path): (&mut dyn Read, &Path),
+    pool: &PoolName,
+    visit: &mut dyn FnMut(BackupItem<'_>),
+) -> Result<(), BackupFault> {
+    let mut archive = ArchiveReader::open(backup, path)?;
+    while let Some(SectionHeader { part, section }) = archive.next_section()? {
+        let walked = if part == part_of_service(KV) {
+            let source: &mut dyn Read = &mut archive;
+            walk_first_map(&mut BackupReader::open(source, path)?, pool, visit)
+        } else if PoolName::is_backup_part(&part) {
+            let is_own = part == pool.backup_part();
+            walk_shard(&mut archive, &mut |item| {
+                if is_own || matches!(item, BackupItem::Message(_)) {
+                    visit(item);
+                }
+            })
+        } else {
+            continue;
+        };
+        walked.map_err(|error| {
+            error.downcast::<BackupFault>().unwrap_or_else(|error| BackupFault::Read {
+                path: path.to_owned(),
+                source: io::Error::other(format!("section {section} of {part}: {error}")),
+            })
+        })?;
+    }
+    Ok(())
+}
+
+fn walk_first_map(
+    state: &mut dyn Read,
+    pool: &PoolName,
+    visit: &mut dyn FnMut(BackupItem<'_>),
+) -> io::Result<()> {
+    read_sessions(state)?;
+    if let Some(text) = find_in_snapshot(state, &PoolSchemas::key(pool))? {
+        visit(BackupItem::Schemas(&text));
+    }
+    Ok(())
+}
+
+fn walk_shard(section: &mut dyn Read, visit: &mut dyn FnMut(BackupItem<'_>)) -> io::Result<()> {
+    read_head(section)?;
+    let outbox = read_journal(&mut BufReader::new(section), &mut |entry| {
+        match entry {
+            JournalEntry::Row { key, value } => {
+                if let Some(((entity, _), (collection, key))) =
+                    RowSpace::Collections.split(key).zip(split_row_key(key))
+                {
+                    visit(BackupItem::Row(BackupRow { entity, collection, key, value }));
+                }
+            }
+            JournalEntry::Record(row) if row.name.starts_with(SideRecord::Open.prefix()) => {
+                visit(BackupItem::Workflow(WorkflowName::of_record(row.name), row.record()?));
+            }
+            JournalEntry::Record(row) if row.name.starts_with(FAR_REMINDERS) => {
+                visit(BackupItem::Message(&FarReminder::of(&row.record()?)?.posted));
+            }
+            JournalEntry::Record(row) if is_counter(row.name) => {}
+            JournalEntry::Record(row) => visit(BackupItem::Entity(row.name, row.record()?)),
+        }
+        Ok(())
+    })?;
+    let sent = outbox.after(0).filter(|(number, _)| outbox.is_cancelled(*number) != Some(true));
+    for message in sent.map(|it| it.1).chain(outbox.reminders().map(|it| it.1)) {
+        visit(BackupItem::Message(message));
+    }
+    Ok(())
+}
