@@ -35,10 +35,10 @@ macro_rules! desk {
                     self.number = number;
                 }
 
-                pub(crate) fn fill(desk: &mut Live<Self>, number: $number, after_seconds: u64) {
+                pub(crate) fn fill(desk: &mut Live<Self>, number: $number) {
                     desk.persist(number);
                     NOTES.put(desk, number, Note { number });
-                    desk.this().ring(number).remind(desk, Duration::from_secs(after_seconds));
+                    desk.this().ring(number).remind(desk, DAY);
                 }
 
                 pub(crate) fn ring(desk: &mut Live<Self>, number: $number) {
@@ -101,15 +101,15 @@ fn kinds<E: HostedEntity>() -> Kinds {
     Kinds::default().entity::<E>()
 }
 
-/// The desks 1, 2, 300 and 400, with near and far reminders. The second backup has no schemas.
+/// The desks 1, 2, 300 and 400. The second backup has no schemas.
 fn backups() -> [Vec<u8>; 2] {
     run_cluster(&["a"], 1, async |world| {
         seconds(3).await;
         world.restart(Some(kinds::<wide::Desk>())).await;
         let node = world.node("writer");
-        for (number, after_seconds) in [(1_u32, 900_u64), (2, 90_000), (300, 900), (400, 90_000)] {
+        for number in [1_u32, 2, 300, 400] {
             let desk = node.entities_of::<wide::Desk>().unwrap().get(number.to_string());
-            desk.fill(number, after_seconds).deadline(TIMEOUT).await.unwrap();
+            desk.fill(number).deadline(TIMEOUT).await.unwrap();
             desk.lend().start("loan").await.unwrap();
         }
         world.rest().await;

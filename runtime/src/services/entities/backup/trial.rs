@@ -19,9 +19,11 @@ use crate::services::entities::persistence::side_records::EXPIRE;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::stored_schema::declared::DeclaredKind;
 use crate::services::entities::strict::is_strict;
+use crate::services::entities::workflow_steps::history::WorkflowHistory;
+use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::services::entities::workflows::dry_run::dry_run;
 use crate::storage::BackupFault;
-use crate::wire::{Rewriter, WireId, check_names, decode};
+use crate::wire::{WireId, check_names, decode};
 
 const UNKNOWN_KIND: &str = "this program lacks the kind";
 const STEP_ASK: u32 = number_of(StepAsk::ID);
@@ -49,8 +51,7 @@ impl Kinds {
             BackupItem::Row(row) => try_row(self, row, &mut trial),
             BackupItem::Entity(name, record) => try_entity(self, name, &record, &mut trial),
             BackupItem::Workflow(name, record) => trial.attempt(name.entity(), "workflows", &mut || {
-                dry_run(self, name.clone(), &record)
-                    .map_err(|reason| format!("the workflow {:?}: {reason}", name.id()))
+                replay(self, &name, WorkflowHistory::read(&record).ok_or("a later release wrote a workflow")?)
             }),
             BackupItem::Message(message) => try_message(self, message, &mut trial),
         })?;
@@ -105,39 +106,44 @@ fn compute_keys(kinds: &Kinds, name: &str, state: &dyn Any) -> Result<(), String
 fn try_message(kinds: &Kinds, OutboxMessage { to, message, body }: &OutboxMessage, trial: &mut BackupTrial) {
     // Another pool may have the kind.
     let Some(kind) = kinds.find(kind_of(to)) else { return };
-    let method = |number: u32| {
-        let id = kind.messages().iter().copied().find(|id| number_of(id) == number);
-        kind.rewriter(number).map(|rewriter| (id.unwrap_or("a renamed method"), rewriter))
-    };
-    let (receiver, body) = match *message {
+    let (number, body) = match *message {
         EXPIRY | CHANGE_CLAIM | TRANSACT_STEP | PREPARE | PREPARE_LAST | DECIDE => return,
+        REQUEST => return try_start(kinds, to, body, trial),
         STEP_ASK => {
             let Ok(ask) = decode::<StepAsk>(body, usize::MAX) else { return };
-            (method(ask.message), ask.body)
+            (ask.message, ask.body)
         }
-        REQUEST => {
-            let operation = decode::<WorkflowRequest>(body, usize::MAX).map(|it| it.operation);
-            let Ok(
-                WorkflowOperation::Start { workflow, input }
-                | WorkflowOperation::StartChild { workflow, input, .. },
-            ) = operation
-            else {
-                return;
-            };
-            let definition = kinds.workflows(kind_of(to)).definitions.lookup(workflow.as_str());
-            (definition.map(|it| (it.id, it.rewriter)), input)
-        }
-        number => (method(number), body.clone()),
+        number => (number, body.clone()),
     };
+    let id = kind.messages().iter().copied().find(|id| number_of(id) == number);
+    let strict = DeclaredKind::find(&kinds.settings, kind_of(to)).filter(|_| is_strict(&kinds.settings, to));
     trial.attempt(to, "messages", &mut || {
-        let (id, rewriter) = receiver.ok_or("this program lacks the method of a send or reminder")?;
-        read_message(kinds, to, rewriter, &body)
-            .map_err(|reason| format!("a send or reminder of {id}: {reason}"))
+        let (id, rewriter) =
+            id.zip(kind.rewriter(number)).ok_or("this program lacks the method of a send or reminder")?;
+        let failed = |reason: &str| format!("a send or reminder of {id}: {reason}");
+        rewriter.rewrite(&body).ok_or_else(|| failed("its parameters cannot be read"))?;
+        let Some(strict) = strict else { return Ok(()) };
+        check_names(&body, strict.removed_names(), rewriter).map_err(|reason| failed(&reason))
     });
 }
 
-fn read_message(kinds: &Kinds, to: &str, rewriter: Rewriter, body: &[u8]) -> Result<(), String> {
-    rewriter.rewrite(body).ok_or("its parameters cannot be read")?;
-    let strict = DeclaredKind::find(&kinds.settings, kind_of(to)).filter(|_| is_strict(&kinds.settings, to));
-    strict.map_or(Ok(()), |kind| check_names(body, kind.removed_names(), rewriter))
+/// Of the requests to a workflow, only a start has a type that the program declares.
+fn try_start(kinds: &Kinds, to: &str, request: &[u8], trial: &mut BackupTrial) {
+    let Ok(WorkflowRequest { id, operation, .. }) = decode(request, usize::MAX) else { return };
+    let (WorkflowOperation::Start { workflow, input }
+    | WorkflowOperation::StartChild { workflow, input, .. }) = operation
+    else {
+        return;
+    };
+    let mut history = WorkflowHistory { workflow, input, ..WorkflowHistory::default() };
+    history.run.is_observed = true;
+    history.run.has_verified_caller = kinds.workflows(kind_of(to)).takes_caller(&history.workflow);
+    if is_strict(&kinds.settings, to) {
+        history.make_strict();
+    }
+    trial.attempt(to, "messages", &mut || replay(kinds, &WorkflowName::new(to, &id), history.clone()));
+}
+
+fn replay(kinds: &Kinds, name: &WorkflowName, history: WorkflowHistory) -> Result<(), String> {
+    dry_run(kinds, name.clone(), history).map_err(|reason| format!("the workflow {:?}: {reason}", name.id()))
 }

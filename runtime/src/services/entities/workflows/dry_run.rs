@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use crate::services::entities::kinds::registry::Kinds;
-use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::services::entities::workflow_steps::resources::KindResources;
@@ -15,8 +14,7 @@ use crate::telemetry::Counter;
 const ROUNDS_MAX: usize = 1_000;
 
 /// Fails with the reason for which this program would pause the workflow.
-pub(crate) fn dry_run(kinds: &Kinds, name: WorkflowName, record: &EntityRecord) -> Result<(), String> {
-    let mut history = WorkflowHistory::read(record).ok_or("a later release wrote its history")?;
+pub(crate) fn dry_run(kinds: &Kinds, name: WorkflowName, mut history: WorkflowHistory) -> Result<(), String> {
     history.forget_pause();
     let env = ExecutionEnv {
         workflows: kinds.workflows(name.kind()),
