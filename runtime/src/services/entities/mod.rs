@@ -132,9 +132,9 @@ pub use messages::index_error::IndexError;
 pub use messages::placement::ShardStatus;
 pub use messages::transactions::OpenTransaction;
 pub use messages::workflow_inspection::{WorkflowState, WorkflowSummary};
+pub(crate) use name::checked_name;
 #[doc(hidden)]
 pub use name::{ID_BYTES_MAX, KindAlias};
-pub(crate) use name::checked_name;
 pub use options::EntityOptions;
 pub(crate) use pool::{PLACEMENT_KEY, PoolName};
 #[doc(hidden)]

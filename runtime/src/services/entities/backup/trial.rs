@@ -3,10 +3,15 @@
 use std::any::Any;
 use std::io::Read;
 use std::path::Path;
+use std::time::UNIX_EPOCH;
+
+use bytes::Bytes;
 
 use crate::actor::number_of;
 use crate::services::entities::backup::trial_report::BackupTrial;
 use crate::services::entities::backup::walk::{BackupItem, BackupRow, walk_backup};
+use crate::services::entities::collections::stored_form::row_key;
+use crate::services::entities::entity::EntityTurn;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::messages::transactions::{DECIDE, PREPARE, PREPARE_LAST, TRANSACT_STEP};
@@ -75,8 +80,24 @@ fn try_row(kinds: &Kinds, row: BackupRow<'_>, trial: &mut BackupTrial) {
         // Several constants may share a name, each for some of the rows.
         let reads = kind.definitions_of(collection).map(|it| (it.read)(key, value, kind.removed_names()));
         let read = reads.reduce(Result::or).unwrap_or_else(|| Err("this program lacks it".to_owned()));
-        read.map_err(|reason| format!("the collection {collection:?}: {reason}"))
+        read.map_err(|reason| format!("the collection {collection:?}: {reason}"))?;
+        convert_row(kinds, row)
     });
+}
+
+/// Runs the conversions that a row awaits. It does not find two rows that get one key.
+fn convert_row(kinds: &Kinds, row: BackupRow<'_>) -> Result<(), String> {
+    let BackupRow { entity, mut collection, key, value } = row;
+    let mut row = (row_key(entity, collection, key), Bytes::copy_from_slice(value));
+    for step in DeclaredKind::conversions_of(&kinds.settings, kind_of(entity)) {
+        if step.source.name == collection {
+            let mut turn = EntityTurn::new(entity.into(), UNIX_EPOCH, kinds.settings.clone());
+            row = (step.conversion.convert_row)(step, &mut turn, &row)
+                .map_err(|(_, reason)| reason.unwrap_or_default())?;
+            collection = step.target.name;
+        }
+    }
+    Ok(())
 }
 
 fn try_entity(kinds: &Kinds, name: &str, record: &EntityRecord, trial: &mut BackupTrial) {

@@ -20,7 +20,9 @@ use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::RowSpace;
 use crate::services::entities::rebuild::read;
 use crate::services::entities::state_version::{Rebuilt, StateVersion, untagged};
-use crate::services::entities::stored_schema::declared::{CollectionDefinition, DeclaredKind, ReadRowFn, RowConversion};
+use crate::services::entities::stored_schema::declared::{
+    CollectionDefinition, DeclaredKind, ReadRowFn, RowConversion,
+};
 use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 use crate::services::entities::turn_rows::RowFault;
@@ -171,7 +173,7 @@ pub(super) fn require_conversion(turn: &EntityTurn, collection: &str) {
     }
 }
 
-pub(super) fn row_key(entity: &str, collection: &str, key: &[u8]) -> Bytes {
+pub(crate) fn row_key(entity: &str, collection: &str, key: &[u8]) -> Bytes {
     RowSpace::Collections.key_of(entity, &[collection.as_bytes(), &[0], key])
 }
 
