@@ -218,3 +218,25 @@ fn running_workflows_read_the_states_that_an_earlier_version_has_stored() {
         }
     });
 }
+
+#[test]
+fn a_roll_back_keeps_a_later_state_in_a_signal_and_the_next_deploy_resumes_the_run() {
+    run_cluster(&["a"], 1, async |world| {
+        begin_with(&world, kinds::<whole::Guest>()).await;
+        let host = || world.node("writer").entities_of::<whole::Guest>().unwrap().get("host");
+        let run = host().invite(Vec::<whole::Guest>::new()).start("one").await.unwrap();
+        run.signal("taken", whole::Guest { name: "A B".to_owned() }).await.unwrap();
+        let run = || host().workflow::<whole::GuestInvite>("one");
+        begin_with(&world, kinds::<split::Guest>()).await;
+        run().signal("early", split::Guest { given: "C".to_owned(), family: "D".to_owned() }).await.unwrap();
+        begin_with(&world, kinds::<whole::Guest>()).await;
+        run().signal("go", true).await.unwrap();
+        seconds(1).await;
+        assert!(matches!(run().status(Duration::ZERO).await, Ok(WorkflowStatus::Paused)));
+        begin_with(&world, kinds::<split::Guest>()).await;
+        seconds(3).await;
+        assert!(
+            matches!(run().status(TIMEOUT).await, Ok(WorkflowStatus::Done(names)) if names == "+,A+B,C+D")
+        );
+    });
+}

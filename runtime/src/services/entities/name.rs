@@ -28,12 +28,13 @@ impl KindAlias {
     }
 
     /// Its entry in the directory of kinds. Release 0.2.1 keeps it as a kind that no call can name.
+    /// It sorts before all kinds, because that release measures a pool's delay with the last one.
     pub(crate) fn entry(&self) -> String {
-        format!("{}={}", self.name, self.stored)
+        format!("#{}={}", self.name, self.stored)
     }
 
     pub(crate) fn of_entry(entry: &str) -> Option<Self> {
-        let (name, stored) = entry.split_once('=')?;
+        let (name, stored) = entry.strip_prefix('#')?.split_once('=')?;
         Some(Self { name: name.to_owned(), stored: stored.to_owned() })
     }
 

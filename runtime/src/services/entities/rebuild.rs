@@ -52,6 +52,7 @@ pub(super) fn versions_of<E: Entity>() -> Vec<VersionTypes> {
         state: probe_type::<E>,
         event: probe_type::<E::Event>,
         removed: E::REMOVED,
+        finder: StructFinder::of::<E>(),
         upgrade,
     });
     all

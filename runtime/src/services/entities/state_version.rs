@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::wire::{StructUpgrade, TraceFn};
+use crate::wire::{StructFinder, StructUpgrade, TraceFn};
 
 /// Begins a state or an event from version 2 on. The number follows. MessagePack never uses this byte, so release 0.2.0 refuses the value.
 const TAG: u8 = 0xC1;
@@ -65,6 +65,7 @@ pub(crate) struct VersionTypes {
     pub(crate) state: TraceFn,
     pub(crate) event: TraceFn,
     pub(crate) removed: &'static [&'static str],
+    pub(crate) finder: StructFinder,
     /// `None` for the first version.
     pub(crate) upgrade: Option<StructUpgrade>,
 }

@@ -196,8 +196,18 @@ pub(crate) fn upgraded<'a>(
     value: &'a Bytes,
     finder: StructFinder,
 ) -> Result<Cow<'a, Bytes>, &'static str> {
-    let kinds = settings.peek::<Vec<DeclaredKind>>().into_iter().flatten();
-    finder.upgrade(value, &Vec::from_iter(kinds.filter_map(|kind| kind.versions.last()?.upgrade)))
+    finder.upgrade(value, &Vec::from_iter(present_versions(settings).filter_map(|it| it.upgrade)))
+}
+
+/// Whether such a value has a state that no version of this program reads. A later one may.
+pub(crate) fn has_unknown_state(settings: &EntitySettings, value: &Bytes, finder: StructFinder) -> bool {
+    let Ok(value) = upgraded(settings, value, finder) else { return true };
+    present_versions(settings).any(|it| finder.has_unreadable(&value, it.finder))
+}
+
+/// That of each kind of the pool.
+pub(crate) fn present_versions(settings: &EntitySettings) -> impl Iterator<Item = &VersionTypes> {
+    settings.peek::<Vec<DeclaredKind>>().into_iter().flatten().filter_map(|kind| kind.versions.last())
 }
 
 fn trace_version(role: &str, earlier: usize, trace: TraceFn) -> SchemaNode {

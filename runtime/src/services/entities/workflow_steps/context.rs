@@ -182,9 +182,10 @@ impl<E: Entity> Workflow<E> {
                 None => decode_foreign::<T>(Arc::new(()), bytes).map(drop).map_err(|it| it.to_string()),
             }
         };
-        let timer = StepTimer::After(millis(deadline));
-        let step = self.enter(name.into(), StepAction::Signal(timer, self.scope.settings.clone(), check));
-        let bytes = step.upgraded_result(StructFinder::of::<T>()).await?;
+        let (timer, finder) = (StepTimer::After(millis(deadline)), StructFinder::of::<T>());
+        let step =
+            self.enter(name.into(), StepAction::Signal(timer, self.scope.settings.clone(), check, finder));
+        let bytes = step.upgraded_result(finder).await?;
         if let Some(value) = step.signalled(&bytes) {
             return Ok(Some(value));
         }

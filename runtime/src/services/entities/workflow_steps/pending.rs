@@ -25,6 +25,7 @@ use crate::services::entities::workflow_steps::resources::KindResources;
 use crate::services::entities::workflow_steps::step_record::{StepResult, StepState};
 use crate::services::entities::workflow_steps::wakers::WakeFlag;
 use crate::telemetry::{TraceContext, TraceSpan};
+use crate::wire::StructFinder;
 
 /// How the names of the steps begin that store `Workflow::patched`.
 pub(crate) const MARKER_PREFIX: &str = "patched: ";
@@ -168,7 +169,7 @@ pub(crate) enum StepAction {
     Continue(WorkflowStart),
     Sleep(StepTimer),
     /// The deadline, and the check that a signal has the step's type.
-    Signal(StepTimer, EntitySettings, fn(&EntitySettings, &Bytes) -> Result<(), String>),
+    Signal(StepTimer, EntitySettings, fn(&EntitySettings, &Bytes) -> Result<(), String>, StructFinder),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

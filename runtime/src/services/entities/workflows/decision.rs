@@ -4,6 +4,7 @@ use bytes::Bytes;
 use synod_protocols::Outcome;
 
 use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::stored_schema::declared::has_unknown_state;
 use crate::services::entities::workflow_steps::error::{CallError, StepError, shortened};
 use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflow_steps::pending::{
@@ -23,6 +24,8 @@ pub(crate) enum StepDecision {
     /// An attempt has failed. Says whether the step may have had its effect.
     Fail(CallError, Outcome),
     DropSignal(String),
+    /// The signal may have a later version of a state.
+    KeepSignal,
     /// Begin the step, or its next attempt.
     Begin(StepStart),
 }
@@ -99,10 +102,13 @@ fn arrival(
     history: &WorkflowHistory,
 ) -> Option<(u64, StepDecision)> {
     match (&step.action, &record.signal, &record.state) {
-        (StepAction::Signal(_, settings, check), Some((position, value)), _) => {
+        (StepAction::Signal(_, settings, check, finder), Some((position, value)), _) => {
             let dropped = |error| shortened(format!("a signal of another type was dropped: {error}"));
             let checked = history.signal_refusals().during(|| check(settings, value));
             let decision = checked.map(|()| StepDecision::Store(Ok(value.clone())));
+            if decision.is_err() && has_unknown_state(settings, value, *finder) {
+                return Some((*position, StepDecision::KeepSignal));
+            }
             Some((*position, decision.unwrap_or_else(|error| StepDecision::DropSignal(dropped(error)))))
         }
         (StepAction::Signal(..) | StepAction::Sleep(_), _, StepState::Due(position)) => {

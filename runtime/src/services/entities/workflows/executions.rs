@@ -55,6 +55,8 @@ pub(crate) struct Executions {
     pub(super) unread: Vec<WorkflowName>,
     /// Those whose next change waits for a transaction that holds their entity.
     pub(super) locked: BTreeSet<WorkflowName>,
+    /// Those that were paused when the tenure began, until their reason is read.
+    pub(super) paused: BTreeSet<WorkflowName>,
     /// Erased entities whose workflows the journal still has, each with the round of the erasure.
     erased: Vec<(String, u64)>,
     pub(super) is_reading: bool,
@@ -71,6 +73,7 @@ impl Executions {
             unsettled,
             unread,
             locked,
+            paused: BTreeSet::new(),
             erased: Vec::new(),
             is_reading: false,
             waiters,

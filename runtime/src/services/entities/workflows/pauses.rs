@@ -15,6 +15,16 @@ const PAUSE_NOTES_MAX: usize = 64;
 pub(super) const PROGRAM_CHANGED: &str = "the program has changed, and";
 /// How the advice in that reason begins. Its rest differs between releases.
 const ADVICE: &str = ": deploy one that";
+const UNKNOWN_STATE: &str = "it cannot read a state in the signal";
+/// Parts of the reasons for which a program pauses at a later version of a state. Earlier releases store them too.
+const UNREADABLE: [&str; 6] = [
+    UNKNOWN_STATE,
+    "this program cannot read its arguments",
+    ": its stored result is no ",
+    ": its stored answers do not fit",
+    ": it has the unknown field ",
+    ": its entity cannot wake up",
+];
 
 impl Execution {
     /// Drops the function, and waits for an operator.
@@ -46,6 +56,28 @@ impl Execution {
             return self.record(HistoryEntry::ErrorSkipped);
         }
         self.pause(reason);
+    }
+
+    /// Keeps an accepted signal for a program that reads it. Only a forced resume drops it.
+    pub(super) fn pause_for_signal(&mut self, step: String) {
+        let cure = "can, or drop the signal with resume --force";
+        let reason = shortened(format!("{PROGRAM_CHANGED} {UNKNOWN_STATE} {step:?}{ADVICE} {cure}"));
+        if self.history.run.resumed_from.as_ref() == Some(&reason) {
+            return self.drop_signal(step, "a forced resume dropped its signal".to_owned());
+        }
+        self.pause(reason);
+    }
+
+    pub(super) fn drop_signal(&mut self, step: String, reason: String) {
+        self.record(HistoryEntry::Step(step, StepChange::SignalDropped(reason)));
+    }
+
+    /// Ends a pause for a value that an earlier owner could not read. It pauses again if this one cannot either.
+    pub(super) fn resume_if_unreadable(&mut self) {
+        let reason = self.history.paused.as_deref().unwrap_or_default();
+        if UNREADABLE.iter().any(|it| reason.contains(*it)) && !reason.contains(" failed at attempt ") {
+            self.resume();
+        }
     }
 
     /// Why it is paused, if a changed program has caused that.

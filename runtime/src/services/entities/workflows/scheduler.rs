@@ -14,6 +14,7 @@ use crate::services::entities::persistence::erasure::erases;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::quarantine::work::{PAUSE_REASON, UserWork};
 use crate::services::entities::shard_turn::{Changed, EntityReadiness, ShardTurn, WorkFailure, check_size};
+use crate::services::entities::stored_schema::declared::present_versions;
 use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
 use crate::services::entities::workflow_steps::error::CallError;
 use crate::services::entities::workflow_steps::history::WorkflowHistory;
@@ -38,6 +39,14 @@ impl Executions {
             })
         });
         self.reset(runnable.unwrap_or_default());
+        // The last owner may have lacked a state's version that this program has.
+        if tenure.is_some() && present_versions(&self.host.kinds.settings).any(|it| it.upgrade.is_some()) {
+            self.paused = turn.shard().journal.inspect(|journal| {
+                let marks = journal.table().names_in_memory(SideRecord::Paused.prefix(), None);
+                marks.map(WorkflowName::of_record).collect()
+            });
+            self.ready.names.lock().extend(self.paused.iter().cloned());
+        }
     }
 
     /// Advances some of the workflows that can go on, and gives their number.
@@ -124,11 +133,15 @@ impl Executions {
     }
 
     fn advance_workflow(&mut self, turn: &mut dyn ShardTurn, name: &WorkflowName) {
-        if self.is_erased(name) || (!self.by_name.contains_key(name) && !is_marked_runnable(turn, name)) {
+        let is_known = self.by_name.contains_key(name) || self.paused.contains(name);
+        if self.is_erased(name) || (!is_known && !is_marked_runnable(turn, name)) {
             return;
         }
         match self.take_execution(turn, name) {
             Ok(Some(mut execution)) => {
+                if self.paused.remove(name) {
+                    execution.resume_if_unreadable();
+                }
                 self.run_execution(turn, &mut execution);
                 if !self.is_erased(name) {
                     self.put(execution);

@@ -108,7 +108,7 @@ impl Execution {
         let temporary = self.task.take_if(|_| is_paused);
         let steps = temporary.as_ref().or(self.task.as_ref()).map(|task| task.scope.steps.borrow());
         match steps.as_ref().and_then(|steps| steps.by_name.get(step)).map(|step| &step.action) {
-            Some(StepAction::Signal(_, settings, check)) => {
+            Some(StepAction::Signal(_, settings, check, _)) => {
                 let checked = self.history.signal_refusals().during(|| check(settings, value));
                 checked.map(|()| WorkflowReply::Accepted).map_err(|_| TurnRefusal::Error(Cause::Decode))
             }

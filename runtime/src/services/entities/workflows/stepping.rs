@@ -248,9 +248,8 @@ impl Execution {
             StepDecision::CancelChild => self.cancel_child(name),
             StepDecision::Store(result) => self.store(name, result, env),
             StepDecision::Fail(error, outcome) => self.fail(name, error, outcome, env),
-            StepDecision::DropSignal(reason) => {
-                self.record(HistoryEntry::Step(name, StepChange::SignalDropped(reason)))
-            }
+            StepDecision::DropSignal(reason) => self.drop_signal(name, reason),
+            StepDecision::KeepSignal => self.pause_for_signal(name),
             StepDecision::Begin(StepStart::Change | StepStart::Call) if self.task.as_mut()?.hold(&name) => {}
             // The host may postpone a change, and would then keep the notes that are due.
             StepDecision::Begin(StepStart::Change) if !self.changes.is_empty() => self.postpone(name),
