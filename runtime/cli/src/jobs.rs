@@ -1,4 +1,4 @@
-//! The notes of `synod status` on running jobs.
+//! The notes of `synod status` on jobs.
 
 use serde_json::Value;
 
@@ -7,6 +7,12 @@ pub(crate) fn notes(status: &Value) -> Vec<String> {
     let mut notes = Vec::new();
     for (name, job) in status.as_object().into_iter().flatten() {
         let (done, total, failed) = (&job["done"], &job["total"], &job["failed"]);
+        if job["finished"].as_bool() == Some(true) {
+            notes.push(format!(
+                "the job {name} has finished, but {failed} of {total} entities failed: see `synod entities show`"
+            ));
+            continue;
+        }
         let delay = job["delay"].as_str().map(|it| format!(". It is delayed: {it}")).unwrap_or_default();
         notes.push(format!("the job {name} is at {done} of about {total} entities, {failed} failed{delay}"));
     }
@@ -19,5 +25,11 @@ mod tests {
     fn a_running_job_has_a_note() {
         let status = serde_json::json!({ "order.jobs/tax": { "done": 3, "total": 9, "failed": 1 } });
         assert_eq!(super::notes(&status), ["the job order.jobs/tax is at 3 of about 9 entities, 1 failed"]);
+    }
+
+    #[test]
+    fn a_finished_job_names_its_failures() {
+        let status = serde_json::json!({ "order.jobs/tax": { "total": 9, "failed": 1, "finished": true } });
+        assert!(super::notes(&status)[0].contains("has finished, but 1 of 9 entities failed"));
     }
 }

@@ -1,16 +1,17 @@
-//! A job visits each entity once. The tests start it from a node without a vote or a disk.
+//! A job visits each entity once. Most tests start it from a node without a vote or a disk.
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::join_all;
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::{EntityJob, JobError, JobProgress, JobState};
+use synod::services::entities::{EntityJob, ErasureError, JobError, JobProgress, JobState};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::entities::backup::back_up;
-use crate::entities::world::{NAMES, TIMEOUT, World, id_in, run_cluster};
+use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster, run_with};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Invoice(String, u64);
@@ -62,6 +63,21 @@ impl EarlierInvoice {
     }
 }
 
+#[derive(Default, Serialize, Deserialize)]
+struct Shelf(u64);
+
+#[entity("shelf@shop", strict)]
+impl Shelf {
+    fn apply(&mut self, added: u64) {
+        self.0 += added;
+    }
+
+    pub(super) fn stock(shelf: &mut Live<Self>) -> u64 {
+        shelf.persist(1);
+        shelf.0
+    }
+}
+
 fn program() -> Kinds {
     Kinds::default().entity::<Invoice>().with_jobs::<Invoice>()
 }
@@ -102,6 +118,16 @@ async fn finish(job: &EntityJob<Invoice>) -> (u64, u64, u64) {
     let progress = timeout(6 * TIMEOUT, job.wait()).await.expect("the job ends").unwrap();
     assert_eq!((progress.state, progress.delay), (JobState::Finished, None));
     (progress.visited, progress.skipped, progress.failed)
+}
+
+async fn reported_failures(world: &World) -> Option<u64> {
+    for host in NAMES {
+        if let Some(jobs) = world.node(host).statuses().await.get("jobs") {
+            assert_eq!(jobs["invoice.jobs/raise"]["finished"].as_bool(), Some(true));
+            return jobs["invoice.jobs/raise"]["failed"].as_u64();
+        }
+    }
+    None
 }
 
 #[test]
@@ -171,6 +197,11 @@ fn visits_wait_for_a_rollout_and_bring_no_entity_back() {
         assert!(world.entities().erase_again("invoice", &ids[0], 1, TIMEOUT).await.unwrap());
         // A roll-back to a program without jobs only pauses it.
         world.restart(Some(earlier)).await;
+        world.rest().await;
+        assert_eq!(job.progress().await, Err(JobError::Unsupported));
+        for id in &ids[1..] {
+            invoices.get(id).issue("acme").deadline(TIMEOUT).await.unwrap();
+        }
         world.deploy(program());
         for host in NAMES {
             world.rest().await;
@@ -187,7 +218,7 @@ fn visits_wait_for_a_rollout_and_bring_no_entity_back() {
 
 #[test]
 fn bad_entities_are_counted_and_stop_no_others() {
-    run(0, program(), async |_, invoices| {
+    run(0, program(), async |world, invoices| {
         let (mut ids, job) = (issue(&invoices, "acme", 9).await, invoices.job("raise"));
         ids.push("x".repeat(1_024));
         invoices.get(&ids[9]).issue("acme").await.unwrap();
@@ -204,6 +235,14 @@ fn bad_entities_are_counted_and_stop_no_others() {
         }
         assert_eq!(raises(&invoices, &ids).await, [1; 10]);
         assert_eq!(raises(&invoices, &bad).await, [0; 12]);
+
+        world.restart(None).await;
+        world.rest().await;
+        sleep(TIMEOUT).await;
+        assert_eq!(reported_failures(&world).await, Some(12));
+        assert_eq!(job.cancel().await.unwrap().state, JobState::Finished);
+        sleep(TIMEOUT).await;
+        assert_eq!(reported_failures(&world).await, None);
     });
 }
 
@@ -249,5 +288,71 @@ fn a_job_keeps_its_rate_shows_its_progress_and_can_be_cancelled() {
         assert!(raises(&invoices, &ids).await.iter().sum::<u64>() <= cancelled.visited + 1);
         assert_eq!(job.wait().await, Ok(cancelled));
         assert!(!world.node(&host).statuses().await.contains_key("jobs"));
+    });
+}
+
+#[test]
+fn a_job_outlives_the_disk_of_its_host() {
+    run_cluster(&["d"], 4, async |world| {
+        world.rest().await;
+        world.restart(Some(program())).await;
+        world.start("b").await;
+        world.start("c").await;
+        world.rest().await;
+        let invoices = world.node("writer").entities_of::<Invoice>().unwrap();
+        let ids = issue(&invoices, "acme", 30).await;
+        let job = invoices.job(id_in("invoice.jobs", "raise", 0)).per_second(3);
+        job.start(|it| it.raise()).await.unwrap();
+        until(&job, |it| it.visited > 3).await;
+        let host = world.entities().shards().await[0].host.clone().unwrap();
+        assert!(world.erase_disk(&host));
+        world.start(&host).await;
+        assert_eq!(finish(&job).await, (30, 0, 0));
+        assert_eq!(raises(&invoices, &ids).await, [1; 30]);
+    });
+}
+
+#[test]
+fn clients_of_an_open_kind_reach_no_job_and_send_no_visit() {
+    run(0, program().open_to_clients("invoice"), async |world, invoices| {
+        let (ids, client) = (issue(&invoices, "acme", 3).await, world.client(SHARDS).await);
+        let (outside, denied) =
+            (client.entities_of::<Invoice>().unwrap(), AskError::not_executed(Cause::Denied));
+        assert_eq!(raises(&outside, &ids).await, [0; 3]);
+        invoices.job("raise").per_second(1).start(|it| it.raise()).await.unwrap();
+        assert_eq!(outside.job("raise").cancel().await, Err(JobError::Ask(denied)));
+        assert_eq!(outside.job("raise").progress().await, Err(JobError::Ask(denied)));
+        assert_eq!(outside.job("shred").start(|it| it.shred()).await, Err(JobError::Ask(denied)));
+        let entities = client.entities().unwrap();
+        assert_eq!(entities.erase("invoice.jobs", "raise", TIMEOUT).await, Err(ErasureError::Ask(denied)));
+        // The second is the way of the HTTP API.
+        for caller in [entities, world.entities()] {
+            for (kind, id, message) in [
+                ("invoice", ids[0].as_str(), "synod.entities.Visit"),
+                ("invoice.jobs", "raise", "synod.jobs.Cancel"),
+            ] {
+                assert_eq!(caller.call(kind, id, message, Bytes::new(), TIMEOUT).await, Err(denied));
+            }
+        }
+        assert_eq!(finish(&invoices.job("raise")).await, (3, 0, 0));
+        assert_eq!(raises(&outside, &ids).await, [1; 3]);
+    });
+}
+
+#[test]
+fn long_ids_with_a_placement_key_fit_into_small_log_entries() {
+    run_with(Kinds::default().entity::<Shelf>().with_jobs::<Shelf>(), 128 << 10, 1, async |world| {
+        sleep(TIMEOUT).await;
+        let shelves = world.node("writer").entities_of::<Shelf>().unwrap();
+        let ids = Vec::from_iter((0..140).map(|number| format!("{}:{number:01022}", number % 7)));
+        for id in &ids {
+            shelves.get(id).stock().deadline(TIMEOUT).await.unwrap();
+        }
+        let job = shelves.job("stock").per_second(100);
+        job.start(|it| it.stock()).await.unwrap();
+        assert_eq!(timeout(TIMEOUT, job.wait()).await.expect("the job ends").unwrap().visited, 140);
+        for id in &ids {
+            assert_eq!(shelves.get(id).stock().await, Ok(3));
+        }
     });
 }

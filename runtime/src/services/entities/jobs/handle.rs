@@ -124,6 +124,8 @@ impl<K: EntityKind> EntityJob<K> {
 
     /// Ends the job for good, and undoes nothing. One batch of visits may still take effect.
     ///
+    /// For a finished job, it only ends the note on its failures in `synod status`.
+    ///
     /// # Errors
     /// [`JobError`].
     pub async fn cancel(&self) -> Result<JobProgress, JobError> {

@@ -54,9 +54,14 @@ impl JobRunner {
     async fn take_steps(&self) {
         let job = EntityTarget::new(self.tenure.0.clone(), Some(self.system.core.clone()));
         // `delayed` counts the visits that this pass has left in the queue.
-        let (mut last, mut delayed) = (None, 0);
+        let (mut last, mut delayed, mut page_ids) = (None, 0, PAGE_IDS);
         loop {
             let answer = job.ask(AdvanceJob { token: self.tenure.1, step: last }, DEADLINE).await;
+            // Long ids may exceed a small `raft.max_uncommitted_bytes`.
+            if page_ids > 1 && answer.as_ref().is_err_and(|it| it.cause == Cause::TooLarge) {
+                (last, delayed, page_ids) = (None, 0, page_ids / 2);
+                continue;
+            }
             let Ok(Some(JobBatch { plan, position, ids })) = answer else { return };
             self.running.report(&self.tenure, Some(&position.progress));
             let mut step = JobStep { position, ..JobStep::default() };
@@ -66,7 +71,7 @@ impl JobRunner {
             let needs_ids = plan.range.is_some() || (ids.is_empty() && delayed < PAGE_IDS);
             if needs_ids && !step.position.is_listed {
                 delayed = 0;
-                self.list(&plan, &mut step).await;
+                self.list(&plan, page_ids, &mut step).await;
             } else if ids.is_empty() {
                 delayed = 0;
                 sleep(RETRY_DELAY).await;
@@ -80,10 +85,10 @@ impl JobRunner {
         }
     }
 
-    async fn list(&self, plan: &JobPlan, step: &mut JobStep) {
+    async fn list(&self, plan: &JobPlan, count: usize, step: &mut JobStep) {
         let listed = match &plan.range {
-            Some(range) => self.list_range(range, &mut step.position).await,
-            None => self.list_kind(&plan.kind, &mut step.position).await,
+            Some(range) => self.list_range(range, count, &mut step.position).await,
+            None => self.list_kind(&plan.kind, count, &mut step.position).await,
         };
         match listed {
             Ok(ids) => (step.listed, step.position.is_listed) = (ids, step.position.cursor.is_none()),
@@ -94,17 +99,20 @@ impl JobRunner {
         }
     }
 
-    async fn list_kind(&self, kind: &str, position: &mut JobPosition) -> Result<Vec<String>, String> {
+    async fn list_kind(
+        &self,
+        kind: &str,
+        count: usize,
+        position: &mut JobPosition,
+    ) -> Result<Vec<String>, String> {
         let unknown = "no pool of shards is known that hosts its kind";
         let pool = Pools::of(&self.system).ok_or(unknown)?.route(kind).await.ok_or(unknown)?;
         if position.cursor.is_none() {
             let all = pool.kinds(DEADLINE).await.map_err(|it| it.to_string())?;
             position.progress.total = all.kinds.iter().find(|it| it.name == kind).map_or(0, |it| it.entities);
         }
-        let page = pool
-            .ids(kind, position.cursor.as_deref(), PAGE_IDS, DEADLINE)
-            .await
-            .map_err(|it| it.to_string())?;
+        let page =
+            pool.ids(kind, position.cursor.as_deref(), count, DEADLINE).await.map_err(|it| it.to_string())?;
         position.cursor = page.next;
         Ok(page.ids)
     }
@@ -112,11 +120,12 @@ impl JobRunner {
     async fn list_range(
         &self,
         range: &IndexSelection,
+        count: usize,
         position: &mut JobPosition,
     ) -> Result<Vec<String>, String> {
         let mut query = RawIndexQuery::of_selection(
             &self.system,
-            IndexSelection { limit: PAGE_IDS as u32, ..range.clone() },
+            IndexSelection { limit: count as u32, ..range.clone() },
         );
         match &position.cursor {
             Some(cursor) => query = query.parameter("after", cursor),

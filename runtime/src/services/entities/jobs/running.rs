@@ -1,15 +1,17 @@
-//! The jobs that have a task on this host, with their status and metrics.
+//! The jobs that have a task on this host or have finished with failures, with their status and metrics.
 
 use std::collections::BTreeMap;
 use std::future::ready;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::mpsc::UnboundedSender;
+use tokio::time::Instant;
 
 use crate::node::{Node, Service};
-use crate::services::entities::jobs::progress::JobProgress;
+use crate::services::entities::jobs::progress::{JobProgress, JobState};
 use crate::services::entities::name::EntityName;
 use crate::telemetry::{CounterFamily, Gauge};
 
@@ -19,6 +21,8 @@ pub(super) type JobTenure = (EntityName, u64);
 /// Among the settings of each pool with jobs.
 pub(super) struct RunningJobs {
     jobs: Mutex<BTreeMap<JobTenure, JobProgress>>,
+    /// Finished jobs with failures, each with the end of its report.
+    failed: Mutex<BTreeMap<EntityName, (JobProgress, Instant)>>,
     starts: UnboundedSender<JobTenure>,
     remaining: Gauge,
     delayed: Gauge,
@@ -30,6 +34,7 @@ impl RunningJobs {
         let metrics = node.metrics();
         Self {
             jobs: Mutex::default(),
+            failed: Mutex::default(),
             starts,
             remaining: metrics.gauge(
                 "synod_job_remaining_entities",
@@ -52,6 +57,13 @@ impl RunningJobs {
         });
     }
 
+    /// Keeps a finished job in the status for this period.
+    pub(super) fn report_failed(&self, name: EntityName, progress: JobProgress, period: Duration) {
+        let (mut failed, now) = (self.failed.lock(), Instant::now());
+        failed.retain(|_, (_, until)| *until > now);
+        failed.insert(name, (progress, now + period));
+    }
+
     /// `None` says that the task has ended.
     pub(super) fn report(&self, tenure: &JobTenure, progress: Option<&JobProgress>) {
         let mut jobs = self.jobs.lock();
@@ -68,9 +80,12 @@ impl Service for RunningJobs {
     /// Names no visited entity, because reading the status needs no right to see ids.
     fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
         let mut status = Value::Null;
-        for ((name, _), it) in self.jobs.lock().iter() {
+        let (jobs, failed, now) = (self.jobs.lock(), self.failed.lock(), Instant::now());
+        let recent = failed.iter().filter(|(_, (_, until))| *until > now).map(|(name, (it, _))| (name, it));
+        for (name, it) in recent.chain(jobs.iter().map(|((name, _), it)| (name, it))) {
             status[&**name] =
                 json!({ "done": it.done(), "total": it.total, "failed": it.failed, "delay": it.delay });
+            status[&**name]["finished"] = Value::Bool(it.state == JobState::Finished);
         }
         Box::pin(ready((!status.is_null()).then_some(("jobs", status))))
     }

@@ -22,6 +22,9 @@ use crate::services::entities::messages::indexes::IndexSelection;
 const QUEUE: Collection<String, String> = Collection::new("queue");
 /// How soon a job goes on after its task has ended.
 const RESUME_INTERVAL: Duration = Duration::from_secs(2);
+/// A job that has finished with failures tells its present host so for a day.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+const REPORTS: u32 = 8_640;
 /// Maximum number of visits of one job at a time.
 const BATCH_MAX: u32 = 250;
 
@@ -101,6 +104,14 @@ pub(super) struct CancelJob;
 #[wire(id = "synod.jobs.Resume")]
 pub(super) struct ResumeJob;
 
+#[derive(Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "()")]
+#[wire(id = "synod.jobs.Report")]
+pub(super) struct ReportFailures {
+    /// The number of reports after this one.
+    left: u32,
+}
+
 /// Records a step. Its answer is `None` if the task has to end.
 #[derive(Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "Option<JobBatch>")]
@@ -110,7 +121,7 @@ pub(super) struct AdvanceJob {
     pub(super) step: Option<JobStep>,
 }
 
-crate::interface!(pub(super) StoredJobApi = "synod.jobs" { StartJob, ReadJob, CancelJob, ResumeJob, AdvanceJob });
+crate::interface!(pub(super) StoredJobApi = "synod.jobs" { StartJob, ReadJob, CancelJob, ResumeJob, ReportFailures, AdvanceJob });
 
 pub(super) fn kind_of_jobs(kind: &str) -> String {
     format!("{}.jobs", kind.replace('@', "."))
@@ -152,6 +163,8 @@ impl Receive<CancelJob> for StoredJob {
         if job.plan.is_some() {
             let position = job.position.clone()?;
             end(job, position, JobState::Cancelled);
+        } else if job.position.is_some() {
+            job.forget("report");
         }
         Some(job.position.as_ref()?.progress.clone())
     }
@@ -162,6 +175,16 @@ impl Receive<ResumeJob> for StoredJob {
         let (Some(_), Some(position)) = (&job.plan, &job.position) else { return };
         job.settings::<RunningJobs>().ensure_task((job.turn.name.clone(), job.token()), &position.progress);
         job.remind("resume", RESUME_INTERVAL, ResumeJob);
+    }
+}
+
+impl Receive<ReportFailures> for StoredJob {
+    fn receive(job: &mut Live<'_, Self>, ReportFailures { left }: ReportFailures) {
+        let Some(progress) = job.position.as_ref().map(|it| it.progress.clone()) else { return };
+        job.settings::<RunningJobs>().report_failed(job.turn.name.clone(), progress, REPORT_INTERVAL * 3 / 2);
+        if let Some(left) = left.checked_sub(1) {
+            job.remind("report", REPORT_INTERVAL, ReportFailures { left });
+        }
     }
 }
 
@@ -186,7 +209,11 @@ impl Receive<AdvanceJob> for StoredJob {
         if rows.is_empty() && QUEUE.range(..).first(job).is_none() {
             if position.is_listed {
                 position.progress.total = position.progress.done();
+                let has_failures = position.progress.failed > 0;
                 end(job, position, JobState::Finished);
+                if has_failures {
+                    job.remind("report", Duration::ZERO, ReportFailures { left: REPORTS });
+                }
                 return None;
             }
             // Later reads need not pass the removed rows.
