@@ -13,12 +13,12 @@ use crate::entities::workflows::job::seconds;
 use crate::entities::world::{NAMES, TIMEOUT, World, id_in, run_on};
 
 const CONVERTED_ROWS: &str = "synod_entity_converted_rows_total{pool=\"default\"}";
-const REFUSED: AskError = AskError::not_executed(Cause::Decode);
+pub(super) const REFUSED: AskError = AskError::not_executed(Cause::Decode);
 
 /// A version of a program. Each seat's value is its number.
 macro_rules! hall {
     ($module:ident, $types:ty, $key:expr, $seats:expr) => {
-        mod $module {
+        pub(super) mod $module {
             use super::*;
 
             pub(crate) const SEATS: $types = $seats;
@@ -91,20 +91,20 @@ fn split(seat: u16) -> (u16, u16) {
     (seat % 10, seat / 10)
 }
 
-fn kinds<E: HostedEntity>() -> Kinds {
+pub(super) fn kinds<E: HostedEntity>() -> Kinds {
     Kinds::default().entity::<E>().with_memory_budget(0)
 }
 
-fn hall_at(world: &World, id: &str) -> first::HallRef {
+pub(super) fn hall_at(world: &World, id: &str) -> first::HallRef {
     world.node("writer").entities_of::<first::Hall>().unwrap().get(id)
 }
 
-async fn sold(world: &World, id: &str) -> Result<u64, Cause> {
+pub(super) async fn sold(world: &World, id: &str) -> Result<u64, Cause> {
     hall_at(world, id).sold().deadline(TIMEOUT).await.map_err(|error| error.cause)
 }
 
 /// Runs the first program, and lets the rows leave memory.
-async fn fill(world: &World, halls: &[(&str, u16)]) {
+pub(super) async fn fill(world: &World, halls: &[(&str, u16)]) {
     world.restart(Some(kinds::<first::Hall>())).await;
     for (id, seats) in halls {
         hall_at(world, id).fill(0, *seats).deadline(TIMEOUT).await.unwrap();
@@ -112,7 +112,7 @@ async fn fill(world: &World, halls: &[(&str, u16)]) {
     seconds(3).await;
 }
 
-fn restored<E: HostedEntity>(stored: &[u8]) -> TestEntity<E> {
+pub(super) fn restored<E: HostedEntity>(stored: &[u8]) -> TestEntity<E> {
     let mut hall = TestEntity::<E>::new("one");
     hall.restore(stored).unwrap();
     hall

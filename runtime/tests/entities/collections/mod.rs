@@ -3,6 +3,7 @@
 mod converted;
 mod merges;
 mod on_disk;
+mod refused_conversions;
 mod reruns;
 mod shelf;
 mod sweep;

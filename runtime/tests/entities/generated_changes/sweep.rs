@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::entities::beyond_memory::has_problem;
 use crate::entities::generated_changes::client::{Client, Progress, Stage};
-use crate::entities::generated_changes::family::{CHANGED, Program, converted_key, first, second_collection};
+use crate::entities::generated_changes::family::{CHANGED, Program, first};
 use crate::entities::generated_changes::model::HallModel;
 use crate::entities::workflows::job::seconds;
 use crate::entities::world::{NAMES, World, run_cluster};
@@ -76,11 +76,8 @@ fn run_pair(seed: u64, old: &Program, new: &Program, progress: &Progress) -> Cla
         join_all(clients.iter_mut().map(|client| client.read_back(is_complete))).await;
         if clients.iter().any(|client| !client.halls.is_empty()) {
             operator.roll_out(new, old, classes.0).await;
-            // Each of these halls was last written by this program. But a conversion also runs beside an unknown collection.
-            let converts =
-                (old.name, new.name) == (second_collection::PROGRAM.name, converted_key::PROGRAM.name);
-            let class = classes.1.filter(|_| converts).unwrap_or("safe");
-            operator.begin(settled(old, class));
+            // Each of these halls was last written by this program.
+            operator.begin(settled(old, "safe"));
             join_all(clients.iter_mut().map(|client| client.read_back(is_complete))).await;
         }
         classes

@@ -4,5 +4,6 @@ pub(crate) mod cut;
 pub(crate) mod export;
 pub(crate) mod restore;
 mod trial;
+mod trial_conversion;
 pub(crate) mod trial_report;
 mod walk;

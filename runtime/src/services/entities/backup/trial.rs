@@ -3,15 +3,11 @@
 use std::any::Any;
 use std::io::Read;
 use std::path::Path;
-use std::time::UNIX_EPOCH;
-
-use bytes::Bytes;
 
 use crate::actor::number_of;
+use crate::services::entities::backup::trial_conversion::TrialConversion;
 use crate::services::entities::backup::trial_report::BackupTrial;
 use crate::services::entities::backup::walk::{BackupItem, BackupRow, walk_backup};
-use crate::services::entities::collections::stored_form::row_key;
-use crate::services::entities::entity::EntityTurn;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::messages::transactions::{DECIDE, PREPARE, PREPARE_LAST, TRANSACT_STEP};
@@ -47,13 +43,13 @@ impl Kinds {
         backup: &mut dyn Read,
         path: &Path,
     ) -> Result<BackupTrial, BackupFault> {
-        let mut trial = BackupTrial::default();
+        let (mut trial, mut conversion) = (BackupTrial::default(), TrialConversion::default());
         walk_backup((backup, path), &PoolName::new(pool), &mut |item| match item {
             BackupItem::Schemas(text) => {
                 let text = str::from_utf8(text).ok().filter(|text| !text.is_empty());
                 trial.differences = text.and_then(|text| self.schema_differences(text));
             }
-            BackupItem::Row(row) => try_row(self, row, &mut trial),
+            BackupItem::Row(row) => try_row(self, row, &mut conversion, &mut trial),
             BackupItem::Entity(name, record) => try_entity(self, name, &record, &mut trial),
             BackupItem::Workflow(name, record) => trial.attempt(name.entity(), "workflows", &mut || {
                 replay(self, &name, WorkflowHistory::read(&record).ok_or("a later release wrote a workflow")?)
@@ -64,7 +60,7 @@ impl Kinds {
     }
 }
 
-fn try_row(kinds: &Kinds, row: BackupRow<'_>, trial: &mut BackupTrial) {
+fn try_row(kinds: &Kinds, row: BackupRow<'_>, conversion: &mut TrialConversion, trial: &mut BackupTrial) {
     let BackupRow { entity, collection, key, value } = row;
     let Some(kind) = DeclaredKind::find(&kinds.settings, kind_of(entity)) else {
         return trial.attempt(entity, "rows", &mut || Err(UNKNOWN_KIND.to_owned()));
@@ -81,23 +77,8 @@ fn try_row(kinds: &Kinds, row: BackupRow<'_>, trial: &mut BackupTrial) {
         let reads = kind.definitions_of(collection).map(|it| (it.read)(key, value, kind.removed_names()));
         let read = reads.reduce(Result::or).unwrap_or_else(|| Err("this program lacks it".to_owned()));
         read.map_err(|reason| format!("the collection {collection:?}: {reason}"))?;
-        convert_row(kinds, row)
+        conversion.convert(kinds, row)
     });
-}
-
-/// Runs the conversions that a row awaits. It does not find two rows that get one key.
-fn convert_row(kinds: &Kinds, row: BackupRow<'_>) -> Result<(), String> {
-    let BackupRow { entity, mut collection, key, value } = row;
-    let mut row = (row_key(entity, collection, key), Bytes::copy_from_slice(value));
-    for step in DeclaredKind::conversions_of(&kinds.settings, kind_of(entity)) {
-        if step.source.name == collection {
-            let mut turn = EntityTurn::new(entity.into(), UNIX_EPOCH, kinds.settings.clone());
-            row = (step.conversion.convert_row)(step, &mut turn, &row)
-                .map_err(|(_, reason)| reason.unwrap_or_default())?;
-            collection = step.target.name;
-        }
-    }
-    Ok(())
 }
 
 fn try_entity(kinds: &Kinds, name: &str, record: &EntityRecord, trial: &mut BackupTrial) {

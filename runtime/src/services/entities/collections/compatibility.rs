@@ -62,13 +62,19 @@ pub(super) fn check_key(turn: &EntityTurn, collection: &str, key: TraceFn) -> Re
 /// The same before a `put`, which stores the mark if the shard lacks it. Gives whether it does.
 pub(super) fn mark_key(turn: &mut EntityTurn, collection: &str, key: TraceFn) -> Result<bool, RowFault> {
     let rows = &turn.rows;
-    if check_key(turn, collection, key)?
-        || rows.marks.is_full()
-        || rows.new_marks.iter().any(|it| it.collection == collection)
-    {
+    if check_key(turn, collection, key)? || rows.new_marks.iter().any(|it| it.collection == collection) {
         return Ok(false);
     }
     let declared = DeclaredKind::find(&turn.settings, kind_of(&turn.name));
+    if rows.marks.is_full() {
+        // Without the mark, an earlier program would answer from the empty source.
+        if declared.is_some_and(|it| it.converts_into(collection)) {
+            let reason =
+                "its shard has too many names of collections to record a conversion: run the earlier program";
+            return Err(fault(collection, TurnRefusal::Unreadable, reason));
+        }
+        return Ok(false);
+    }
     if is_strict(&turn.settings, &turn.name) && declared.is_some_and(|it| it.lacks_collection(collection)) {
         let reason = "a strict kind has to declare it: name it in `collections(…)` of #[entity]";
         return Err(fault(collection, Cause::Encode, reason));

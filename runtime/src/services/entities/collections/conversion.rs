@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::services::entities::collections::compatibility::{check_key, mark_key};
+use crate::services::entities::collections::compatibility::{check_collections, check_key, mark_key};
 use crate::services::entities::collections::stored_form::{fault, row_key};
 use crate::services::entities::entity::EntityTurn;
 use crate::services::entities::name::kind_of;
@@ -20,7 +20,7 @@ use crate::services::entities::turn_rows::{RowFault, TurnRows};
 
 const PAGE_ROWS_MAX: usize = 256;
 const PAGE_BYTES_MAX: usize = 256 << 10;
-const SAME_KEY: &str = "gives two rows the same key";
+pub(crate) const SAME_KEY: &str = "gives two rows the same key";
 
 /// Whether an entity may still have rows in an earlier collection.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -71,6 +71,20 @@ pub(crate) fn conversion_changes(rows: TurnRows) -> Vec<ShardChange> {
     changes
 }
 
+/// The new key and value of one row. It writes nothing.
+pub(crate) fn converted_row(
+    turn: &mut EntityTurn,
+    step: &ConversionStep,
+    row: &SortedRow,
+) -> Result<SortedRow, RowFault> {
+    let ran = catch_unwind(AssertUnwindSafe(|| (step.conversion.convert_row)(step, &mut *turn, row)));
+    let converted = ran.map_err(|_| refusal(step, "panics"))??;
+    if turn.rows.partly_read(&row.0).is_some() {
+        return Err(refusal(step, "would lose a stored field that its type and Entity::REMOVED lack"));
+    }
+    Ok(converted)
+}
+
 /// Gives how many of the first rows it has converted.
 fn put_converted(
     turn: &mut EntityTurn,
@@ -78,15 +92,13 @@ fn put_converted(
     rows: &[SortedRow],
     bytes_max: usize,
 ) -> Result<usize, RowFault> {
+    // Otherwise both programs would refuse the entity, each for the other's collection.
+    check_collections(turn).map_err(|failed| (failed.why, failed.reason))?;
     check_key(turn, step.source.name, step.source.key)?;
     mark_key(turn, step.target.name, step.target.key)?;
     let (mut converted, mut bytes) = (BTreeMap::new(), 0);
     for row in rows {
-        let ran = catch_unwind(AssertUnwindSafe(|| (step.conversion.convert_row)(step, &mut *turn, row)));
-        let (key, value) = ran.map_err(|_| refusal(step, "panics"))??;
-        if turn.rows.partly_read(&row.0).is_some() {
-            return Err(refusal(step, "would lose a stored field that its type and Entity::REMOVED lack"));
-        }
+        let (key, value) = converted_row(turn, step, row)?;
         bytes += RowUpdate::Remove(row.0.clone()).size();
         bytes += RowUpdate::Put { key: key.clone(), value: value.clone() }.size();
         if bytes > bytes_max && !converted.is_empty() {

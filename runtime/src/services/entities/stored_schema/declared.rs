@@ -84,7 +84,7 @@ impl DeclaredKind {
         let mut all = settings.peek::<Vec<Self>>().cloned().unwrap_or_default();
         if let Some(declared) = all.iter_mut().find(|it| it.name == kind) {
             declared.collections.clone_from(&collections);
-            mistake = collections.iter().flatten().try_for_each(|it| declared.add_conversions(it)).err();
+            mistake = collections.iter().flatten().try_for_each(|it| declared.add_conversions(it, &[])).err();
         }
         settings.insert(Arc::new(all));
         mistake
@@ -168,16 +168,20 @@ impl DeclaredKind {
         parts
     }
 
-    /// Declares the collections from which this one is converted, the oldest first.
-    fn add_conversions(&mut self, target: &CollectionDefinition) -> Result<(), String> {
+    /// Declares the collections from which this one is converted, the oldest first. Its rows go on to those in `later`.
+    fn add_conversions(&mut self, target: &CollectionDefinition, later: &[&str]) -> Result<(), String> {
         let Some(conversion) = target.conversion else { return Ok(()) };
         let source = (conversion.define_source)(&conversion);
-        self.add_conversions(&source)?;
         let (from, to) = (source.name, target.name);
-        if self.conversions.iter().any(|it| it.source.name == from && it.target.name == to) {
-            return Ok(());
+        let chain = Vec::from_iter(later.iter().copied().chain([to]));
+        let is_cycle = chain.contains(&from);
+        if !is_cycle {
+            self.add_conversions(&source, &chain)?;
+            if self.conversions.iter().any(|it| it.source.name == from && it.target.name == to) {
+                return Ok(());
+            }
         }
-        if from == to || self.conversions.iter().any(|it| [from, to].contains(&it.source.name)) {
+        if is_cycle || self.conversions.iter().any(|it| [from, to].contains(&it.source.name)) {
             return Err(format!(
                 "the kind {:?} cannot convert {from:?} into {to:?}: convert each collection once, into one with a new name",
                 self.name
