@@ -10,6 +10,7 @@ use synod::storage::LogOptions;
 
 use crate::entities::backup::back_up;
 use crate::entities::beyond_memory::has_problem;
+use crate::entities::pool_site;
 use crate::entities::workflows::job::seconds;
 use crate::entities::world::{TIMEOUT, World, id_in, run_cluster, run_on};
 
@@ -198,6 +199,26 @@ fn a_program_that_would_misread_hosts_nothing() {
         assert_eq!(statuses["schemas"]["hall"]["roll_back_risks"][0], "hall/collection places");
         let report = world.entities().stored_schemas().await.unwrap();
         assert_eq!(report["hall"]["changes"][0]["class"], "one-way");
+    });
+}
+
+#[test]
+fn the_status_has_the_schemas_of_all_pools_of_a_node() {
+    pool_site::run(1, &[], |site| async move {
+        let deploy = async |program: fn(&str) -> Kinds| {
+            let node = site.start("a", &[]).await;
+            for name in ["east", "west"] {
+                let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+                node.host_pool(name, ["a"], program(name), options).await.unwrap();
+            }
+            seconds(8).await;
+            node.statuses().await.remove("schemas")
+        };
+        assert_eq!(deploy(|kind| Kinds::default().with::<first::Hall, first::HallApi>(kind)).await, None);
+        site.kill("a");
+        let schemas =
+            deploy(|kind| Kinds::default().with::<moved::Hall, moved::HallApi>(kind)).await.unwrap();
+        assert!(schemas["east"]["schema"] == 2 && schemas["west"]["schema"] == 2, "{schemas}");
     });
 }
 

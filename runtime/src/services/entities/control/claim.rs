@@ -42,7 +42,7 @@ pub(crate) struct KindClaim {
     kinds: Vec<String>,
     aliases: Vec<KindAlias>,
     schema: Vec<SchemaNode>,
-    /// How that stands to the earlier ones of the pool.
+    /// How each kind's schema stands to its earlier ones. A node's first claim has those of all its pools.
     status: Mutex<Option<Value>>,
     /// Why the host has not started, for its readiness.
     problem: Mutex<Option<String>>,
@@ -93,9 +93,10 @@ impl KindClaim {
 
     /// Tries until the kinds belong to the pool, or are refused. Says whether the node may open shards.
     pub(crate) async fn run(&self, node: &Node) -> bool {
+        let first = node.service::<Self>();
         let (mut pauses, node) = (node.system().pauses(BACKOFF), node.name());
         loop {
-            match self.attempt().await {
+            match self.attempt(first.as_deref().unwrap_or(self)).await {
                 Ok(()) => {
                     self.cluster.learn_level().await;
                     *self.problem.lock() = None;
@@ -158,7 +159,8 @@ impl KindClaim {
         Ok((is_changed.then_some(directory), schemas))
     }
 
-    async fn attempt(&self) -> Result<(), ClaimObstacle> {
+    /// Reports through `first`, because a node shows only the first status of a name.
+    async fn attempt(&self, first: &Self) -> Result<(), ClaimObstacle> {
         let (map, pool) = (self.cluster.map(), &self.placements.pool);
         let (directory, mut schemas) = Box::pin(self.check()).await?;
         schemas
@@ -168,7 +170,7 @@ impl KindClaim {
         let mut writes = entry();
         writes.extend(schemas.to_write());
         match write_together(map, writes).await {
-            Ok(true) => *self.status.lock() = schemas.status(&self.schema),
+            Ok(true) => first.add_status(schemas.status(&self.schema)),
             // With a full disk, a host still has to serve reads and deletes.
             Err(error @ KvError { cause: KvCause::TooLarge { .. } | KvCause::NoSpace, .. }) => {
                 if !write_together(map, entry()).await.unwrap_or(false) {
@@ -179,6 +181,14 @@ impl KindClaim {
             _ => return Err(ClaimObstacle::Retry),
         }
         Ok(())
+    }
+
+    fn add_status(&self, kinds: Option<Value>) {
+        let Some(Value::Object(kinds)) = kinds else { return };
+        let mut all = self.status.lock();
+        for (kind, status) in kinds {
+            all.get_or_insert(Value::Null)[kind.as_str()] = status;
+        }
     }
 
     /// A node of release dea9174 sends everything to the default pool, and hosts kinds without a claim.
