@@ -9,6 +9,7 @@ mod caller_shares;
 mod changed_programs;
 mod collections;
 mod damaged_snapshots;
+mod derived_schemas;
 mod duplicates;
 mod erasure;
 mod feed_sink;

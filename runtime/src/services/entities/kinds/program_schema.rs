@@ -1,6 +1,7 @@
 //! The schema of a program: all that its kinds store.
 
 use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::stored_schema::comparison::compare_schemas;
 use crate::services::entities::stored_schema::declared::{CollectionDefinition, DeclaredKind};
 use crate::services::entities::stored_schema::difference::SchemaDifference;
@@ -25,9 +26,26 @@ impl Kinds {
                     .parts
                     .push(trace_value(&format!("message {}", SchemaNode::escaped(call.id)), call.trace));
             }
+            self.add_derived(kind, &mut schema.parts);
             all.push(schema);
         }
         all
+    }
+
+    /// Adds the indexes and declared unique values of a kind, each with the hash of its method.
+    fn add_derived(&self, kind: &str, parts: &mut Vec<SchemaNode>) {
+        let mut add = |role: &str, name: &str, source: u64| {
+            let name = format!("{role} {}", SchemaNode::escaped(name));
+            parts.push(SchemaNode::new(&name, &format!("method {source:016x}"), Vec::new()));
+        };
+        for index in self.indexes(kind) {
+            add("index", index.name, index.source);
+        }
+        for unique in UniqueDefinition::all(&self.settings) {
+            if unique.method.is_some() && unique.owner_kind == kind {
+                add("unique", unique.name, unique.source);
+            }
+        }
     }
 
     pub(crate) fn with_collections(

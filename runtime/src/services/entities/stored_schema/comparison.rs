@@ -80,6 +80,7 @@ impl SchemaComparison<'_> {
             self.is_in_message = role == "message";
             match (role, stored.part(&part.name), own.part(&part.name)) {
                 ("removed" | "source", ..) => {}
+                ("index" | "unique", old, new) => self.derived(&path, role, old, new),
                 ("message", None, _) => {
                     self.add(OneWay, &path, "it is new: the earlier program does not handle it")
                 }
@@ -125,6 +126,20 @@ impl SchemaComparison<'_> {
                 (_, Some(old), Some(new)) => self.value(&path, old, new),
             }
         }
+    }
+
+    /// An index or a unique value. Hosts compute both from the states, so no change of them misreads.
+    fn derived(&mut self, path: &str, role: &str, stored: Option<&SchemaNode>, own: Option<&SchemaNode>) {
+        let (class, text) = match (role, stored, own) {
+            _ if stored == own => return,
+            ("index", None, _) => (Safe, "it is new: it answers once the hosts have built it"),
+            ("index", _, None) => (Safe, "it is removed: hosts delete its entries, and its queries fail"),
+            ("index", ..) => (Safe, "it has changed: its queries fail until all hosts have built it again"),
+            (_, None, _) => (OneWay, "it is new: hosts claim the stored values, and report duplicates"),
+            (_, _, None) => (Unchecked, "it is removed: its claims no longer follow the states"),
+            _ => (Unchecked, "it has changed: hosts claim the stored values again, and report duplicates"),
+        };
+        self.add(class, path, text);
     }
 
     fn value(&mut self, path: &str, stored: &SchemaNode, own: &SchemaNode) {
