@@ -36,6 +36,8 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// How long the other reads go on after one has had a passing failure. The client then connects again.
 const RECONNECT_DELAY: Duration = Duration::from_secs(5);
 const LATE_RECONNECT_DELAY: Duration = Duration::from_secs(30);
+/// Tells a browser to wait as long before it connects again.
+const LATE_RETRY: &str = "retry: 30000\n\n";
 /// A longer answer is not copied for each connection.
 const COPIED_BYTES_MAX: usize = 1_024;
 
@@ -213,6 +215,9 @@ impl EventStream {
                 self.fail(position, &failure);
             }
         }
+        if failure.cause == "refused" {
+            self.chunks.push_back(LATE_RETRY.into());
+        }
     }
 }
 
@@ -236,7 +241,7 @@ impl Stream for EventStream {
                 }
                 Poll::Ready(None) => {
                     this.is_closed = true;
-                    this.chunks.extend((!this.has_passing_failure).then(|| "retry: 30000\n\n".into()));
+                    this.chunks.extend((!this.has_passing_failure).then(|| LATE_RETRY.into()));
                 }
                 Poll::Pending => {
                     ready!(this.keep_alive.as_mut().poll(context));

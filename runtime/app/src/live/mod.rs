@@ -2,6 +2,7 @@
 
 mod event_id;
 mod event_stream;
+mod permission;
 mod read_failure;
 pub(crate) mod responder;
 

@@ -9,10 +9,11 @@ use actix_web::web::Data;
 use actix_web::{HttpMessage, HttpRequest, HttpResponse, Responder};
 use futures_util::{FutureExt, StreamExt};
 use synod::Node;
-use synod::services::entities::{LiveRead, Principal};
+use synod::services::entities::{LiveRead, Principal, RawLiveRead};
 
 use crate::http::HttpError;
 use crate::live::event_stream::{EVENT_HEADERS, EventRead, EventStream, check_names};
+use crate::live::permission::permitted;
 use crate::live::read_failure::ReadFailure;
 use crate::methods::HeadAsGet;
 use crate::token_end::TokenEnd;
@@ -23,6 +24,7 @@ use crate::token_end::TokenEnd;
 #[must_use]
 pub struct LiveEvents {
     reads: Vec<EventRead>,
+    permissions: Vec<RawLiveRead>,
 }
 
 /// Marks the response, so that a simulated client does not wait for its end.
@@ -31,12 +33,13 @@ pub(crate) struct EndlessBody;
 impl LiveEvents {
     /// One read, whose events a page gets in `onmessage`.
     pub fn of<T>(read: LiveRead<T>) -> Self {
-        Self { reads: vec![EventRead { name: None, read: Ok(read.into()), error_status: 400 }] }
+        let reads = vec![EventRead { name: None, read: Ok(read.into()), error_status: 400 }];
+        Self { reads, permissions: Vec::new() }
     }
 
     /// No read yet. Add up to 100 by [`LiveEvents::with`].
     pub const fn named() -> Self {
-        Self { reads: Vec::new() }
+        Self { reads: Vec::new(), permissions: Vec::new() }
     }
 
     /// Adds a read whose events have this name: 1 to 64 letters, digits, `-`, `_` and `.`. With a bad name, the request gets 400.
@@ -46,6 +49,14 @@ impl LiveEvents {
             first.name.get_or_insert_with(|| "message".to_owned());
         }
         self.reads.push(EventRead { name: Some(name.to_owned()), read: Ok(read.into()), error_status: 400 });
+        self
+    }
+
+    /// Sends answers only while `permission` gives `true`, for a right that another entity keeps. If you add several, all must hold.
+    ///
+    /// All reads end with 403 a moment after it gives `false`, and with 503 once it is no longer [live](LiveRead::is_live).
+    pub fn only_while(mut self, permission: LiveRead<bool>) -> Self {
+        self.permissions.push(permission.into());
         self
     }
 }
@@ -69,8 +80,9 @@ impl Responder for LiveEvents {
         }
         let id = request.headers().get("last-event-id").map(HeaderValue::as_bytes);
         let extensions = request.extensions();
-        for it in &mut self.reads {
-            if let (Ok(read), Some(peer)) = (&mut it.read, request.peer_addr()) {
+        if let Some(peer) = request.peer_addr() {
+            let reads = self.reads.iter_mut().filter_map(|it| it.read.as_mut().ok());
+            for read in reads.chain(&mut self.permissions) {
                 read.count_for(peer.ip(), extensions.get::<Principal>());
             }
         }
@@ -84,6 +96,6 @@ impl Responder for LiveEvents {
             events.close_at(Box::pin(node.stopping()));
         }
         response.extensions_mut().insert(EndlessBody);
-        response.streaming(events.map(Ok::<_, Infallible>))
+        response.streaming(permitted(events, self.permissions).flatten_stream().map(Ok::<_, Infallible>))
     }
 }

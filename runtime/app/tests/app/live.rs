@@ -34,6 +34,10 @@ impl Lot {
         self.0
     }
 
+    pub(crate) fn is_unsold(&self) -> bool {
+        self.0 == 0
+    }
+
     pub(crate) fn bids(lot: &Live<Self>) -> Vec<u32> {
         BIDS.range(..).page(lot, 2).rows.into_iter().map(|(cents, ())| cents).collect()
     }
@@ -50,6 +54,10 @@ fn app() -> App {
         .get("/price", async |node: Data<Node>| LiveEvents::of(lot(&node).price().live()))
         .get("/bids/{name}", async |node: Data<Node>, name: Path<String>| {
             LiveEvents::named().with(&name, lot(&node).bids().follow())
+        })
+        .get("/guarded", async |node: Data<Node>| {
+            let ticket = node.entities_of::<Lot>().unwrap().get("ticket");
+            LiveEvents::of(lot(&node).price().live()).only_while(ticket.is_unsold().live())
         })
         .get("/short", async |node: Data<Node>, request: HttpRequest| {
             request.extensions_mut().insert(TokenEnd(sleep(SECOND).boxed_local().shared()));
@@ -91,6 +99,23 @@ fn a_route_sends_answers_until_its_token_ends_or_its_node_stops() {
         assert_eq!(long.unwrap().text(), "retry: 1000\n\ndata: 0\n\ndata: 1\n\n");
         let short = short.unwrap();
         assert!(matches!(values(&short.text(), "data")[..], ["0", end] if end.contains("invalid_token")));
+    });
+}
+
+#[test]
+fn a_right_that_another_entity_withdraws_ends_a_read_and_refuses_the_next() {
+    run(async |node, client| {
+        let bids = async {
+            for (id, cents) in [("vase", 1), ("ticket", 1), ("vase", 2)] {
+                sleep(SECOND).await;
+                node.entities_of::<Lot>().unwrap().get(id).bid(cents).await.unwrap();
+            }
+        };
+        let (open, ()) = join(client.get("/guarded"), bids).await;
+        let (open, next) = (open.unwrap(), client.get("/guarded").await.unwrap());
+        assert!(matches!(values(&open.text(), "data")[..], ["0", "1", end] if end.contains("403")));
+        assert!(matches!(values(&next.text(), "data")[..], [end] if end.contains("403")));
+        assert_eq!(values(&next.text(), "retry"), ["1000", "30000"]);
     });
 }
 
