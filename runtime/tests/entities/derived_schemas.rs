@@ -76,7 +76,7 @@ fn added_changed_and_removed_indexes_and_unique_values_have_their_classes() {
     assert!(changes(&exact, &exact).is_empty());
     for (stored, own, fact, class) in [
         (&plain, &exact, "it is new", "one-way"),
-        (&exact, &folded, "it has changed", "unchecked"),
+        (&exact, &folded, "it has changed", "safe"),
         (&exact, &plain, "it is removed", "unchecked"),
     ] {
         let index = format!("safe       member/index by_name: {fact}");

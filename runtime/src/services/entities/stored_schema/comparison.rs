@@ -137,7 +137,7 @@ impl SchemaComparison<'_> {
             ("index", ..) => (Safe, "it has changed: its queries fail until all hosts have built it again"),
             (_, None, _) => (OneWay, "it is new: hosts claim the stored values, and report duplicates"),
             (_, _, None) => (Unchecked, "it is removed: its claims no longer follow the states"),
-            _ => (Unchecked, "it has changed: hosts claim the stored values again, and report duplicates"),
+            _ => (Safe, "it has changed: hosts claim the stored values again, and report duplicates"),
         };
         self.add(class, path, text);
     }
