@@ -364,7 +364,7 @@ fn write_sessions(sessions: &FrozenSessions, writer: &mut dyn io::Write) -> io::
     writer.write_all(&table)
 }
 
-fn read_sessions(reader: &mut dyn Read) -> io::Result<Sessions> {
+pub(crate) fn read_sessions(reader: &mut dyn Read) -> io::Result<Sessions> {
     let mut length = [0; 8];
     reader.read_exact(&mut length)?;
     let length = u64::from_le_bytes(length);
