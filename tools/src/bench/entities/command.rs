@@ -29,7 +29,7 @@ use crate::bench::entities::workflows::{WORKFLOW_CLIENTS, measure_rates, measure
 use crate::bench::figure::{Figure, Figures};
 use crate::bench::latency::Latencies;
 use crate::bench::messaging::messages::Sink;
-use crate::bench::messaging::remote::{TellLoad, add_asks, asks, tells};
+use crate::bench::messaging::remote::{TellLoad, add_asks, asks_in_turn, tells};
 use crate::bench::runs::Runs;
 use crate::duration::seconds;
 use crate::failure::Failure;
@@ -242,7 +242,7 @@ impl EntitiesCommand {
         figures.add(Figure::of("actor_tell", "messages/s", tells(TellLoad::to(&sinks), runs).await?))?;
         figures.add(Figure::of("entity_tell", "messages/s", client.tells(runs, &counters).await?))?;
         for at_once in CONCURRENCY {
-            add_asks(&format!("actor_ask_{at_once}"), &asks(&sinks[0], at_once, runs).await?, figures)?;
+            add_asks(&format!("actor_ask_{at_once}"), &asks_in_turn(&sinks, at_once, runs).await?, figures)?;
             let ask = |reference: &ActorRef<TallyApi>| {
                 reference.ask(Touch { payload: Bytes::from_static(&[7; 64]) }).deadline(TIMEOUT)
             };

@@ -117,23 +117,30 @@ pub(crate) async fn asks(
     at_once: usize,
     runs: Runs,
 ) -> Result<Vec<(Duration, Latencies)>, Failure> {
-    ask_for(sink, at_once, runs.before).await?;
-    let mut results = Vec::new();
-    for _ in 0..runs.times {
-        results.push(ask_for(sink, at_once, runs.each).await?);
-    }
-    Ok(results)
+    asks_in_turn(std::slice::from_ref(sink), at_once, runs).await
 }
 
-async fn ask_for(
-    sink: &ActorRef<Sink>,
+/// As [`asks`], with each ask going to the next of these actors.
+///
+/// # Errors
+/// When an ask fails.
+pub(crate) async fn asks_in_turn(
+    sinks: &[ActorRef<Sink>],
     at_once: usize,
-    duration: Duration,
-) -> Result<(Duration, Latencies), Failure> {
-    let sink = sink.clone();
-    closed_loop::asks(at_once, duration, move || sink.ask(Ask::usual()).into_future())
-        .await
-        .map_err(Failure::of)
+    runs: Runs,
+) -> Result<Vec<(Duration, Latencies)>, Failure> {
+    let shared = Rc::new((sinks.to_vec(), Cell::new(0_usize)));
+    let ask = move || {
+        let (sinks, turn) = &*shared;
+        turn.set((turn.get() + 1) % sinks.len());
+        sinks[turn.get()].ask(Ask::usual()).into_future()
+    };
+    closed_loop::asks(at_once, runs.before, ask.clone()).await.map_err(Failure::of)?;
+    let mut results = Vec::new();
+    for _ in 0..runs.times {
+        results.push(closed_loop::asks(at_once, runs.each, ask.clone()).await.map_err(Failure::of)?);
+    }
+    Ok(results)
 }
 
 /// How long one ask at a time takes while messages of 64 MiB flow to another actor of the same node, one after the other; and how many of
