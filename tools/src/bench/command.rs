@@ -13,6 +13,7 @@ use crate::bench::live::host::LiveHostCommand;
 use crate::bench::messaging::command::MessagingCommand;
 use crate::bench::messaging::echo::EchoCommand;
 use crate::bench::nodes::command::NodesCommand;
+use crate::bench::operations::command::OperationsCommand;
 use crate::bench::registry::command::RegistryCommand;
 use crate::bench::storage::command::StorageCommand;
 use crate::bench::store::command::StoreBenchCommand;
@@ -40,6 +41,7 @@ enum Benchmark {
     Store(StoreBenchCommand),
     Registry(RegistryCommand),
     Nodes(NodesCommand),
+    Operations(OperationsCommand),
     #[command(hide = true)]
     Echo(EchoCommand),
     #[command(hide = true)]
@@ -72,6 +74,7 @@ impl BenchCommand {
             Some(Benchmark::LiveHost(host)) => host.run(),
             Some(Benchmark::Registry(registry)) => registry.run(form),
             Some(Benchmark::Nodes(nodes)) => nodes.run(form),
+            Some(Benchmark::Operations(operations)) => operations.run(form),
             Some(Benchmark::Store(store)) => store.run(form),
             Some(Benchmark::Echo(echo)) => echo.run(),
             Some(Benchmark::EntityHost(host)) => host.run(),

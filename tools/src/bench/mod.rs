@@ -11,6 +11,7 @@ mod latency;
 mod live;
 mod messaging;
 mod nodes;
+mod operations;
 mod registry;
 mod runs;
 mod storage;
