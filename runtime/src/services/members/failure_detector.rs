@@ -4,10 +4,12 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::{Message, Recipient};
 use parking_lot::Mutex;
 use synod_transport::PeerName;
+use tokio::time::Instant;
 
 use crate::services::members::view::{MemberState, View};
 
@@ -29,6 +31,8 @@ pub enum TrustChange {
 #[derive(Debug, Default)]
 struct State {
     trusted: BTreeSet<PeerName>,
+    /// The members that are unreachable, down or removed, and since when.
+    silent: Vec<(PeerName, Instant)>,
     subscribers: Vec<Recipient<TrustChange>>,
 }
 
@@ -59,6 +63,11 @@ impl FailureDetector {
         Self(Arc::default())
     }
 
+    /// Whether a member has been unreachable, down or removed for this long.
+    pub(crate) fn is_silent_for(&self, node: &str, time: Duration) -> bool {
+        self.0.lock().silent.iter().any(|(name, since)| name.as_str() == node && since.elapsed() >= time)
+    }
+
     /// Takes the view, and the members that this node's probes do not reach.
     pub(crate) fn update(&self, own: &PeerName, view: &View, unreachable: &BTreeSet<PeerName>) {
         let admitted = view.present().filter(|(_, member)| member.state != MemberState::Joining);
@@ -66,6 +75,13 @@ impl FailureDetector {
         // The others may take this node for dead, but it must not clean up after itself.
         let trusted = trusted.chain([own]);
         let mut state = self.0.lock();
+        let earlier = std::mem::take(&mut state.silent);
+        for (name, member) in &view.members {
+            if name != own && (!member.state.is_present() || unreachable.contains(name)) {
+                let since = earlier.iter().find(|it| it.0 == *name).map_or_else(Instant::now, |it| it.1);
+                state.silent.push((name.clone(), since));
+            }
+        }
         let before = std::mem::replace(&mut state.trusted, trusted.cloned().collect());
         let suspected = before.difference(&state.trusted).cloned().map(TrustChange::Suspect);
         for change in suspected.chain(state.trusted.difference(&before).cloned().map(TrustChange::Trust)) {

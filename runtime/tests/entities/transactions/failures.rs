@@ -238,3 +238,21 @@ fn a_timeout_is_unknown_while_the_transaction_may_commit() {
         assert_eq!(bank.transact((ann.balance(), bank.vault().store(0))).await, Ok((0, 9)));
     });
 }
+
+#[test]
+fn the_first_transaction_after_the_loss_of_a_shard_locks_nothing() {
+    run(1, |bank| async move {
+        let accounts = [0, 1, 2].map(|shard| bank.account("ann", shard));
+        assert_eq!(bank.vault().store(0).deadline(TIMEOUT).await, Ok(0));
+        bank.kill("far");
+        sleep(12 * SECOND).await;
+        for account in &accounts {
+            let failed = bank.transact((account.deposit(1), bank.vault().store(1))).await;
+            assert_eq!(failed, Err(TransactionError::Failed { position: 1, cause: Cause::Unreachable }));
+            assert_eq!(account.balance().await, Ok(0));
+        }
+        bank.start("far").await;
+        sleep(2 * SECOND).await;
+        assert_eq!(bank.transact((accounts[0].deposit(1), bank.vault().store(1))).await, Ok((1, 1)));
+    });
+}

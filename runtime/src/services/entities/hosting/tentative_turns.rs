@@ -96,7 +96,7 @@ impl LinkTurn for Region {
 
     fn is_unreachable(&self, call: &TransactionCall) -> bool {
         let queue = self.outbox.sender.queue_to(&call.entity, OutboxTraffic::Prepare(call.rank()));
-        queue.is_some_and(ShardQueue::is_unreachable)
+        queue.is_some_and(ShardQueue::is_unreachable) || self.outbox.sender.is_down(&call.entity)
     }
 
     fn discard(&mut self, mut turns: Vec<TentativeTurn>) {

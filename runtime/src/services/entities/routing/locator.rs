@@ -99,6 +99,12 @@ impl ShardLocator {
     /// The node that was asked owns the shard.
     pub(crate) fn confirm(&mut self) {
         self.pauses.reset();
+        self.placements.end_outage(self.shard);
+    }
+
+    /// The shard has had no owner for seconds. No shard on this node takes further locks for it.
+    pub(super) fn note_outage(&self) {
+        self.placements.note_outage(self.shard);
     }
 
     /// The node that was asked does not own the shard: asks the one it named, or the next one.

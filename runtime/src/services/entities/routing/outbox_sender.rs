@@ -71,6 +71,13 @@ impl OutboxSender {
         Some(&self.queues.get(&(to, traffic.lane(), other.map(|_| kind_of(entity).to_owned())))?.queue)
     }
 
+    /// Whether this node takes the shard of an entity for down.
+    pub(crate) fn is_down(&self, entity: &str) -> bool {
+        let other = self.other_pool(kind_of(entity));
+        let placements = other.as_ref().unwrap_or(&self.placements);
+        placements.is_down(shard_of(entity.as_bytes(), placements.shards))
+    }
+
     /// Whether messages went to the own pool for a kind that is now known to be in another one.
     pub(crate) fn is_outdated(&self) -> bool {
         self.pools.iter().any(|(kind, pool)| pool.is_none() && self.other_pool(kind).is_some())

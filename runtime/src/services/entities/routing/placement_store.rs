@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use synod_protocols::raft::Restoration;
 use synod_protocols::shard::{Placement, ShardPlace};
 use synod_protocols::{LogIndex, NodeId};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::address::node_id;
 use crate::retry::Backoff;
@@ -23,6 +23,10 @@ use crate::wire::{decode, encode_body};
 /// The pauses from the second conflict on. Hosts that start together all write the row, and each conflict costs a log entry of its size.
 const CONFLICT_BACKOFF: Backoff =
     Backoff::between(Duration::from_millis(20), Duration::from_secs(4)).jitter(100);
+/// How long a node must be suspected before its replicas count as lost. The suspicion itself takes about 2 s.
+const SILENCE_MIN: Duration = Duration::from_secs(3);
+/// How long a failed search for an owner counts. A search that goes on renews it.
+const OUTAGE_LIFETIME: Duration = Duration::from_secs(2);
 
 /// The placement as this node has last seen it.
 pub(crate) struct PlacementStore {
@@ -32,12 +36,15 @@ pub(crate) struct PlacementStore {
     pub(crate) shards: u32,
     /// With the index of its row; zero for the placement of the founders before it is written.
     known: Mutex<(LogIndex, Arc<Placement>)>,
+    /// The shards for which an outbox on this node finds no owner, each with its last attempt.
+    outages: Mutex<Vec<(u32, Instant)>>,
 }
 
 impl PlacementStore {
     pub(crate) fn new(pool: PoolName, founding: Placement, cluster: Option<Cluster>) -> Arc<Self> {
         let shards = founding.shards.len() as u32;
-        Arc::new(Self { cluster, pool, shards, known: Mutex::new((LogIndex::ZERO, Arc::new(founding))) })
+        let known = Mutex::new((LogIndex::ZERO, Arc::new(founding)));
+        Arc::new(Self { cluster, pool, shards, known, outages: Mutex::default() })
     }
 
     /// For a pool whose founders this node does not know. Its shards have no nodes until the placement is read.
@@ -53,6 +60,33 @@ impl PlacementStore {
     /// The nodes that keep a shard, the preferred owner first.
     pub(crate) fn nodes(&self, shard: u32) -> Vec<String> {
         self.known().1.names(shard)
+    }
+
+    /// Whether a shard has had no owner or no reachable majority for seconds, as far as this node can tell.
+    pub(crate) fn is_down(&self, shard: u32) -> bool {
+        if self.outages.lock().iter().any(|it| it.0 == shard && it.1.elapsed() < OUTAGE_LIFETIME) {
+            return true;
+        }
+        let placement = self.known().1;
+        let (Some(cluster), Some(place)) = (&self.cluster, placement.shards.get(shard as usize)) else {
+            return false;
+        };
+        let is_lost = |node: &str| {
+            cluster.local.detector.is_silent_for(node, SILENCE_MIN)
+                && cluster.system().core.links.member(node).is_none()
+        };
+        let lost = place.replicas.iter().filter(|it| is_lost(placement.name_of(it.node))).count();
+        // During a move, some replicas have no vote.
+        lost > 0 && 2 * lost >= place.replicas.len() + usize::from(place.moving.is_some())
+    }
+
+    pub(super) fn note_outage(&self, shard: u32) {
+        self.end_outage(shard);
+        self.outages.lock().push((shard, Instant::now()));
+    }
+
+    pub(super) fn end_outage(&self, shard: u32) {
+        self.outages.lock().retain(|it| it.0 != shard);
     }
 
     /// Whether a shard is known never to have had a leader. A backup that is being restored may still have data for it.

@@ -62,6 +62,9 @@ impl ShardQueue {
                 }
                 BundleResult::Back(host) => {
                     self.ownerless_since.lock().get_or_insert(began);
+                    if self.is_durable() && self.is_unreachable() {
+                        locator.note_outage();
+                    }
                     locator.try_next(host).await;
                 }
             }

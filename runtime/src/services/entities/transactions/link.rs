@@ -123,8 +123,8 @@ impl ChainLink {
         if turn.shard().kinds.find(kind_of(&calls[0].entity)).is_none() {
             return stop(&calls[0], Cause::Unsupported);
         }
-        if let Some(next) = chain.calls.first().filter(|next| turn.is_unreachable(next)) {
-            return stop(next, Cause::Unreachable);
+        if let Some(later) = chain.calls.iter().find(|later| turn.is_unreachable(later)) {
+            return stop(later, Cause::Unreachable);
         }
         for call in chain.calls.iter().filter(|_| chain.holders.is_empty()) {
             check_known(turn, &call.entity).map_err(|it| obstacle(LinkVote::Stopped, call, it))?;

@@ -39,7 +39,7 @@ pub(crate) trait LinkTurn: ShardTurn {
         earlier: &mut Vec<TentativeTurn>,
     ) -> Result<Bytes, Unhandled>;
 
-    /// Whether the shard of a call has accepted no transaction for seconds. Further ones would only lock more entities.
+    /// Whether the shard of a call has been down for seconds. A transaction would lock its other entities until that returns.
     fn is_unreachable(&self, call: &TransactionCall) -> bool;
 
     /// Undoes turns.
