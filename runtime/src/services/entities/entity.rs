@@ -170,6 +170,12 @@ impl EntityTurn {
         }
     }
 
+    pub(crate) fn add_action(&mut self, action: EntityAction) {
+        let size = action.size();
+        self.actions.push(action);
+        self.rows.count_write(size);
+    }
+
     /// In a strict kind, refuses the message that was just decoded if a parameter may have been renamed.
     pub(crate) fn check_names(&mut self, body: &[u8], removed: &[&str], of: Rewriter) -> Result<(), Cause> {
         let is_checked = may_have_ignored() && !self.is_json && is_strict(&self.settings, &self.name);
@@ -195,11 +201,12 @@ impl<E: Entity> Live<'_, E> {
         self.turn.event_number += 1;
         match stored {
             Ok((bytes, read)) => {
-                self.turn.actions.push(EntityAction::Event(E::STATE_VERSION.tagged(bytes)));
+                self.turn.add_action(EntityAction::Event(E::STATE_VERSION.tagged(bytes)));
                 self.state.apply(read);
             }
             Err(cause) => {
                 self.turn.fault = Some(cause);
+                self.turn.rows.count_write(if cause == Cause::TooLarge { EVENT_BYTES_MAX } else { 0 });
                 // The rest of the handler may rely on the change.
                 self.state.apply(event);
             }
@@ -215,7 +222,7 @@ impl<E: Entity> Live<'_, E> {
 
     /// Deletes the entity with its events, collections and reminders. The next message finds it as new. To remove its data everywhere, call [`Live::erase_entity`].
     pub fn delete(&mut self) {
-        self.turn.actions.push(EntityAction::Delete);
+        self.turn.add_action(EntityAction::Delete);
         self.turn.rows.delete(&self.turn.name);
         self.turn.event_number = 0;
         *self.state = E::default();
@@ -245,7 +252,7 @@ impl<E: Entity> Live<'_, E> {
             return;
         };
         if let Some(posted) = self.posted(to, &message) {
-            self.turn.actions.push(EntityAction::Send(posted));
+            self.turn.add_action(EntityAction::Send(posted));
         }
     }
 
@@ -270,7 +277,7 @@ impl<E: Entity> Live<'_, E> {
 
     /// Cancels a reminder, also one that is due and not handled yet.
     pub fn forget(&mut self, name: &str) {
-        self.turn.actions.push(EntityAction::Forget(name.to_owned()));
+        self.turn.add_action(EntityAction::Forget(name.to_owned()));
     }
 
     fn set_reminder<M: RemoteMessage>(
@@ -281,7 +288,7 @@ impl<E: Entity> Live<'_, E> {
         message: &M,
     ) {
         if let Some(posted) = self.posted(self.turn.name.to_string(), message) {
-            self.turn.actions.push(EntityAction::Remind { name: name.to_owned(), after_ms, posted, date_ms });
+            self.turn.add_action(EntityAction::Remind { name: name.to_owned(), after_ms, posted, date_ms });
         }
     }
 

@@ -47,6 +47,19 @@ impl Book {
         pages.into_iter().for_each(|page| book.send::<BookApi, _>("book", &other, BookRead { page }));
     }
 
+    pub(crate) fn flood(book: &mut Live<Self>, part: String) {
+        book.persist(0);
+        for page in 0..100 {
+            RUNS.set(page);
+            let text = "x".repeat(100_000);
+            match part.as_str() {
+                "rows" => PAGES.put(book, page, text),
+                "sends" => book.send::<BookApi, _>("book", "other", BookFlood { part: text }),
+                _ => book.forget(&text),
+            }
+        }
+    }
+
     pub(crate) fn pages_read(&self) -> Vec<u32> {
         self.0.clone()
     }
@@ -170,5 +183,17 @@ fn a_handler_that_needs_other_rows_in_each_run_is_refused() {
         let answer = book.read_another_page_each_time().deadline(DEADLINE).await;
         assert_eq!((answer, RUNS.get()), (Err(AskError::not_executed(Cause::TooLarge)), 2_001));
         assert_eq!(book.read(7).await, Ok(true));
+    });
+}
+
+#[test]
+fn a_handler_ends_at_the_limit_of_its_changes() {
+    alone(async |world| {
+        let book = book_with(&world, 0).await;
+        for part in ["rows", "sends", "reminders"] {
+            let answer = book.flood(part).deadline(DEADLINE).await;
+            assert_eq!((answer, RUNS.get()), (Err(AskError::not_executed(Cause::TooLarge)), 31), "{part}");
+            assert_eq!(book.pages_read().await, Ok(vec![]));
+        }
     });
 }

@@ -198,7 +198,7 @@ fn post(
         Ok(request_to(&to.ok_or(Cause::TooLarge)?, id, operation(value)))
     });
     match posted {
-        Ok(posted) => turn.actions.push(EntityAction::Send(posted)),
+        Ok(posted) => turn.add_action(EntityAction::Send(posted)),
         Err(cause) => turn.fault = Some(cause),
     }
 }
