@@ -256,3 +256,24 @@ fn the_first_transaction_after_the_loss_of_a_shard_locks_nothing() {
         assert_eq!(bank.transact((accounts[0].deposit(1), bank.vault().store(1))).await, Ok((1, 1)));
     });
 }
+
+#[test]
+fn a_transaction_waits_for_a_lock_at_a_host_whose_clock_is_ahead() {
+    run(1, |bank| async move {
+        // Any two hosts end up at least 3 s apart.
+        for (name, ppm) in NAMES.into_iter().zip([0, 50_000, 100_000]) {
+            bank.simulation.drift(&named(name), ppm);
+        }
+        sleep(60 * SECOND).await;
+        NAMES.iter().for_each(|name| bank.simulation.drift(&named(name), 0));
+        for (first, second) in [(0, 1), (0, 2), (0, 3), (1, 2), (1, 3), (2, 3)] {
+            let pay = |payer: &str| {
+                let (payer, hot) = (bank.account(payer, first), bank.account("hot", second));
+                let messages = (payer.deposit(1), hot.deposit(1), bank.vault().store(1));
+                bank.transact(messages).deadline(3 * SECOND).into_future()
+            };
+            let answers = join_all(["ann", "bob", "eve"].map(pay)).await;
+            assert!(answers.iter().all(Result::is_ok), "{answers:?}");
+        }
+    });
+}

@@ -77,6 +77,9 @@ pub(crate) struct TransactionChain {
     /// Milliseconds since 1970.
     pub(crate) deadline_ms: u64,
     pub(crate) is_foreign: bool,
+    /// How long it may still wait for locks, whatever the wall clocks show. It needs format level 3, and is the last field by position.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) left_ms: Option<u64>,
     /// With a key, unless a host of release 0.2.1 has passed the chain on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) search: Option<KeySearch>,

@@ -8,6 +8,7 @@ use synod_protocols::shard::MessageId;
 use synod_protocols::shard::transaction::{LOCK_WAIT, LinkStep, LinkVote};
 
 use crate::error::Cause;
+use crate::services::entities::entity::millis;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::messages::transactions::{
     ANSWERS_BYTES_MAX, DECIDE, IntentDecision, KeySearch, LIMIT_MAX_MS, MESSAGES_MAX, PREPARE, PREPARE_LAST,
@@ -42,6 +43,8 @@ pub(crate) struct Transactions {
     has_unreadable: bool,
     /// The requests that began a chain here, until the journal has their receipts. A further copy must not begin another.
     requests: BTreeMap<MessageId, ChainProgress>,
+    /// The links that wait, here or at their senders, and since when.
+    waits: BTreeMap<MessageId, Timestamp>,
     /// How many this shard has committed and aborted since the metrics took the numbers.
     pub(crate) decided: (u64, u64),
 }
@@ -131,6 +134,7 @@ impl Transactions {
     /// Lets the queues of callers go on whose decision is late, and forgets the replies that the journal has.
     pub(crate) fn tick(&mut self, turn: &mut dyn LinkTurn) {
         let now = turn.shard().system.core.now();
+        self.waits.retain(|_, since| millis(now.since(*since)) < 2 * LIMIT_MAX_MS);
         self.requests.retain(|message, progress| {
             if matches!(progress, ChainProgress::Awaited(since) if now.since(*since) >= LOCK_WAIT) {
                 *progress = ChainProgress::Polled;
@@ -161,6 +165,7 @@ impl Transactions {
             calls,
             deadline_ms: now_ms(context.turn).saturating_add(limit_ms.min(LIMIT_MAX_MS)),
             is_foreign: context.message.call.flags.is_foreign,
+            left_ms: context.turn.shard().system.may_write_level_3().then_some(limit_ms.min(LIMIT_MAX_MS)),
             ..TransactionChain::default()
         };
         if let Some(key) = key {
@@ -182,6 +187,9 @@ impl Transactions {
             return Err(Cause::Decode);
         }
         let mut link = ChainLink::take(context.turn, context.message.origin.id, chain);
+        let now = context.turn.shard().system.core.now();
+        let since = self.waits.remove(&link.claim.message).unwrap_or(now);
+        link.chain.left_ms = link.chain.left_ms.map(|left| left.saturating_sub(millis(now.since(since))));
         let vote = match link.run(context.turn, context.keys, self.bytes) {
             Ok(()) => LinkVote::Accepted,
             Err(LinkObstacle::Vote(vote, reply)) => {
@@ -190,6 +198,9 @@ impl Transactions {
             }
             Err(LinkObstacle::Wait) => {
                 assert!(link.turns.is_empty(), "a link that waits runs again, so its turns are undone");
+                if caller.is_none() {
+                    self.waits.insert(link.claim.message, since);
+                }
                 context.turn.wait(context.message, link.claim);
                 return Ok(CallOutcome::Waiting);
             }

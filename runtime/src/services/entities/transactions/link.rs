@@ -130,7 +130,9 @@ impl ChainLink {
             check_known(turn, &call.entity).map_err(|it| obstacle(LinkVote::Stopped, call, it))?;
         }
         let is_blocked = turn.locks().blocks(claim);
-        if !chain.holders.is_empty() && is_expired(chain.deadline_ms, now_ms(turn), || is_blocked) {
+        let is_late = (is_blocked && chain.left_ms == Some(0))
+            || is_expired(chain.deadline_ms, now_ms(turn), || is_blocked && chain.left_ms.is_none());
+        if !chain.holders.is_empty() && is_late {
             let locked = calls.iter().find(|call| turn.locks().is_locked(&call.entity));
             return stop(locked.unwrap_or(&calls[0]), Cause::Timeout);
         }
