@@ -60,6 +60,15 @@ impl Book {
         }
     }
 
+    pub(crate) fn count_run(&self) {
+        RUNS.set(RUNS.get() + 1);
+    }
+
+    /// Counts the pages before the last one that was read.
+    pub(crate) fn look_back(book: &Live<Self>) -> u32 {
+        (0..*book.0.last().unwrap()).map(|page| u32::from(PAGES.get(book, page).is_some())).sum()
+    }
+
     pub(crate) fn pages_read(&self) -> Vec<u32> {
         self.0.clone()
     }
@@ -195,5 +204,16 @@ fn a_handler_ends_at_the_limit_of_its_changes() {
             assert_eq!((answer, RUNS.get()), (Err(AskError::not_executed(Cause::TooLarge)), 31), "{part}");
             assert_eq!(book.pages_read().await, Ok(vec![]));
         }
+    });
+}
+
+#[test]
+fn a_missing_block_does_not_run_a_whole_transaction_again() {
+    alone(async |world| {
+        let book = book_with(&world, 60).await;
+        let messages = (book.count_run(), book.read(59), book.look_back());
+        assert_eq!(world.node("writer").transact(messages).deadline(DEADLINE).await, Ok(((), true, 59)));
+        assert!(RUNS.get() < 20 && world.gauge("a", RERUNS) > 40, "{} runs", RUNS.get());
+        assert_eq!(book.pages_read().await, Ok(vec![59]));
     });
 }

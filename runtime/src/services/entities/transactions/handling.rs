@@ -25,7 +25,7 @@ use crate::services::entities::shard_turn::{CallOrigin, CallOutcome, SideMessage
 use crate::services::entities::transactions::checks::{check_pool, is_chain};
 use crate::services::entities::transactions::intent::{Intent, IntentId, TransactionCaller, redate};
 use crate::services::entities::transactions::kept_reply::stage_with_key;
-use crate::services::entities::transactions::link::{ChainLink, LinkObstacle, now_ms};
+use crate::services::entities::transactions::link::{ChainLink, ColdCall, LinkObstacle, now_ms};
 use crate::services::entities::transactions::link_turn::{LinkTurn, TentativeTurn};
 use crate::telemetry::TraceContext;
 use crate::wire::{decode, encode_body};
@@ -43,8 +43,8 @@ pub(crate) struct Transactions {
     has_unreadable: bool,
     /// The requests that began a chain here, until the journal has their receipts. A further copy must not begin another.
     requests: BTreeMap<MessageId, ChainProgress>,
-    /// The links that wait, here or at their senders, and since when.
-    waits: BTreeMap<MessageId, Timestamp>,
+    /// The links that wait, here or at their senders, since when, and for which rows.
+    waits: BTreeMap<MessageId, (Timestamp, Option<ColdCall>)>,
     /// How many this shard has committed and aborted since the metrics took the numbers.
     pub(crate) decided: (u64, u64),
 }
@@ -134,7 +134,7 @@ impl Transactions {
     /// Lets the queues of callers go on whose decision is late, and forgets the replies that the journal has.
     pub(crate) fn tick(&mut self, turn: &mut dyn LinkTurn) {
         let now = turn.shard().system.core.now();
-        self.waits.retain(|_, since| millis(now.since(*since)) < 2 * LIMIT_MAX_MS);
+        self.waits.retain(|_, (since, _)| millis(now.since(*since)) < 2 * LIMIT_MAX_MS);
         self.requests.retain(|message, progress| {
             if matches!(progress, ChainProgress::Awaited(since) if now.since(*since) >= LOCK_WAIT) {
                 *progress = ChainProgress::Polled;
@@ -188,7 +188,8 @@ impl Transactions {
         }
         let mut link = ChainLink::take(context.turn, context.message.origin.id, chain);
         let now = context.turn.shard().system.core.now();
-        let since = self.waits.remove(&link.claim.message).unwrap_or(now);
+        let (since, cold) = self.waits.remove(&link.claim.message).unwrap_or((now, None));
+        link.cold = cold;
         link.chain.left_ms = link.chain.left_ms.map(|left| left.saturating_sub(millis(now.since(since))));
         let vote = match link.run(context.turn, context.keys, self.bytes) {
             Ok(()) => LinkVote::Accepted,
@@ -198,8 +199,8 @@ impl Transactions {
             }
             Err(LinkObstacle::Wait) => {
                 assert!(link.turns.is_empty(), "a link that waits runs again, so its turns are undone");
-                if caller.is_none() {
-                    self.waits.insert(link.claim.message, since);
+                if caller.is_none() || link.cold.is_some() {
+                    self.waits.insert(link.claim.message, (since, link.cold));
                 }
                 context.turn.wait(context.message, link.claim);
                 return Ok(CallOutcome::Waiting);

@@ -1,5 +1,8 @@
 //! One link of a chain: runs the handlers of its entities, and checks all limits, so that its commit cannot fail.
 
+use std::time::Duration;
+
+use synod_protocols::Timestamp;
 use synod_protocols::shard::MessageId;
 use synod_protocols::shard::transaction::{LinkPlace, LinkVote, LockClaim, is_expired, link_length};
 
@@ -24,6 +27,8 @@ use crate::services::entities::unique_upkeep::{is_for_owner, missing_claim};
 
 /// Maximum size of the intents of a shard, beside the last one.
 const INTENTS_BYTES_MAX: usize = 32 << 20;
+/// How often all calls run while one waits for rows. That keeps the blocks of the others in memory.
+const FULL_RUN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The part of a transaction that one shard handles in one commit.
 pub(super) struct ChainLink {
@@ -37,6 +42,17 @@ pub(super) struct ChainLink {
     /// The names of the records that may have the reply to an earlier attempt.
     records: Vec<String>,
     pub(super) turns: Vec<TentativeTurn>,
+    pub(super) cold: Option<ColdCall>,
+}
+
+/// The call at which the last run of a whole link needed the disk.
+#[derive(Clone, Copy)]
+pub(super) struct ColdCall {
+    /// A bit for its index, and for each earlier call that changed its entity.
+    needed: u64,
+    at: Timestamp,
+    /// Whether the run before ended there too. Most calls need only one read.
+    is_repeated: bool,
 }
 
 /// Why a link does not accept its transaction.
@@ -69,7 +85,7 @@ impl ChainLink {
             records = claim.entities.iter().map(|it| SideRecord::Answer.name(it, &search.key)).collect();
             key.iter_mut().for_each(|key| key.calls = kept_calls(&all_calls(&chain)));
         }
-        Self { chain, calls, claim, key, records, turns: Vec::new() }
+        Self { chain, calls, claim, key, records, turns: Vec::new(), cold: None }
     }
 
     pub(super) fn place(&self) -> LinkPlace {
@@ -100,7 +116,27 @@ impl ChainLink {
         if let Some(refusal) = self.chain.refusal.take() {
             return Err(LinkObstacle::Vote(LinkVote::Refused, refusal));
         }
-        self.run_calls(turn).inspect_err(|_| turn.discard(std::mem::take(&mut self.turns)))
+        self.prefetch(turn)?;
+        self.run_calls(turn, u64::MAX).inspect_err(|_| turn.discard(std::mem::take(&mut self.turns)))
+    }
+
+    /// Runs and undoes the cold call until memory has its rows, so that each missing block does not run all earlier calls again.
+    fn prefetch(&mut self, turn: &mut dyn LinkTurn) -> Result<(), LinkObstacle> {
+        let now = turn.shard().system.core.now();
+        let Some(cold) = self.cold.filter(|it| it.is_repeated && now.since(it.at) < FULL_RUN_INTERVAL) else {
+            return Ok(());
+        };
+        let answered = self.chain.answers.len();
+        let is_cold = matches!(self.run_calls(turn, cold.needed), Err(LinkObstacle::Wait));
+        turn.discard(std::mem::take(&mut self.turns));
+        self.chain.answers.truncate(answered);
+        self.cold = is_cold.then_some(cold);
+        // An entity whose turn is undone may have to wait for a round or for its record.
+        if is_cold || !turn.fetch(&self.claim.entities, &self.records) {
+            Err(LinkObstacle::Wait)
+        } else {
+            Ok(())
+        }
     }
 
     fn admit(&self, turn: &mut dyn LinkTurn, intents_bytes: usize) -> Result<(), LinkObstacle> {
@@ -154,15 +190,32 @@ impl ChainLink {
     }
 
     /// A round has room for twice the changes, since a feed may repeat them, and for the request and four copies of the answers.
-    fn run_calls(&mut self, turn: &mut dyn LinkTurn) -> Result<(), LinkObstacle> {
+    /// `wanted` has a bit for the index of each call to run.
+    fn run_calls(&mut self, turn: &mut dyn LinkTurn, wanted: u64) -> Result<(), LinkObstacle> {
         let round_bytes = turn.shard().round_bytes_max;
         let settings = turn.shard().kinds.settings.clone();
-        let claims = self.calls.iter().filter(|it| is_for_owner(&settings, it));
-        for call in self.calls.iter().filter(|it| !is_for_owner(&settings, it)).chain(claims) {
+        let calls = self
+            .calls
+            .iter()
+            .enumerate()
+            .map(|(at, call)| (1_u64 << at, call))
+            .filter(|it| it.0 & wanted != 0);
+        let claims = calls.clone().filter(|it| is_for_owner(&settings, it.1));
+        let mut writers = 0_u64;
+        for (bit, call) in calls.clone().filter(|it| !is_for_owner(&settings, it.1)).chain(claims) {
             debug_assert!(!turn.is_locked(&call.entity), "no handler sees the changes of an intent");
             let refused = |reply| LinkObstacle::Vote(LinkVote::Refused, reply);
-            let answer =
-                turn.run_call(call, &mut self.turns).map_err(|it| obstacle(LinkVote::Refused, call, it))?;
+            let turns_before = self.turns.len();
+            let answer = turn.run_call(call, &mut self.turns);
+            if answer == Err(Unhandled::Paged) {
+                let own: u64 = calls.clone().filter(|it| it.1.entity == call.entity).map(|it| it.0).sum();
+                let needed = bit | (own & writers);
+                let is_repeated = self.cold.is_some_and(|it| it.needed == needed);
+                self.cold = Some(ColdCall { needed, at: turn.shard().system.core.now(), is_repeated });
+            } else if self.turns.len() > turns_before {
+                writers |= bit;
+            }
+            let answer = answer.map_err(|it| obstacle(LinkVote::Refused, call, it))?;
             call.accept(answer, &mut self.chain.answers, ANSWERS_BYTES_MAX.min(round_bytes / 16))
                 .map_err(refused)?;
             let bytes: usize = self.turns.iter().map(|it| size_of_all(&it.changed.actions)).sum();
