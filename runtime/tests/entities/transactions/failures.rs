@@ -11,6 +11,7 @@ use synod::services::entities::{Resolution, ResolveError, TransactionError, With
 use tokio::time::{Instant, sleep};
 
 use super::accounts::{MEMBERS, SECOND, id, run};
+use crate::captured_log::Log;
 use crate::entities::backup::back_up;
 use crate::entities::world::{NAMES, TIMEOUT};
 use crate::sim_nodes::named;
@@ -276,4 +277,16 @@ fn a_transaction_waits_for_a_lock_at_a_host_whose_clock_is_ahead() {
             assert!(answers.iter().all(Result::is_ok), "{answers:?}");
         }
     });
+}
+
+#[test]
+fn the_host_logs_that_answers_are_too_large() {
+    let log = Log::default();
+    log.capture(|| {
+        run(1, |bank| async move {
+            let failed = bank.transact(bank.account("ann", 0).echo("x".repeat(1 << 10))).await;
+            assert_eq!(failed, Err(TransactionError::Failed { position: 0, cause: Cause::TooLarge }));
+        });
+    });
+    assert_eq!(log.lines(&["account/", "its answers take more than"]).len(), 1);
 }

@@ -154,7 +154,10 @@ impl Transactions {
         if !shard.system.may_write_rows() {
             return Ok(context.reject(&caller, &TransactionReply::Unavailable));
         }
-        if request.len() > REQUEST_BYTES_MAX.min(shard.round_bytes_max / 8) {
+        let most = REQUEST_BYTES_MAX.min(shard.round_bytes_max / 8);
+        if request.len() > most {
+            let reason = format!("its messages take {} bytes, and the maximum is {most}", request.len());
+            context.turn.warn(context.message.entity, "a transaction fails", &reason);
             return Ok(context.reject(&caller, &TransactionReply::Failed(0, Cause::TooLarge.code())));
         }
         let TransactionRequest { calls, key, limit_ms, share } =

@@ -216,8 +216,13 @@ impl ChainLink {
                 writers |= bit;
             }
             let answer = answer.map_err(|it| obstacle(LinkVote::Refused, call, it))?;
-            call.accept(answer, &mut self.chain.answers, ANSWERS_BYTES_MAX.min(round_bytes / 16))
-                .map_err(refused)?;
+            let most = ANSWERS_BYTES_MAX.min(round_bytes / 16);
+            let accepted = call.accept(answer, &mut self.chain.answers, most);
+            if matches!(accepted, Err(TransactionReply::Failed(..))) {
+                let reason = format!("its answers take more than {most} bytes: read large values outside it");
+                turn.warn(&call.entity, "a transaction fails", &reason);
+            }
+            accepted.map_err(refused)?;
             let bytes: usize = self.turns.iter().map(|it| size_of_all(&it.changed.actions)).sum();
             if bytes > round_bytes / 4 {
                 let reason =
