@@ -35,6 +35,8 @@ pub(crate) enum TransactionDecision {
 #[derive(Serialize, Deserialize)]
 struct ListedTransactions {
     transactions: Vec<OpenTransaction>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    errors: Vec<String>,
 }
 
 impl TransactionAction {
@@ -62,13 +64,14 @@ fn list(connection: &Connection, form: Form) -> Result<(), Failure> {
     let request = Request::read(Path::new("/admin/entities/transactions"));
     let listed: ListedTransactions =
         read(&Client::new(connection)?.call(&request, TimeLimit::of(connection))?)?;
-    let mut table = columns(&["id", "locked", "waits for", "decided by"], &["seconds"]);
-    for OpenTransaction { id, locked, waits_for, decided_by, age_ms, .. } in &listed.transactions {
+    let mut table = columns(&["id", "locked", "waits for", "decided by", "changes"], &["seconds"]);
+    for OpenTransaction { id, locked, waits_for, decided_by, age_ms, changes, .. } in &listed.transactions {
         table.row(vec![
             id.clone(),
             locked.join(", "),
             waits_for.clone(),
             decided_by.clone(),
+            changes.join("; "),
             (age_ms / 1000).to_string(),
         ]);
     }
@@ -76,5 +79,7 @@ fn list(connection: &Connection, form: Form) -> Result<(), Failure> {
         Form::People if listed.transactions.is_empty() => print("No transaction holds a lock.\n"),
         Form::People => print(table.render()),
         Form::Programs => print_json(&listed),
-    }
+    }?;
+    let Some(first) = listed.errors.first() else { return Ok(()) };
+    Err(Failure::new(format!("the list lacks {} of the shards: {}", listed.errors.len(), printable(first))))
 }

@@ -20,9 +20,17 @@ pub(crate) async fn list(request: HttpRequest, state: Data<GatewayState>) -> Res
     let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
     // It ends before the request does, so that the error names the silent shard.
     let time = deadline.left() * 3 / 4;
-    let open =
-        deadline.wait(pools(&state)?.open_transactions_within(time)).await?.map_err(HttpError::from)?;
-    Ok(HttpResponse::Ok().json(json!({ "transactions": open })))
+    let (open, silent) =
+        deadline.wait(pools(&state)?.reachable_transactions(time)).await?.map_err(HttpError::from)?;
+    // An empty list means that no entity is locked.
+    if let Some(error) = silent.first().filter(|_| open.is_empty()) {
+        return Err(HttpError::from(error.clone()).into());
+    }
+    let mut listed = json!({ "transactions": open });
+    if !silent.is_empty() {
+        listed["errors"] = silent.iter().map(ToString::to_string).collect();
+    }
+    Ok(HttpResponse::Ok().json(listed))
 }
 
 /// `POST /admin/entities/transactions/{decision}`

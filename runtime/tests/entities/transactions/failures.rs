@@ -290,3 +290,15 @@ fn the_host_logs_that_answers_are_too_large() {
     });
     assert_eq!(log.lines(&["account/", "its answers take more than"]).len(), 1);
 }
+
+#[test]
+fn locks_are_listed_with_their_changes_while_a_shard_is_down() {
+    run(1, |bank| async move {
+        let ann = bank.funded("ann", 1, 9).await;
+        let _undecided = bank.stall(ann.withdraw(5), 5).await;
+        let (open, silent) = bank.core().reach_pools().reachable_transactions(2 * SECOND).await.unwrap();
+        assert_eq!((open.len(), silent.len()), (1, 1));
+        assert_eq!(open[0].changes, [format!("account/{}: event -5", id("ann", 1))]);
+        assert_eq!(silent[0].to_string(), "shard 0 of the pool safes has no host that answers");
+    });
+}

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
 use synod_macros::boxed;
 
 use crate::actor::EntityTarget;
+use crate::boxed_join::join_all;
 use crate::error::{AskError, Cause};
 use crate::services::entities::admin::reports::InspectError;
 use crate::services::entities::messages::transactions::{
@@ -61,7 +61,22 @@ impl Pools {
         &self,
         time: Duration,
     ) -> Result<Vec<OpenTransaction>, InspectError> {
-        Ok(self.intents(AskIntents(None), time).await?.open)
+        match self.all_intents(AskIntents(None), time).await {
+            // Released programs match this variant.
+            Err(InspectError::NoHostInPool { shard, .. }) => Err(InspectError::NoHost(shard)),
+            found => Ok(found?.open),
+        }
+    }
+
+    /// Those of the shards that answer, and an error for each other shard.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn reachable_transactions(
+        &self,
+        time: Duration,
+    ) -> Result<(Vec<OpenTransaction>, Vec<InspectError>), InspectError> {
+        let (found, silent) = self.intents(AskIntents(None), time).await?;
+        Ok((found.open, silent))
     }
 
     /// Ends a transaction that no shard will decide, as after the recovery of a lost shard. Gives the number of intents that this ended.
@@ -74,7 +89,7 @@ impl Pools {
             |_| InspectError::Invalid("the id of a transaction has 16 hexadecimal digits".to_owned());
         let id = u64::from_str_radix(id, 16).map_err(invalid)?;
         // A message can pass between two shards unseen while they are asked. The second search finds its effect.
-        let search = || self.intents(AskIntents(Some(id)), TIMEOUT);
+        let search = || self.all_intents(AskIntents(Some(id)), TIMEOUT);
         let (before, found) = (search().await?, search().await?);
         let links = |intents: &ShardIntents| Vec::from_iter(intents.open.iter().map(|it| it.link));
         if found.is_refused && resolution == Resolution::Commit {
@@ -98,18 +113,39 @@ impl Pools {
         Ok(ended)
     }
 
-    async fn intents(&self, ask: AskIntents, time: Duration) -> Result<ShardIntents, InspectError> {
-        let mut all = ShardIntents::default();
-        for pool in self.all().await {
+    /// Also gives an error for each shard without an answer.
+    async fn intents(
+        &self,
+        ask: AskIntents,
+        time: Duration,
+    ) -> Result<(ShardIntents, Vec<InspectError>), InspectError> {
+        let (pools, mut all, mut silent) = (self.all().await, ShardIntents::default(), Vec::new());
+        let (mut asks, mut names) = (Vec::new(), Vec::new());
+        for pool in &pools {
             let until = pool.deadline_of_member(time)?;
-            let asks: Vec<_> =
-                (0..pool.placements().shards).map(|shard| pool.ask_host(shard, ask, until)).collect();
-            for ShardIntents { open, is_sending, is_refused } in try_join_all(asks).await? {
-                all.open.extend(open);
-                all.is_sending |= is_sending;
-                all.is_refused |= is_refused;
+            for shard in 0..pool.placements().shards {
+                asks.push(pool.ask_host(shard, ask, until));
+                names.push(pool.name());
             }
         }
-        Ok(all)
+        for (answer, pool) in join_all(asks).await.into_iter().zip(names) {
+            match answer {
+                Ok(ShardIntents { open, is_sending, is_refused }) => {
+                    all.open.extend(open);
+                    all.is_sending |= is_sending;
+                    all.is_refused |= is_refused;
+                }
+                Err(InspectError::NoHost(shard)) => {
+                    silent.push(InspectError::NoHostInPool { pool: pool.to_owned(), shard })
+                }
+                Err(error) => silent.push(error),
+            }
+        }
+        Ok((all, silent))
+    }
+
+    async fn all_intents(&self, ask: AskIntents, time: Duration) -> Result<ShardIntents, InspectError> {
+        let (all, silent) = self.intents(ask, time).await?;
+        silent.into_iter().next().map_or(Ok(all), Err)
     }
 }

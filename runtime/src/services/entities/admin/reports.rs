@@ -166,6 +166,14 @@ pub enum InspectError {
     /// No host of this shard answered in time.
     #[error("shard {0} has no host that answers")]
     NoHost(u32),
+    /// The same for a request to all pools.
+    #[error("shard {shard} of the pool {pool} has no host that answers")]
+    NoHostInPool {
+        /// The pool.
+        pool: String,
+        /// The shard.
+        shard: u32,
+    },
     /// The host runs an earlier release.
     #[error("the host of shard {shard} runs a release that cannot inspect entities: upgrade {host}")]
     Unsupported {

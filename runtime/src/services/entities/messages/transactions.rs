@@ -183,6 +183,9 @@ pub struct OpenTransaction {
     pub age_ms: u64,
     /// Whether the shard of the next entity has confirmed the transaction.
     pub is_passed_on: bool,
+    /// The first eight changes that a commit applies here, as short texts for an operator.
+    #[serde(default)]
+    pub changes: Vec<String>,
 }
 
 impl TransactionCall {

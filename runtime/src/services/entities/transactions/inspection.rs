@@ -8,14 +8,21 @@ use synod_protocols::shard::transaction::OutboxTraffic;
 use crate::services::entities::messages::transactions::{
     AskIntents, IntentDecision, OpenTransaction, ShardIntents, TransactionChain, traffic_of,
 };
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::packed_changes::unpack_changes;
 use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::entities::state_version::untagged;
 use crate::services::entities::transactions::intent::Intent;
 use crate::services::entities::transactions::link::now_ms;
 use crate::wire::decode;
+use crate::wire::json::untyped::json_of;
 
 /// Maximum number of intents that one shard lists.
 const LISTED_MAX: usize = 100;
+/// Maximum number of changes that it lists for each, and the size of an event that it shows.
+const CHANGES_MAX: usize = 8;
+const SHOWN_BYTES_MAX: usize = 4 << 10;
 
 pub(crate) fn list_intents(
     turn: &dyn ShardTurn,
@@ -56,6 +63,7 @@ fn listed(journal: &Journal, now_ms: u64, only: Option<u64>) -> Vec<OpenTransact
     let oldest = intents.into_iter().take(LISTED_MAX).map(|((id, link), intent)| OpenTransaction {
         id: format!("{id:016x}"),
         link,
+        changes: described_changes(&intent),
         locked: intent.entities,
         decided_by: intent.later.1.unwrap_or_else(|| intent.later.0.clone()),
         waits_for: intent.later.0,
@@ -63,6 +71,40 @@ fn listed(journal: &Journal, now_ms: u64, only: Option<u64>) -> Vec<OpenTransact
         is_passed_on: !sent.contains(&id),
     });
     oldest.collect()
+}
+
+fn described_changes(intent: &Intent) -> Vec<String> {
+    let mut texts = Vec::new();
+    for (index, _, packed) in &intent.turns {
+        let Some(entity) = intent.entities.get(*index) else { continue };
+        for change in unpack_changes(packed).unwrap_or_default() {
+            if texts.len() == CHANGES_MAX {
+                return texts;
+            }
+            let text = match change {
+                ShardChange::Entity { name, deed } if name == *entity => described_action(&deed),
+                ShardChange::Row(_) => Some("a row".to_owned()),
+                ShardChange::Entity { .. } | ShardChange::Answered { .. } | ShardChange::Arrived(_) => None,
+            };
+            texts.extend(text.map(|text| format!("{entity}: {text:.100}")));
+        }
+    }
+    texts
+}
+
+fn described_action(action: &EntityAction) -> Option<String> {
+    Some(match action {
+        EntityAction::Event(event) => {
+            match (event.len() <= SHOWN_BYTES_MAX).then(|| json_of(untagged(event).1)) {
+                Some(Ok(json)) => format!("event {json}"),
+                Some(Err(_)) | None => format!("an event of {} bytes", event.len()),
+            }
+        }
+        EntityAction::Delete => "delete".to_owned(),
+        EntityAction::Send(sent) => format!("send to {}", sent.to),
+        EntityAction::Remind { name, .. } => format!("reminder {name}"),
+        EntityAction::State(_) | EntityAction::Keep { .. } | EntityAction::Forget(_) => return None,
+    })
 }
 
 /// The transactions with a message in the outbox.
