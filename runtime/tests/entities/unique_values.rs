@@ -150,3 +150,15 @@ fn racing_claims_under_faults_leave_each_value_with_exactly_the_person_that_has_
         });
     }
 }
+
+#[test]
+fn a_change_takes_a_value_as_soon_as_its_release_is_acknowledged() {
+    run(1, async |_, node| {
+        for number in 0..40 {
+            let owner = number.to_string();
+            node.transact(EMAILS.change(&owner, Some("a@x"))).idempotent(&owner).await.unwrap();
+            assert!(node.transact(EMAILS.change("other", Some("a@x"))).await.is_err());
+            node.transact(EMAILS.change(&owner, None)).await.unwrap();
+        }
+    });
+}

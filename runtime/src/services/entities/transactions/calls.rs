@@ -132,7 +132,15 @@ impl TransactionOptions {
             list.share = CallerShare::current().filter(|_| is_keyed && system.may_write_level_3());
             let sent = std::mem::take(&mut list.sent);
             let conversions = std::mem::take(&mut list.conversions);
-            let reply = send(&system, list, self.key, limit.min(Duration::from_millis(LIMIT_MAX_MS))).await;
+            let mut limit = limit.min(Duration::from_millis(LIMIT_MAX_MS));
+            if !list.waits.is_empty() {
+                let began = Instant::now();
+                for wait in std::mem::take(&mut list.waits) {
+                    _ = timeout_at(began + limit / 2, wait(system.clone())).await;
+                }
+                limit = limit.saturating_sub(began.elapsed());
+            }
+            let reply = send(&system, list, self.key, limit).await;
             let answers = reply.and_then(|reply| verified(reply, &sent).into_answers());
             system.core.outcomes.transactions.count_call(match &answers {
                 Err(

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use synod_protocols::shard::transaction::chain_order;
 
 use crate::actor::{
@@ -56,7 +57,11 @@ pub struct TransactionCalls {
     pub(super) conversions: Vec<(usize, RefusalConversion)>,
     /// For each claim: its position, the name of its `Unique`, and the kind of that one's owners.
     pub(crate) claims: Vec<(usize, &'static str, &'static str)>,
+    /// A caller awaits them for a while before it sends the transaction. A workflow does not.
+    pub(crate) waits: Vec<PriorWait>,
 }
+
+type PriorWait = Box<dyn Fn(ActorSystem) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// The answers that are not decoded yet.
 pub struct TransactionAnswers {

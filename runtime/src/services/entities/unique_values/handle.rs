@@ -8,7 +8,7 @@ use std::time::Duration;
 use synod_protocols::Outcome;
 use tokio::time::sleep;
 
-use crate::actor::{Accepts, Invocation, RemoteMessage};
+use crate::actor::{Accepts, ActorSystem, Invocation, RemoteMessage};
 use crate::address::stable_hash;
 use crate::error::{AskError, Cause};
 use crate::node::Node;
@@ -22,7 +22,7 @@ use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::transactions::typed::{Transactable, TransactionAnswers, TransactionCalls};
 use crate::services::entities::typed::EntityKind;
 use crate::services::entities::unique_values::claim::{
-    ClaimCall, TAKEN, ValueClaim, ValueClaimApi, claim_call, find_owner,
+    ClaimCall, TAKEN, ValueClaim, ValueClaimApi, claim_call, find_owner, read_claim,
 };
 
 /// A claim waits for the send that frees its value, about 5 s in all. Each pause is twice the one before.
@@ -59,8 +59,8 @@ struct ErasedUnique {
     is_declared: bool,
 }
 
-/// The part of a transaction that changes claims.
-struct ClaimCalls(ErasedUnique, Vec<ClaimCall>);
+/// The part of a transaction that changes claims, and the value for whose free it waits.
+struct ClaimCalls(ErasedUnique, Vec<ClaimCall>, Option<String>);
 
 impl UniqueError {
     /// Whether the call may have taken effect.
@@ -113,7 +113,9 @@ impl<K: EntityKind<Api: EntityKind>> Unique<K> {
         let owner = owner_id(to.entity_name())?;
         for attempt in 0..ATTEMPTS_MAX {
             let (_, copy) = stored(&message).map_err(UniqueError::not_executed)?;
-            match node.transact((to.invoke(copy), self.change(owner, Some(value)))).await {
+            let change =
+                ClaimCalls(self.erased, self.erased.change(owner, Some(value), ClaimAction::Take), None);
+            match node.transact((to.invoke(copy), change)).await {
                 Err(error @ TransactionError::Refused(_)) if error.position() == Some(1) => {}
                 result => return Ok(result?.0),
             }
@@ -155,10 +157,10 @@ impl<K: EntityKind<Api: EntityKind>> Unique<K> {
 
     /// Up to two messages for a transaction of your own, which give the entity with the id `owner` this value or none.
     ///
-    /// The first one refuses if another entity has the value, or has given it up only a moment ago.
+    /// The first one refuses if another entity has the value. In a workflow, it also refuses one that was given up a moment ago.
     #[must_use]
     pub fn change(&self, owner: &str, value: Option<&str>) -> impl Transactable + use<K> {
-        ClaimCalls(self.erased, self.erased.change(owner, value, ClaimAction::Take))
+        ClaimCalls(self.erased, self.erased.change(owner, value, ClaimAction::Take), value.map(str::to_owned))
     }
 
     /// Four messages for a transaction of your own, by which two entities exchange their values. Each id stands with its new value.
@@ -166,7 +168,7 @@ impl<K: EntityKind<Api: EntityKind>> Unique<K> {
     /// The first and the third refuse if a further entity has their value.
     #[must_use]
     pub fn swap(&self, one: (&str, &str), other: (&str, &str)) -> impl Transactable + use<K> {
-        ClaimCalls(self.erased, self.erased.swap(one, other))
+        ClaimCalls(self.erased, self.erased.swap(one, other), None)
     }
 }
 
@@ -204,6 +206,18 @@ impl Kinds {
 }
 
 impl ErasedUnique {
+    /// Waits while the claim of a value names an entity that has given it up. A retry would not do, because a key keeps the refusal.
+    async fn await_free(self, system: ActorSystem, value: String) {
+        let (id, declared_by) = (claim_of_value(&value), self.is_declared.then_some(self.owner_kind));
+        for attempt in 0..ATTEMPTS_MAX {
+            let is_claimed = matches!(read_claim(&system, self.name, &id).await, Ok(Some(_)));
+            if !is_claimed || find_owner(&system, self.name, declared_by, &value).await != Ok(None) {
+                return;
+            }
+            sleep(FIRST_PAUSE * (1 << attempt)).await;
+        }
+    }
+
     fn change(self, owner: &str, value: Option<&str>, take: ClaimAction) -> Vec<ClaimCall> {
         let new = value.map(claim_of_value);
         let mut calls = Vec::from_iter(new.as_ref().map(|id| claim_call(None, self.name, id, owner, take)));
@@ -234,6 +248,10 @@ impl Transactable for ClaimCalls {
         let (ErasedUnique { name, owner_kind, ranks_last, .. }, first) = (self.0, list.calls.len());
         list.claims.push((first, name, owner_kind));
         self.1.add_calls(list)?;
+        if let Some(value) = self.2.clone() {
+            let unique = self.0;
+            list.waits.push(Box::new(move |system| Box::pin(unique.await_free(system, value.clone()))));
+        }
         for call in &mut list.calls[first..] {
             call.ranks_last = ranks_last && kind_of(&call.entity) == owner_kind;
         }
