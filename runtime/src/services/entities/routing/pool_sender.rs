@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::address::node_id;
+use crate::services::entities::options::limit_factor;
 use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::shard_queue::ShardQueue;
@@ -46,7 +47,7 @@ impl PoolSender {
         // Later nobody could tell whether it took effect.
         envelope.until = envelope.until.min(now + RECEIPTS_KEPT / 2);
         let routed = &self.shards[shard_of(envelope.entity.as_bytes(), self.shards.len() as u32) as usize];
-        if routed.queue.push(envelope)? {
+        if routed.queue.push(envelope, limit_factor(self.shards.len() as u32))? {
             self.sender.schedule(routed, now);
         }
         Ok(())

@@ -96,12 +96,12 @@ impl ShardQueue {
     }
 
     /// Takes a message; says whether the caller has to start the sending.
-    pub(crate) fn push(&self, envelope: EntityEnvelope) -> Result<bool, EntityEnvelope> {
+    pub(crate) fn push(&self, envelope: EntityEnvelope, limit_factor: usize) -> Result<bool, EntityEnvelope> {
         let state = self.state.lock();
         // A locked entity leaves half of the room to others.
         let (deferred, weight) = (&state.deferred, 1 + usize::from(state.deferred.has(&envelope.entity)));
         let (count, bytes) = (state.waiting.len() + deferred.calls.len(), state.bytes + deferred.bytes);
-        if weight * count >= WAITING_MAX.0 || weight * bytes >= WAITING_MAX.1 {
+        if weight * count >= limit_factor * WAITING_MAX.0 || weight * bytes >= limit_factor * WAITING_MAX.1 {
             return Err(envelope);
         }
         let number = state.last + 1;

@@ -6,6 +6,7 @@ use crate::actor::CallerShare;
 use crate::error::Cause;
 use crate::services::entities::caller_shares::{KEPT_ADVICE, KeptShares, OVER_SHARE};
 use crate::services::entities::messages::workflows::{WorkflowOperation, WorkflowReply};
+use crate::services::entities::options::limit_factor;
 use crate::services::entities::persistence::annotations::count_in;
 use crate::services::entities::persistence::erasure::ErasureTombstone;
 use crate::services::entities::persistence::side_records::SideRecord;
@@ -58,11 +59,12 @@ impl Executions {
         let is_child = history.run.parent.is_some();
         let share = share.filter(|it| is_child || it.applies(env.settings, name.entity()));
         history.run.share = share.filter(|_| env.counts_uses);
-        if let Some(advice) = share.filter(|_| !is_child).and_then(|share| self.excess(share, env)) {
+        let most = EXECUTIONS_MAX * limit_factor(turn.shard().shards);
+        if let Some(advice) = share.filter(|_| !is_child).and_then(|share| self.excess(share, most, env)) {
             turn.warn(name.entity(), OVER_SHARE, advice);
             return Ok(Err(WorkflowReply::OverShare));
         }
-        if self.by_name.len() >= EXECUTIONS_MAX {
+        if self.by_name.len() >= most {
             return Err(Cause::MailboxFull.into());
         }
         let mut execution = Box::new(start(turn, name, history, env)?);
@@ -75,12 +77,12 @@ impl Executions {
     }
 
     /// The advice for the log, if the caller is above a share. Each kind counts, because children may have any.
-    fn excess(&self, share: CallerShare, env: &ExecutionEnv<'_>) -> Option<&'static str> {
+    fn excess(&self, share: CallerShare, most: usize, env: &ExecutionEnv<'_>) -> Option<&'static str> {
         let is_above = |kind: &str| {
             let resources = self.host.resources(kind);
             let calls_max = self.host.kinds.workflows(kind).options.calls_max;
-            let is_half_used = self.by_name.len() >= EXECUTIONS_MAX / 2
-                || resources.calls.available_permits() <= calls_max / 2;
+            let is_half_used =
+                self.by_name.len() >= most / 2 || resources.calls.available_permits() <= calls_max / 2;
             is_half_used && resources.running.0.lock().of(share.caller) >= RUNNING_SHARE
         };
         if self.host.kinds.names().any(is_above) {
