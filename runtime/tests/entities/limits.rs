@@ -9,7 +9,7 @@ use synod::prelude::*;
 use synod::services::entities::{Entity, Kinds, Live, Receive};
 use tokio::time::sleep;
 
-use crate::entities::world::{TIMEOUT, World, run_sharded, run_with};
+use crate::entities::world::{TIMEOUT, World, run_sharded_with, run_with};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Store {
@@ -161,8 +161,7 @@ fn a_burst_is_written_in_rounds_that_the_log_takes() {
 #[test]
 #[ignore = "slow"]
 fn a_full_outbox_refuses_only_messages_that_send() {
-    run_sharded(12, 1, |world| async move {
-        world.restart(Some(Kinds::default().with::<Store, Stores>("store"))).await;
+    run_sharded_with(Kinds::default().with::<Store, Stores>("store"), 12, |world| async move {
         let mut sent = 0;
         while ask(&world, "one", Do::SendAstray(1_000_000)).await.is_ok() {
             sent += 1;
@@ -199,8 +198,7 @@ fn an_operator_sees_a_send_that_keeps_failing_and_drops_it_for_good() {
 #[test]
 #[ignore = "slow"]
 fn a_single_shard_takes_more_sends_than_one_of_twelve() {
-    run_sharded(1, 1, |world| async move {
-        world.restart(Some(Kinds::default().with::<Store, Stores>("store"))).await;
+    run_sharded_with(Kinds::default().with::<Store, Stores>("store"), 1, |world| async move {
         for _ in 0..72 {
             assert_eq!(ask(&world, "one", Do::SendAstray(1_000_000)).await, Ok(0));
         }

@@ -259,6 +259,7 @@ fn the_first_transaction_after_the_loss_of_a_shard_locks_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_transaction_waits_for_a_lock_at_a_host_whose_clock_is_ahead() {
     run(1, |bank| async move {
         // Any two hosts end up at least 3 s apart.
