@@ -9,7 +9,7 @@ use synod::prelude::*;
 use synod::services::entities::{Entity, Kinds, Live, Receive};
 use tokio::time::sleep;
 
-use crate::entities::world::{TIMEOUT, World, run_sharded_with, run_with};
+use crate::entities::world::{TIMEOUT, World, run_with};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Store {
@@ -161,7 +161,7 @@ fn a_burst_is_written_in_rounds_that_the_log_takes() {
 #[test]
 #[ignore = "slow"]
 fn a_full_outbox_refuses_only_messages_that_send() {
-    run_sharded_with(Kinds::default().with::<Store, Stores>("store"), 12, |world| async move {
+    run(8 << 20, |world| async move {
         let mut sent = 0;
         while ask(&world, "one", Do::SendAstray(1_000_000)).await.is_ok() {
             sent += 1;
@@ -192,15 +192,5 @@ fn an_operator_sees_a_send_that_keeps_failing_and_drops_it_for_good() {
         sleep(Duration::from_secs(2)).await;
         let left = world.entities().failed_sends().await.sends;
         assert_eq!(left.iter().map(|send| send.number).collect::<Vec<_>>(), [second.number]);
-    });
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_single_shard_takes_more_sends_than_one_of_twelve() {
-    run_sharded_with(Kinds::default().with::<Store, Stores>("store"), 1, |world| async move {
-        for _ in 0..72 {
-            assert_eq!(ask(&world, "one", Do::SendAstray(1_000_000)).await, Ok(0));
-        }
     });
 }

@@ -103,16 +103,7 @@ pub(crate) fn run_with<T, F: Future<Output = T>>(
     seed: u64,
     test: impl FnOnce(World) -> F,
 ) -> T {
-    run_boxed(Layout::Kinds { kinds, entry_bytes_max, shards: SHARDS }, seed, boxed(test))
-}
-
-/// The same with so many shards, and entries of 8 MiB.
-pub(crate) fn run_sharded_with<F: Future<Output = ()>>(
-    kinds: Kinds,
-    shards: u32,
-    test: impl FnOnce(World) -> F,
-) {
-    run_boxed(Layout::Kinds { kinds, entry_bytes_max: 8 << 20, shards }, 1, boxed(test));
+    run_boxed(Layout::Kinds { kinds, entry_bytes_max }, seed, boxed(test))
 }
 
 /// An id that begins with `name`, of an entity in this shard.
@@ -143,7 +134,7 @@ pub(crate) fn run_without_pause<T, F: Future<Output = T>>(
 enum Layout {
     Hosts(&'static [&'static str], LogOptions),
     Shards(u32),
-    Kinds { kinds: Kinds, entry_bytes_max: usize, shards: u32 },
+    Kinds { kinds: Kinds, entry_bytes_max: usize },
     Cluster(&'static [&'static str]),
     ClusterWithoutPause(&'static [&'static str]),
 }
@@ -189,8 +180,7 @@ impl World {
                 first.retain(|name| hosts.contains(name) || *name == "writer");
             }
             Layout::Shards(shards) => world.shards = shards,
-            Layout::Kinds { kinds, entry_bytes_max, shards } => {
-                world.shards = shards;
+            Layout::Kinds { kinds, entry_bytes_max } => {
                 world.kinds.replace(kinds);
                 world.log.segment_bytes = 17 << 20;
                 world.raft.max_uncommitted_bytes = entry_bytes_max;

@@ -21,7 +21,6 @@ use crate::services::entities::messages::transactions::{
     DECIDE, PREPARE, PREPARE_LAST, TRANSACT, TRANSACT_STEP,
 };
 use crate::services::entities::name::kind_of;
-use crate::services::entities::options::limit_factor;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::erases;
 use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, is_send_by_key};
@@ -304,7 +303,6 @@ impl Region {
             return Err(Failed::at_limit(Cause::Unsupported, KEYS_NEED_UPGRADE.to_owned()));
         }
         let most = if is_keeping(sender) { 4 * OUTBOX_BYTES_MAX } else { OUTBOX_BYTES_MAX };
-        let most = most * limit_factor(self.host.placements.shards);
         let bytes = self.journal.inspect(|journal| journal.outbox().bytes());
         if bytes <= most {
             return Ok(());
