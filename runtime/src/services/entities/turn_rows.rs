@@ -22,10 +22,10 @@ use crate::services::entities::turn_failure::Unhandled;
 /// Maximum number of scans in a turn, and of the bytes that they give. Cached rows count too, so that tests meet the limits.
 pub(crate) const TURN_SCANS_MAX: usize = 1_000;
 const TURN_BYTES_MAX: usize = 16 << 20;
-/// Maximum size of the events, rows, sends and reminders of one message.
-pub(crate) const WRITTEN_BYTES_MAX: usize = 3 << 20;
-/// Maximum number of them. Each takes at least 24 bytes of a round, which has at most 8 MiB.
-const WRITES_MAX: usize = (8 << 20) / 24;
+/// At so many bytes of changes a handler is stopped. That poisons its mutexes, so one that is less far above its limit fails afterwards.
+const WRITTEN_BYTES_MAX: usize = 16 << 20;
+/// What each change counts beside its size. A round of 8 MiB counts at least half of it.
+const WRITE_BYTES: usize = 48;
 
 /// The rows before a turn.
 pub(crate) trait RowSource: Send + Sync {
@@ -41,8 +41,8 @@ pub(crate) struct TurnRows {
     /// They follow the turn's actions.
     pub(crate) changes: Vec<RowUpdate>,
     is_deleted: bool,
-    /// The number and the size of its changes and of the turn's actions.
-    written: (usize, usize),
+    /// The size of all rows and actions of the handler, also of those that it has deleted since.
+    written_bytes: usize,
     reads: Mutex<TurnReads>,
     pub(crate) followed: Option<Arc<FollowedPage>>,
     /// Those of the shard, and those that the turn adds.
@@ -134,23 +134,26 @@ impl TurnRows {
     }
 
     pub(crate) fn write(&mut self, change: RowUpdate) {
-        self.count_write(change.size());
         self.own.apply(&change);
         self.changes.push(change);
     }
 
-    /// Above the limits, fails the turn and leaves its handler without a panic message.
+    /// The same for a handler, within its limit.
+    pub(crate) fn write_counted(&mut self, change: RowUpdate) {
+        self.count_write(change.size());
+        self.write(change);
+    }
+
+    /// Above the limit, fails the turn and leaves its handler without a panic message.
     pub(crate) fn count_write(&mut self, size: usize) {
-        let (count, bytes) = (self.written.0 + 1, self.written.1 + size);
-        self.written = (count, bytes);
-        if count <= WRITES_MAX && bytes <= WRITTEN_BYTES_MAX {
+        self.written_bytes += WRITE_BYTES + size;
+        if self.written_bytes <= WRITTEN_BYTES_MAX {
             return;
         }
-        let reason = format!(
-            "its {count} events, rows, sends and reminders take {bytes} bytes, and the maximum is {WRITTEN_BYTES_MAX} bytes in {WRITES_MAX} changes"
-        );
-        self.fail((Cause::TooLarge.into(), Some(reason)));
-        if cfg!(panic = "unwind") && !std::thread::panicking() {
+        let reason =
+            "its events, rows, sends and reminders are far above the limit: divide them among messages";
+        self.fail((Cause::TooLarge.into(), Some(reason.to_owned())));
+        if !std::thread::panicking() {
             resume_unwind(Box::new("a message changes too much"));
         }
     }
@@ -177,7 +180,6 @@ impl TurnRows {
     /// The entity is deleted. That action removes its rows.
     pub(crate) fn delete(&mut self, entity: &str) {
         self.is_deleted = true;
-        self.written.1 = self.written.1.saturating_sub(self.changes.iter().map(RowUpdate::size).sum());
         self.changes.clear();
         // A mark goes only with rows, which wait until all hosts can keep both.
         self.new_marks.clear();

@@ -47,14 +47,14 @@ impl Book {
         pages.into_iter().for_each(|page| book.send::<BookApi, _>("book", &other, BookRead { page }));
     }
 
-    pub(crate) fn flood(book: &mut Live<Self>, part: String) {
+    pub(crate) fn flood(book: &mut Live<Self>, part: String, pages: u32) {
         book.persist(0);
-        for page in 0..100 {
+        for page in 0..pages {
             RUNS.set(page);
             let text = "x".repeat(100_000);
             match part.as_str() {
                 "rows" => PAGES.put(book, page, text),
-                "sends" => book.send::<BookApi, _>("book", "other", BookFlood { part: text }),
+                "sends" => book.send::<BookApi, _>("book", "other", BookFlood { part: text, pages }),
                 _ => book.forget(&text),
             }
         }
@@ -196,12 +196,14 @@ fn a_handler_that_needs_other_rows_in_each_run_is_refused() {
 }
 
 #[test]
-fn a_handler_ends_at_the_limit_of_its_changes() {
+fn a_handler_ends_early_only_far_above_the_limit_of_its_changes() {
     alone(async |world| {
         let book = book_with(&world, 0).await;
-        for part in ["rows", "sends", "reminders"] {
-            let answer = book.flood(part).deadline(DEADLINE).await;
-            assert_eq!((answer, RUNS.get()), (Err(AskError::not_executed(Cause::TooLarge)), 31), "{part}");
+        for (part, pages, last) in
+            [("rows", 200_u32, 167), ("sends", 200, 167), ("reminders", 200, 167), ("sends", 40, 39)]
+        {
+            let answer = book.flood(part, pages).deadline(DEADLINE).await;
+            assert_eq!((answer, RUNS.get()), (Err(AskError::not_executed(Cause::TooLarge)), last), "{part}");
             assert_eq!(book.pages_read().await, Ok(vec![]));
         }
     });

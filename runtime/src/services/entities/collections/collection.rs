@@ -154,7 +154,7 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
             Err(fault) => return entity.turn.rows.fail(fault),
         }
         match self.form.row(entity.turn, &key, &value, E::REMOVED) {
-            Ok((key, value)) => entity.turn.rows.write(RowUpdate::Put { key, value }),
+            Ok((key, value)) => entity.turn.rows.write_counted(RowUpdate::Put { key, value }),
             Err(fault) => entity.turn.rows.fail(fault),
         }
     }
@@ -168,7 +168,7 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
     /// Removes all rows. It reads none, and takes a few bytes of the log.
     pub fn clear<E: Entity>(&self, entity: &mut Live<'_, E>) {
         self.form.check_conversion(entity.turn);
-        entity.turn.rows.write(RowUpdate::Clear(row_key(&entity.turn.name, self.form.name, &[])));
+        entity.turn.rows.write_counted(RowUpdate::Clear(row_key(&entity.turn.name, self.form.name, &[])));
     }
 
     /// The rows with keys in a range, in ascending order. `..` selects all.
@@ -279,7 +279,7 @@ fn remove_row(turn: &mut EntityTurn, collection: &str, key_type: TraceFn, key: R
     match check_key(turn, collection, key_type).and_then(|_| checked_key(collection, key)) {
         // No row has such a key.
         Ok(key) if key.len() > KEY_BYTES_MAX => {}
-        Ok(key) => turn.rows.write(RowUpdate::Remove(row_key(&turn.name, collection, &key))),
+        Ok(key) => turn.rows.write_counted(RowUpdate::Remove(row_key(&turn.name, collection, &key))),
         Err(fault) => turn.rows.fail(fault),
     }
 }

@@ -21,10 +21,11 @@ use crate::services::entities::persistence::erasure::erasure_of;
 use crate::services::entities::shard_turn::{Changed, UndoneTurn, check_size};
 use crate::services::entities::stored_schema::collection_marks::CollectionMark;
 use crate::services::entities::turn_failure::Failed;
-use crate::services::entities::turn_rows::WRITTEN_BYTES_MAX;
 use crate::services::entities::unique_upkeep::EarlierValues;
 use crate::telemetry::TraceContext;
 
+/// Maximum size of the events, rows, sends and reminders of one message.
+const DEEDS_BYTES_MAX: usize = 3 << 20;
 /// Bytes that the name, twice, and the count take beside a saved state, at most.
 const STATE_HEAD_BYTES: usize = 2_400;
 
@@ -52,7 +53,7 @@ pub(crate) fn run_turn(
     let EntityTurn { name, actions, rows, now, settings, is_erasure, .. } = turn;
     check_size(
         actions.iter().map(EntityAction::size).chain(rows.changes.iter().map(RowUpdate::size)).sum(),
-        WRITTEN_BYTES_MAX,
+        DEEDS_BYTES_MAX,
     )?;
     if is_erasure {
         changed.actions.push(erasure_of(&name, millis(now.duration_since(UNIX_EPOCH).unwrap_or_default())));
