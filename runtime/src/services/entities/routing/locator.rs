@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use synod_protocols::vec_map::VecMap;
 use synod_transport::{PeerName, Role};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::actor::{ActorRef, ActorSystem, EntityTarget};
 use crate::address::node_id;
@@ -34,6 +34,8 @@ pub(crate) struct ShardLocator {
     node: String,
     region: Option<RegionRef>,
     pauses: Pauses,
+    /// The end of the first failed attempt since an owner answered.
+    missed_since: Option<Instant>,
 }
 
 /// The node that last answered for each shard, and its region. For callers that have no queue with a locator.
@@ -61,7 +63,15 @@ pub(crate) enum RegionRef {
 impl ShardLocator {
     pub(crate) fn new(system: ActorSystem, shard: u32, placements: Arc<PlacementStore>) -> Self {
         let node = placements.nodes(shard).into_iter().next().unwrap_or_default();
-        Self { pauses: system.pauses(BACKOFF), system, shard, placements, node, region: None }
+        Self {
+            pauses: system.pauses(BACKOFF),
+            system,
+            shard,
+            placements,
+            node,
+            region: None,
+            missed_since: None,
+        }
     }
 
     /// Begins with the known owner, if there is one.
@@ -99,12 +109,21 @@ impl ShardLocator {
     /// The node that was asked owns the shard.
     pub(crate) fn confirm(&mut self) {
         self.pauses.reset();
-        self.placements.end_outage(self.shard);
+        self.note_owner();
     }
 
-    /// The shard has had no owner for seconds. No shard on this node takes further locks for it.
-    pub(super) fn note_outage(&self) {
-        self.placements.note_outage(self.shard);
+    /// An owner has answered, even if it took no message.
+    pub(super) fn note_owner(&mut self) {
+        if self.missed_since.take().is_some() {
+            self.placements.end_outage(self.shard);
+        }
+    }
+
+    /// An attempt has failed. After `limit` without an owner, no shard on this node takes further locks for this one.
+    pub(super) fn note_miss(&mut self, limit: Duration) {
+        if self.missed_since.get_or_insert_with(Instant::now).elapsed() >= limit {
+            self.placements.note_outage(self.shard);
+        }
     }
 
     /// The node that was asked does not own the shard: asks the one it named, or the next one.

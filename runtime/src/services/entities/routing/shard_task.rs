@@ -62,8 +62,8 @@ impl ShardQueue {
                 }
                 BundleResult::Back(host) => {
                     self.ownerless_since.lock().get_or_insert(began);
-                    if self.is_durable() && self.is_unreachable() {
-                        locator.note_outage();
+                    if self.is_durable() {
+                        locator.note_miss(UNREACHABLE_AFTER);
                     }
                     locator.try_next(host).await;
                 }
@@ -113,6 +113,7 @@ impl ShardQueue {
         let (sent, envelopes) = (bundle.envelopes.len(), bundle.envelopes);
         let (back, host, thread) = match delivered {
             Ok(DeliverReply::Here { answers, thread }) => {
+                locator.note_owner();
                 (self.hand_out(system, envelopes, answers), None, thread)
             }
             Ok(DeliverReply::Elsewhere { host }) => (envelopes, host, None),
