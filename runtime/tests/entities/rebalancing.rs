@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use synod::prelude::*;
 use synod::services::entities::{EntityOptions, Kinds, PlacementError};
-use synod::services::members::Cluster;
 use tokio::time::sleep;
 
 use crate::entities::ledger::{Add, Count, Ledgers, Note};
-use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, run_cluster};
+use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, run_cluster, run_sharded};
 use crate::sim_nodes::named;
 
 /// Adds a note to ledgers in all shards, which have so many then.
@@ -141,7 +140,8 @@ fn a_client_with_one_address_follows_the_shards_and_reaches_open_kinds_only() {
 
 #[test]
 fn a_sender_with_another_number_of_shards_makes_no_second_entity() {
-    run_cluster(&NAMES, 6, |world| async move {
+    // Without a cluster, it cannot learn the number.
+    run_sharded(SHARDS, 6, |world| async move {
         add_to_all(&world, "writer", 1).await;
         world.client(1).await;
         let mut refused = 0;
@@ -156,17 +156,20 @@ fn a_sender_with_another_number_of_shards_makes_no_second_entity() {
 
 #[test]
 #[ignore = "slow"]
-fn a_host_with_another_number_of_shards_is_refused_and_can_call_again() {
-    run_cluster(&NAMES, 8, |world| async move {
+fn hosts_and_clients_take_the_number_of_shards_that_the_cluster_has() {
+    run_cluster(&NAMES, 8, |mut world| async move {
+        add_to_all(&world, "writer", 1).await;
         world.rest().await;
-        let node = world.boot("d").await;
-        Cluster::join(&node).await.unwrap();
-        let host = |shards| {
-            node.host_entities(NAMES, Kinds::default(), EntityOptions { shards, ..EntityOptions::default() })
-        };
-        let refusal = host(SHARDS + 1).await.unwrap_err().to_string();
-        assert!(refusal.contains("the cluster has 4 shards and this program says 5"), "{refusal}");
-        host(SHARDS).await.unwrap();
+        world.client(1).await;
+        add_to_all(&world, "app", 2).await;
+        for (number, shards) in [(3, 1), (4, 256)] {
+            // The first host starts while the first map has no majority.
+            world.shards = shards;
+            world.restart(None).await;
+            world.rest().await;
+            add_to_all(&world, "a", number).await;
+            assert_eq!(world.node("a").entities().unwrap().shards().await.len(), SHARDS as usize);
+        }
     });
 }
 

@@ -40,7 +40,7 @@ pub(crate) struct World {
     /// The voters of the first map; none without a cluster.
     core: &'static [&'static str],
     log: LogOptions,
-    shards: u32,
+    pub(crate) shards: u32,
     /// What a host has besides ledgers and purses when it starts.
     kinds: Rc<RefCell<Kinds>>,
     raft: RaftConfig,

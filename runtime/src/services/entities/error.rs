@@ -17,12 +17,12 @@ pub enum PlacementError {
     /// No other node could take the shards.
     #[error("{0} is the last node that hosts entities")]
     Last(String),
-    /// The program names another number of shards than the cluster has.
-    #[error("the cluster has {found} shards and this program says {told}: correct EntityOptions::shards")]
+    /// The number of shards has changed while this node ran.
+    #[error("the cluster has {found} shards and this node uses {told}: restart this node")]
     OtherShards {
         /// The number in the cluster.
         found: usize,
-        /// The number in the program.
+        /// The number on this node.
         told: u32,
     },
     /// A later version wrote the placement.

@@ -24,7 +24,6 @@ use crate::services::entities::control::purge_schedule::PurgeSchedule;
 use crate::services::entities::control::reconfiguration::reconfigure;
 use crate::services::entities::control::stored_problems::StoredProblems;
 use crate::services::entities::control::table_upkeep::TableUpkeep;
-use crate::services::entities::error::PlacementError;
 use crate::services::entities::feeds::registry::Projections;
 use crate::services::entities::hosting::metrics::HostMetrics;
 use crate::services::entities::hosting::region::HostContext;
@@ -79,13 +78,13 @@ impl Node {
         pools
     }
 
-    /// Hosts entities of these kinds. Every host calls this after each start, with the same founders, kinds and number of shards.
+    /// Hosts entities of these kinds. Every host calls this after each start, with the same founders and kinds.
     ///
     /// The shards begin on the `founders`. In a [`Cluster`], which the node has to enter first, they follow the members that host entities from
-    /// then on, and start in the background. Without one they stay on the founders.
+    /// then on, and start in the background. Without one they stay on the founders, and all nodes need the same number of shards.
     ///
     /// # Errors
-    /// [`ServiceError`]; some shards may run on this node then. A wrong number of shards is [`ServiceError::Settings`] if the cluster answers
+    /// [`ServiceError`]; some shards may run on this node then. A kind of another pool is [`ServiceError::Settings`] if the cluster answers
     /// within a second. If it answers later, the node logs the error and hosts nothing.
     pub async fn host_entities(
         &self,
@@ -102,7 +101,7 @@ impl Node {
     /// background, once its `founders` have joined and all members are up and support pools. Until then, the node's readiness gives the reason.
     ///
     /// # Errors
-    /// As [`Node::host_entities`]. A kind of another pool is refused like a wrong number of shards.
+    /// As [`Node::host_entities`].
     pub async fn host_pool(
         &self,
         name: &str,
@@ -180,7 +179,7 @@ impl Node {
         })
     }
 
-    /// Reaches entities without hosting any, with the same founders and number of shards as the hosts of the pool `default`.
+    /// Reaches entities without hosting any, with the same founders and options as the hosts of the pool `default`.
     ///
     /// A client needs the address of one host, and reaches the kinds that are [open to clients](Kinds::open_to_clients). Both reach all other pools too.
     ///
@@ -230,7 +229,7 @@ impl Node {
         Ok(())
     }
 
-    /// The checks that need no other node.
+    /// The checks that need no other node. A restored directory gives the number of shards.
     async fn check_host(
         &self,
         placements: &PlacementStore,
@@ -256,9 +255,8 @@ impl Node {
             let rule = "this node was restored from a backup: call Cluster::found or Cluster::join before host_entities";
             return Err(ServiceError::Settings(rule.to_owned()));
         }
-        if restored != 0 && restored != placements.shards as usize {
-            let other = PlacementError::OtherShards { found: restored, told: placements.shards };
-            return Err(ServiceError::Settings(pool.label(&other.to_string())));
+        if restored != 0 {
+            placements.expect_shards(restored as u32);
         }
         Ok(())
     }

@@ -14,7 +14,8 @@ use std::time::Duration;
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EntityOptions {
-    /// Number of shards. The same on all nodes, and fixed once there are entities. Default 256.
+    /// Number of shards with which a new pool begins. An existing pool keeps its number, which `restore --shards` multiplies. Default 256.
+    /// Without a cluster, it has to stay the same on all nodes.
     pub shards: u32,
     /// Maximum number of entities that are awake on a node. The longest idle ones sleep first. Default 1,000,000.
     pub awake_max: usize,

@@ -45,7 +45,7 @@ impl Entities {
             let region = self.hosting(&status).await.ok_or(shard)?;
             region.ask(AskFailedSends).deadline(TIMEOUT).await.ok().flatten().ok_or(shard)
         };
-        let mut answers = stream::iter(0..self.placements().shards).map(of_shard).buffered(CONCURRENT_MAX);
+        let mut answers = stream::iter(0..self.placements().shards()).map(of_shard).buffered(CONCURRENT_MAX);
         let mut failed = FailedSends::default();
         while let Some(answer) = answers.next().await {
             match answer {
@@ -63,7 +63,7 @@ impl Entities {
     /// `Denied` if it passes a transaction or its decision on.
     #[boxed]
     pub async fn drop_send(&self, shard: u32, number: u64, limit: Duration) -> Result<bool, AskError> {
-        if shard >= self.placements().shards {
+        if shard >= self.placements().shards() {
             return Ok(false);
         }
         let (until, mut outcome) = (Instant::now() + limit, Outcome::NotExecuted);

@@ -22,7 +22,7 @@ impl Entities {
     pub async fn gateway_access(&self, kind: &str, message: Option<&str>) -> Option<GatewayAccess> {
         let ask = AskGatewayAccess { kind: kind.to_owned(), message: message.map(str::to_owned) };
         let (mut hosts, mut asks) = (Vec::new(), Vec::new());
-        for shard in 0..self.placements().shards {
+        for shard in 0..self.placements().shards() {
             for host in self.placements().nodes(shard) {
                 if !hosts.contains(&host) {
                     hosts.push(host.clone());

@@ -45,7 +45,7 @@ impl Entities {
     #[boxed]
     pub async fn kinds(&self, limit: Duration) -> Result<KindList, InspectError> {
         let until = self.deadline_of_member(limit)?;
-        let asks = (0..self.placements().shards).map(|shard| self.ask_host(shard, AskKinds, until));
+        let asks = (0..self.placements().shards()).map(|shard| self.ask_host(shard, AskKinds, until));
         let (mut kinds, mut errors) = (BTreeMap::<String, KindSummary>::new(), Vec::new());
         let mut add = |kind: KindSummary| match kinds.get_mut(&kind.name) {
             Some(sum) => {
@@ -61,7 +61,7 @@ impl Entities {
                 Err(error) => errors.push(error),
             }
         }
-        if errors.len() == self.placements().shards as usize {
+        if errors.len() == self.placements().shards() as usize {
             return Err(errors.swap_remove(0));
         }
         let incomplete = errors.iter().map(ToString::to_string).collect();
@@ -82,7 +82,7 @@ impl Entities {
         count: usize,
         limit: Duration,
     ) -> Result<IdPage, InspectError> {
-        let (until, shards) = (self.deadline_of_member(limit)?, self.placements().shards);
+        let (until, shards) = (self.deadline_of_member(limit)?, self.placements().shards());
         let cursor = checked_name(kind, after.unwrap_or_default()).map_err(InspectError::Invalid)?;
         if !(1..=PAGE_MAX).contains(&count) {
             return Err(InspectError::Invalid(format!("a page has 1 to {PAGE_MAX} ids")));
@@ -126,7 +126,7 @@ impl Entities {
     pub async fn inspect(&self, kind: &str, id: &str, limit: Duration) -> Result<EntityReport, InspectError> {
         let until = self.deadline_of_member(limit)?;
         let name = checked_name(kind, id).map_err(InspectError::Invalid)?;
-        let shard = shard_of(name.as_bytes(), self.placements().shards);
+        let shard = shard_of(name.as_bytes(), self.placements().shards());
         let pools = self.pools().await;
         let searches = join_all(pools.iter().map(|pool| pool.search_outboxes(&name, until)));
         let (entity, outboxes) = join(self.ask_host(shard, AskEntity(name.clone()), until), searches).await;
@@ -180,7 +180,7 @@ impl Entities {
         limit: Duration,
     ) -> Result<RetryOutcome, InspectError> {
         let until = self.deadline_of_member(limit)?;
-        if shard >= self.placements().shards {
+        if shard >= self.placements().shards() {
             return Ok(RetryOutcome::Absent);
         }
         let before = match self.ask_host(shard, RetrySend { number, is_poll: false }, until).await? {
@@ -214,7 +214,7 @@ impl Entities {
     /// The messages to an entity in the outbox of each shard of this pool, in order.
     async fn search_outboxes(&self, name: &str, until: Instant) -> Vec<Result<ShardSends, InspectError>> {
         let search = |shard| self.ask_host(shard, AskPending(name.to_owned()), until);
-        join_all((0..self.placements().shards).map(search)).await
+        join_all((0..self.placements().shards()).map(search)).await
     }
 
     /// `messages` are the ids of those that the entity receives.

@@ -123,7 +123,7 @@ impl Pools {
         let (mut asks, mut names) = (Vec::new(), Vec::new());
         for pool in &pools {
             let until = pool.deadline_of_member(time)?;
-            for shard in 0..pool.placements().shards {
+            for shard in 0..pool.placements().shards() {
                 asks.push(pool.ask_host(shard, ask, until));
                 names.push(pool.name());
             }

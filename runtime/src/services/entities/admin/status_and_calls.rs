@@ -30,7 +30,7 @@ impl Entities {
     /// How each shard stands on the node that hosts it. A shard without a host is told as one of the nodes that keep it sees it.
     #[boxed]
     pub async fn shards(&self) -> Vec<ShardStatus> {
-        let shards = 0..self.placements().shards;
+        let shards = 0..self.placements().shards();
         stream::iter(shards).map(|shard| self.shard(shard)).buffered(CONCURRENT_MAX).collect().await
     }
 

@@ -46,7 +46,7 @@ impl Entities {
     ) -> Result<Option<ExportedWorkflow>, InspectError> {
         let until = self.deadline_of_member(limit)?;
         let name = checked_name(kind, entity).map_err(InspectError::Invalid)?;
-        let shard = shard_of(name.as_bytes(), self.placements().shards);
+        let shard = shard_of(name.as_bytes(), self.placements().shards());
         let mut record = Vec::new();
         loop {
             let ask = AskHistory { entity: name.clone(), id: id.to_owned(), offset: record.len() as u64 };

@@ -55,7 +55,7 @@ impl Entities {
         query: &WorkflowQuery,
         limit: Duration,
     ) -> Result<WorkflowPage, InspectError> {
-        let (until, shards) = (self.deadline_of_member(limit)?, self.placements().shards);
+        let (until, shards) = (self.deadline_of_member(limit)?, self.placements().shards());
         // A later round would blame its shards for the time that earlier ones took.
         let last_round = self.deadline_of_member(limit / 2)?;
         let (first, after) = query.start(shards).map_err(InspectError::Invalid)?;
@@ -155,7 +155,7 @@ impl Entities {
         if !is_label(id) {
             return Err(InspectError::Invalid(format!("a workflow's id has {LABEL_RULE}")));
         }
-        let shard = shard_of(entity.as_bytes(), self.placements().shards);
+        let shard = shard_of(entity.as_bytes(), self.placements().shards());
         let stored = self.ask_host(shard, AskWorkflow { entity, id: id.to_owned() }, until).await?;
         serde_json::from_str(&stored.json).map_err(|_| InspectError::Failed { shard, cause: Cause::Decode })
     }

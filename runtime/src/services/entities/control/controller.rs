@@ -55,9 +55,10 @@ pub(crate) async fn control(replicas: &LocalReplicas, cluster: &Cluster) {
     let placements = &replicas.host.placements;
     let Ok(pending) = pending_part(cluster.map(), &placements.pool.backup_part()).await else { return };
     if let Some(pending) = pending {
-        if pending.sections != placements.shards {
+        placements.expect_shards(pending.sections);
+        if pending.sections != placements.shards() {
             let error =
-                PlacementError::OtherShards { found: pending.sections as usize, told: placements.shards };
+                PlacementError::OtherShards { found: pending.sections as usize, told: placements.shards() };
             return tracing::error!(%node, %error, "this node takes no shards");
         }
         replicas.pending.get_or_init(|| pending);

@@ -99,7 +99,10 @@ impl LocalReplicas {
     /// `None` until the upgrade is finished, because release 0.2.1 reads no runs.
     pub(super) fn run_limits(&self) -> Option<RunLimits> {
         let from_bytes = self.host.kinds.settings.peek::<RunsAtAnySize>().map_or(RUNS_FROM_BYTES, |_| 0);
-        self.host.system.may_write_level_3().then(|| RunLimits::new(from_bytes, self.host.options.shards))
+        self.host
+            .system
+            .may_write_level_3()
+            .then(|| RunLimits::new(from_bytes, self.host.placements.shards()))
     }
 
     pub(crate) fn damaged(&self) -> Vec<DamagedReplica> {
@@ -199,7 +202,7 @@ impl LocalReplicas {
         since: u64,
     ) -> Result<LocalReplica, ServiceError> {
         let (node, host) = (&self.node, self.host.clone());
-        let (own, shards) = (node.name().as_str(), u64::from(host.options.shards));
+        let (own, shards) = (node.name().as_str(), u64::from(host.placements.shards()));
         let place = &placement.shards[shard as usize];
         let founds = since == 0 && !place.has_moved && self.restore(place, shard).await;
         let mut settings = RegionSettings { shard, ..RegionSettings::default() };

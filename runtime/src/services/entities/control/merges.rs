@@ -166,7 +166,7 @@ impl TableUpkeep {
                 && space.can_make_room(self.free_bytes.load(Ordering::Relaxed))
         } else {
             let tombstones = journal.inspect(|it| it.records().runs().map_or(0, |it| it.tombstone_bytes()));
-            let share = self.budget.slack() / shard.0.host.options.shards as usize;
+            let share = self.budget.slack() / shard.0.host.placements.shards() as usize;
             space.is_wasteful() || tombstones > share.max((space.stored / STORED_PER_TOMBSTONE_BYTE) as usize)
         };
         let is_merging = journal.inspect(|it| {

@@ -71,7 +71,7 @@ async fn purge_shards(
     let (journals, host) = (replicas.journals(), &replicas.host);
     let machine_of = |shard| MachineId::of(Raft::NAME, &host.placements.pool.group(shard));
     let (mut failures, mut snapshots) = (Vec::new(), Vec::new());
-    for shard in 0..host.options.shards {
+    for shard in 0..host.placements.shards() {
         let machine = machine_of(shard);
         store.snapshots().drop_left(machine);
         if journals.iter().all(|(running, _)| *running != shard)
@@ -111,7 +111,8 @@ async fn purge_shards(
             failures.push(format!("the log of shard {shard} was not compacted"));
         }
     }
-    for shard in (0..host.options.shards).filter(|it| store.snapshots().has_stale_index(machine_of(*it))) {
+    for shard in (0..host.placements.shards()).filter(|it| store.snapshots().has_stale_index(machine_of(*it)))
+    {
         failures.push(format!(
             "an old index of shard {shard}, or a run, cannot be removed: check the disk, and restart"
         ));

@@ -58,7 +58,7 @@ fn explain(replicas: &LocalReplicas, oldest: &OpenTransaction, count: usize) -> 
     let OpenTransaction { id, waits_for, age_ms, .. } = oldest;
     let pool = Pools::of(replicas.node.system()).and_then(|pools| pools.known_of_kind(kind_of(waits_for)));
     let place = pool.map_or("a pool that has not started".to_owned(), |pool| {
-        let shard = shard_of(waits_for.as_bytes(), pool.placements().shards);
+        let shard = shard_of(waits_for.as_bytes(), pool.placements().shards());
         format!("shard {shard} of the pool {}", pool.name())
     });
     let later = if oldest.is_passed_on { " or a later one" } else { "" };

@@ -155,7 +155,7 @@ impl Region {
             let ticket = batch.ticket();
             if self.owner.tenure().is_none() || bytes > HELD_BYTES_MAX || self.is_full() {
                 ticket.answer(CallResult::Elsewhere);
-            } else if shard_of(&call.entity, self.host.options.shards) != self.settings.shard {
+            } else if shard_of(&call.entity, self.host.placements.shards()) != self.settings.shard {
                 // Its sender counts another number of shards, or knows no placement keys. The entity must not exist here too.
                 ticket.answer(CallResult::Failure(AskError::not_executed(Cause::Unsupported)));
             } else if !self.host.system.is_upgrade_finished() && placement_key(&call.entity).is_some() {

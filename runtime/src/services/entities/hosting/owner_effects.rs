@@ -120,7 +120,7 @@ impl Region {
         for want in self.owner.wants() {
             match want {
                 Want::Claim(owner) => {
-                    let claim = ShardCommand::Claim { owner, shards: self.host.options.shards };
+                    let claim = ShardCommand::Claim { owner, shards: self.host.placements.shards() };
                     self.write(Ended::Claim, &claim);
                 }
                 Want::Write(round) if self.backlog.is_paused(round.number) => {
@@ -214,7 +214,7 @@ impl Region {
             if let Ok(Some(ShardCommandResult::OtherShards(shards))) = answer {
                 region.progress.is_misfit = true;
                 tracing::error!(
-                    node = %region.host.system.name(), shards, told = region.host.options.shards,
+                    node = %region.host.system.name(), shards, told = region.host.placements.shards(),
                     "the cluster's entities are spread over another number of shards than this program says: nothing is handled"
                 );
             }

@@ -99,7 +99,7 @@ impl HostContext {
     pub(crate) fn memory_share(&self) -> usize {
         let setting =
             Some(self.options.memory_bytes).filter(|it| *it != EntityOptions::default().memory_bytes);
-        setting.unwrap_or(usize::MAX).min(self.budget.total() / 4) / self.options.shards as usize
+        setting.unwrap_or(usize::MAX).min(self.budget.total() / 4) / self.placements.shards() as usize
     }
 }
 

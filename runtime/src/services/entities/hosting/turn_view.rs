@@ -29,7 +29,7 @@ impl ShardTurn for Region {
     fn shard(&self) -> ShardContext<'_> {
         ShardContext {
             number: self.settings.shard,
-            shards: self.host.options.shards,
+            shards: self.host.placements.shards(),
             system: &self.host.system,
             kinds: &self.host.kinds,
             journal: &self.journal,

@@ -35,7 +35,7 @@ pub(super) struct FanOut<'a> {
 impl FanOut<'_> {
     /// The entries of the page, and one more if another page follows. Or the count.
     pub(super) async fn run(&self) -> Result<FoundEntries, IndexError> {
-        let mut found = self.ask_when_built(0..self.pool.placements().shards).await?;
+        let mut found = self.ask_when_built(0..self.pool.placements().shards()).await?;
         while let Some((shard, last)) = found.uncounted.pop() {
             let selection = IndexSelection { after: Some(last), ..self.selection.clone() };
             let Self { pool, is_foreign, until, .. } = *self;
@@ -131,7 +131,7 @@ impl FanOut<'_> {
     async fn ask(&self, region: &RegionRef, shards: Vec<u32>) -> Result<IndexReply, Cause> {
         let ask = AskIndex {
             shards,
-            shard_count: self.pool.placements().shards,
+            shard_count: self.pool.placements().shards(),
             selection: self.selection.clone(),
         };
         let reply = match region {

@@ -30,7 +30,7 @@ pub(super) fn polled_queue(
     let queue = polled.entry(name.clone(), Arc::default).clone();
     drop(polled);
     let (all, own, shard) =
-        (all.clone(), queue.clone(), shard_of(entity.as_bytes(), pool.placements().shards));
+        (all.clone(), queue.clone(), shard_of(entity.as_bytes(), pool.placements().shards()));
     pool.system().core.clone().run(shard as usize, async move {
         let region = RegionRef::on(pool.system(), &pool.placements().pool, &name.0, shard).await;
         if poll(&all, &own, &name, region).await.is_none() {

@@ -67,7 +67,7 @@ impl OutboxSender {
     /// The queue that would take such a message, if it exists.
     pub(crate) fn queue_to(&self, entity: &str, traffic: OutboxTraffic) -> Option<&ShardQueue> {
         let other = self.pools.lookup(kind_of(entity))?.as_ref();
-        let to = shard_of(entity.as_bytes(), other.unwrap_or(&self.placements).shards);
+        let to = shard_of(entity.as_bytes(), other.unwrap_or(&self.placements).shards());
         Some(&self.queues.get(&(to, traffic.lane(), other.map(|_| kind_of(entity).to_owned())))?.queue)
     }
 
@@ -75,7 +75,7 @@ impl OutboxSender {
     pub(crate) fn is_down(&self, entity: &str) -> bool {
         let other = self.other_pool(kind_of(entity));
         let placements = other.as_ref().unwrap_or(&self.placements);
-        placements.is_down(shard_of(entity.as_bytes(), placements.shards))
+        placements.is_down(shard_of(entity.as_bytes(), placements.shards()))
     }
 
     /// Whether messages went to the own pool for a kind that is now known to be in another one.
@@ -108,7 +108,7 @@ impl OutboxSender {
         }
         let other = self.pools.lookup(kind).and_then(Option::as_ref);
         let (placements, kind) = (other.unwrap_or(&self.placements), other.map(|_| kind.to_owned()));
-        let to = shard_of(envelope.entity.as_bytes(), placements.shards);
+        let to = shard_of(envelope.entity.as_bytes(), placements.shards());
         let lane = traffic_of(envelope.message).lane();
         let routed = self.queues.entry((to, lane, kind.clone()), || {
             let (own, from) = (&self.placements.pool, self.shard);
@@ -119,7 +119,7 @@ impl OutboxSender {
             RoutedQueue::new(ShardQueue::durable(), sender ^ u64::from(lane), placements.clone(), to)
         });
         if routed.queue.push_numbered(envelope, number) {
-            self.sender.schedule(routed, now);
+            sender.schedule(routed, now);
         }
         answer
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -33,7 +34,7 @@ pub(crate) struct PlacementStore {
     /// Without one, this node changes no placement.
     pub(crate) cluster: Option<Cluster>,
     pub(crate) pool: PoolName,
-    pub(crate) shards: u32,
+    shards: AtomicU32,
     /// With the index of its row; zero for the placement of the founders before it is written.
     known: Mutex<(LogIndex, Arc<Placement>)>,
     /// The shards for which an outbox on this node finds no owner, each with its last attempt.
@@ -42,7 +43,7 @@ pub(crate) struct PlacementStore {
 
 impl PlacementStore {
     pub(crate) fn new(pool: PoolName, founding: Placement, cluster: Option<Cluster>) -> Arc<Self> {
-        let shards = founding.shards.len() as u32;
+        let shards = AtomicU32::new(founding.shards.len() as u32);
         let known = Mutex::new((LogIndex::ZERO, Arc::new(founding)));
         Arc::new(Self { cluster, pool, shards, known, outages: Mutex::default() })
     }
@@ -51,6 +52,24 @@ impl PlacementStore {
     pub(crate) fn unplaced(pool: PoolName, shards: u32, cluster: Option<Cluster>) -> Arc<Self> {
         let place = ShardPlace { replicas: Vec::new(), epoch: 0, has_moved: false, moving: None };
         Self::new(pool, Placement { shards: vec![place; shards as usize], ..Placement::default() }, cluster)
+    }
+
+    /// The program's number until the cluster's is known. It never changes after the row was read, and so while shards run here.
+    pub(crate) fn shards(&self) -> u32 {
+        self.shards.load(Ordering::Acquire)
+    }
+
+    /// Takes the number of a restore or of a host in place of the program's, unless the row was read.
+    pub(crate) fn expect_shards(&self, shards: u32) {
+        let mut known = self.known.lock();
+        if known.0 != LogIndex::ZERO || shards == self.shards() || known.1.hosts.is_empty() {
+            return;
+        }
+        let founders = known.1.hosts.iter().map(|(node, host)| (*node, host.name.clone()));
+        let mut founding = Placement::founding(founders, shards);
+        founding.deal_leaders();
+        known.1 = Arc::new(founding);
+        self.shards.store(shards, Ordering::Release);
     }
 
     pub(crate) fn known(&self) -> (LogIndex, Arc<Placement>) {
@@ -102,11 +121,12 @@ impl PlacementStore {
             return Ok(());
         }
         let placement: Placement = decode(encoded, usize::MAX).map_err(|_| PlacementError::Unreadable)?;
-        if placement.shards.len() != self.shards as usize {
-            return Err(PlacementError::OtherShards { found: placement.shards.len(), told: self.shards });
+        let (mut known, found) = (self.known.lock(), placement.shards.len());
+        if found == 0 || (known.0 != LogIndex::ZERO && found != self.shards() as usize) {
+            return Err(PlacementError::OtherShards { found, told: self.shards() });
         }
-        let mut known = self.known.lock();
         if index > known.0 {
+            self.shards.store(found as u32, Ordering::Release);
             *known = (index, Arc::new(placement));
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! The queues of a node's callers to the shards of one pool.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use synod_protocols::prng::Prng;
 use synod_protocols::shard::{MessageId, RECEIPTS_KEPT};
@@ -14,9 +14,16 @@ use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::shard_queue::ShardQueue;
 use crate::services::entities::routing::shared_sender::{RoutedQueue, SharedSender};
 
+/// More than the lanes of a pool.
+const LANES: u64 = 256;
+
 pub(crate) struct PoolSender {
     sender: Arc<SharedSender>,
     shards: Box<[Arc<RoutedQueue>]>,
+    placements: Arc<PlacementStore>,
+    lane: u64,
+    /// Takes over if the cluster has another number of shards than the program said.
+    successor: OnceLock<Box<Self>>,
 }
 
 impl PoolSender {
@@ -28,17 +35,18 @@ impl PoolSender {
             let name = Prng::fork(seed, lane << 32 | u64::from(shard)).next_u64() % MessageId::CLIENT;
             RoutedQueue::new(ShardQueue::default(), name, placements.clone(), shard)
         };
-        Self { sender: SharedSender::new(system), shards: (0..placements.shards).map(queue).collect() }
+        Self {
+            sender: SharedSender::new(system),
+            shards: (0..placements.shards()).map(queue).collect(),
+            placements: placements.clone(),
+            lane,
+            successor: OnceLock::new(),
+        }
     }
 
     /// Whether this entity's shard has had no owner for a second. A redirect takes less.
     pub(crate) fn is_ownerless(&self, entity: &str) -> bool {
-        let shard = shard_of(entity.as_bytes(), self.shards.len() as u32);
-        self.shards[shard as usize]
-            .queue
-            .ownerless_since
-            .lock()
-            .is_some_and(|since| since.elapsed().as_secs() > 0)
+        self.route(entity).1.queue.ownerless_since.lock().is_some_and(|since| since.elapsed().as_secs() > 0)
     }
 
     /// Queues an envelope, or gives it back because too many wait.
@@ -46,10 +54,19 @@ impl PoolSender {
         let now = Instant::now();
         // Later nobody could tell whether it took effect.
         envelope.until = envelope.until.min(now + RECEIPTS_KEPT / 2);
-        let routed = &self.shards[shard_of(envelope.entity.as_bytes(), self.shards.len() as u32) as usize];
-        if routed.queue.push(envelope, limit_factor(self.shards.len() as u32))? {
-            self.sender.schedule(routed, now);
+        let (sender, routed) = self.route(&envelope.entity);
+        if routed.queue.push(envelope, limit_factor(self.placements.shards()))? {
+            sender.schedule(routed, now);
         }
         Ok(())
+    }
+
+    fn route(&self, entity: &str) -> (&Arc<SharedSender>, &Arc<RoutedQueue>) {
+        let shards = self.placements.shards();
+        if shards as usize == self.shards.len() {
+            return (&self.sender, &self.shards[shard_of(entity.as_bytes(), shards) as usize]);
+        }
+        let replace = || Box::new(Self::new(self.sender.system(), &self.placements, self.lane + LANES));
+        self.successor.get_or_init(replace).route(entity)
     }
 }

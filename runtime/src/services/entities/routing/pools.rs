@@ -229,7 +229,7 @@ impl Pools {
         let routes = self.routes.read();
         let kinds = routes.listed.as_ref()?.iter().map(|(kind, pool)| (kind.clone(), pool.to_string()));
         let founded = routes.pools.values().filter(|pool| pool.placements().known().0 != LogIndex::ZERO);
-        let shards = founded.map(|pool| (pool.name().to_owned(), pool.placements().shards));
+        let shards = founded.map(|pool| (pool.name().to_owned(), pool.placements().shards()));
         Some(PoolListing { kinds: kinds.collect(), shards: shards.collect() })
     }
 
@@ -296,13 +296,14 @@ impl Pools {
         let kinds = kinds.into_iter().map(|(kind, pool)| (kind, PoolName::new(&pool)));
         routes.listed.get_or_insert_default().extend(kinds);
         for (pool, shards) in shards.into_iter().filter(|(_, shards)| (1..=4096).contains(shards)) {
-            routes.pools.entry(PoolName::new(&pool)).or_insert_with_key(|pool| {
+            let known = routes.pools.entry(PoolName::new(&pool)).or_insert_with_key(|pool| {
                 let placements = PlacementStore::unplaced(pool.clone(), shards, self.cluster.clone());
                 let (system, followed) = (self.system.clone(), placements.clone());
                 self.spawn(async move { follow(&system, &followed).await });
                 self.wanted.notify_one();
                 Entities::new(&self.system, placements)
             });
+            known.placements().expect_shards(shards);
         }
     }
 

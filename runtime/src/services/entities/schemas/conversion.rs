@@ -32,7 +32,7 @@ impl Entities {
         if form == JsonForm::Loose && !result.windows(2).any(|it| it == WIDE) {
             return Some(result);
         }
-        let shard = shard_of(name_of(kind, entity)?.as_bytes(), self.placements().shards);
+        let shard = shard_of(name_of(kind, entity)?.as_bytes(), self.placements().shards());
         let ask = AskJson {
             kind: kind.to_owned(),
             source: workflow.to_owned(),

@@ -183,7 +183,7 @@ async fn send(
     }
     let pool_of = |call: &TransactionCall| &pools[usize::from(call.position)];
     let place = |call: &TransactionCall| {
-        (pool_of(call).name(), shard_of(call.entity.as_bytes(), pool_of(call).placements().shards))
+        (pool_of(call).name(), shard_of(call.entity.as_bytes(), pool_of(call).placements().shards()))
     };
     let is_chain = list.calls.iter().any(|call| place(call) != place(&list.calls[0]));
     let first = list.calls.iter().min_by_key(|call| (call.rank(), pool_of(call).name()));

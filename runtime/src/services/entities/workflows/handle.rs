@@ -237,7 +237,7 @@ async fn locate(entity: &EntityTarget, give_up: Instant) -> Result<(ShardLocator
     let pools = Pools::of(&system).ok_or(AskError::not_executed(Cause::Unreachable))?;
     loop {
         if let Some(pool) = pools.route(kind_of(&entity.name)).await {
-            let shard = shard_of(entity.name.as_bytes(), pool.placements().shards);
+            let shard = shard_of(entity.name.as_bytes(), pool.placements().shards());
             let locator = ShardLocator::new(system, shard, pool.placements().clone()).recall(pool.owners());
             return Ok((locator, pool));
         }
