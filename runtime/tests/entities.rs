@@ -10,6 +10,7 @@ mod changed_programs;
 mod collections;
 mod damaged_snapshots;
 mod derived_schemas;
+mod division;
 mod duplicates;
 mod erasure;
 mod feed_sink;

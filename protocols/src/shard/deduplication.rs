@@ -64,6 +64,12 @@ impl Receipts {
         }
     }
 
+    /// Forgets the senders that keep their messages.
+    #[doc(hidden)]
+    pub fn forget_keeping(&mut self) {
+        self.senders.retain(|sender, _| *sender < MessageId::KEEPING);
+    }
+
     /// The answer to a message that changed something.
     #[must_use]
     pub fn find(&self, letter: MessageId) -> Option<&Bytes> {

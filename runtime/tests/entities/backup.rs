@@ -21,6 +21,7 @@ use synod::services::backup::{
 use synod::services::kv::{Call, Consistency, Kv, KvLimits, Put};
 use tokio::time::{Instant, sleep};
 
+use crate::entities::division::dividing;
 use crate::entities::ledger::{Add, Count, Note};
 use crate::entities::sweep::{seeds, trouble_while_shards_move};
 use crate::entities::transfers::{Open, PURSES, Pay, Purses, check, open};
@@ -124,6 +125,27 @@ fn a_backup_under_load_loses_and_doubles_no_coin_and_keeps_no_client_waiting() {
             assert!(payers.longest.get() < Duration::from_millis(200), "{:?}", payers.longest);
             assert!(backups[5].0.values().sum::<usize>() > 50, "{:?}", backups[5].0);
             check_all(&world, backups).await;
+        });
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn divided_shards_deliver_each_coin_and_reminder_once() {
+    for seed in with_run_seeds(crate::seeds::seeds_or(0..1)) {
+        run_cluster(&NAMES, seed, |mut world| async move {
+            world.rest().await;
+            for factor in [2, 6] {
+                let payers = Payers::start(&world, Duration::from_millis(10));
+                sleep(Duration::from_millis(800 + seed * 37 % 400)).await;
+                let (acknowledged, file) = payers.back_up(&world).await.expect("nothing fails");
+                payers.is_over.set(true);
+                world = world.restore(&NAMES, &NAMES, &file, &dividing("default", factor * SHARDS)).await;
+                world.rest().await;
+                let purses = open(&world).await;
+                assert!(check(&purses, seed) > 20);
+                assert!(acknowledged.iter().all(|(id, coins)| purses[id].sent.len() >= *coins));
+            }
         });
     }
 }

@@ -11,6 +11,7 @@ use synod::services::entities::{EntityJob, ErasureError, JobError, JobProgress, 
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::entities::backup::back_up;
+use crate::entities::division::divided;
 use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster, run_with};
 
 #[derive(Default, Serialize, Deserialize)]
@@ -181,6 +182,20 @@ fn a_restored_job_goes_on() {
         let invoices = world.node("writer").entities_of::<Invoice>().unwrap();
         assert_eq!(finish(&invoices.job("raise")).await, (30, 0, 0));
         assert_eq!(raises(&invoices, &ids).await, [1; 30]);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_job_lists_each_entity_once_across_a_division() {
+    run(1, program(), async |world, invoices| {
+        // Its first page ends inside the last shard.
+        let (ids, job) = (issue(&invoices, "acme", 580).await, invoices.job("raise").per_second(30));
+        job.start(|it| it.raise()).await.unwrap();
+        until(&job, |it| it.visited > 3).await;
+        let invoices = divided(&world, 12).await.node("writer").entities_of::<Invoice>().unwrap();
+        assert_eq!(finish(&invoices.job("raise")).await, (580, 0, 0));
+        assert_eq!(raises(&invoices, &ids).await, [1; 580]);
     });
 }
 

@@ -161,11 +161,15 @@ impl Site {
 
     /// Kills all nodes, and restores the backup on their emptied disks.
     pub(super) async fn restore(&self, backup: &[u8]) {
+        self.restore_with(backup, &RestoreOptions::default()).await;
+    }
+
+    pub(super) async fn restore_with(&self, backup: &[u8], options: &RestoreOptions) {
         self.kill_all();
         for name in self.simulation.names() {
             self.simulation.replace_disk(name);
-            let (env, options) = (self.simulation.boot(name), RestoreOptions::default());
-            synod::sim::restore(&env, (name, &[named(CORE)]), backup, &options).await.unwrap();
+            let env = self.simulation.boot(name);
+            synod::sim::restore(&env, (name, &[named(CORE)]), backup, options).await.unwrap();
             self.simulation.kill(name);
         }
     }

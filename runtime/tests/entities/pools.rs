@@ -16,6 +16,7 @@ use synod::services::members::MemberState;
 use tokio::time::sleep;
 
 use crate::entities::backup::back_up;
+use crate::entities::division::dividing;
 use crate::entities::pool_site::{CORE, Pool, Site, give, run, show};
 use crate::entities::world::TIMEOUT;
 use crate::seeds::seeds_or;
@@ -170,6 +171,22 @@ fn a_backup_of_two_pools_restores_every_coin_on_other_hosts_and_each_kind_keeps_
         site.start(CORE, &[]).await;
         let refused = refusal(&site.start("f", &[]).await, Pool { name: "other", ..on(&["f"], SHOP) }).await;
         assert!(refused.contains("the kind \"cart\" belongs to the pool shop"), "{refused}");
+        site.start_all(&[on(&["b", "c"], DEFAULT), on(&["b"], SHOP)]).await;
+        assert!(site.count(&WALLETS).await > 100);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn coins_between_pools_arrive_once_when_one_pool_is_divided() {
+    run(3, &[on(&["a"], DEFAULT), on(&["d", "e"], SHOP)], |site| async move {
+        let backing_up = async {
+            pause(1).await;
+            back_up(&site.node(CORE), ClusterBackupOptions::default()).await.unwrap()
+        };
+        let file = paying(&site, Duration::from_millis(20), backing_up).await;
+        site.restore_with(&file, &dividing("shop", 9)).await;
+        site.start(CORE, &[]).await;
         site.start_all(&[on(&["b", "c"], DEFAULT), on(&["b"], SHOP)]).await;
         assert!(site.count(&WALLETS).await > 100);
     });

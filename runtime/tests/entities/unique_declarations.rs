@@ -10,6 +10,7 @@ use synod::services::entities::{TransactionError, Unique, UniqueError};
 use tokio::time::sleep;
 
 use crate::entities::backup::back_up;
+use crate::entities::division::divided;
 use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, run_cluster};
 
 const UNDECLARED: Unique<Earlier> = Unique::new("nick");
@@ -218,6 +219,19 @@ fn an_erasure_after_a_restore_frees_a_value_from_the_disk() {
         let file = back_up(&node, ClusterBackupOptions::default()).await.unwrap();
         let world = world.restore(&NAMES, &NAMES, &file, &RestoreOptions::default()).await;
         world.rest().await;
+        assert!(world.entities().erase_again("player", "ann", 1, TIMEOUT).await.unwrap());
+        assert!(claim(&world.node("writer"), "bob", "x").await);
+        assert_eq!(claims(&world).await, 1);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn claims_follow_their_owners_into_divided_shards() {
+    run(2, declared(), async |world, node| {
+        assert!(claim(&node, "ann", "x").await && claim(&node, "bob", "y").await);
+        let world = divided(&world, 12).await;
+        assert!(!claim(&world.node("writer"), "cy", "y").await);
         assert!(world.entities().erase_again("player", "ann", 1, TIMEOUT).await.unwrap());
         assert!(claim(&world.node("writer"), "bob", "x").await);
         assert_eq!(claims(&world).await, 1);

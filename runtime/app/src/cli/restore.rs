@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::io::{self, IsTerminal, Write};
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
@@ -51,6 +52,10 @@ pub struct RestoreCommand {
     /// Leave this part out, as `backup --check` names it. Repeat this option for each part, and give the same on all machines.
     #[arg(long, value_name = "PART")]
     skip: Vec<String>,
+    /// Divide the pool `default`, or POOL, into N shards: a multiple of its number in the backup. Repeat this option
+    /// for each pool, and give the same on all machines.
+    #[arg(long, value_name = "[POOL=]N", value_parser = pool_and_shards)]
+    shards: Vec<(String, u32)>,
     #[arg(skip)]
     sections: Vec<&'static str>,
 }
@@ -142,6 +147,19 @@ impl RestoreCommand {
         }
         let mut options = RestoreOptions::default();
         (options.floor, options.skip) = (self.floor, skip.iter().cloned().collect());
+        for (pool, shards) in &self.shards {
+            if options.shards.insert(pool.clone(), *shards).is_some() {
+                return Err(Failure::new(format!("--shards: the pool {pool:?} is given twice")));
+            }
+        }
+        let fits = match description {
+            Description::Map(_) => options.restored_parts(&[]),
+            Description::Cluster(_, contents) => options.restored_parts(&contents.parts),
+        };
+        fits.map_err(|reason| Failure::new(format!("{file}: {reason}")))?;
+        if io::stderr().is_terminal() {
+            options.progress = Some(show_division);
+        }
         Ok(options)
     }
 
@@ -197,6 +215,16 @@ impl RestoreCommand {
     }
 }
 
+fn pool_and_shards(text: &str) -> Result<(String, u32), &'static str> {
+    let (pool, shards) = text.split_once('=').unwrap_or(("default", text));
+    Ok((pool.to_owned(), shards.parse().map_err(|_| "write a number such as 12, or orders=12")?))
+}
+
+/// Takes the line of the bar, which is full by then.
+fn show_division(percent: u64) {
+    let _ = write!(io::stderr(), "\r\x1b[Kdividing shards {percent} %");
+}
+
 /// Whether the node's file names no founders, so that it finds its cluster through `join`.
 fn joins(node: &NodeConfig) -> bool {
     !node.join.is_empty() && node.founders.voters.is_empty()
@@ -239,8 +267,7 @@ fn tell(
             json!({ "service": header.service, "index": header.index.0, "from": header.cluster }),
         ),
         Description::Cluster(header, contents) => {
-            let mut parts = contents.parts.clone();
-            parts.retain(|part| !options.skip.contains(&part.name));
+            let parts = options.restored_parts(&contents.parts).map_err(Failure::new)?;
             let (cluster, time) = (&header.cluster, utc(header.taken_ms / 1000));
             (
                 format!(
@@ -258,6 +285,9 @@ fn tell(
             "Not restored: {}.\nThe new cluster begins without them.\n",
             absent.join(", ")
         ));
+    }
+    for (pool, shards) in &options.shards {
+        text.push_str(&format!("The pool {pool} has {shards} shards. Its projections begin again.\n"));
     }
     text.push_str("Log indexes, fencing tokens and versions of registers go on above the old ones.\n");
     if matches!(description, Description::Cluster(..)) && !absent.is_empty() {

@@ -58,6 +58,10 @@ impl PoolName {
         format!("entities/{self}")
     }
 
+    pub(crate) fn of_backup_part(part: &str) -> Option<Self> {
+        part.strip_prefix("entities/").map(Self::new)
+    }
+
     /// Whether a part of a backup is that of a pool.
     pub(crate) fn is_backup_part(part: &str) -> bool {
         part.starts_with("entities/")

@@ -2,7 +2,7 @@
 //!
 //! The first map and its groups are put in place. All other parts wait in the directory until the program starts their services.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use crate::address::{MachineId, node_id, stable_hash};
 use crate::driver::Host;
 use crate::node::{Founders, KV};
 use crate::services::backup_parts::pending::restore_rows;
-use crate::services::entities::PoolName;
+use crate::services::entities::{PoolName, divide_pools, undivided};
 use crate::services::groups::{Listed, is_of_group};
 use crate::services::kv::Map;
-use crate::services::offline::first_map::{change, groups, place, ring_stores};
+use crate::services::offline::first_map::{change, groups, place, ring_stores, rows};
 use crate::services::replicated::{ReplicaHost, SharedReplica, part_of_service, service_of_part};
 use crate::services::stopped_replica::at_rest::Replayed;
 use crate::services::stopped_replica::restore::{open_state, restoration_of, restore_state};
@@ -41,11 +41,40 @@ pub struct RestoreOptions {
     pub floor: u64,
     /// Parts to leave out, such as `service/stock`. Their services begin anew, and so do their fencing tokens.
     pub skip: BTreeSet<String>,
+    /// New numbers of shards, by the name of the pool. Each is a multiple of the number in the backup. Maximum 4,096.
+    pub shards: BTreeMap<String, u32>,
+    /// Gets the percentage of that division, and 100 at its end.
+    #[doc(hidden)]
+    pub progress: Option<fn(u64)>,
 }
 
 impl RestoreOptions {
     /// Leaves room for thousands of restores below 2^53, up to which the numbers of any program are exact.
     pub const FLOOR_MAX: u64 = 1 << 52;
+
+    /// The parts of a backup as they are restored, or why `shards` does not fit them.
+    #[doc(hidden)]
+    pub fn restored_parts(&self, parts: &[ArchivePart]) -> Result<Vec<ArchivePart>, String> {
+        let mut parts = parts.to_vec();
+        parts.retain(|part| self.keeps(&part.name));
+        for (pool, &shards) in &self.shards {
+            let name = PoolName::new(pool).backup_part();
+            let Some(ArchivePart { sections, .. }) = parts.iter_mut().find(|part| part.name == name) else {
+                return Err(format!("cannot divide the pool {pool:?}: the restore has no part {name:?}"));
+            };
+            if !(1..=4096).contains(&shards) || !shards.is_multiple_of(*sections) {
+                return Err(format!(
+                    "cannot divide the pool {pool:?} into {shards} shards: give a multiple of its {sections}, up to 4,096"
+                ));
+            }
+            *sections = shards;
+        }
+        Ok(parts)
+    }
+
+    fn keeps(&self, part: &str) -> bool {
+        !self.skip.contains(part) || part == part_of_service(KV)
+    }
 }
 
 /// Restores `backup` on the empty store of `own`. The `voters` found the first map and all groups. Blocks. `path` names the backup in errors.
@@ -78,6 +107,8 @@ pub(crate) async fn restore_parts(
     {
         return Err(format!("cannot skip {skipped} alone: skip all pools of entities, or none").into());
     }
+    let parts =
+        if options.shards.is_empty() { parts } else { divide((store, own), &header, &parts, options)? };
     let is_map =
         |part: &ArchivePart| service_of_part(&part.name).is_some_and(|it| it == KV || is_of_group(it));
     let (maps, pending): (Vec<_>, Vec<_>) = parts.into_iter().partition(is_map);
@@ -113,16 +144,35 @@ fn unpack(
         return Ok((header, Vec::new()));
     }
     let mut archive = ArchiveReader::open(backup, path)?;
-    // Directories that lack other parts are not of the same backup.
+    // Directories with other parts or shards are not of the same backup.
     let id = options.skip.iter().fold(archive.header().id, |id, part| id ^ stable_hash(part.as_bytes()));
+    let id =
+        options.shards.iter().fold(id, |id, (pool, to)| id ^ stable_hash(format!("{pool}={to}").as_bytes()));
     let header = ArchiveHeader { id, floor: options.floor, ..archive.header().clone() };
-    let is_kept = |part: &String| !options.skip.contains(part) || *part == first_map;
-    while let Some(section) = archive.next_section()? {
+    let is_kept = |part: &String| options.keeps(part);
+    while let Some(mut section) = archive.next_section()? {
         if is_kept(&section.part) {
+            if !options.shards.is_empty() && PoolName::is_backup_part(&section.part) {
+                section.part = undivided(&section.part);
+            }
             store.restored().write((&header, &section), || archive.next_chunk())?;
         }
     }
     Ok((header, archive.verify()?.parts.into_iter().filter(|part| is_kept(&part.name)).collect()))
+}
+
+/// Writes the sections of the new shards, and gives the parts with their new numbers.
+fn divide(
+    (store, own): (&Store, &PeerName),
+    header: &ArchiveHeader,
+    parts: &[ArchivePart],
+    options: &RestoreOptions,
+) -> Result<Vec<ArchivePart>, AnyError> {
+    let divided = options.restored_parts(parts)?;
+    let known = rows(&load_first_map(store, BTreeSet::from([node_id(own)]))?.0, "synod/entities/");
+    let row = |key: &str| known.iter().find(|row| row.key == key).map(|row| row.value.clone());
+    divide_pools((store, header), (parts, &divided[..]), &row, options.progress)?;
+    Ok(divided)
 }
 
 /// Puts the first map in place, with the rows of the `pending` parts. Its groups become new ones of the same names, which the voters found.

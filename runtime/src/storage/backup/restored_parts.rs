@@ -29,6 +29,13 @@ pub(crate) struct RestoredParts {
 /// One section of a backup, as a service reads it after a restore. Reading blocks, and fails if the file is damaged.
 pub struct RestoredPart(ArchiveReader<BufReader<FileReader>>);
 
+pub(crate) struct SectionWriter {
+    key: (u64, u32),
+    file: Box<dyn DiskFile>,
+    offset: u64,
+    encoder: ArchiveEncoder,
+}
+
 struct FileReader {
     file: Box<dyn DiskFile>,
     offset: u64,
@@ -60,21 +67,33 @@ impl RestoredParts {
         (header, section): (&ArchiveHeader, &SectionHeader),
         mut next: impl FnMut() -> Result<Option<Bytes>, BackupFault>,
     ) -> Result<(), BackupFault> {
-        let key = (hash(&section.part), section.section);
-        let failed = |source| BackupFault::Write { path: path(key), source };
-        let (file, mut offset) = (self.disk.open(&path(key), true).map_err(failed)?, 0);
-        let mut append = |bytes: Bytes| {
-            offset += bytes.len() as u64;
-            file.write_at(offset - bytes.len() as u64, &bytes).map_err(failed)
-        };
-        let (mut encoder, first) = ArchiveEncoder::begin(header);
-        append(first)?;
-        append(encoder.section(section))?;
+        let mut writer = self.create(header, section)?;
         while let Some(chunk) = next()? {
-            append(encoder.data(&chunk))?;
+            writer.write(&chunk)?;
         }
-        append(encoder.finish(Vec::new(), Vec::new()))?;
-        file.sync().map_err(failed)?;
+        self.finish(writer)
+    }
+
+    /// Begins a section, which [`RestoredParts::finish`] ends.
+    pub(crate) fn create(
+        &self,
+        header: &ArchiveHeader,
+        section: &SectionHeader,
+    ) -> Result<SectionWriter, BackupFault> {
+        let key = (hash(&section.part), section.section);
+        let file = self.disk.open(&path(key), true).map_err(unwritten(key))?;
+        let (mut encoder, first) = ArchiveEncoder::begin(header);
+        let start = [first, encoder.section(section)].concat();
+        file.write_at(0, &start).map_err(unwritten(key))?;
+        Ok(SectionWriter { key, file, offset: start.len() as u64, encoder })
+    }
+
+    pub(crate) fn finish(
+        &self,
+        SectionWriter { key, file, offset, encoder }: SectionWriter,
+    ) -> Result<(), BackupFault> {
+        file.write_at(offset, &encoder.finish(Vec::new(), Vec::new())).map_err(unwritten(key))?;
+        file.sync().map_err(unwritten(key))?;
         self.sections.lock().insert(key);
         Ok(())
     }
@@ -117,6 +136,15 @@ impl RestoredParts {
     }
 }
 
+impl SectionWriter {
+    pub(crate) fn write(&mut self, data: &[u8]) -> Result<(), BackupFault> {
+        let frames = self.encoder.data(data);
+        self.file.write_at(self.offset, &frames).map_err(unwritten(self.key))?;
+        self.offset += frames.len() as u64;
+        Ok(())
+    }
+}
+
 impl RestoredPart {
     /// The header of its backup. Fencing tokens and versions have to continue above its `floor`.
     #[must_use]
@@ -137,6 +165,10 @@ impl Read for FileReader {
         self.offset += size as u64;
         Ok(size)
     }
+}
+
+fn unwritten(key: (u64, u32)) -> impl FnOnce(io::Error) -> BackupFault {
+    move |source| BackupFault::Write { path: path(key), source }
 }
 
 fn hash(part: &str) -> u64 {

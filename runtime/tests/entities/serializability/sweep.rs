@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
 use tokio::time::sleep;
@@ -14,6 +15,7 @@ use super::list::{
     INDEXED, LISTS, List, ListByLatest, ListByVersion, answers, list_at, messages, reads_of_all,
 };
 use crate::entities::backup::back_up;
+use crate::entities::division::dividing;
 use crate::entities::pool_site::{CORE, Site, run};
 use crate::entities::world::{TIMEOUT, with_run_seeds};
 use crate::sim_nodes::named;
@@ -28,11 +30,22 @@ const QUIET: Duration = Duration::from_secs(6);
 fn each_history_of_transactions_is_strictly_serializable_and_each_backup_is_whole() {
     for seed in with_run_seeds(crate::seeds::seeds_or(1..3)) {
         println!("SYNOD_SEEDS={seed}..{}", seed + 1);
-        run(seed, &[], sweep);
+        run(seed, &[], |site| sweep(site, RestoreOptions::default()));
     }
 }
 
-async fn sweep(site: Site) {
+#[test]
+#[ignore = "slow"]
+fn divided_shards_keep_each_total_key_and_workflow() {
+    for seed in with_run_seeds(crate::seeds::seeds_or(1..2)) {
+        println!("SYNOD_SEEDS={seed}..{}", seed + 1);
+        let mut options = dividing("default", 12);
+        options.shards.extend((seed % 2 == 1).then(|| ("far".to_owned(), 6)));
+        run(seed, &[], |site| sweep(site, options));
+    }
+}
+
+async fn sweep(site: Site, options: RestoreOptions) {
     let seed = site.simulation.seed();
     start_hosts(&site).await;
     audit(&site, &[]).await;
@@ -56,7 +69,7 @@ async fn sweep(site: Site) {
     let keyed = clients.keyed.take();
     for (began, file) in backups.iter().rev().step_by(backups.len().div_ceil(RESTORES)) {
         println!("restoring the backup of time {began}");
-        site.restore(file).await;
+        site.restore_with(file, &options).await;
         let node = site.start(CORE, &[]).await;
         start_hosts(&site).await;
         let mut history: Vec<_> = history.iter().map(|it| as_restored(it, *began)).collect();

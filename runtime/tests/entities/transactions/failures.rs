@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::accounts::{MEMBERS, SECOND, id, run};
 use crate::captured_log::Log;
 use crate::entities::backup::back_up;
+use crate::entities::division::dividing;
 use crate::entities::world::{NAMES, TIMEOUT};
 use crate::sim_nodes::named;
 
@@ -156,6 +157,45 @@ fn the_total_holds_in_a_backup_that_is_taken_amid_transfers() {
                 (bank.account("ann", 0).balance(), bank.account("ann", 1).balance(), bank.vault().store(0));
             let (one, other, saved) = bank.transact(reads).await.unwrap();
             assert_eq!((one + other + saved, saved > 0, bank.open().await), (20_000, true, vec![]));
+        }
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_part_of_a_divided_intent_gets_the_decision() {
+    run(6, |bank| async move {
+        let (is_over, mut files, owners) = (Cell::new(false), Vec::new(), ["ann", "bob", "cy", "di", "ed"]);
+        let accounts = join_all(owners.map(|owner| bank.funded(owner, 0, 1_000))).await;
+        // So a prepare or a decision is nearly always under way.
+        for name in NAMES {
+            bank.simulation.distance(&named("far"), &named(name), Duration::from_millis(35));
+        }
+        let paying = async {
+            while !is_over.get() {
+                let debits = Vec::from_iter(accounts.iter().map(|account| account.withdraw(1)));
+                bank.transact((debits, bank.vault().store(1))).await.unwrap();
+            }
+        };
+        let backing_up = async {
+            for pause_ms in [1_000, 20, 45, 70] {
+                sleep(Duration::from_millis(pause_ms)).await;
+                files.push(back_up(&bank.core(), ClusterBackupOptions::default()).await.unwrap());
+            }
+            is_over.set(true);
+        };
+        join(paying, backing_up).await;
+        for file in files {
+            MEMBERS.iter().for_each(|name| _ = bank.erase_disk(name));
+            for name in MEMBERS.map(named) {
+                let (env, options) = (bank.simulation.boot(&name), dividing("tellers", 12));
+                synod::sim::restore(&env, (&name, &[named("core")]), &file, &options).await.unwrap();
+                bank.simulation.kill(&name);
+            }
+            bank.start_all().await;
+            let reads = Vec::from(owners.map(|owner| bank.account(owner, 0).balance()));
+            let (balances, saved) = bank.transact((reads, bank.vault().store(0))).await.unwrap();
+            assert_eq!((balances, saved > 0, bank.open().await), (vec![1_000 - saved; 5], true, vec![]));
         }
     });
 }

@@ -25,6 +25,7 @@ use crate::services::entities::messages::admin::{
 };
 use crate::services::entities::messages::interfaces::ShardApi;
 use crate::services::entities::name::checked_name;
+use crate::services::entities::persistence::table::format::rank_of;
 use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::routing::handle::Entities;
 use crate::wire::json::untyped::json_of;
@@ -112,6 +113,32 @@ impl Entities {
             return Err(InspectError::NoKind(kind.to_owned()));
         }
         Ok(IdPage { ids, next: None })
+    }
+
+    /// Continues [`Entities::ids`] in the order that the pool had with fewer shards.
+    pub(crate) async fn ids_before_division(
+        &self,
+        parents: u32,
+        (kind, after): (&str, &str),
+        count: usize,
+        limit: Duration,
+    ) -> Result<IdPage, InspectError> {
+        let first = shard_of(format!("{kind}/{after}").as_bytes(), parents);
+        let (factor, mut ids) = (self.placements().shards() / parents, Vec::<String>::new());
+        for parent in first..parents {
+            for shard in parent * factor..(parent + 1) * factor {
+                let after = (parent == first).then(|| after.to_owned());
+                let message = AskIds { kind: kind.to_owned(), after, limit: count as u32 };
+                let until = self.deadline_of_member(limit)?;
+                ids.extend(self.ask_host(shard, message, until).await?.ids);
+                ids.sort_by_cached_key(|id| rank_of(format!("{kind}/{id}")));
+                ids.truncate(count);
+            }
+            if !ids.is_empty() {
+                break;
+            }
+        }
+        Ok(IdPage { next: ids.last().cloned(), ids })
     }
 
     /// One entity's state, reminders and pending messages. The entity does not change, wake up or stay awake for this.

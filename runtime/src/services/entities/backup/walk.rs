@@ -87,7 +87,7 @@ fn walk_first_map(
 
 fn walk_shard(section: &mut dyn Read, visit: &mut dyn FnMut(BackupItem<'_>)) -> io::Result<()> {
     read_head(section)?;
-    let outbox = read_journal(&mut BufReader::new(section), &mut |entry| {
+    let (_, _, outbox) = read_journal(&mut BufReader::new(section), &mut |entry| {
         match entry {
             JournalEntry::Row { key, value } => {
                 if let Some(((entity, _), (collection, key))) =

@@ -14,6 +14,7 @@ pub(crate) mod purge_schedule;
 pub(crate) mod reconfiguration;
 mod replica_health;
 mod run_merges;
+mod shard_advice;
 pub(crate) mod stored_problems;
 pub(crate) mod table_upkeep;
 mod write_pace;

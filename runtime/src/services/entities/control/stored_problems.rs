@@ -8,6 +8,7 @@ use synod_protocols::raft::Role;
 
 use crate::node::{Problem, Service};
 use crate::services::entities::control::local_replicas::LocalReplicas;
+use crate::services::entities::control::shard_advice::shard_advice;
 use crate::services::entities::messages::transactions::OpenTransaction;
 use crate::services::entities::name::kind_of;
 use crate::services::entities::placement_key::{changed_placement, shard_of};
@@ -50,7 +51,12 @@ fn problems_of(replicas: &LocalReplicas) -> Vec<Problem> {
     let oldest = late.iter().max_by_key(|it| (!it.is_passed_on, it.age_ms));
     let waiting = oldest.map(|it| Problem::new("transactions", explain(replicas, it, late.len())));
     let misplaced = misplaced.map(|text| Problem::new("shards", text));
-    waiting.into_iter().chain(misplaced).chain(replicas.host.refusals.problems()).collect()
+    waiting
+        .into_iter()
+        .chain(misplaced)
+        .chain(replicas.host.refusals.problems())
+        .chain(shard_advice(replicas))
+        .collect()
 }
 
 /// Names no entity, because reading the status needs no right to see ids.

@@ -11,7 +11,7 @@ use crate::wire::decode;
 /// Committed changes of the entities of one kind in one shard, in order. The events of one message are in one batch.
 #[non_exhaustive]
 pub struct FeedBatch<E: Entity> {
-    /// The shard. An entity stays in its shard for good.
+    /// The shard. An entity stays in its shard until a restore divides that.
     pub shard: u32,
     /// If it is set, drop all that you have of this shard before you apply the items.
     pub reset: Option<ResetReason>,

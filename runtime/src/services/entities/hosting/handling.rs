@@ -43,7 +43,7 @@ enum CallDispatch {
     BehindSentBack,
     /// It may need several entities, so the transactions decide whether it waits.
     Transaction,
-    /// A transaction holds its entity, or its sender's earlier message waits for that.
+    /// A transaction holds its entity, or its sender's earlier message waits for that or was moved here by a division.
     Locked,
     /// Its entity waits for a round or for rows.
     BehindParked,
@@ -120,6 +120,7 @@ impl Region {
     fn dispatch(&self, SideMessage { origin, entity, call }: SideMessage<'_>) -> CallDispatch {
         match call.message {
             _ if self.bundle.sent_back.contains(entity) => CallDispatch::BehindSentBack,
+            number if self.is_behind_inherited(origin.id.sender, entity, number) => CallDispatch::Locked,
             TRANSACT | TRANSACT_STEP | PREPARE | PREPARE_LAST | DECIDE => CallDispatch::Transaction,
             _ if self.locks.table.blocks_message(origin.id, entity) => CallDispatch::Locked,
             _ if self.parked.contains_key(entity) => CallDispatch::BehindParked,

@@ -2,10 +2,12 @@
 
 use bytes::Bytes;
 use synod_protocols::shard::MessageId;
+use synod_protocols::shard::transaction::OutboxTraffic;
 
 use crate::error::{AskError, Cause};
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::messages::delivery::Retrying;
+use crate::services::entities::messages::transactions::traffic_of;
 use crate::services::entities::persistence::change::{ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::packed_for;
 use crate::services::entities::routing::packing::CallResult;
@@ -25,6 +27,14 @@ pub(crate) const fn is_keeping(sender: u64) -> bool {
 }
 
 impl Region {
+    /// Whether another shard's send has to wait for those from before a division, which do not name their senders.
+    pub(super) fn is_behind_inherited(&self, sender: u64, entity: &str, message: u32) -> bool {
+        is_keeping(sender)
+            && sender != self.own_sender
+            && traffic_of(message) == OutboxTraffic::Send
+            && self.journal.inspect(|it| it.outbox().last_inherited(entity).is_some())
+    }
+
     /// The receipt for a message.
     pub(crate) fn receipt(
         &self,

@@ -21,6 +21,8 @@ use crate::wire::{decode, encode_body};
 
 /// Begins the list of an entity that is left out. No key begins with it, and no id contains it.
 const LEFT_OUT: u8 = 0xFF;
+/// The name in [`IndexRows::of_unique`].
+pub(crate) const CLAIMS: &str = "#claims";
 
 /// Names the rows of one index.
 #[derive(Clone, Copy)]
@@ -63,9 +65,22 @@ impl<'a> IndexRows<'a> {
         label.strip_suffix('/')?.split_once('/').map(|(kind, name)| Self { kind, name })
     }
 
+    /// The index of an entry, a list or a gap, and the id of its entity.
+    pub(crate) fn of_row(key: &'a [u8]) -> Option<(Self, &'a str)> {
+        let entry = RowSpace::Indexes.strip(key);
+        let mut parts = entry.or(RowSpace::IndexKeys.strip(key))?.splitn(3, |byte| *byte == b'/');
+        let (kind, name) = (str::from_utf8(parts.next()?).ok()?, str::from_utf8(parts.next()?).ok()?);
+        let id = match parts.next()? {
+            rest if entry.is_some() => split_key(rest)?.1,
+            [u8::MAX, LEFT_OUT, id @ ..] => id,
+            rest => rest.get(1..)?,
+        };
+        Some((Self { kind, name }, str::from_utf8(id).ok()?))
+    }
+
     /// The rows in which the backfill of a declared unique value keeps its progress.
     pub(crate) const fn of_unique(unique: &UniqueDefinition) -> Self {
-        Self { kind: unique.name, name: "#claims" }
+        Self { kind: unique.name, name: CLAIMS }
     }
 
     /// The row of an entry, or the prefix of several.

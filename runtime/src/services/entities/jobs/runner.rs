@@ -110,9 +110,15 @@ impl JobRunner {
         if position.cursor.is_none() {
             let all = pool.kinds(DEADLINE).await.map_err(|it| it.to_string())?;
             position.progress.total = all.kinds.iter().find(|it| it.name == kind).map_or(0, |it| it.entities);
+            position.shards = pool.placements().shards();
         }
-        let page =
-            pool.ids(kind, position.cursor.as_deref(), count, DEADLINE).await.map_err(|it| it.to_string())?;
+        let page = match position.cursor.as_deref() {
+            Some(after) if (1..pool.placements().shards()).contains(&position.shards) => {
+                pool.ids_before_division(position.shards, (kind, after), count, DEADLINE).await
+            }
+            after => pool.ids(kind, after, count, DEADLINE).await,
+        };
+        let page = page.map_err(|it| it.to_string())?;
         position.cursor = page.next;
         Ok(page.ids)
     }

@@ -60,6 +60,9 @@ pub(super) struct JobPosition {
     pub(super) cursor: Option<String>,
     pub(super) is_listed: bool,
     pub(super) progress: JobProgress,
+    /// The number of shards when the listing of a kind began. It decides the order of the ids.
+    #[serde(default)]
+    pub(super) shards: u32,
 }
 
 /// What a task has done since its last batch.

@@ -31,7 +31,7 @@ pub(crate) const AT_ERASURE: &str = "erased";
 /// Takes the place of an erased answer. The sender must not repeat its message.
 pub(crate) const ERASED_ANSWER: CallResult = CallResult::Failure(AskError::unknown(Cause::Cancelled));
 /// The record with the log index of the shard's last erasure.
-const LAST: &str = "#:x";
+pub(crate) const LAST: &str = "#:x";
 
 /// The last erasure of an entity. It is too short to be paged out.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

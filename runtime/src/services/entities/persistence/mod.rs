@@ -23,7 +23,7 @@ pub(crate) mod sequential;
 pub(crate) mod shard_space;
 mod shared_map;
 pub(crate) mod side_records;
-mod snapshot;
+pub(crate) mod snapshot;
 pub(crate) mod table;
 #[cfg(test)]
 mod tests;

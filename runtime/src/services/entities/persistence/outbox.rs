@@ -53,6 +53,16 @@ pub(crate) struct ReminderNotes {
     standing: BTreeMap<ReminderKey, u64>,
     /// Milliseconds since 1970, for reminders with a date.
     dates: SharedMap<ReminderKey, u64>,
+    /// For each entity here, the last unanswered message to it from before a division of shards. Release 0.2.1 cannot read these.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    inherited: BTreeMap<String, u64>,
+}
+
+/// An unanswered message that a division of shards moves to another outbox.
+pub(crate) struct MovedSend {
+    pub(crate) posted: OutboxMessage,
+    /// For a reminder: its name, unless it is cancelled.
+    pub(crate) fired: Option<Option<String>>,
 }
 
 impl OutboxMessage {
@@ -100,6 +110,9 @@ impl Outbox {
         let Some(posted) = self.sent.remove(&number) else { return };
         self.bytes -= posted.size();
         self.traces.remove(&number);
+        if self.notes.inherited.get(&posted.to) == Some(&number) {
+            self.notes.inherited.remove(&posted.to);
+        }
         if let Some(Some(name)) = self.notes.fired.remove(&number) {
             self.notes.standing.remove(&(posted.to, name));
         }
@@ -244,6 +257,42 @@ impl Outbox {
     /// Whether a message was sent and not answered.
     pub(crate) fn contains(&self, number: u64) -> bool {
         self.sent.contains_key(&number)
+    }
+
+    /// The last unanswered message to an entity from before a division.
+    pub(crate) fn last_inherited(&self, entity: &str) -> Option<u64> {
+        self.notes.inherited.get(entity).copied()
+    }
+
+    /// Copies of the unanswered messages, with their numbers.
+    pub(crate) fn moved_sends(&self) -> impl Iterator<Item = (u64, MovedSend)> {
+        self.after(0).map(|(number, posted)| {
+            (number, MovedSend { posted: posted.clone(), fired: self.notes.fired.get(&number).cloned() })
+        })
+    }
+
+    /// Sends a message to an entity of this shard, ahead of all that other shards send to it.
+    pub(crate) fn inherit(&mut self, MovedSend { posted, fired }: MovedSend) {
+        let to = posted.to.clone();
+        self.send(posted);
+        if let Some(Some(name)) = &fired {
+            self.notes.standing.insert((to.clone(), name.clone()), self.last);
+        }
+        match fired {
+            Some(name) => _ = self.notes.fired.insert(self.last, name),
+            None => _ = self.notes.inherited.insert(to, self.last),
+        }
+    }
+
+    /// Copies each reminder that is not due into the outbox whose index `place` gives for its owner.
+    pub(crate) fn deal_reminders(&self, outboxes: &mut [Self], place: &dyn Fn(&str) -> usize) {
+        for (key, (due, posted)) in self.reminders.iter() {
+            let outbox = &mut outboxes[place(&key.0)];
+            outbox.remind(&key.0, key.1.clone(), *due, posted.clone());
+            if let Some(date_ms) = self.notes.dates.get(key) {
+                outbox.date(&key.0, &key.1, *date_ms);
+            }
+        }
     }
 
     /// How many messages were sent and not answered.

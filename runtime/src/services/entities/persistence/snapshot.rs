@@ -34,7 +34,7 @@ const PIECE_BYTES: usize = 128 << 10;
 /// The same for one step of counting the records.
 const COUNTED_BYTES: usize = 1 << 20;
 
-pub(super) type JournalHead = (OwnershipHistory, Receipts, Outbox);
+pub(crate) type JournalHead = (OwnershipHistory, Receipts, Outbox);
 
 /// A copy of a journal that is written out as a snapshot, piece by piece.
 pub(crate) struct FrozenJournal {

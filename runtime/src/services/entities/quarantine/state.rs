@@ -34,6 +34,8 @@ pub(crate) struct WorkQuarantine {
     /// Told after an incident.
     pub(super) recorded: Notify,
     pub(super) has_ended: AtomicBool,
+    /// Whether, in the last minute, one thread of entities was nearly always busy, and no other was half as busy.
+    pub(crate) has_hot_thread: AtomicBool,
     lists: RwLock<WorkLists>,
     has_entries: AtomicBool,
     /// Held while the file is written.
@@ -65,6 +67,7 @@ impl WorkQuarantine {
             stuck: watch::Sender::new(None),
             recorded: Notify::new(),
             has_ended: AtomicBool::new(false),
+            has_hot_thread: AtomicBool::new(false),
             lists: RwLock::default(),
             has_entries: AtomicBool::new(false),
             saving: Mutex::default(),

@@ -19,6 +19,8 @@ use crate::services::entities::quarantine::work::WorkSort;
 const TICK: Duration = Duration::from_millis(200);
 /// After so many ticks the log names the work.
 const WARNING_TICKS: u32 = 10;
+/// The load of the threads is measured over so many ticks.
+const LOAD_TICKS: u32 = 300;
 
 /// The work that one thread ran at the last tick.
 #[derive(Default)]
@@ -38,7 +40,8 @@ struct ObservedWork {
 pub(super) fn start(quarantine: &Arc<WorkQuarantine>) {
     let (weak, delay, mut observed) = (Arc::downgrade(quarantine), AbortDelay::new(), Vec::new());
     let watch = move || {
-        loop {
+        let mut times = Vec::new();
+        for tick in (0..LOAD_TICKS).cycle() {
             thread::sleep(TICK);
             let Some(quarantine) = weak.upgrade().filter(|it| !it.has_ended.load(Ordering::Relaxed)) else {
                 return;
@@ -47,6 +50,11 @@ pub(super) fn start(quarantine: &Arc<WorkQuarantine>) {
             if delay.is_aborting() {
                 let aborting = slots.iter().flatten().filter(|slot| slot.is_aborting() != Some(false));
                 return aborting.filter_map(|it| it.running()).for_each(|it| record_abort(&quarantine, &it));
+            }
+            if tick == 0 {
+                let now = Vec::from_iter(slots.iter().map(|slot| Some(slot.as_ref()?.usage()?.1)));
+                quarantine.has_hot_thread.store(has_hot_thread(&times, &now), Ordering::Relaxed);
+                times = now;
             }
             observed.resize_with(slots.len(), ObservedWork::default);
             observed.iter_mut().zip(slots).for_each(|(work, slot)| work.observe(slot.as_deref()));
@@ -73,6 +81,13 @@ impl ObservedWork {
             Some(true) | None => TICK,
         };
     }
+}
+
+/// Takes the processor times of the threads at two measurements.
+fn has_hot_thread(before: &[Option<Duration>], now: &[Option<Duration>]) -> bool {
+    let used = || before.iter().zip(now).filter_map(|(before, now)| (*now)?.checked_sub((*before)?));
+    let hot = TICK * LOAD_TICKS * 9 / 10;
+    used().any(|time| time >= hot) && used().filter(|time| *time >= hot / 2).count() == 1
 }
 
 fn judge(quarantine: &WorkQuarantine, observed: &mut [ObservedWork]) {

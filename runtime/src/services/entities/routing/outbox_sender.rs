@@ -24,6 +24,7 @@ use crate::services::entities::messages::transactions::traffic_of;
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::placement_key::shard_of;
+use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::pools::Pools;
 use crate::services::entities::routing::shard_queue::ShardQueue;
@@ -114,7 +115,7 @@ impl OutboxSender {
             let (own, from) = (&self.placements.pool, self.shard);
             let sender = kind.map_or_else(
                 || sender_of(from, to),
-                |kind| keeping(&format!("{own}/{from} to {}/{to} for {kind}", placements.pool)),
+                |kind| sender_across((own, from), (&placements.pool, to), &kind),
             );
             RoutedQueue::new(ShardQueue::durable(), sender ^ u64::from(lane), placements.clone(), to)
         });
@@ -132,6 +133,11 @@ impl OutboxSender {
 /// The name by which one shard knows the messages of another in its pool.
 pub(crate) fn sender_of(from: u32, to: u32) -> u64 {
     keeping(&format!("{from} to {to}"))
+}
+
+/// The same for the messages to a kind of another pool.
+pub(crate) fn sender_across((own, from): (&PoolName, u32), (other, to): (&PoolName, u32), kind: &str) -> u64 {
+    keeping(&format!("{own}/{from} to {other}/{to} for {kind}"))
 }
 
 fn keeping(name: &str) -> u64 {

@@ -1,0 +1,89 @@
+//! Restores that multiply the shards. Transactions, jobs, pools and unique values have such tests in their own files.
+
+use std::time::Duration;
+
+use synod::node::RestoreOptions;
+use synod::prelude::*;
+use synod::services::backup::ClusterBackupOptions;
+use tokio::time::sleep;
+
+use crate::entities::backup::back_up;
+use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster};
+use crate::sim_nodes::named;
+
+#[derive(Default, Serialize, Deserialize)]
+struct Relay {
+    numbers: Vec<u32>,
+}
+
+#[entity("relay")]
+impl Relay {
+    fn apply(&mut self, number: u32) {
+        self.numbers.push(number);
+    }
+
+    pub(crate) fn pass(relay: &mut Live<Self>, to: String, number: u32) {
+        Relay::at(to).note(number).send(relay);
+    }
+
+    pub(crate) fn note(relay: &mut Live<Self>, number: u32) {
+        assert!(number != 1 || relay.numbers.contains(&0), "1 fails until 0 has come");
+        relay.persist(number);
+    }
+
+    pub(crate) fn noted(&self) -> Vec<u32> {
+        self.numbers.clone()
+    }
+}
+
+pub(super) fn dividing(pool: &str, shards: u32) -> RestoreOptions {
+    let mut options = RestoreOptions::default();
+    options.shards.insert(pool.to_owned(), shards);
+    options
+}
+
+/// The programs keep their number.
+pub(super) async fn divided(world: &World, shards: u32) -> World {
+    let file = back_up(&world.node("writer"), ClusterBackupOptions::default()).await.unwrap();
+    let world = world.restore(&NAMES, &NAMES, &file, &dividing("default", shards)).await;
+    world.rest().await;
+    assert_eq!(world.entities().shards().await.len(), shards as usize);
+    world
+}
+
+#[test]
+fn a_send_from_before_a_division_is_not_overtaken() {
+    run_cluster(&NAMES, 1, |world| async move {
+        world.rest().await;
+        world.restart(Some(Kinds::default().entity::<Relay>())).await;
+        world.rest().await;
+        let (from, to) = (id_in("relay", "from", 0), id_in("relay", "to", 3));
+        let relay = |id: &str| world.node("writer").entities_of::<Relay>().unwrap().get(id);
+        relay(&from).pass(to.clone(), 1_u32).deadline(TIMEOUT).await.unwrap();
+        divided(&world, 2 * SHARDS).await;
+        relay(&from).pass(to.clone(), 2_u32).deadline(TIMEOUT).await.unwrap();
+        world.restart(None).await;
+        world.rest().await;
+        relay(&to).note(0_u32).deadline(TIMEOUT).await.unwrap();
+        sleep(Duration::from_secs(40)).await;
+        assert_eq!(relay(&to).noted().deadline(TIMEOUT).await.unwrap(), [0, 1, 2]);
+    });
+}
+
+#[test]
+fn a_division_needs_a_pool_of_the_backup_and_a_multiple_of_its_shards() {
+    run_cluster(&NAMES, 3, |world| async move {
+        world.rest().await;
+        let file = back_up(&world.node("writer"), ClusterBackupOptions::default()).await.unwrap();
+        let wrong = [0, 2, 6, 8192].map(|shards| (dividing("default", shards), "a multiple of its 4"));
+        for (options, cause) in wrong.into_iter().chain([(dividing("other", 8), "has no part")]) {
+            let name = named("e");
+            let env = world.simulation.boot(&name);
+            let refusal =
+                synod::sim::restore(&env, (&name, &[named("e")]), &file, &options).await.unwrap_err();
+            assert!(refusal.to_string().contains(cause), "{refusal}");
+            world.simulation.kill(&name);
+            world.simulation.replace_disk(&name);
+        }
+    });
+}
