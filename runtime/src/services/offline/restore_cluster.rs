@@ -16,12 +16,14 @@ use synod_protocols::{NodeId, Protocol};
 use synod_transport::PeerName;
 
 use crate::address::{MachineId, node_id, stable_hash};
+use crate::cluster::{ClusterIdentity, FormatLevel, GREETING_BYTES_MAX};
 use crate::driver::Host;
 use crate::node::{Founders, KV};
 use crate::services::backup_parts::pending::restore_rows;
 use crate::services::entities::{PoolName, divide_pools, undivided};
 use crate::services::groups::{Listed, is_of_group};
 use crate::services::kv::Map;
+use crate::services::members::IDENTITY_KEY;
 use crate::services::offline::first_map::{change, groups, place, ring_stores, rows};
 use crate::services::replicated::{ReplicaHost, SharedReplica, part_of_service, service_of_part};
 use crate::services::stopped_replica::at_rest::Replayed;
@@ -29,7 +31,7 @@ use crate::services::stopped_replica::restore::{open_state, restoration_of, rest
 use crate::storage::{
     ArchiveHeader, ArchivePart, ArchiveReader, BackupFault, BackupHeader, SectionHeader, Store, is_archive,
 };
-use crate::wire::encode_body;
+use crate::wire::{decode, encode_body};
 
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
@@ -169,7 +171,15 @@ fn divide(
     options: &RestoreOptions,
 ) -> Result<Vec<ArchivePart>, AnyError> {
     let divided = options.restored_parts(parts)?;
-    let known = rows(&load_first_map(store, BTreeSet::from([node_id(own)]))?.0, "synod/entities/");
+    let first = load_first_map(store, BTreeSet::from([node_id(own)]))?.0;
+    let identity: Option<ClusterIdentity> =
+        rows(&first, IDENTITY_KEY).pop().and_then(|row| decode(&row.value, GREETING_BYTES_MAX).ok());
+    // The new cluster keeps the level, and so refuses release 0.2.1, which cannot read inherited sends.
+    if identity.is_none_or(|it| it.level < FormatLevel(3)) {
+        let refusal = "cannot divide shards, because the backup is from before the end of an upgrade: run `synod upgrade finish`, and take a new backup";
+        return Err(refusal.into());
+    }
+    let known = rows(&first, "synod/entities/");
     let row = |key: &str| known.iter().find(|row| row.key == key).map(|row| row.value.clone());
     divide_pools((store, header), (parts, &divided[..]), &row, options.progress)?;
     Ok(divided)
