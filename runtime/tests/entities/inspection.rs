@@ -348,6 +348,8 @@ impl Handler<AskStatus> for OldHost {
 #[test]
 fn a_host_of_an_earlier_release_is_named() {
     run(|world, _| async move {
+        // The imitated host does not tell the number of shards.
+        world.entities().kinds(TIMEOUT).await.unwrap();
         NAMES.iter().for_each(|name| world.kill(name));
         let node = world.boot("a").await;
         for shard in 0..SHARDS {

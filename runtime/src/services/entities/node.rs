@@ -257,6 +257,8 @@ impl Node {
         }
         if restored != 0 {
             placements.expect_shards(restored as u32);
+        } else if is_alone {
+            placements.confirm_count();
         }
         Ok(())
     }

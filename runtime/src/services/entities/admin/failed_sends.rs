@@ -37,6 +37,12 @@ impl Entities {
     /// The sends and reminders that their receivers could not handle. Only members of the cluster get answers.
     #[boxed]
     pub async fn failed_sends(&self) -> FailedSends {
+        if !self.placements().is_counted_by(Instant::now() + TIMEOUT).await {
+            return FailedSends {
+                silent: (0..self.placements().shards()).collect(),
+                ..FailedSends::default()
+            };
+        }
         let of_shard = |shard| async move {
             let status = self.shard(shard).await;
             if status.host.is_some() && status.sending == 0 {
@@ -63,10 +69,10 @@ impl Entities {
     /// `Denied` if it passes a transaction or its decision on.
     #[boxed]
     pub async fn drop_send(&self, shard: u32, number: u64, limit: Duration) -> Result<bool, AskError> {
-        if shard >= self.placements().shards() {
+        let (until, mut outcome) = (Instant::now() + limit, Outcome::NotExecuted);
+        if self.placements().is_counted_by(until).await && shard >= self.placements().shards() {
             return Ok(false);
         }
-        let (until, mut outcome) = (Instant::now() + limit, Outcome::NotExecuted);
         while Instant::now() < until {
             if let Some(region) = self.hosting(&self.shard(shard).await).await {
                 match region.ask(DropSend { number }).deadline(TIMEOUT).await {

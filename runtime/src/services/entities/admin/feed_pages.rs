@@ -55,7 +55,7 @@ impl Entities {
         limit: Duration,
     ) -> Result<FeedPage, InspectError> {
         let (until, shards) =
-            (self.deadline_of_member(wait.saturating_add(limit))?, self.placements().shards());
+            (self.await_shard_count(wait.saturating_add(limit)).await?, self.placements().shards());
         checked_name(kind, "").map_err(InspectError::Invalid)?;
         if shard >= shards {
             return Err(InspectError::Invalid(format!("the shards of this feed are 0 to {}", shards - 1)));

@@ -45,7 +45,7 @@ impl Entities {
     /// [`InspectError`] if no shard answers.
     #[boxed]
     pub async fn kinds(&self, limit: Duration) -> Result<KindList, InspectError> {
-        let until = self.deadline_of_member(limit)?;
+        let until = self.await_shard_count(limit).await?;
         let asks = (0..self.placements().shards()).map(|shard| self.ask_host(shard, AskKinds, until));
         let (mut kinds, mut errors) = (BTreeMap::<String, KindSummary>::new(), Vec::new());
         let mut add = |kind: KindSummary| match kinds.get_mut(&kind.name) {
@@ -83,7 +83,7 @@ impl Entities {
         count: usize,
         limit: Duration,
     ) -> Result<IdPage, InspectError> {
-        let (until, shards) = (self.deadline_of_member(limit)?, self.placements().shards());
+        let (until, shards) = (self.await_shard_count(limit).await?, self.placements().shards());
         let cursor = checked_name(kind, after.unwrap_or_default()).map_err(InspectError::Invalid)?;
         if !(1..=PAGE_MAX).contains(&count) {
             return Err(InspectError::Invalid(format!("a page has 1 to {PAGE_MAX} ids")));
@@ -151,7 +151,7 @@ impl Entities {
     /// [`InspectError`] if the entity's shard does not answer within `limit`. An entity that cannot wake has an [`EntityReport::error`].
     #[boxed]
     pub async fn inspect(&self, kind: &str, id: &str, limit: Duration) -> Result<EntityReport, InspectError> {
-        let until = self.deadline_of_member(limit)?;
+        let until = self.await_shard_count(limit).await?;
         let name = checked_name(kind, id).map_err(InspectError::Invalid)?;
         let shard = shard_of(name.as_bytes(), self.placements().shards());
         let pools = self.pools().await;
@@ -206,7 +206,7 @@ impl Entities {
         number: u64,
         limit: Duration,
     ) -> Result<RetryOutcome, InspectError> {
-        let until = self.deadline_of_member(limit)?;
+        let until = self.await_shard_count(limit).await?;
         if shard >= self.placements().shards() {
             return Ok(RetryOutcome::Absent);
         }
@@ -238,8 +238,17 @@ impl Entities {
         Ok(Instant::now() + limit.min(LIMIT_MAX))
     }
 
+    /// Gives that deadline once this node knows the number of shards.
+    pub(crate) async fn await_shard_count(&self, limit: Duration) -> Result<Instant, InspectError> {
+        let until = self.deadline_of_member(limit)?;
+        self.placements().is_counted_by(until).await.then_some(until).ok_or(InspectError::NoHost(0))
+    }
+
     /// The messages to an entity in the outbox of each shard of this pool, in order.
     async fn search_outboxes(&self, name: &str, until: Instant) -> Vec<Result<ShardSends, InspectError>> {
+        if !self.placements().is_counted() {
+            return vec![Err(InspectError::NoHost(0))];
+        }
         let search = |shard| self.ask_host(shard, AskPending(name.to_owned()), until);
         join_all((0..self.placements().shards()).map(search)).await
     }

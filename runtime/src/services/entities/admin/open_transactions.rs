@@ -123,6 +123,10 @@ impl Pools {
         let (mut asks, mut names) = (Vec::new(), Vec::new());
         for pool in &pools {
             let until = pool.deadline_of_member(time)?;
+            if !pool.placements().is_counted() {
+                silent.push(InspectError::NoHostInPool { pool: pool.name().to_owned(), shard: 0 });
+                continue;
+            }
             for shard in 0..pool.placements().shards() {
                 asks.push(pool.ask_host(shard, ask, until));
                 names.push(pool.name());
@@ -136,7 +140,7 @@ impl Pools {
                     all.is_refused |= is_refused;
                 }
                 Err(InspectError::NoHost(shard)) => {
-                    silent.push(InspectError::NoHostInPool { pool: pool.to_owned(), shard })
+                    silent.push(InspectError::NoHostInPool { pool: pool.to_owned(), shard });
                 }
                 Err(error) => silent.push(error),
             }

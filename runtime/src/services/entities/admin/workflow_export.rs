@@ -44,7 +44,7 @@ impl Entities {
         id: &str,
         limit: Duration,
     ) -> Result<Option<ExportedWorkflow>, InspectError> {
-        let until = self.deadline_of_member(limit)?;
+        let until = self.await_shard_count(limit).await?;
         let name = checked_name(kind, entity).map_err(InspectError::Invalid)?;
         let shard = shard_of(name.as_bytes(), self.placements().shards());
         let mut record = Vec::new();

@@ -55,7 +55,7 @@ impl Entities {
         query: &WorkflowQuery,
         limit: Duration,
     ) -> Result<WorkflowPage, InspectError> {
-        let (until, shards) = (self.deadline_of_member(limit)?, self.placements().shards());
+        let (until, shards) = (self.await_shard_count(limit).await?, self.placements().shards());
         // A later round would blame its shards for the time that earlier ones took.
         let last_round = self.deadline_of_member(limit / 2)?;
         let (first, after) = query.start(shards).map_err(InspectError::Invalid)?;
@@ -150,7 +150,7 @@ impl Entities {
         id: &str,
         limit: Duration,
     ) -> Result<Option<WorkflowReport>, InspectError> {
-        let until = self.deadline_of_member(limit)?;
+        let until = self.await_shard_count(limit).await?;
         let entity = checked_name(kind, entity).map_err(InspectError::Invalid)?;
         if !is_label(id) {
             return Err(InspectError::Invalid(format!("a workflow's id has {LABEL_RULE}")));

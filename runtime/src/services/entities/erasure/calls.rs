@@ -63,7 +63,7 @@ impl Entities {
     /// [`InspectError`]. A page never skips a shard that does not answer within `limit`.
     #[boxed]
     pub async fn erasures(&self, after: Option<&str>, limit: Duration) -> Result<ErasurePage, InspectError> {
-        let (until, shards) = (self.deadline_of_member(limit)?, self.placements().shards());
+        let (until, shards) = (self.await_shard_count(limit).await?, self.placements().shards());
         let first = after.map_or(0, |entity| shard_of(entity.as_bytes(), shards));
         let ask = |shard| {
             let after = after.filter(|_| shard == first).map(str::to_owned);

@@ -35,11 +35,12 @@ pub(super) struct FanOut<'a> {
 impl FanOut<'_> {
     /// The entries of the page, and one more if another page follows. Or the count.
     pub(super) async fn run(&self) -> Result<FoundEntries, IndexError> {
-        let shards = self.pool.placements().shards();
-        let mut found = self.ask_when_built(0..shards).await?;
-        if shards != self.pool.placements().shards() {
-            return Err(IndexError::Unavailable("this node has just read the number of shards".to_owned()));
+        if !self.pool.placements().is_counted_by(self.until).await {
+            return Err(IndexError::Unavailable(
+                "this node has not read the number of shards yet".to_owned(),
+            ));
         }
+        let mut found = self.ask_when_built(0..self.pool.placements().shards()).await?;
         while let Some((shard, last)) = found.uncounted.pop() {
             let selection = IndexSelection { after: Some(last), ..self.selection.clone() };
             let Self { pool, is_foreign, until, .. } = *self;

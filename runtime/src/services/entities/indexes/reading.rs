@@ -65,7 +65,7 @@ impl IndexRead {
         selection.check_limits()?;
         if shard_count != shard.shards {
             return Err(IndexError::Invalid(format!(
-                "the pool has {} shards: try again once the caller has started, or correct EntityOptions::shards",
+                "the pool has {} shards: correct EntityOptions::shards",
                 shard.shards
             )));
         }

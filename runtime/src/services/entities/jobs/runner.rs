@@ -107,6 +107,7 @@ impl JobRunner {
     ) -> Result<Vec<String>, String> {
         let unknown = "no pool of shards is known that hosts its kind";
         let pool = Pools::of(&self.system).ok_or(unknown)?.route(kind).await.ok_or(unknown)?;
+        pool.await_shard_count(DEADLINE).await.map_err(|it| it.to_string())?;
         if position.cursor.is_none() {
             let all = pool.kinds(DEADLINE).await.map_err(|it| it.to_string())?;
             position.progress.total = all.kinds.iter().find(|it| it.name == kind).map_or(0, |it| it.entities);

@@ -134,7 +134,7 @@ async fn ask(
 ) -> Result<(Arc<Entities>, LiveReply), Cause> {
     let QuestionKey { entity, message, body, is_foreign, follows, after, json, is_shown, .. } =
         question.key.clone();
-    let Some(pool) = pools.route(kind_of(&entity)).await else {
+    let Some(pool) = pools.route(kind_of(&entity)).await.filter(|it| pools.is_ready(it)) else {
         let is_unknown = pools.is_listed(kind_of(&entity)) == Some(false);
         return Err(if is_unknown { Cause::Unsupported } else { Cause::Unreachable });
     };

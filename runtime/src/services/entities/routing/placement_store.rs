@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -28,6 +28,7 @@ const CONFLICT_BACKOFF: Backoff =
 const SILENCE_MIN: Duration = Duration::from_secs(3);
 /// How long a failed search for an owner counts. A search that goes on renews it.
 const OUTAGE_LIFETIME: Duration = Duration::from_secs(2);
+const COUNT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The placement as this node has last seen it.
 pub(crate) struct PlacementStore {
@@ -35,6 +36,7 @@ pub(crate) struct PlacementStore {
     pub(crate) cluster: Option<Cluster>,
     pub(crate) pool: PoolName,
     shards: AtomicU32,
+    is_counted: AtomicBool,
     /// With the index of its row; zero for the placement of the founders before it is written.
     known: Mutex<(LogIndex, Arc<Placement>)>,
     /// The shards for which an outbox on this node finds no owner, each with its last attempt.
@@ -45,7 +47,14 @@ impl PlacementStore {
     pub(crate) fn new(pool: PoolName, founding: Placement, cluster: Option<Cluster>) -> Arc<Self> {
         let shards = AtomicU32::new(founding.shards.len() as u32);
         let known = Mutex::new((LogIndex::ZERO, Arc::new(founding)));
-        Arc::new(Self { cluster, pool, shards, known, outages: Mutex::default() })
+        Arc::new(Self {
+            cluster,
+            pool,
+            shards,
+            is_counted: AtomicBool::new(false),
+            known,
+            outages: Mutex::default(),
+        })
     }
 
     /// For a pool whose founders this node does not know. Its shards have no nodes until the placement is read.
@@ -59,17 +68,35 @@ impl PlacementStore {
         self.shards.load(Ordering::Acquire)
     }
 
+    /// Whether the number of shards is more than the program's guess. Calls and lists wait for that.
+    pub(crate) fn is_counted(&self) -> bool {
+        self.is_counted.load(Ordering::Acquire)
+    }
+
+    /// The same, after a wait that ends at `until`.
+    pub(crate) async fn is_counted_by(&self, until: Instant) -> bool {
+        while !self.is_counted() && Instant::now() < until {
+            sleep(COUNT_POLL_INTERVAL).await;
+        }
+        self.is_counted()
+    }
+
+    pub(crate) fn confirm_count(&self) {
+        self.is_counted.store(true, Ordering::Release);
+    }
+
     /// Takes the number of a restore or of a host in place of the program's, unless the row was read.
     pub(crate) fn expect_shards(&self, shards: u32) {
         let mut known = self.known.lock();
         if known.0 != LogIndex::ZERO || shards == self.shards() || known.1.hosts.is_empty() {
-            return;
+            return self.confirm_count();
         }
         let founders = known.1.hosts.iter().map(|(node, host)| (*node, host.name.clone()));
         let mut founding = Placement::founding(founders, shards);
         founding.deal_leaders();
         known.1 = Arc::new(founding);
         self.shards.store(shards, Ordering::Release);
+        self.confirm_count();
     }
 
     pub(crate) fn known(&self) -> (LogIndex, Arc<Placement>) {
@@ -128,6 +155,7 @@ impl PlacementStore {
         if index > known.0 {
             self.shards.store(found as u32, Ordering::Release);
             *known = (index, Arc::new(placement));
+            self.confirm_count();
         }
         Ok(())
     }

@@ -172,6 +172,12 @@ impl Pools {
         }
     }
 
+    /// Whether the number of a pool's shards is known. The messages that waited for it have then gone on.
+    pub(crate) fn is_ready(&self, pool: &Entities) -> bool {
+        let was_ready = self.sole.1.load(Ordering::Acquire) || self.routes.read().is_counted(pool);
+        was_ready || (pool.placements().is_counted() && self.update(0, |_| true))
+    }
+
     /// Of the pools that the program has named, `default` or else the first.
     pub(crate) fn own(&self) -> Option<Arc<Entities>> {
         let routes = self.routes.read();
@@ -261,8 +267,7 @@ impl Pools {
     pub(crate) async fn refresh(&self) {
         let (known, arrivals, is_host, is_first) = {
             let routes = self.routes.read();
-            let known: Vec<PoolName> = routes.pools.keys().cloned().collect();
-            (known, routes.arrivals, !routes.hosted.is_empty(), routes.listed.is_none())
+            (routes.settled_pools(), routes.arrivals, !routes.hosted.is_empty(), routes.is_incomplete())
         };
         let mut listing = match &self.cluster {
             Some(cluster) => listing_in(cluster.map(), known).await,
@@ -273,10 +278,10 @@ impl Pools {
         if listing.is_none() && self.cluster.is_some() && is_first {
             let mut answers: FuturesUnordered<_> =
                 (0..self.system.members().len()).map(|turn| listing_on_host(&self.system, turn)).collect();
-            while listing.is_none()
+            while listing.as_ref().is_none_or(|it| it.shards.is_empty())
                 && let Some(answer) = answers.next().await
             {
-                listing = answer;
+                listing = answer.or(listing);
             }
         } else if listing.is_none() && self.cluster.is_none() {
             listing = listing_on_host(&self.system, self.turn.fetch_add(1, Ordering::Relaxed)).await;
@@ -312,7 +317,7 @@ impl Pools {
         let mut routes = self.routes.write();
         let (result, failed) = (change(&mut routes), routes.flush(checked));
         let sole = routes.sole().map(|pool| self.sole.0.get_or_init(|| pool.clone()));
-        self.sole.1.store(sole.is_some(), Ordering::Release);
+        self.sole.1.store(sole.is_some_and(|pool| routes.is_counted(pool)), Ordering::Release);
         drop(routes);
         for (envelope, cause) in failed {
             self.system.finish_envelope(envelope, Err(AskError::not_executed(cause)));
@@ -340,11 +345,11 @@ impl EntityRouter for Pools {
         if let Some(pool) = self.sole.0.get().filter(|_| self.sole.1.load(Ordering::Acquire)) {
             return pool.enqueue(envelope);
         }
-        if let Some(pool) = self.routes.read().find(kind_of(&envelope.entity)) {
+        if let Some(pool) = self.known_of_kind(kind_of(&envelope.entity)).filter(|it| self.is_ready(it)) {
             return pool.enqueue(envelope);
         }
         let mut routes = self.routes.write();
-        if let Some(pool) = routes.find(kind_of(&envelope.entity)) {
+        if let Some(pool) = routes.find(kind_of(&envelope.entity)).filter(|it| routes.is_counted(it)) {
             return pool.enqueue(envelope);
         }
         routes.hold(envelope).inspect(|()| self.wanted.notify_one())

@@ -24,6 +24,8 @@ pub(crate) struct KindRoutes {
     pub(crate) listed: Option<BTreeMap<String, PoolName>>,
     /// Those of this program and of the directory. The first of a name counts, so a name never changes its meaning.
     pub(crate) aliases: Vec<KindAlias>,
+    /// The pools whose number of shards was known at the last flush. Messages for others wait.
+    counted: Vec<PoolName>,
     /// Messages without a route, each with the number of its arrival.
     waiting: Vec<(u64, EntityEnvelope)>,
     bytes: usize,
@@ -58,6 +60,34 @@ impl KindRoutes {
         self.aliases.iter().find(|it| it.name == name)
     }
 
+    pub(crate) fn is_counted(&self, pool: &Entities) -> bool {
+        self.counted.contains(&pool.placements().pool)
+    }
+
+    /// Whether the directory or a number of shards is still unknown.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        self.listed.is_none() || self.pools.values().any(|pool| !pool.placements().is_counted())
+    }
+
+    /// The pools for whose number of shards no message waits.
+    pub(crate) fn settled_pools(&self) -> Vec<PoolName> {
+        let settled =
+            self.pools.iter().filter(|(_, pool)| !self.has_waiting() || pool.placements().is_counted());
+        settled.map(|(name, _)| name.clone()).collect()
+    }
+
+    fn note_counts(&mut self) {
+        for (name, pool) in &self.pools {
+            // A pool without kinds is new or has no cluster, so it was not divided.
+            if self.listed.as_ref().is_some_and(|kinds| kinds.values().all(|it| it != name)) {
+                pool.placements().confirm_count();
+            }
+            if pool.placements().is_counted() && !self.counted.contains(name) {
+                self.counted.push(name.clone());
+            }
+        }
+    }
+
     pub(crate) const fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
@@ -77,15 +107,18 @@ impl KindRoutes {
     ///
     /// The directory was read after the arrival `checked`. Earlier messages to kinds that it lacks go to the default pool, if there is one.
     pub(crate) fn flush(&mut self, checked: u64) -> Vec<(EntityEnvelope, Cause)> {
+        self.note_counts();
         let (mut failed, now) = (Vec::new(), Instant::now());
         for (arrival, envelope) in std::mem::take(&mut self.waiting) {
             let kind = kind_of(&envelope.entity);
             let is_unknown = arrival <= checked && self.pool_of(kind).is_none();
             match self.find(kind).or_else(|| self.default_pool().filter(|_| is_unknown)) {
-                Some(pool) => failed.extend(pool.enqueue(envelope).err().map(|it| (it, Cause::MailboxFull))),
+                Some(pool) if self.is_counted(pool) => {
+                    failed.extend(pool.enqueue(envelope).err().map(|it| (it, Cause::MailboxFull)));
+                }
                 None if is_unknown => failed.push((envelope, Cause::Unsupported)),
-                None if envelope.until <= now => failed.push((envelope, Cause::Timeout)),
-                None => self.waiting.push((arrival, envelope)),
+                _ if envelope.until <= now => failed.push((envelope, Cause::Timeout)),
+                _ => self.waiting.push((arrival, envelope)),
             }
         }
         self.bytes = self.waiting.iter().map(|(_, envelope)| envelope.body.len()).sum();

@@ -250,6 +250,7 @@ async fn pools_of(
         let kind = kind_of(&call.entity);
         match pools.route(kind).await {
             _ if !pools.has_listing() && pools.known_of_kind(kind).is_none() => sleep(PAUSES.1).await,
+            Some(pool) if !pools.is_ready(&pool) => sleep(PAUSES.1).await,
             Some(pool) => found.push(pool),
             // Its pool has no placement yet, as just after a restore.
             None if pools.is_listed(kind) == Some(true) => sleep(PAUSES.1).await,

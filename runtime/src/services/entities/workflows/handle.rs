@@ -237,6 +237,9 @@ async fn locate(entity: &EntityTarget, give_up: Instant) -> Result<(ShardLocator
     let pools = Pools::of(&system).ok_or(AskError::not_executed(Cause::Unreachable))?;
     loop {
         if let Some(pool) = pools.route(kind_of(&entity.name)).await {
+            if !pool.placements().is_counted_by(give_up).await {
+                return Err(AskError::not_executed(Cause::Timeout));
+            }
             let shard = shard_of(entity.name.as_bytes(), pool.placements().shards());
             let locator = ShardLocator::new(system, shard, pool.placements().clone()).recall(pool.owners());
             return Ok((locator, pool));
