@@ -2,9 +2,13 @@
 
 use std::time::Duration;
 
+use futures_util::future::{join, join_all};
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
+use synod::services::entities::EntityOptions;
+use synod::services::members::Cluster;
+use synod::sim::{Boot, SimCluster};
 use tokio::time::sleep;
 
 use crate::entities::backup::back_up;
@@ -85,5 +89,50 @@ fn a_division_needs_a_pool_of_the_backup_and_a_multiple_of_its_shards() {
             world.simulation.kill(&name);
             world.simulation.replace_disk(&name);
         }
+    });
+}
+
+#[test]
+fn a_starting_host_with_another_number_waits_with_its_calls_and_lists() {
+    run_cluster(&NAMES, 2, |mut world| async move {
+        world.restart(Some(Kinds::default().entity::<Relay>())).await;
+        world.rest().await;
+        let ids = Vec::from_iter((0..SHARDS).map(|shard| id_in("relay", "one", shard)));
+        let relays = world.node("writer").entities_of::<Relay>().unwrap();
+        for id in &ids {
+            relays.get(id.as_str()).note(7_u32).deadline(TIMEOUT).await.unwrap();
+        }
+        NAMES.iter().for_each(|name| world.kill(name));
+        world.shards = 1;
+        world.start("a").await;
+        let node = world.node("a");
+        let (relays, pool) = (node.entities_of::<Relay>().unwrap(), node.entities().unwrap());
+        let read = async |id: &String| relays.get(id.as_str()).noted().deadline(TIMEOUT).await.unwrap();
+        let asking = join(join_all(ids.iter().map(read)), pool.ids("relay", None, 100, TIMEOUT));
+        let ((noted, page), _) = join(asking, join(world.start("b"), world.start("c"))).await;
+        assert_eq!((noted, page.unwrap().ids), (vec![vec![7]; 4], ids));
+    });
+}
+
+#[test]
+fn a_division_needs_a_finished_upgrade() {
+    let start = async |boot: Boot| {
+        let node = boot.builder().found_unfinished().start().await?;
+        Cluster::found(&node, ["a"]).await?;
+        let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+        node.host_entities(["a"], Kinds::default().entity::<Relay>(), options).await?;
+        Ok::<_, Box<dyn std::error::Error>>(node)
+    };
+    let unfinished = SimCluster::run(1, &["a"], start, async |cluster| {
+        let node = cluster.node("a").await;
+        cluster.sleep(Duration::from_secs(5)).await;
+        back_up(&node, ClusterBackupOptions::default()).await.unwrap()
+    });
+    let file = unfinished.value;
+    run_cluster(&NAMES, 1, |world| async move {
+        let (name, options) = (named("e"), dividing("default", 2));
+        let env = world.simulation.boot(&name);
+        let refusal = synod::sim::restore(&env, (&name, &[named("e")]), &file, &options).await.unwrap_err();
+        assert!(refusal.to_string().contains("upgrade finish"), "{refusal}");
     });
 }

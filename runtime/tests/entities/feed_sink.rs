@@ -74,6 +74,11 @@ impl ReadSide {
         self.shards.values().flat_map(|rows| rows.notes.clone()).collect()
     }
 
+    /// The last fencing token of each shard.
+    pub(crate) fn tokens(&self) -> Vec<u64> {
+        self.shards.values().map(|rows| rows.token).collect()
+    }
+
     /// Takes a backup. The function restores it.
     pub(crate) fn backup(&self) -> impl FnOnce(&mut Self) + use<> {
         let shards = self.shards.clone();

@@ -18,6 +18,7 @@ use synod::services::entities::{FeedBatch, FeedOffset, FeedPage, InspectError, P
 use tokio::time::{Instant, sleep};
 
 use crate::entities::backup::back_up;
+use crate::entities::division::divided;
 use crate::entities::feed_sink::Delivery::{AtLeastOnce, ExactlyOnce};
 use crate::entities::feed_sink::{KIND, ReadSide};
 use crate::entities::ledger::{Add, Burn, Ledger, Ledgers, List, Note, Stumble};
@@ -293,6 +294,27 @@ fn offsets_from_before_a_restore_get_a_reset_whether_they_are_ahead_or_reused() 
             offset = reused.offset;
         }
         assert_eq!(side.lock().resets_of(0), [New, Restored, Restored]);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn projections_begin_again_with_higher_tokens_after_a_division() {
+    run_cluster(&NAMES, 5, |world| async move {
+        world.restart(with_feed(64)).await;
+        world.rest().await;
+        let ids = Vec::from_iter((0..SHARDS).flat_map(|shard| ids_in(shard, 3)));
+        let exact = ReadSide::start(&world, "exact", ExactlyOnce);
+        let fenced = ReadSide::start(&world, "fenced", AtLeastOnce);
+        write(&world, &ids, 2).await;
+        assert_equal(&world, &ids, &[&exact, &fenced]).await;
+        let highest = fenced.lock().tokens().into_iter().max().unwrap();
+        let world = divided(&world, 2 * SHARDS).await;
+        write(&world, &ids, 3).await;
+        assert_equal(&world, &ids, &[&exact, &fenced]).await;
+        assert!((0..SHARDS).all(|shard| exact.lock().resets_of(shard).len() > 1));
+        let tokens = fenced.lock().tokens();
+        assert!(tokens.len() == 8 && tokens.iter().all(|token| *token > highest), "{tokens:?}");
     });
 }
 

@@ -135,6 +135,29 @@ fn streams_and_skipped_parts_work_and_bad_input_changes_nothing() {
     site.start("east", &[]).refuses("GET /payment/find_user/0", "no such user");
 }
 
+#[test]
+#[ignore = "slow"]
+fn a_restore_divides_the_shards_of_an_unchanged_program() {
+    let site = Site::new();
+    let shop = site.start("east", &[]);
+    shop.ok("POST /payment/batch_init/100/7");
+    site.json(&format!("backup whole --all --addr {}", shop.addresses()));
+    drop(shop);
+    fs::remove_dir_all(site.path("east")).unwrap();
+    let restore = "restore whole --config east.toml --shards";
+    for (shards, cause) in
+        [("18", "a multiple of its 12"), ("other=24", "has no part"), ("24 --shards default=36", "twice")]
+    {
+        site.refuses(&format!("{restore} {shards}"), cause);
+    }
+    site.json(&format!("{restore} 24"));
+    let shop = site.start("east", &[]);
+    assert!((0..100).all(|id| shop.ok(&format!("GET /payment/find_user/{id}"))["credit"] == 7));
+    let report = site.json(&format!("backup divided --all --addr {}", shop.addresses()));
+    let pool = parts(&report).iter().position(|name| *name == "entities/default").unwrap();
+    assert_eq!(report["parts"][pool]["sections"], 24);
+}
+
 fn bad_restores_write_nothing(site: &Site, whole: &[u8]) {
     let mut damaged = whole.to_vec();
     damaged[whole.len() - 1] ^= 1;
