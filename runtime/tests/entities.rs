@@ -41,6 +41,7 @@ mod serializability;
 mod shared_requests;
 mod snapshot_disk;
 mod stored_types;
+mod streams;
 mod strict;
 mod sweep;
 mod tape;

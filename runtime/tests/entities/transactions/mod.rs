@@ -6,3 +6,4 @@ mod failures;
 mod isolation;
 mod retries;
 mod steps;
+mod streams;

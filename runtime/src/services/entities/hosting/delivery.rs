@@ -7,6 +7,7 @@ use bytes::{Bytes, BytesMut};
 use synod_protocols::shard::MessageId;
 
 use crate::error::{AskError, Cause};
+use crate::services::entities::hosting::arrived_bundle::ArrivedBundle;
 use crate::services::entities::hosting::fetching::UnreadRecords;
 use crate::services::entities::hosting::receipts::is_keeping;
 use crate::services::entities::hosting::region::{HELD_BYTES_MAX, Region, RegionHandler};
@@ -14,7 +15,8 @@ use crate::services::entities::hosting::reply_batch::{FinishedBundles, ReplyBatc
 use crate::services::entities::messages::delivery::{Deliver, DeliverForClient, DeliverReply};
 use crate::services::entities::name::kind_of;
 use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, placement_key, shard_of};
-use crate::services::entities::routing::packing::{CallResult, EntityCall, put_answer, take_call};
+use crate::services::entities::routing::packing::{CallResult, EntityCall, put_answer};
+use crate::services::entities::routing::stream_order::{NO_PREDECESSOR, WINDOW_MAX};
 use crate::services::entities::shard_turn::CallOrigin;
 use crate::telemetry::TraceSampler;
 
@@ -68,11 +70,12 @@ impl Region {
             return Response::reply(DeliverReply::Elsewhere { host: self.host_elsewhere() });
         }
         let (finished, thread) = (Rc::<FinishedBundles>::default(), Some(self.settings.thread));
-        self.deliver(source, deliver.sender, deliver.first, deliver.calls, ReplyBatch::new(&finished, 0));
+        let (batch, streams) = (ReplyBatch::new(&finished, 0), self.host.system.is_upgrade_finished());
+        self.deliver(source, deliver.sender, deliver.first, None, deliver.calls, batch);
         let reply = move |finished: &FinishedBundles| {
             let mut answers = BytesMut::new();
             finished.take().iter().flat_map(|(_, all)| all).for_each(|it| put_answer(&mut answers, it));
-            DeliverReply::Here { answers: answers.freeze(), thread }
+            DeliverReply::Here { answers: answers.freeze(), thread, streams }
         };
         if finished.is_ready() {
             return Response::reply(reply(&finished));
@@ -83,45 +86,49 @@ impl Region {
         })
     }
 
-    /// Handles the packed calls of one sender, whose first unanswered one is `first`.
+    /// Handles the packed calls of one sender, whose first unanswered one is `first`. Only a frame has a `predecessor`.
     pub(crate) fn deliver(
         &mut self,
         source: CallSource,
         sender: u64,
         first: u64,
-        mut calls: Bytes,
+        predecessor: Option<u64>,
+        packed: Bytes,
         batch: Rc<ReplyBatch>,
     ) {
         let (sender, is_client) = (source.name_of(sender), source == CallSource::Client);
         let is_followed =
             !is_client || self.host.system.trace_sampler().is_some_and(TraceSampler::follows_client);
-        let calls = std::iter::from_fn(move || take_call(&mut calls)).map(move |mut call| {
-            call.flags.is_foreign |= is_client;
-            call.trace.take_if(|_| !is_followed);
-            call
-        });
-        self.read_and_handle(sender, first, calls, batch, READS_MAX);
+        let bundle = ArrivedBundle { sender, first, predecessor, packed, is_client, is_followed, batch };
+        if predecessor.is_some_and(|it| it != NO_PREDECESSOR)
+            && let Some(behind) = self.progress.behind_read.get_mut(&sender)
+            && behind.len() < WINDOW_MAX.0 as usize
+            && behind.iter().map(|it| it.packed.len() as u64).sum::<u64>() < WINDOW_MAX.1
+        {
+            return behind.push(bundle);
+        }
+        self.read_and_handle(bundle, Vec::new(), READS_MAX);
     }
 
+    /// Reads once for a bundle and the `later` frames of its sender.
+    ///
     /// A merge or an eviction during a read makes another one necessary. That is much quicker than the sender's retry.
-    fn read_and_handle(
-        &mut self,
-        sender: u64,
-        first: u64,
-        calls: impl Iterator<Item = EntityCall> + Clone + 'static,
-        batch: Rc<ReplyBatch>,
-        reads: u8,
-    ) {
+    fn read_and_handle(&mut self, bundle: ArrivedBundle, later: Vec<ArrivedBundle>, reads: u8) {
+        let sender = bundle.sender;
         if reads > 0
             && (self.rows.needs_read() || self.journal.inspect(|journal| journal.table().has_unread()))
         {
-            let unread = self.unread_for(calls.clone());
+            let unread = self.unread_for(bundle.calls().chain(later.iter().flat_map(ArrivedBundle::calls)));
             if self.rows.needs_read() || self.needs_read(&unread) {
-                return self
-                    .read_then(unread, move |it| it.read_and_handle(sender, first, calls, batch, reads - 1));
+                self.progress.behind_read.entry(sender, Vec::new);
+                return self.read_then(unread, move |it| it.read_and_handle(bundle, later, reads - 1));
             }
         }
-        self.handle_all(sender, first, calls, &batch);
+        std::iter::once(bundle).chain(later).for_each(|it| self.handle_all(&it));
+        if let Some(mut behind) = self.progress.behind_read.remove(&sender).filter(|it| !it.is_empty()) {
+            let next = behind.remove(0);
+            self.read_and_handle(next, behind, READS_MAX);
+        }
     }
 
     /// The records on the disk that handling these messages may read.
@@ -138,22 +145,25 @@ impl Region {
         self.unread(names.iter())
     }
 
-    fn handle_all(
-        &mut self,
-        sender: u64,
-        first: u64,
-        calls: impl Iterator<Item = EntityCall>,
-        batch: &Rc<ReplyBatch>,
-    ) {
-        let (mut bytes, handled) = (0, self.journal.inspect(|journal| journal.receipts().last(sender)));
+    fn handle_all(&mut self, bundle: &ArrivedBundle) {
+        let ArrivedBundle { sender, first, predecessor, .. } = *bundle;
+        let accepted = predecessor.map_or(Some(0), |it| self.replies.streams.accept(sender, it, first));
+        let Some(mut bytes) = accepted else {
+            return bundle.calls().for_each(|_| bundle.batch.ticket().answer(CallResult::Elsewhere));
+        };
+        let (mut highest, handled) = (0, self.journal.inspect(|journal| journal.receipts().last(sender)));
         if !is_keeping(sender) {
             self.replies.unrecorded.confirm(sender, first);
         }
-        self.rows.answered.remove(&sender);
+        if predecessor.is_none_or(|it| it == NO_PREDECESSOR) {
+            self.rows.answered.remove(&sender);
+        }
         let gathered = self.backlog.bytes;
-        for mut call in calls {
-            let ticket = batch.ticket();
+        for mut call in bundle.calls() {
+            let ticket = bundle.batch.ticket();
+            highest = call.number.max(highest);
             if self.owner.tenure().is_none() || bytes > HELD_BYTES_MAX || self.is_full() {
+                self.replies.streams.note_answer(sender, &CallResult::Elsewhere);
                 ticket.answer(CallResult::Elsewhere);
             } else if shard_of(&call.entity, self.host.placements.shards()) != self.settings.shard {
                 // Its sender counts another number of shards, or knows no placement keys. The entity must not exist here too.
@@ -167,6 +177,9 @@ impl Region {
                 let letter = CallOrigin { id: MessageId { sender, number: call.number }, first };
                 bytes += self.receive(letter, ticket, call).held_bytes();
             }
+        }
+        if predecessor.is_some() {
+            self.replies.streams.advance(sender, highest, bytes);
         }
         if self.locks.has_changed {
             self.resume_waiting()

@@ -81,6 +81,7 @@ impl Region {
             Arrival::Late(ticket) if call.flags.is_again => (ticket, CallResult::Success(Bytes::new())),
             Arrival::Late(ticket) => (ticket, CallResult::Unknown),
         };
+        self.replies.streams.note_answer(letter.id.sender, &answered);
         ticket.answer(answered);
         CallOutcome::Answered
     }
@@ -376,6 +377,7 @@ impl Region {
 
     /// Answers everyone that waits for the answer to a message.
     pub(crate) fn answer(&mut self, letter: MessageId, ticket: Option<Ticket>, answered: &CallResult) {
+        self.replies.streams.note_answer(letter.sender, answered);
         for ticket in ticket.into_iter().chain(self.replies.in_flight.leave_each(letter)) {
             ticket.answer(answered.clone());
         }

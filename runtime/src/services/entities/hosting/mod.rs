@@ -1,5 +1,6 @@
 //! The region, which handles the messages of one shard on the node that owns it.
 
+mod arrived_bundle;
 mod arrived_sends;
 pub(crate) mod backlog;
 mod backup_hold;

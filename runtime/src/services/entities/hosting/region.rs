@@ -269,7 +269,7 @@ impl Region {
         self.forget_delayed_senders();
         self.publish_metrics();
         self.report_unreadable_sends();
-        self.replies.unrecorded.sweep(|sender| self.replies.in_flight.is_waiting(sender));
+        self.replies.tick();
         let owner = &self.owner;
         self.progress.deposed =
             if owner.id().is_some() && owner.tenure().is_none() { self.progress.deposed + 1 } else { 0 };

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use synod_protocols::Timestamp;
 use synod_protocols::shard::InFlightMessages;
+use synod_protocols::vec_map::VecMap;
 
+use crate::services::entities::hosting::arrived_bundle::ArrivedBundle;
 use crate::services::entities::hosting::arrived_sends::ArrivedSends;
 use crate::services::entities::hosting::reply_batch::Ticket;
 use crate::services::entities::hosting::unrecorded_replies::Unrecorded;
@@ -12,6 +14,7 @@ use crate::services::entities::name::EntityName;
 use crate::services::entities::persistence::table::lookup::FetchedRecord;
 use crate::services::entities::routing::outbox_sender::OutboxSender;
 use crate::services::entities::routing::packing::EntityCall;
+use crate::services::entities::routing::stream_order::AcceptedStreams;
 use crate::services::entities::shard_turn::CallOrigin;
 use crate::services::entities::transactions::link_turn::EntityLocks;
 
@@ -32,6 +35,8 @@ pub(super) struct OwnerProgress {
     pub(super) delayed: Vec<(u64, Timestamp)>,
     /// Of each type, the shortest messages that wrote while merges were behind, and whether they deleted.
     pub(super) write_shapes: Vec<(WriteShape, bool)>,
+    /// For each sender with a frame that waits for the disk, the frames that came after it.
+    pub(super) behind_read: VecMap<u64, Vec<ArrivedBundle>>,
 }
 
 /// The facts from which a region predicts that a message writes. If one type reads and writes, its reads are usually shorter.
@@ -66,6 +71,15 @@ pub(super) struct OpenReplies {
     /// The requests that wait for each answer. When it is dropped, they are told to ask the next owner.
     pub(super) in_flight: InFlightMessages<Ticket>,
     pub(super) unrecorded: Unrecorded,
+    pub(super) streams: AcceptedStreams,
+}
+
+impl OpenReplies {
+    pub(super) fn tick(&mut self) {
+        self.streams.tick();
+        // The next frame of an open stream does not repeat the unanswered calls before it.
+        self.unrecorded.sweep(|sender| self.in_flight.is_waiting(sender) || self.streams.is_open(sender));
+    }
 }
 
 /// Delivers the sends in the shard's outbox.
@@ -94,4 +108,24 @@ pub(super) struct RegionLocks {
     pub(super) wanted: Vec<String>,
     pub(super) is_reading: bool,
     pub(super) has_timer: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use synod_protocols::shard::MessageId;
+
+    use super::*;
+    use crate::services::entities::routing::packing::CallResult;
+
+    #[test]
+    fn an_answer_without_a_receipt_lasts_as_long_as_its_stream() {
+        let (mut replies, read) = (OpenReplies::default(), MessageId { sender: 7, number: 1 });
+        assert_eq!(replies.streams.accept(7, 0, 1), Some(0));
+        replies.unrecorded.add(read, &Bytes::new(), &CallResult::Success(Bytes::new()));
+        for lasts in [true, false] {
+            replies.tick();
+            assert_eq!((replies.streams.is_open(7), replies.unrecorded.find(read).is_some()), (lasts, lasts));
+        }
+    }
 }

@@ -43,7 +43,7 @@ pub(crate) struct RowWaits {
     pub(super) reading: BTreeSet<EntityName>,
     /// The entities whose rows a task is converting. They take no turns.
     pub(super) converting: BTreeSet<EntityName>,
-    /// For each sender, the size of the answers to the parked messages of its last bundle.
+    /// For each sender, the size of the answers to the parked messages of its last bundle or stream.
     pub(super) answered: VecMap<u64, usize>,
 }
 

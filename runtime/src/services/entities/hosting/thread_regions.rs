@@ -6,21 +6,23 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use actix::Response;
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
+use tokio::task::yield_now;
 use tokio::time::{Instant, timeout};
 
 use crate::services::entities::hosting::delivery::CallSource;
 use crate::services::entities::hosting::guarded_cell::GuardedCell;
+use crate::services::entities::hosting::receipts::is_keeping;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::hosting::reply_batch::{FinishedBundles, ReplyBatch};
 use crate::services::entities::indexes::reading::QueriedShard;
 use crate::services::entities::live::watches::ThreadWatches;
 use crate::services::entities::messages::delivery::{BundleAnswers, BundleRequest};
 use crate::services::entities::routing::packing::{
-    BUNDLES_MAX, CallResult, ShardBundle, put_bundle_answers, take_bundle, take_call,
+    BUNDLES_MAX, CallResult, ShardBundle, put_bundle_answers, put_call_answer, take_bundle, take_call,
 };
 
-/// Bytes of answers after which those of further bundles are dropped. Their sender asks each shard again.
+/// Bytes of answers after which those of further bundles are dropped. Their sender asks each shard again. Answers to single calls take the next reply.
 const ANSWERS_BYTES_MAX: usize = 1 << 20;
 /// How long writes that are finished wait for the others of their request. Those usually share a sync, and a later answer costs a round trip.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(20);
@@ -43,6 +45,27 @@ struct OpenBundles {
     finished: Rc<FinishedBundles>,
     /// Whether one may wait for a lock. The others must not wait for it: the decision may be next in one of their queues.
     meets_lock: bool,
+    form: BundleForm,
+}
+
+/// How the bundles of a request and their answers are packed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum BundleForm {
+    Whole,
+    Frame,
+}
+
+impl BundleForm {
+    /// Whether each call is answered when it is finished. No caller waits for the answers to an outbox, so those share replies.
+    fn answers_each(self, sender: u64) -> bool {
+        self == Self::Frame && !is_keeping(sender)
+    }
+
+    /// The next bundle, with its predecessor if it is a frame.
+    fn take(self, bundles: &mut Bytes) -> Option<(Option<u64>, ShardBundle)> {
+        let predecessor = if self == Self::Frame { Some(bundles.try_get_u64().ok()?) } else { None };
+        Some((predecessor, take_bundle(bundles)?))
+    }
 }
 
 impl ThreadRegions {
@@ -58,14 +81,15 @@ impl ThreadRegions {
         regions[at] = Rc::downgrade(region);
     }
 
-    /// Answers at once if a bundle is finished, so that no read waits for a write.
+    /// Answers at once if a bundle or a streamed call is finished, so that no read waits for a write.
     pub(crate) fn serve(
         self: &Rc<Self>,
         request: BundleRequest,
         source: CallSource,
     ) -> Response<BundleAnswers> {
         let open = match request {
-            BundleRequest::Deliver { bundles } => Some(self.deliver(bundles, source)),
+            BundleRequest::Deliver { bundles } => Some(self.deliver(bundles, BundleForm::Whole, source)),
+            BundleRequest::Stream { frames } => Some(self.deliver(frames, BundleForm::Frame, source)),
             BundleRequest::Collect { sender, ticket } => self.take(ticket, source.name_of(sender)),
         };
         let Some(open) = open else { return Response::reply(BundleAnswers::default()) };
@@ -75,7 +99,11 @@ impl ThreadRegions {
         let thread = self.clone();
         Response::fut(async move {
             open.finished.ready().await;
-            if !open.finished.is_complete() && !open.meets_lock {
+            let is_partial = !open.finished.is_complete();
+            if is_partial && open.form.answers_each(open.sender) {
+                // The rounds of other shards may settle in this turn.
+                yield_now().await;
+            } else if is_partial && !open.meets_lock {
                 let _ = timeout(STRAGGLER_WAIT, open.finished.complete()).await;
             }
             thread.answer(open)
@@ -103,13 +131,17 @@ impl ThreadRegions {
         }
     }
 
-    fn deliver(&self, mut bundles: Bytes, source: CallSource) -> OpenBundles {
+    fn deliver(&self, mut bundles: Bytes, form: BundleForm, source: CallSource) -> OpenBundles {
         let (finished, mut first_sender, mut meets_lock) = (Rc::<FinishedBundles>::default(), None, false);
         let mut seen = vec![false; self.regions.borrow().len()];
-        for (position, bundle) in (0..BUNDLES_MAX).zip(std::iter::from_fn(|| take_bundle(&mut bundles))) {
-            let ShardBundle { shard, sender, first, mut calls } = bundle;
+        for (position, bundle) in (0..BUNDLES_MAX).zip(std::iter::from_fn(|| form.take(&mut bundles))) {
+            let (predecessor, ShardBundle { shard, sender, first, mut calls }) = bundle;
             first_sender.get_or_insert(source.name_of(sender));
-            let batch = ReplyBatch::new(&finished, position);
+            let batch = if form.answers_each(source.name_of(sender)) {
+                ReplyBatch::streamed(&finished, position)
+            } else {
+                ReplyBatch::new(&finished, position)
+            };
             // The limits of a region hold for one bundle, so a client's request has only one for it. A member has many outboxes.
             let is_new = seen
                 .get_mut(shard as usize)
@@ -118,7 +150,7 @@ impl ThreadRegions {
             match region.filter(|region| region.with(|region| region.accepts_calls()) == Some(true)) {
                 Some(region) => {
                     _ = region.with(|region| {
-                        region.deliver(source, sender, first, calls, batch);
+                        region.deliver(source, sender, first, predecessor, calls, batch);
                         meets_lock |= region.locks.table.holds_back(source.name_of(sender));
                     })
                 }
@@ -126,7 +158,7 @@ impl ThreadRegions {
                     .for_each(|_| batch.ticket().answer(CallResult::Elsewhere)),
             }
         }
-        OpenBundles { sender: first_sender.unwrap_or_default(), finished, meets_lock }
+        OpenBundles { sender: first_sender.unwrap_or_default(), finished, meets_lock, form }
     }
 
     fn take(&self, ticket: u64, sender: u64) -> Option<OpenBundles> {
@@ -138,11 +170,20 @@ impl ThreadRegions {
     fn answer(&self, open: OpenBundles) -> BundleAnswers {
         let mut answers = BytesMut::new();
         while let Some((position, results)) = open.finished.take() {
-            if answers.len() < ANSWERS_BYTES_MAX {
-                put_bundle_answers(&mut answers, position, &results);
+            match open.form {
+                _ if answers.len() >= ANSWERS_BYTES_MAX => {}
+                BundleForm::Whole => put_bundle_answers(&mut answers, position, &results),
+                BundleForm::Frame => (0..=u16::MAX)
+                    .zip(&results)
+                    .for_each(|(place, it)| put_call_answer(&mut answers, position, place, it)),
             }
         }
-        let ticket = (!open.finished.is_complete()).then(|| {
+        while answers.len() < ANSWERS_BYTES_MAX
+            && let Some((position, place, answer)) = open.finished.take_call()
+        {
+            put_call_answer(&mut answers, position, place, &answer);
+        }
+        let ticket = (!open.finished.is_complete() || open.finished.has_answers()).then(|| {
             let ticket = self.last_ticket.get() + 1;
             self.last_ticket.set(ticket);
             self.uncollected.borrow_mut().insert(ticket, (Instant::now(), open));

@@ -47,6 +47,9 @@ pub(crate) enum DeliverReply {
         /// Regions with the same number take a [`BundleRequest`] for each other. Release dea9174 neither sends nor reads this.
         #[serde(default)]
         thread: Option<u32>,
+        /// Whether they take [`BundleRequest::Stream`]. Release 0.2.1 neither sends nor reads this.
+        #[serde(default)]
+        streams: bool,
     },
     /// The entities are on another node, and none of the calls had an effect.
     Elsewhere {
@@ -67,6 +70,11 @@ pub(crate) enum BundleRequest {
     },
     /// Asks for further answers. `sender` is that of the first bundle.
     Collect { sender: u64, ticket: u64 },
+    /// Bundles that may follow unanswered ones, packed as frames. The replies have answers to single calls.
+    Stream {
+        #[serde(with = "synod::wire::slice")]
+        frames: Bytes,
+    },
 }
 
 /// The same from a client.
@@ -75,7 +83,7 @@ pub(crate) enum BundleRequest {
 #[wire(id = "synod.entities.BundlesOfClient")]
 pub(crate) struct BundleRequestOfClient(pub(crate) BundleRequest);
 
-/// The answers to the bundles that are finished.
+/// The answers to the bundles or calls that are finished.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, Wire)]
 pub(crate) struct BundleAnswers {
     #[serde(with = "synod::wire::slice")]

@@ -28,6 +28,13 @@ pub(crate) enum CallResult {
     Undecided,
 }
 
+impl CallResult {
+    /// Whether later messages to its entity may follow. After any other answer, the sender repeats this one first.
+    pub(crate) const fn is_final(&self) -> bool {
+        matches!(self, Self::Success(_) | Self::Failure(_))
+    }
+}
+
 pub(crate) fn put_answer(out: &mut BytesMut, answered: &CallResult) {
     match answered {
         CallResult::Success(answer) => {

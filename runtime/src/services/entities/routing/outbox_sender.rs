@@ -120,7 +120,7 @@ impl OutboxSender {
             RoutedQueue::new(ShardQueue::durable(), sender ^ u64::from(lane), placements.clone(), to)
         });
         if routed.queue.push_numbered(envelope, number) {
-            sender.schedule(routed, now);
+            self.sender.schedule(routed, now);
         }
         answer
     }

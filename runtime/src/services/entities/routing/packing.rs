@@ -7,6 +7,8 @@
 //!
 //! In a request for several shards, each bundle has shard `u32`, sender `u64`, first unanswered number `u64`, length `u32` and its calls. The
 //! answers to one have its position `u16`, their length `u32` and themselves.
+//!
+//! A frame is its predecessor `u64` and such a bundle. Each answer then has the frame's position `u16`, the call's place in it `u16`, and itself.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -142,6 +144,17 @@ pub(crate) fn put_bundle_answers(out: &mut BytesMut, position: u16, answers: &[C
 /// The position of a bundle in its request, and its packed answers.
 pub(crate) fn take_bundle_answers(answers: &mut Bytes) -> Option<(u16, Bytes)> {
     Some((answers.try_get_u16().ok()?, take_with_length(answers)?))
+}
+
+pub(crate) fn put_call_answer(out: &mut BytesMut, position: u16, place: u16, answer: &CallResult) {
+    out.put_u16(position);
+    out.put_u16(place);
+    put_answer(out, answer);
+}
+
+/// The position of a frame in its request, the place of a call in the frame, and its answer.
+pub(crate) fn take_call_answer(answers: &mut Bytes) -> Option<(u16, u16, CallResult)> {
+    Some((answers.try_get_u16().ok()?, answers.try_get_u16().ok()?, take_answer(answers)?))
 }
 
 fn put_with_length(out: &mut BytesMut, put: impl FnOnce(&mut BytesMut)) {

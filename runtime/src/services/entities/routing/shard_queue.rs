@@ -1,23 +1,22 @@
-//! Messages of one node to the entities of one shard: in order, one bundle at a time, to whichever node owns the shard.
+//! Messages of one node to the entities of one shard: in order and in bundles, to whichever node owns the shard.
 //!
 //! A message is sent again until it is answered or its time is over. Whoever owns the shard by then knows whether it took effect.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
-use synod_protocols::Outcome;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::actor::{ActorSystem, EntityEnvelope};
-use crate::error::{AskError, Cause};
+use crate::error::Cause;
 use crate::services::entities::messages::admin::FailedSend;
 use crate::services::entities::messages::delivery::Retrying;
 use crate::services::entities::routing::call_bundle::{CallBundle, Queued};
-use crate::services::entities::routing::deferred_calls::{DEFERRAL, DeferredCalls};
-use crate::services::entities::routing::packing::{CallResult, TRACED_MAX, take_answer};
+use crate::services::entities::routing::deferred_calls::DeferredCalls;
+use crate::services::entities::routing::packing::TRACED_MAX;
+use crate::services::entities::routing::stream_order::CallWindow;
 
 /// Maximum number of messages that wait, and of their bytes.
 pub(crate) const WAITING_MAX: (usize, usize) = (4_096, 32 << 20);
@@ -29,16 +28,14 @@ pub(crate) const LINGER: Duration = Duration::from_millis(4);
 const LINGER_CALLS_MAX: usize = 256;
 /// From so many messages or bytes on, a bundle gains nothing from sharing a request.
 const SHARED_MAX: (usize, usize) = (256, 64 << 10);
-/// Delay before a durable message that could not be handled is sent again.
-const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Maximum number of such messages that a bundle names.
+/// Maximum number of failed messages that a bundle names.
 const RETRYING_MAX: usize = 16_384;
 
 /// The messages for one shard.
 #[derive(Default)]
 pub(crate) struct ShardQueue {
-    state: Mutex<State>,
+    pub(super) state: Mutex<State>,
     more: Notify,
     /// Told when a message comes whose answer is awaited.
     flush: Notify,
@@ -49,19 +46,23 @@ pub(crate) struct ShardQueue {
 }
 
 #[derive(Default)]
-struct State {
+pub(super) struct State {
     waiting: VecDeque<Queued>,
     /// How many of them have a sender who waits for the answer.
     asks: usize,
-    retrying: Vec<RetryEntry>,
-    deferred: DeferredCalls,
+    pub(super) retrying: Vec<RetryEntry>,
+    pub(super) deferred: DeferredCalls,
     /// Whether a deferred message may stand behind later ones.
     is_reordered: bool,
     bytes: usize,
     /// The number of the last message.
     last: u64,
-    sending: Sending,
-    is_closed: bool,
+    pub(super) sending: Sending,
+    pub(super) is_closed: bool,
+    /// It is empty while the queue has a task.
+    pub(super) window: CallWindow<Queued>,
+    /// Why a request with a frame of the window has failed.
+    pub(super) failure: Option<Cause>,
 }
 
 /// Who sends the next bundle of a queue.
@@ -76,13 +77,15 @@ pub(crate) enum Sending {
     Shared,
     /// Such a request after [`LINGER`], unless an ask comes first.
     Lingering,
+    /// Frames are under way. An answer continues the sending, and so does an ask if the window has room.
+    Streaming,
 }
 
 /// A message that has to arrive and could not be handled.
-struct RetryEntry {
-    until: Instant,
-    cause: Cause,
-    queued: Queued,
+pub(super) struct RetryEntry {
+    pub(super) until: Instant,
+    pub(super) cause: Cause,
+    pub(super) queued: Queued,
 }
 
 impl ShardQueue {
@@ -120,7 +123,12 @@ impl ShardQueue {
         let (is_ask, was_empty) = (queued.envelope.answer.is_some(), state.waiting.is_empty());
         state.enter(queued, VecDeque::push_back);
         let before = state.sending;
-        let starts = before == Sending::Idle || before == Sending::Lingering && is_ask;
+        let starts = match before {
+            Sending::Idle => true,
+            Sending::Lingering => is_ask,
+            Sending::Streaming => is_ask && state.window.has_room(),
+            Sending::Task | Sending::Shared => false,
+        };
         if starts {
             state.sending = Sending::Shared;
         }
@@ -204,13 +212,18 @@ impl ShardQueue {
     /// Whether the next bundle is small enough to share a request with those of other queues. Only a task repeats failed messages.
     pub(crate) fn may_share(&self) -> bool {
         let state = self.state.lock();
-        state.waiting.len() < SHARED_MAX.0 && state.bytes < SHARED_MAX.1 && !state.has_postponed()
+        state.waiting.len() < SHARED_MAX.0
+            && state.bytes < SHARED_MAX.1
+            && !state.has_postponed()
+            && state.window.has_room()
     }
 
-    /// The last bundle is answered, and the queue has no task. The caller sends the next one if this returns [`Sending::Shared`].
+    /// The last bundle is answered or in the window, and the queue has no task. The caller sends the next one if this returns [`Sending::Shared`].
     pub(crate) fn rest(&self) -> Sending {
         let mut state = self.state.lock();
         state.sending = match state.waiting.len() {
+            _ if state.awaits_answers() => Sending::Streaming,
+            _ if !state.window.is_empty() => Sending::Shared,
             0 if !state.has_postponed() => Sending::Idle,
             _ if state.may_linger() => Sending::Lingering,
             _ => Sending::Shared,
@@ -292,84 +305,6 @@ impl ShardQueue {
             state.enter(queued, VecDeque::push_front);
         }
     }
-
-    /// A bundle got no answers. Returns the messages that are to be sent again.
-    pub(crate) fn fail_all(
-        &self,
-        system: &ActorSystem,
-        mut envelopes: Vec<Queued>,
-        error: AskError,
-    ) -> Vec<Queued> {
-        // A durable queue repeats each message until an owner answers it.
-        if self.is_durable || error.cause.is_passing() {
-            envelopes.iter_mut().for_each(|queued| queued.is_doubtful |= error.outcome == Outcome::Unknown);
-            return envelopes;
-        }
-        for queued in envelopes {
-            // An earlier attempt may have taken effect.
-            let error = if queued.is_doubtful { AskError::unknown(error.cause) } else { error };
-            self.fail(system, queued, error);
-        }
-        Vec::new()
-    }
-
-    /// Gives each message its answer. Returns those that are to be sent again.
-    pub(crate) fn hand_out(
-        &self,
-        system: &ActorSystem,
-        envelopes: Vec<Queued>,
-        mut answers: Bytes,
-    ) -> Vec<Queued> {
-        let mut back = Vec::new();
-        for mut queued in envelopes {
-            match take_answer(&mut answers) {
-                Some(CallResult::Success(answer)) => system.finish_envelope(queued.envelope, Ok(answer)),
-                Some(CallResult::Failure(error)) => self.fail(system, queued, error),
-                Some(CallResult::Elsewhere) => back.push(queued),
-                Some(CallResult::Locked) => self.defer(system, queued),
-                Some(CallResult::Undecided) => self.defer(system, Queued { is_doubtful: true, ..queued }),
-                Some(CallResult::Unknown) | None => {
-                    queued.is_doubtful = true;
-                    back.push(queued);
-                }
-            }
-        }
-        back
-    }
-
-    /// Gives up shortly before the deadline, while the caller can still learn that the message had no effect.
-    fn defer(&self, system: &ActorSystem, queued: Queued) {
-        if !queued.is_doubtful && queued.envelope.until <= Instant::now() + 2 * DEFERRAL {
-            return queued.time_out(system);
-        }
-        let mut state = self.state.lock();
-        if !state.is_closed {
-            state.deferred.add(queued);
-        }
-    }
-
-    /// A message could not be handled. One that has to arrive is sent again later.
-    fn fail(&self, system: &ActorSystem, mut queued: Queued, error: AskError) {
-        if !self.is_durable || error.outcome == Outcome::Unknown {
-            return system.finish_envelope(queued.envelope, Err(error));
-        }
-        let (node, entity) = (system.name(), &*queued.envelope.entity);
-        queued.failures = queued.failures.saturating_add(1);
-        if queued.failures.is_power_of_two() {
-            tracing::error!(
-                %node, entity, %error, attempts = queued.failures,
-                "an entity cannot handle a send or reminder, which is repeated every 5 s: run a version that handles it, or drop it (`synod entities sends`)"
-            );
-        }
-        let mut state = self.state.lock();
-        if !state.is_closed {
-            state.retrying.push(RetryEntry {
-                until: Instant::now() + RETRY_DELAY,
-                cause: error.cause,
-                queued,
-            });
-        }
-    }
 }
 
 /// The messages that have failed, if others stand behind them.
@@ -381,6 +316,12 @@ fn retrying_among<'a>(unanswered: impl Iterator<Item = &'a Queued> + Clone) -> O
 }
 
 impl State {
+    /// Whether frames are under way, and no further one is due. Tells gather meanwhile.
+    fn awaits_answers(&self) -> bool {
+        let is_due = self.asks > 0 && self.window.has_room();
+        !is_due && !self.window.is_drained()
+    }
+
     fn has_postponed(&self) -> bool {
         !self.retrying.is_empty() || !self.deferred.calls.is_empty()
     }

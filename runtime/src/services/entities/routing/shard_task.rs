@@ -20,10 +20,18 @@ const BUNDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// A shard without an owner for so long is not just in an election.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(5);
 
+/// The thread of an owner that takes requests for several shards.
+#[derive(Clone, Copy)]
+pub(crate) struct OfferedThread {
+    pub(super) number: u32,
+    /// Whether it takes frames.
+    pub(super) streams: bool,
+}
+
 /// How a bundle ended.
 enum BundleResult {
     /// The owner has handled messages. With its thread if it has handled all, and takes requests for several shards.
-    Handled(Option<u32>),
+    Handled(Option<OfferedThread>),
     /// No message was handled. The owner is elsewhere, there if it is known.
     Back(Option<String>),
 }
@@ -38,7 +46,7 @@ impl ShardQueue {
         sender: u64,
         locator: &mut ShardLocator,
         shares: impl Fn(&ShardLocator) -> bool,
-    ) -> Option<u32> {
+    ) -> Option<OfferedThread> {
         self.begin_task();
         loop {
             let began = Instant::now();
@@ -112,8 +120,9 @@ impl ShardQueue {
         };
         let (sent, envelopes) = (bundle.envelopes.len(), bundle.envelopes);
         let (back, host, thread) = match delivered {
-            Ok(DeliverReply::Here { answers, thread }) => {
+            Ok(DeliverReply::Here { answers, thread, streams }) => {
                 locator.note_owner();
+                let thread = thread.map(|number| OfferedThread { number, streams });
                 (self.hand_out(system, envelopes, answers), None, thread)
             }
             Ok(DeliverReply::Elsewhere { host }) => (envelopes, host, None),

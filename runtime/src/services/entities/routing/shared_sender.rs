@@ -1,9 +1,11 @@
 //! Sends the messages of many queues. Bundles for the same thread of a host share one request.
+//! If the host takes [frames](super::stream_order), a queue does not wait for the answers to its earlier bundles.
 //!
 //! That is only a shortcut to owners that answer. A queue whose bundle meets any obstacle goes back to [its own task](ShardQueue::run), which finds
 //! the owner and repeats the messages.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -12,6 +14,7 @@ use parking_lot::Mutex;
 use synod_protocols::Outcome;
 use synod_protocols::vec_map::VecMap;
 use tokio::sync::Notify;
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::actor::ActorSystem;
@@ -21,15 +24,17 @@ use crate::services::entities::messages::delivery::{BundleAnswers, BundleRequest
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::call_bundle::CallBundle;
 use crate::services::entities::routing::locator::{RegionRef, ShardLocator};
-use crate::services::entities::routing::packing::{put_bundle, take_bundle_answers};
+use crate::services::entities::routing::packing::{put_bundle, take_bundle_answers, take_call_answer};
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::shard_queue::{LINGER, Sending, ShardQueue};
-use crate::services::entities::routing::shard_task::{IDLE_TIMEOUT, PROBE_INTERVAL};
+use crate::services::entities::routing::shard_task::{IDLE_TIMEOUT, OfferedThread, PROBE_INTERVAL};
 
 /// Bytes of bundles after which further ones take the next request.
 const REQUEST_BYTES_MAX: usize = 64 << 10;
 /// While so many requests to a thread have no answer, bundles gather until one has, or for [`GATHER_MAX`].
 const UNANSWERED_MAX: usize = 2;
+/// The same for frames. Between the two limits, they gather only for one turn of their thread.
+const UNANSWERED_STREAMED_MAX: usize = 64;
 const GATHER_MAX: Duration = Duration::from_millis(1);
 /// Answers that are not among the first of their request cost another round trip, so only near hosts get shared requests.
 const ROUND_TRIP_MAX: Duration = Duration::from_millis(20);
@@ -62,8 +67,11 @@ struct HostThread {
 }
 
 struct HostThreadState {
-    /// The region that last named this thread.
+    /// The region that takes the requests.
     region: RegionRef,
+    streams: bool,
+    /// Whether a request has failed since `region` was set.
+    has_failed: bool,
     /// The link to its host. Empty for this node.
     link: Weak<Session>,
     /// The queues that wait for the next request. While there are some, a task is about to send it.
@@ -76,11 +84,27 @@ struct HostThreadState {
 struct SharedRequest {
     /// By position. Answered ones are taken out.
     bundles: Vec<Option<(Arc<RoutedQueue>, CallBundle)>>,
+    /// In their place, if the host takes frames.
+    frames: Vec<SentFrame>,
     /// The sender of the first bundle.
     sender: u64,
     until: Instant,
     /// Whether `until` is the end of [`PROBE_INTERVAL`], and not the deadline of a message.
     awaits_silence: bool,
+}
+
+/// Calls in the window of a queue.
+struct SentFrame {
+    routed: Arc<RoutedQueue>,
+    sequences: Range<u64>,
+    has_new_answers: bool,
+}
+
+/// Calls are still unanswered only if the node's tasks end. Their callers must not wait for their deadlines.
+impl Drop for SentFrame {
+    fn drop(&mut self) {
+        self.routed.queue.cancel_frame(self.sequences.clone());
+    }
 }
 
 impl RoutedQueue {
@@ -123,8 +147,11 @@ impl SharedSender {
         self.start_task(routed.clone(), None);
     }
 
-    /// Gives a queue its own task. `cause` says why its last request failed.
+    /// Gives a queue its own task, once its frames are answered. `cause` says why its last request failed.
     fn start_task(self: &Arc<Self>, routed: Arc<RoutedQueue>, cause: Option<Cause>) {
+        if !routed.queue.end_stream() {
+            return;
+        }
         let this = self.clone();
         self.system.core.run(routed.shard as usize, async move {
             let RoutedQueue { queue, placements, shard, name, route } = &*routed;
@@ -132,7 +159,7 @@ impl SharedSender {
             let mut locator = known.unwrap_or_else(|| {
                 Box::new(ShardLocator::new(this.system.clone(), *shard, placements.clone()))
             });
-            match cause {
+            match queue.rewind(&this.system).or(cause) {
                 Some(Cause::LinkLost | Cause::Unreachable) => locator.try_next(None).await,
                 Some(Cause::Timeout) => {
                     if let Some(host) = locator.other_host().await {
@@ -143,9 +170,9 @@ impl SharedSender {
             }
             let shares =
                 |it: &ShardLocator| it.current().is_some_and(|(host, _)| is_near(&this.link_to(host)));
-            let number = queue.run(&this.system, *name, &mut locator, shares).await;
-            if let Some((number, (host, region))) = number.zip(locator.current()) {
-                *route.lock() = Some((this.thread(&placements.pool, host, number, region), locator));
+            let offered = queue.run(&this.system, *name, &mut locator, shares).await;
+            if let Some((offered, (host, region))) = offered.zip(locator.current()) {
+                *route.lock() = Some((this.thread(&placements.pool, host, offered, region), locator));
                 this.go_on([routed]);
             }
         });
@@ -155,32 +182,43 @@ impl SharedSender {
         self.system.core.links.member(host).as_ref().map(Arc::downgrade).unwrap_or_default()
     }
 
-    /// The thread that `region` has just named. Its requests go to that region from now on, because an earlier one may have ended.
-    fn thread(&self, pool: &PoolName, host: &str, number: u32, region: &RegionRef) -> Arc<HostThread> {
+    /// The thread that `region` has just named. If it is idle or has failed, its requests go to that region, because an earlier one may have ended.
+    fn thread(
+        &self,
+        pool: &PoolName,
+        host: &str,
+        offered: OfferedThread,
+        region: &RegionRef,
+    ) -> Arc<HostThread> {
+        let OfferedThread { number, streams } = offered;
         let (region, link, last_answer) = (region.clone(), self.link_to(host), Instant::now());
         let (mut threads, key) = (self.threads.lock(), (pool.clone(), host.to_owned(), number));
         if let Some(thread) = threads.get(&key).and_then(Weak::upgrade) {
             let mut state = thread.state.lock();
-            (state.region, state.link, state.last_answer) = (region, link, last_answer);
+            // Frames to another region could overtake those under way, and would be refused.
+            if !streams || state.has_failed || state.unanswered == 0 {
+                (state.region, state.streams, state.has_failed) = (region, streams, false);
+            }
+            (state.link, state.last_answer) = (link, last_answer);
             drop(state);
             return thread;
         }
-        let state =
-            Mutex::new(HostThreadState { region, link, ready: Vec::new(), unanswered: 0, last_answer });
-        let thread = Arc::new(HostThread { number, state, answered: Notify::new() });
+        let (ready, has_failed) = (Vec::new(), false);
+        let state = HostThreadState { region, streams, has_failed, link, ready, unanswered: 0, last_answer };
+        let thread = Arc::new(HostThread { number, state: Mutex::new(state), answered: Notify::new() });
         threads.retain(|_, thread| thread.strong_count() > 0);
         threads.insert(key, Arc::downgrade(&thread));
         thread
     }
 
-    /// The bundles of these queues are answered. Has their next ones sent.
+    /// The bundles of these queues are answered or in their windows. Has their next ones sent.
     fn go_on(self: &Arc<Self>, queues: impl IntoIterator<Item = Arc<RoutedQueue>>) {
         let (mut lingering, now) = (Vec::new(), Instant::now());
         for routed in queues {
             match routed.queue.rest() {
                 Sending::Shared => self.schedule(&routed, now),
                 Sending::Lingering => lingering.push(routed),
-                Sending::Idle | Sending::Task => {}
+                Sending::Idle | Sending::Task | Sending::Streaming => {}
             }
         }
         if let Some(first) = lingering.first().map(|it| it.shard) {
@@ -202,20 +240,27 @@ impl SharedSender {
     /// Sends the bundles of the queues that are ready, and collects their answers.
     async fn request(self: &Arc<Self>, thread: &Arc<HostThread>) {
         let answered = thread.answered.notified();
-        if thread.state.lock().unanswered >= UNANSWERED_MAX {
+        let (unanswered, most) = {
+            let state = thread.state.lock();
+            (state.unanswered, if state.streams { UNANSWERED_STREAMED_MAX } else { UNANSWERED_MAX })
+        };
+        if unanswered >= most {
             let _ = timeout(GATHER_MAX, answered).await;
+        } else if unanswered >= UNANSWERED_MAX {
+            yield_now().await;
         }
-        let Some((mut request, bundles)) = self.pack(thread) else { return };
+        let Some((mut request, message)) = self.pack(thread) else { return };
         let region = {
             let mut state = thread.state.lock();
             state.unanswered += 1;
             state.region.clone()
         };
         let left = |until: Instant| until.saturating_duration_since(Instant::now());
-        let mut reply = region.ask_for_thread(BundleRequest::Deliver { bundles }, left(request.until)).await;
+        let mut reply = region.ask_for_thread(message, left(request.until)).await;
         {
             let mut state = thread.state.lock();
             state.unanswered -= 1;
+            state.has_failed |= reply.is_err();
             state.last_answer = if reply.is_ok() { Instant::now() } else { state.last_answer };
         }
         thread.answered.notify_waiters();
@@ -234,6 +279,11 @@ impl SharedSender {
         };
         // A short deadline of the caller says nothing about the host.
         let cause = Some(error.cause).filter(|cause| *cause != Cause::Timeout || request.awaits_silence);
+        for frame in &mut request.frames {
+            frame.has_new_answers =
+                frame.routed.queue.fail_frame(frame.sequences.clone(), error.outcome, cause);
+        }
+        self.finish_calls(&mut request.frames);
         for (routed, bundle) in request.bundles.into_iter().flatten() {
             let back = if error.outcome == Outcome::Unknown { bundle.doubtful() } else { bundle.envelopes };
             routed.queue.put_back(back);
@@ -242,13 +292,13 @@ impl SharedSender {
     }
 
     /// Takes the next bundle of each queue that is ready. `None` if there is none.
-    fn pack(self: &Arc<Self>, thread: &Arc<HostThread>) -> Option<(SharedRequest, Bytes)> {
-        let (ready, link) = {
+    fn pack(self: &Arc<Self>, thread: &Arc<HostThread>) -> Option<(SharedRequest, BundleRequest)> {
+        let (ready, link, streams) = {
             let mut state = thread.state.lock();
-            (std::mem::take(&mut state.ready), state.link.clone())
+            (std::mem::take(&mut state.ready), state.link.clone(), state.streams)
         };
         let (is_far, now) = (!is_near(&link), Instant::now());
-        let (mut bundles, mut packed) = (Vec::with_capacity(ready.len()), BytesMut::new());
+        let (mut bundles, mut frames, mut packed) = (Vec::new(), Vec::new(), BytesMut::new());
         let (mut sender, mut until) = (None, now);
         // Release 0.2.0 takes one bundle for each shard from a request. Only outboxes have several.
         let (may_repeat, mut seen) = (self.system.is_upgrade_finished(), BTreeSet::new());
@@ -257,7 +307,7 @@ impl SharedSender {
             let is_refused = !may_repeat && queue.is_durable() && !seen.insert(*shard);
             if packed.len() >= REQUEST_BYTES_MAX {
                 self.schedule(&routed, now);
-            } else if is_far || !queue.may_share() || is_refused {
+            } else if is_far || !queue.may_share() || is_refused || (!streams && queue.has_frames()) {
                 self.start_task(routed, None);
             } else {
                 let mut bundle = queue.next(&self.system, now);
@@ -266,15 +316,29 @@ impl SharedSender {
                     continue;
                 };
                 (sender, until) = (sender.or(Some(*name)), until.max(latest));
+                if streams {
+                    let sequences = queue.put_frame(&mut packed, *shard, *name, bundle);
+                    frames.push(SentFrame { routed: routed.clone(), sequences, has_new_answers: false });
+                    self.go_on([routed]);
+                    continue;
+                }
                 put_bundle(&mut packed, (*shard, *name, bundle.first), |calls| bundle.pack(calls));
                 bundles.push(Some((routed, bundle)));
             }
         }
         let (awaits_silence, until) = (until > now + PROBE_INTERVAL, until.min(now + PROBE_INTERVAL));
-        Some((SharedRequest { bundles, sender: sender?, until, awaits_silence }, packed.freeze()))
+        let message = if streams {
+            BundleRequest::Stream { frames: packed.freeze() }
+        } else {
+            BundleRequest::Deliver { bundles: packed.freeze() }
+        };
+        Some((SharedRequest { bundles, frames, sender: sender?, until, awaits_silence }, message))
     }
 
     fn hand_out(self: &Arc<Self>, request: &mut SharedRequest, mut answers: Bytes) {
+        if !request.frames.is_empty() {
+            return self.answer_calls(&mut request.frames, answers);
+        }
         let answered = std::iter::from_fn(|| take_bundle_answers(&mut answers));
         self.go_on(answered.filter_map(|(position, answers)| {
             let (routed, bundle) = request.bundles.get_mut(usize::from(position))?.take()?;
@@ -286,6 +350,31 @@ impl SharedSender {
             queue.put_back(back);
             self.start_task(routed, None);
             None
+        }));
+    }
+
+    fn answer_calls(self: &Arc<Self>, frames: &mut [SentFrame], mut answers: Bytes) {
+        while let Some((position, place, answer)) = take_call_answer(&mut answers) {
+            if let Some(frame) = frames.get_mut(usize::from(position))
+                && let Some(sequence) = frame.sequences.clone().nth(usize::from(place))
+            {
+                frame.has_new_answers |= frame.routed.queue.answer_call(sequence, &answer);
+            }
+        }
+        self.finish_calls(frames);
+    }
+
+    fn finish_calls(self: &Arc<Self>, frames: &mut [SentFrame]) {
+        self.go_on(frames.iter_mut().filter_map(|frame| {
+            let queue = &frame.routed.queue;
+            if !std::mem::take(&mut frame.has_new_answers) || !queue.finish_calls(&self.system) {
+                return None;
+            }
+            if queue.needs_rewind() {
+                self.start_task(frame.routed.clone(), None);
+                return None;
+            }
+            Some(frame.routed.clone())
         }));
     }
 }
