@@ -6,7 +6,7 @@ use futures_util::future::{join, join_all, join3};
 use tokio::time::{Instant, sleep};
 
 use crate::entities::ledger::{Add, Count, Note};
-use crate::entities::world::{NAMES, TIMEOUT, id_in, run, run_cluster};
+use crate::entities::world::{ALL, NAMES, TIMEOUT, id_in, run, run_cluster};
 use crate::seeds::seeds_or;
 use crate::sim_nodes::named;
 
@@ -35,6 +35,33 @@ fn a_read_waits_only_for_writes_to_its_own_entity() {
         // In the write's frame, and in two later ones.
         let answers = join(write, join3(read(1, 1), read(0, 5), read(1, 10))).await;
         assert_eq!(answers, (Ok(1), ((0, true), (1, false), (0, true))));
+    });
+}
+
+#[test]
+fn calls_to_a_silent_host_reach_the_next_owner_as_soon_as_a_single_call() {
+    run(1, |world| async move {
+        let ledger = |node: &str| world.ledger(node, &id_in("ledger", node, 0));
+        for _ in 0..25 {
+            sleep(200 * MILLISECOND).await;
+            for node in ALL {
+                ledger(node).ask(Count).deadline(TIMEOUT).await.unwrap();
+            }
+        }
+        let host = world.entities().shards().await.remove(0).host.unwrap();
+        let other = NAMES.into_iter().find(|name| *name != host).unwrap();
+        world.simulation.pause(&named(&host));
+        let began = Instant::now();
+        let add = async |node: &str, number: u32| {
+            sleep(number * 50 * MILLISECOND).await;
+            let count = ledger(node).ask(Add(Note { writer: 0, number })).deadline(TIMEOUT).await;
+            assert_eq!(count, Ok(number + 1));
+            began.elapsed()
+        };
+        let (single, streamed) = join(add(other, 0), join_all((0..10).map(|it| add("writer", it)))).await;
+        // Each sender looks for another owner every 500 ms.
+        assert!(streamed[9] < single + 600 * MILLISECOND, "{single:?}, {streamed:?}");
+        world.simulation.resume(&named(&host));
     });
 }
 

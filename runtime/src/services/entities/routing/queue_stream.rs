@@ -3,6 +3,7 @@
 //! All frames of a stream are packed and answered on one thread. [`stream_order`](super::stream_order) has the rules.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
 
@@ -12,6 +13,7 @@ use crate::error::{Cause, Outcome};
 use crate::services::entities::routing::call_bundle::CallBundle;
 use crate::services::entities::routing::packing::{CallResult, put_bundle};
 use crate::services::entities::routing::shard_queue::{Sending, ShardQueue};
+use crate::services::entities::routing::shard_task::PROBE_INTERVAL;
 use crate::services::entities::routing::stream_order::StreamedCall;
 
 impl ShardQueue {
@@ -47,15 +49,21 @@ impl ShardQueue {
         self.state.lock().window.answer(sequence..sequence + 1, answer)
     }
 
-    /// The same for all calls of a frame whose request has ended.
-    pub(super) fn fail_frame(&self, sequences: Range<u64>, outcome: Outcome, cause: Option<Cause>) -> bool {
+    /// The same for all calls of a frame whose request has ended after `waited`.
+    pub(super) fn fail_frame(
+        &self,
+        sequences: Range<u64>,
+        outcome: Outcome,
+        cause: Option<Cause>,
+        waited: Duration,
+    ) -> bool {
         let answer = if outcome == Outcome::Unknown { CallResult::Unknown } else { CallResult::Elsewhere };
         let mut state = self.state.lock();
         if !state.window.answer(sequences, &answer) {
             return false;
         }
         state.failure = cause.or(state.failure);
-        if cause == Some(Cause::Timeout) {
+        if waited >= PROBE_INTERVAL / 2 {
             // The search for the next owner does not wait until each later frame has timed out too.
             state.window.answer(0..u64::MAX, &CallResult::Unknown);
         }
@@ -108,5 +116,56 @@ impl ShardQueue {
         drop(state);
         self.put_back(calls.into_iter().filter_map(|(queued, it)| self.settle(system, queued, it)).collect());
         failure
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use tokio::sync::oneshot;
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::actor::EntityEnvelope;
+    use crate::services::entities::routing::call_bundle::Queued;
+
+    fn ask() -> EntityEnvelope {
+        EntityEnvelope {
+            entity: "ledger/1".into(),
+            message: 0,
+            id: "",
+            body: Bytes::new(),
+            until: Instant::now(),
+            is_foreign: false,
+            answer: Some(oneshot::channel().0),
+            trace: None,
+        }
+    }
+
+    fn queue_with_two_frames() -> ShardQueue {
+        let queue = ShardQueue::durable();
+        for first in [1, 2] {
+            let bundle = CallBundle { envelopes: vec![Queued::new(ask(), first)], first, retrying: None };
+            queue.put_frame(&mut BytesMut::new(), 0, 7, bundle);
+        }
+        queue
+    }
+
+    #[test]
+    fn a_closed_queue_asks_for_no_further_request() {
+        let queue = queue_with_two_frames();
+        queue.push_numbered(ask(), 3);
+        assert_eq!(queue.rest(), Sending::Shared);
+        queue.close();
+        assert_eq!(queue.rest(), Sending::Streaming);
+    }
+
+    #[test]
+    fn only_a_long_silence_ends_the_wait_for_later_frames() {
+        for (waited_ms, is_awaited) in [(10, true), (400, false)] {
+            let queue = queue_with_two_frames();
+            assert!(queue.fail_frame(0..1, Outcome::Unknown, None, Duration::from_millis(waited_ms)));
+            assert_eq!(queue.answer_call(1, &CallResult::Elsewhere), is_awaited);
+        }
     }
 }

@@ -145,7 +145,7 @@ impl ShardQueue {
     /// Sends nothing more.
     pub(crate) fn close(&self) {
         let mut state = self.state.lock();
-        state.is_closed = true;
+        (state.is_closed, state.asks, state.bytes) = (true, 0, 0);
         let envelopes = (std::mem::take(&mut state.waiting), std::mem::take(&mut state.retrying));
         let deferred = std::mem::take(&mut state.deferred);
         drop(state);

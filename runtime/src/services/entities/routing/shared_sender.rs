@@ -255,6 +255,7 @@ impl SharedSender {
             state.unanswered += 1;
             state.region.clone()
         };
+        let sent = Instant::now();
         let left = |until: Instant| until.saturating_duration_since(Instant::now());
         let mut reply = region.ask_for_thread(message, left(request.until)).await;
         {
@@ -279,9 +280,10 @@ impl SharedSender {
         };
         // A short deadline of the caller says nothing about the host.
         let cause = Some(error.cause).filter(|cause| *cause != Cause::Timeout || request.awaits_silence);
+        let waited = sent.elapsed();
         for frame in &mut request.frames {
             frame.has_new_answers =
-                frame.routed.queue.fail_frame(frame.sequences.clone(), error.outcome, cause);
+                frame.routed.queue.fail_frame(frame.sequences.clone(), error.outcome, cause, waited);
         }
         self.finish_calls(&mut request.frames);
         for (routed, bundle) in request.bundles.into_iter().flatten() {
