@@ -171,7 +171,7 @@ fn calls_transactions_workflows_and_live_reads_wait_for_all_pages() {
         let both = (hall_at(&world, &left).sold(), hall_at(&world, &right).sold());
         assert_eq!(world.node("writer").transact(both).deadline(TIMEOUT).await.unwrap(), (300, 300));
         let audit = hall_at(&world, "flow").audit().start("first").await.unwrap();
-        assert_eq!(audit.result().await.unwrap().unwrap(), 300);
+        assert_eq!(audit.result().await.unwrap(), 300);
         let mut follower = hall_at(&world, "live").listed(None).follow();
         for seat in ["0", "10", "20"] {
             assert_eq!(follower.next().await.unwrap().unwrap().rows[0].1, seat);
