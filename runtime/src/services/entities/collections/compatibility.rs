@@ -22,12 +22,14 @@ const KEY_TEXT_BYTES_MAX: usize = 8 << 10;
 /// Fails a turn whose entity has rows in a collection that this program lacks. Call it after the handler, which may use an undeclared one.
 pub(crate) fn check_collections(turn: &EntityTurn) -> Result<(), Failed> {
     let marks = &turn.rows.marks;
-    for CollectionMark { kind, collection, is_own, is_explicit, .. } in marks.all() {
+    for CollectionMark { kind, collection, is_own, .. } in marks.all() {
         if is_own.get().is_some() || kind != kind_of(&turn.name) {
             continue;
         }
+        // Once a program has written it from outside its block, this may be that program.
+        let is_explicit = marks.of(kind, collection).all(|mark| mark.is_explicit);
         let lacks = |own: &DeclaredKind| {
-            if *is_explicit { !own.names_collection(collection) } else { own.lacks_collection(collection) }
+            if is_explicit { !own.names_collection(collection) } else { own.lacks_collection(collection) }
         };
         let is_unknown = DeclaredKind::find(&turn.settings, kind)
             .is_some_and(|own| lacks(own) && !own.has_removed(collection));
