@@ -127,6 +127,7 @@ impl Raft {
                 if !progress.is_current_conflict(rejected, now, storing_timeout) {
                     return;
                 }
+                progress.narrow_window();
                 // Where the follower's hint lies below the log, or contradicts all of it, only a snapshot helps.
                 let agreed = log.last_within(hint).map_or(LogIndex::ZERO, |position| position.index);
                 progress.probe(agreed.next().min(rejected), false);

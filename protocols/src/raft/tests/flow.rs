@@ -1,5 +1,6 @@
 //! Flow: nobody who is slow, be it a peer or the application, makes a leader hold or log without end.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::raft::tests::harness::Cluster;
@@ -71,6 +72,47 @@ fn a_peer_that_hangs_keeps_nothing_in_its_leaders_memory_and_gets_no_more_than_i
     cluster.cut.clear();
     cluster.run(Duration::from_secs(5));
     assert_eq!(cluster.raft(3).log.last(), cluster.raft(1).log.last(), "it is read back from the disk");
+}
+
+#[test]
+fn a_link_that_queues_less_than_the_window_carries_a_backlog_about_once() {
+    const BACKLOG: usize = 256;
+    const QUEUED_MAX: usize = 20;
+    // The window has 32 appends of one entry each.
+    let wide = |config| Config {
+        snapshot_entries: 1 << 40,
+        snapshot_bytes: 1 << 40,
+        max_append_entries: 1,
+        max_entry_bytes: 128 << 10,
+        max_uncommitted_bytes: 1 << 20,
+        max_inflight_appends: 64,
+        max_inflight_bytes: 2 << 20,
+        ..config
+    };
+    let mut cluster = Cluster::with(3, wide).elect(1);
+    cluster.isolate(3);
+    propose(&mut cluster, BACKLOG);
+    cluster.cut.clear();
+    let (mut queue, mut carried) = (VecDeque::new(), 0);
+    for _ in 0..4 * BACKLOG {
+        while cluster.flush() || !cluster.wire.is_empty() {
+            let Some((from, to, message)) = cluster.wire.pop_front() else { continue };
+            if (from.0, to.0) != (1, 3) {
+                cluster.deliver(from.0, to.0, message);
+            } else if queue.len() < QUEUED_MAX {
+                queue.push_back(message);
+            }
+        }
+        if let Some(message) = queue.pop_front() {
+            if let Message::Append { entries, .. } = &message {
+                carried += entries.len();
+            }
+            cluster.deliver(1, 3, message);
+        }
+        cluster.now = cluster.now.after(Duration::from_millis(1));
+    }
+    assert_eq!(cluster.raft(3).log.last(), cluster.raft(1).log.last());
+    assert!((BACKLOG..BACKLOG * 5 / 4).contains(&carried), "{carried} entries");
 }
 
 #[test]

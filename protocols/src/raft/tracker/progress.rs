@@ -34,6 +34,12 @@ pub(crate) enum ReplicationMode {
 
 /// How often a log is kept for a peer that takes a snapshot, in snapshots of the leader. For a large one, `snapshot::retention` keeps it longer.
 const SPARED_MAX: u8 = 4;
+/// No loss narrows the window below so many bytes.
+const WINDOW_MIN: u32 = 256 << 10;
+/// With one more append, it still fits a `u32`.
+const WINDOW_MAX: u32 = 1 << 31;
+/// So many acknowledged bytes widen the window by one. Each overflow wastes a whole window, so it has to be rare.
+const WIDENING_BYTES: u32 = 32;
 
 /// One peer as its leader sees it.
 #[derive(Clone, Debug)]
@@ -69,7 +75,9 @@ pub(crate) struct Progress {
     /// How often the log was kept for the peer since it was sent a snapshot; `None` once it has caught up.
     spared: Option<u8>,
     inflight: VecDeque<InflightAppend>,
-    inflight_bytes: usize,
+    inflight_bytes: u32,
+    /// The limit on `inflight_bytes` that losses have set. The configured one holds too.
+    window: u32,
 }
 
 /// A round of catching up: what is appended while one lasts is the goal of the next (dissertation §4.2.1).
@@ -108,6 +116,7 @@ impl Progress {
             spared: None,
             inflight: VecDeque::new(),
             inflight_bytes: 0,
+            window: WINDOW_MAX,
         }
     }
 
@@ -227,7 +236,7 @@ impl Progress {
         }
         self.inflight.make_room();
         self.inflight.push_back(InflightAppend { last, bytes });
-        self.inflight_bytes += bytes;
+        self.inflight_bytes += bytes as u32;
         self.next = last.next();
     }
 
@@ -249,7 +258,8 @@ impl Progress {
         self.matched = index;
         while self.inflight.front().is_some_and(|sent| sent.last <= index) {
             if let Some(sent) = self.inflight.pop_front() {
-                self.inflight_bytes -= sent.bytes;
+                self.inflight_bytes -= sent.bytes as u32;
+                self.window = WINDOW_MAX.min(self.window + sent.bytes as u32 / WIDENING_BYTES);
             }
         }
         match self.pace {
@@ -272,6 +282,13 @@ impl Progress {
         }
     }
 
+    /// Notes that an append was lost. A link with a full queue drops appends, and then carries all later ones in vain.
+    pub(crate) fn narrow_window(&mut self) {
+        if self.inflight_bytes > WINDOW_MIN {
+            self.window = WINDOW_MIN.max(self.inflight_bytes / 4);
+        }
+    }
+
     /// Gives back room that is not used.
     pub(crate) fn shrink(&mut self) {
         self.inflight.shrink_to_fit();
@@ -284,7 +301,7 @@ impl Progress {
             ReplicationMode::Replicate => {
                 !self.loading
                     && self.inflight.len() < config.max_inflight_appends
-                    && self.inflight_bytes < config.max_inflight_bytes
+                    && (self.inflight_bytes as usize) < config.max_inflight_bytes.min(self.window as usize)
             }
             ReplicationMode::Snapshot { .. } => false,
         }
