@@ -125,6 +125,7 @@ fn open(request: OpenStore) -> Result<(Store, OpenReport), OpenError> {
         if matches!(damaged, DamagedLog::Refuse) {
             return Err(open_error(fault));
         }
+        found.report_loss(machine, fault);
         report.snapshots_set_aside.push(set_aside(&*disk, machine).map_err(open_error)?);
     }
     let restored = RestoredParts::find(disk.clone()).map_err(|source| OpenError::Io {

@@ -12,7 +12,7 @@ use crate::address::MachineId;
 use crate::storage::backup::RestoredParts;
 use crate::storage::log::{Log, LogFailure, ReadFault, RecoveredLog, Write, WriteFault};
 use crate::storage::removed::{Removal, RemovedMachines};
-use crate::storage::snapshot::{Snapshots, snapshot_path};
+use crate::storage::snapshot::Snapshots;
 
 /// Everything a node keeps; clones share it.
 #[derive(Clone)]
@@ -78,7 +78,7 @@ pub enum RecoverError {
         machine: MachineId,
         /// The last entry that is in no log any more.
         compacted: LogIndex,
-        /// Where the snapshot should be.
+        /// The file that is missing or damaged: the snapshot, or one of its runs.
         path: PathBuf,
     },
     /// Entries cannot be read back.
@@ -184,7 +184,7 @@ impl Store {
         let relies = log.relies_on_snapshot();
         let RecoveredLog { cells, compacted, last } = log;
         if relies && compacted > covered {
-            let path = snapshot_path(machine);
+            let path = self.snapshots.report_missing(machine);
             return Err(RecoverError::SnapshotMissing { machine, compacted, path });
         }
         Ok(RecoveredMachine { cells, snapshot, after: covered.max(compacted), last: last.max(covered) })

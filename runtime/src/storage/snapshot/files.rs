@@ -1,6 +1,7 @@
 //! The snapshots of a node's machines: one whole file per machine, its runs, and what is on its way to become one.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -16,7 +17,7 @@ use crate::storage::snapshot::content::{ReadBack, SnapshotContent};
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::format::SnapshotFrame;
 use crate::storage::snapshot::inventory::SnapshotInventory;
-use crate::storage::snapshot::names::directory;
+use crate::storage::snapshot::names::{directory, path_after, snapshot_path};
 use crate::storage::snapshot::reader::SnapshotReader;
 use crate::storage::snapshot::receiver::SnapshotReceiver;
 use crate::storage::snapshot::survey::SnapshotSurvey;
@@ -41,7 +42,9 @@ impl Snapshots {
         found: SnapshotSurvey,
         metrics: &Metrics,
     ) -> Self {
-        Self { inventory: Arc::new(SnapshotInventory::new(disk, worker, found, metrics)), log }
+        let inventory = Arc::new(SnapshotInventory::new(disk, worker, found, metrics));
+        inventory.damaged.inc_by(inventory.lost_at_start.len() as u64);
+        Self { inventory, log }
     }
 
     /// Gives transfers a worker of their own. Call it once, before the first job.
@@ -88,6 +91,17 @@ impl Snapshots {
     #[must_use]
     pub fn newest(&self, machine: MachineId) -> Option<SnapshotMeta> {
         self.inventory.newest(machine)
+    }
+
+    /// Names the file for lack of which a machine cannot start. Counts it, unless the node's start did.
+    pub(in crate::storage) fn report_missing(&self, machine: MachineId) -> PathBuf {
+        if let Some((_, path)) = self.inventory.lost_at_start.iter().find(|(whose, _)| *whose == machine) {
+            return path.clone();
+        }
+        self.inventory.damaged.inc();
+        // Only a machine with an index has runs.
+        let newest = self.newest(machine).filter(|_| self.inventory.is_indexed(machine));
+        newest.map_or_else(|| snapshot_path(machine), |meta| path_after(machine, meta.index))
     }
 
     /// Whether a machine has a snapshot, or the index of one that is gone.

@@ -37,6 +37,7 @@ pub(super) struct SnapshotInventory {
     pub(super) workers: Arc<SnapshotWorkers>,
     pub(super) bytes: Counter,
     pub(super) damaged: Counter,
+    pub(super) lost_at_start: Vec<(MachineId, PathBuf)>,
     pub(super) turns: Semaphore,
     pub(super) runs: RunLists,
     /// Held while names change, because several workers change those of one machine.
@@ -76,7 +77,7 @@ impl SnapshotInventory {
     pub(super) fn new(
         disk: Arc<dyn Disk>,
         worker: Arc<dyn Worker>,
-        SnapshotSurvey { whole, partial: left, indexed, runs, .. }: SnapshotSurvey,
+        SnapshotSurvey { whole, partial: left, indexed, runs, lost, .. }: SnapshotSurvey,
         metrics: &Metrics,
     ) -> Self {
         let parts = left.values().map(|partial| partial.number).max().unwrap_or(0);
@@ -85,6 +86,7 @@ impl SnapshotInventory {
             workers: SnapshotWorkers::new(worker),
             bytes: metrics.counter("synod_snapshot_bytes", "Bytes of snapshots written"),
             damaged: metrics.counter("synod_snapshot_corruptions", "Snapshots found damaged"),
+            lost_at_start: lost,
             turns: Semaphore::new(SENT_AT_ONCE),
             runs: RunLists::new(&runs),
             placing: Mutex::default(),

@@ -56,6 +56,14 @@ pub(in crate::storage) fn snapshot_path(machine: MachineId) -> PathBuf {
     directory().join(format!("{:016x}.snapshot", machine.0))
 }
 
+/// The file that has to follow entry `after`. The end of a run that is gone is unknown.
+pub(super) fn path_after(machine: MachineId, after: LogIndex) -> PathBuf {
+    if after == LogIndex::ZERO {
+        return snapshot_path(machine);
+    }
+    directory().join(format!("{:016x}-{}-*.run", machine.0, after.0))
+}
+
 pub(super) fn index_path(machine: MachineId) -> PathBuf {
     snapshot_path(machine).with_extension("index")
 }

@@ -14,7 +14,8 @@ use crate::storage::disk::Disk;
 use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::names::{
-    RunName, directory, index_path, list_names, machine_of, rename_aside, snapshot_path, sync_names,
+    RunName, directory, index_path, list_names, machine_of, path_after, rename_aside, snapshot_path,
+    sync_names,
 };
 use crate::storage::snapshot::partial::{Partial, part_of};
 
@@ -31,6 +32,8 @@ pub(in crate::storage) struct SnapshotSurvey {
     pub(in crate::storage) indexed: BTreeSet<MachineId>,
     /// The runs that follow the whole ones, in order for each machine.
     pub(super) runs: Vec<RunName>,
+    /// For each machine with files that were set aside, the damaged or missing one.
+    pub(super) lost: Vec<(MachineId, PathBuf)>,
 }
 
 /// Makes the directory if there is none, reads the snapshots, and removes what was on its way to become one, unless the rest of it may yet
@@ -103,6 +106,17 @@ impl SnapshotSurvey {
         Ok(())
     }
 
+    /// Reports the fault for which all files of a machine are set aside.
+    pub(in crate::storage) fn report_loss(&mut self, machine: MachineId, fault: SnapshotFault) {
+        tracing::warn!(%fault, "a file of a snapshot is damaged");
+        if let SnapshotFault::Damaged { path, .. }
+        | SnapshotFault::DamagedChunk { path, .. }
+        | SnapshotFault::Io { path, .. } = fault
+        {
+            self.lost.push((machine, path));
+        }
+    }
+
     /// Of the runs that begin where a file ends, the longest one counts. It has replaced the others.
     fn follow_runs(&mut self, disk: &dyn Disk, names: &[PathBuf]) -> Result<(), SnapshotFault> {
         let found = Vec::from_iter(names.iter().filter_map(|name| RunName::parse(name, ".run")));
@@ -127,13 +141,17 @@ impl SnapshotSurvey {
     }
 
     /// Removes replaced runs and their indexes. A run behind a missing file may be the last copy of its data, and is set aside.
-    fn remove_other_runs(&self, disk: &dyn Disk, names: &[PathBuf]) -> Result<(), SnapshotFault> {
+    fn remove_other_runs(&mut self, disk: &dyn Disk, names: &[PathBuf]) -> Result<(), SnapshotFault> {
         let is_other = |run: &RunName| !self.runs.contains(run) && !self.damaged.contains_key(&run.machine);
         for name in names {
             let (path, run) = (directory().join(name), RunName::parse(name, ".run").filter(is_other));
-            if run.is_some_and(|run| self.whole.get(&run.machine).is_none_or(|meta| meta.index < run.last)) {
-                let aside = rename_aside(disk, names, &path)?;
-                tracing::warn!(path = %aside.display(), "a run is set aside, because the file before it is missing");
+            let end = run.and_then(|run| self.whole.get(&run.machine)).map_or(LogIndex::ZERO, |it| it.index);
+            if let Some(RunName { machine, .. }) = run.filter(|run| end < run.last) {
+                let (aside, missing) = (rename_aside(disk, names, &path)?, path_after(machine, end));
+                tracing::warn!(path = %aside.display(), missing = %missing.display(), "a run is set aside, because a file before it is missing");
+                if self.lost.iter().all(|(whose, _)| *whose != machine) {
+                    self.lost.push((machine, missing));
+                }
             } else if run.or(RunName::parse(name, ".index").filter(is_other)).is_some() {
                 disk.remove(&path).map_err(SnapshotFault::io("remove", &path))?;
                 sync_names(disk)?;

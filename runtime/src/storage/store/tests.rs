@@ -12,6 +12,7 @@ use synod_protocols::{LogTime, NodeId, Term};
 
 use super::*;
 use crate::storage::snapshot::SnapshotFault;
+use crate::storage::snapshot::snapshot_path;
 use crate::storage::steps::Steps;
 use crate::storage::{
     DamagedLog, Disk, LogOptions, OpenError, OpenReport, OpenStore, RealDisk, SimDisk, ThreadWorker,

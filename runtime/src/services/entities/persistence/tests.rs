@@ -275,6 +275,33 @@ fn a_replica_does_not_start_without_any_run_that_its_log_relies_on() {
 }
 
 #[test]
+fn a_deleted_or_cut_run_is_named_and_counted_once() {
+    for (at, is_cut) in [(0, false), (1, false), (2, false), (1, true)] {
+        let replica = four_runs().restart();
+        let run = replica.files(".run").remove(at);
+        if is_cut {
+            let file = replica.disk.open(Path::new(&run), false).unwrap();
+            file.set_length(40).and_then(|()| file.sync()).unwrap();
+        } else {
+            replica.disk.remove(Path::new(&run)).unwrap();
+        }
+        let named = if is_cut { run } else { format!("{}-*.run", run.rsplit_once('-').unwrap().0) };
+        let replica = replica.restart();
+        let error = replica.store.recover(MACHINE).unwrap_err().to_string();
+        assert!(error.starts_with(&named), "{error}");
+        assert!(replica.metrics.render().contains("synod_snapshot_corruptions_total 1\n"), "{named}");
+    }
+}
+
+#[test]
+fn a_gap_in_the_runs_is_counted_before_any_replica_starts() {
+    let replica = four_runs();
+    let oldest = replica.files(".run").into_iter().min_by_key(|name| (name.len(), name.clone())).unwrap();
+    replica.disk.remove(Path::new(&oldest)).unwrap();
+    assert!(replica.restart().metrics.render().contains("synod_snapshot_corruptions_total 1\n"));
+}
+
+#[test]
 fn each_of_256_shards_has_at_most_eight_open_files_even_without_merges() {
     let mut replica = Replica::new();
     let others = replica.disk.open_files();

@@ -55,6 +55,7 @@ struct Model {
 pub(super) struct Replica {
     pub(super) disk: SimDisk,
     pub(super) store: Store,
+    pub(super) metrics: Metrics,
     shared: Arc<SharedReplica<Journal>>,
     host: ReplicaHost<Journal>,
     merges: Arc<Unconcluded>,
@@ -154,6 +155,7 @@ impl Replica {
     }
 
     fn open(disk: SimDisk, model: Model) -> Self {
+        let metrics = Metrics::default();
         let request = OpenStore {
             disk: Arc::new(disk.clone()),
             log_worker: Arc::new(AtOnce),
@@ -161,7 +163,7 @@ impl Replica {
             options: LogOptions::sim(),
             damaged: DamagedLog::Repair,
             seed: 1,
-            metrics: Metrics::default(),
+            metrics: metrics.clone(),
         };
         let (store, merges) =
             (Store::opened(request).now_or_never().unwrap().unwrap().0, Arc::<Unconcluded>::default());
@@ -172,7 +174,7 @@ impl Replica {
             .unwrap();
         let shared = Arc::new(SharedReplica::new(Journal::default(), SessionLimits::default()));
         let host = ReplicaHost::new(shared.clone(), Arc::default());
-        let mut replica = Self { disk, store, shared, host, merges, model, flushed: 0 };
+        let mut replica = Self { disk, store, metrics, shared, host, merges, model, flushed: 0 };
         replica.with(|journal| journal.run_limits = Some(RunLimits::new(0, 256)));
         replica.load();
         replica
