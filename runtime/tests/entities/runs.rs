@@ -97,6 +97,17 @@ fn a_purge_merges_runs_that_are_too_few_for_the_background() {
 }
 
 #[test]
+fn the_room_for_merges_is_known_right_after_a_restart() {
+    run_on(&["a"], LogOptions::sim(), 1, async |world| {
+        *world.disk("a").free_bytes.lock() = Some(1 << 40);
+        write(&world, &mut begin(&world).await, 0..2, "x").await;
+        world.restart(None).await;
+        seconds(1).await;
+        assert!(world.gauge("a", "synod_entity_merge_room_bytes") > TEXT_BYTES as u64);
+    });
+}
+
+#[test]
 fn writes_stay_refused_without_room_for_a_merge_although_flushes_fit() {
     run_on(&["a"], LogOptions::sim(), 1, async |world| {
         *world.disk("a").free_bytes.lock() = Some(1 << 30);

@@ -115,7 +115,6 @@ impl TableUpkeep {
                     journal.replica().compact_log();
                 }
             }
-            self.needed_room.set(needed as i64);
             self.free_bytes.store(free, Ordering::Relaxed);
             self.is_short.store(shortages == SHORTAGES_MIN, Ordering::Relaxed);
             sleep(if free > needed + AMPLE_BYTES { RETRY_DELAY } else { POLL_INTERVAL }).await;

@@ -1,7 +1,7 @@
 //! Merges the runs of a host's shards in the background: one merge at a time, and small ones beside a long one.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join;
@@ -36,6 +36,8 @@ pub(super) struct RunMerges {
     /// The size of each lane's merge. Zero for none.
     bytes: [AtomicU64; 2],
     has_runs: Notify,
+    /// Whether a failed start of the workers was logged.
+    has_warned: AtomicBool,
     failure: Mutex<Option<FailedRunMerge>>,
     runs: Gauge,
     behind: Gauge,
@@ -55,6 +57,7 @@ impl RunMerges {
             lanes,
             bytes,
             has_runs,
+            has_warned: AtomicBool::new(false),
             failure,
             runs: metrics.gauge("synod_entity_runs", "Sorted files of the shards on this node"),
             behind: metrics.gauge(
@@ -90,7 +93,12 @@ impl RunMerges {
             return false;
         };
         // Until this succeeds, the worker of whole snapshots does their jobs.
-        let _ = drivers.store().snapshots().start_run_workers(&|name| node.env().spawner.worker(name));
+        let started = drivers.store().snapshots().start_run_workers(&|name| node.env().spawner.worker(name));
+        if let Err(error) = started
+            && !self.has_warned.swap(true, Ordering::Relaxed)
+        {
+            tracing::warn!(node = %node.name(), %error, "cannot start threads for merges, so flushes share one with them; trying again");
+        }
         self.has_runs.notify_waiters();
         true
     }

@@ -23,6 +23,7 @@ use crate::services::entities::memory_budget::MemoryBudget;
 use crate::services::entities::persistence::change::ShardCommand;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
+use crate::services::entities::persistence::shard_space::ShardSpace;
 use crate::services::entities::write_gate::WriteGate;
 use crate::services::replicated::{Audience, LeaderRequest, Replicated};
 use crate::storage::Store;
@@ -54,7 +55,7 @@ pub(crate) struct TableUpkeep {
     pub(super) free_bytes: AtomicU64,
     pub(super) is_short: AtomicBool,
     gauges: [Gauge; 6],
-    pub(super) needed_room: Gauge,
+    needed_room: Gauge,
     pub(super) merges: Counter,
     pub(super) runs: RunMerges,
 }
@@ -231,12 +232,14 @@ impl TableUpkeep {
     pub(super) fn measure(&self, shards: &[KeptShard]) -> (usize, usize) {
         let (mut changes, mut stuck, mut cached, mut pinned, mut on_disk) = (0, 0, 0, 0, 0);
         let (mut largest, mut dead, mut unmerged) = (0_u64, 0_u64, 0_u64);
+        let mut spaces = Vec::with_capacity(shards.len());
         for (.., journal) in shards {
             let (usage, file_bytes, space) =
                 journal.inspect(|it| (it.usage(), it.table().file_bytes(), it.space()));
             let flushed = if journal.inspect(|it| writes_runs(it)) { space.unmerged } else { space.stored };
             (largest, dead) = (largest.max(flushed), dead + space.dead);
             unmerged += space.unmerged;
+            spaces.extend((!is_stuck(journal)).then_some(space));
             pinned += journal.inspect(|it| it.outbox().reminder_bytes());
             // A replica that cannot merge must not hold the writers of other shards.
             *(if is_stuck(journal) { &mut stuck } else { &mut changes }) += usage.changes;
@@ -264,6 +267,7 @@ impl TableUpkeep {
             dead as i64,
         ];
         self.gauges.iter().zip(values).for_each(|(gauge, value)| _ = gauge.set(value));
+        self.needed_room.set(ShardSpace::room_for(&spaces) as i64);
         (changes, stuck)
     }
 
