@@ -105,6 +105,14 @@ fn table_of_the_facts_of_a_copy() {
 }
 
 #[test]
+fn a_shard_without_its_only_copy_needs_a_backup() {
+    let set = json!({ "name": "shard 0", "pool": "default", "quorums": [[["a"], 1]], "own": "lost" });
+    let facts = json!({ "nodes": [{ "name": "a", "facts": { "sets": [set] } }] });
+    let text = text(&serde_json::from_value::<ClusterFacts>(facts).unwrap().judge());
+    assert!(text.contains("restore a backup") && !text.contains("recover --shards"), "{text}");
+}
+
+#[test]
 fn table_of_silent_members_that_others_reach() {
     let set = json!({ "name": "the store", "quorums": [[VOTERS, 2]], "own": "current", "recovery_advice": "Recover." });
     for (linked, broken, is_down, expected, is_lossy) in [

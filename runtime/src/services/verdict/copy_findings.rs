@@ -137,7 +137,12 @@ fn without_quorum(sets: &[&MergedSet], has: &str, recovery: Option<String>) -> F
     let lost = members(sets, |it| !it.may_count() && it != BadDisk);
     let (what, recovery) = if sets.iter().any(|it| it.set.pool.is_some()) {
         let command = format!("synod recover --shards --lost {}", lost.join(","));
-        let recovery = format!("If the disks are lost for good, stop those nodes and run `{command}`.");
+        // A recovery goes on from another copy.
+        let recovery = if sets.iter().all(|it| it.copies.len() == 1) {
+            "If the only copy is damaged or lost for good, restore a backup.".to_owned()
+        } else {
+            format!("If the disks are lost for good, stop those nodes and run `{command}`.")
+        };
         (format!("{has} no majority"), Some(recovery))
     } else if sets.iter().any(|it| it.set.is_first_map()) && lost == nodes {
         ("This node reaches no majority of the voters".to_owned(), recovery)
