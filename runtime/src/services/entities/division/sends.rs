@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use synod_protocols::shard::{MessageId, Receipts};
 
 use crate::services::entities::division::layout::PoolDivision;
-use crate::services::entities::hosting::receipts::STILL_OPEN;
 use crate::services::entities::messages::transactions::traffic_of;
 use crate::services::entities::name::kind_of;
-use crate::services::entities::persistence::call_result::take_answer;
+use crate::services::entities::persistence::call_result::{STILL_OPEN, take_answer};
 use crate::services::entities::persistence::outbox::{MovedSend, Outbox};
 use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::routing::outbox_sender::{sender_across, sender_of};

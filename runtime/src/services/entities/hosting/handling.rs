@@ -9,7 +9,7 @@ use crate::actor::{CallEffect, number_of};
 use crate::error::Cause;
 use crate::services::entities::entity::EntityTurn;
 use crate::services::entities::erasure::reports::ErasureError;
-use crate::services::entities::hosting::receipts::{STILL_OPEN, is_keeping, refused};
+use crate::services::entities::hosting::receipts::{is_keeping, refused};
 use crate::services::entities::hosting::region::{HeldReply, HostContext, Region};
 use crate::services::entities::hosting::region_parts::WriteShape;
 use crate::services::entities::hosting::reminders::Validity;
@@ -21,6 +21,7 @@ use crate::services::entities::messages::transactions::{
     DECIDE, PREPARE, PREPARE_LAST, TRANSACT, TRANSACT_STEP,
 };
 use crate::services::entities::name::kind_of;
+use crate::services::entities::persistence::call_result::STILL_OPEN;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::erases;
 use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, is_send_by_key};

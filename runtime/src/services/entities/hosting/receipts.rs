@@ -8,6 +8,7 @@ use crate::error::{AskError, Cause};
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::messages::delivery::Retrying;
 use crate::services::entities::messages::transactions::traffic_of;
+use crate::services::entities::persistence::call_result::STILL_OPEN;
 use crate::services::entities::persistence::change::{ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::packed_for;
 use crate::services::entities::routing::packing::CallResult;
@@ -17,9 +18,6 @@ use crate::services::entities::shard_turn::CallOrigin;
 const KEPT_BYTES_MAX: usize = 64 << 10;
 /// How many receipts may gather behind messages that keep failing, before they are dropped.
 const PINNED_MAX: usize = 1024;
-/// In place of a receipt: this message is older than those that were dropped, and has not taken effect. An owner of release dea9174 gives it
-/// as the answer, so the sender keeps the message.
-pub(crate) const STILL_OPEN: CallResult = CallResult::Failure(AskError::not_executed(Cause::Unsupported));
 
 /// Whether the sender is a shard, which sends a message until it takes effect.
 pub(crate) const fn is_keeping(sender: u64) -> bool {

@@ -1,4 +1,4 @@
-//! How far a job is.
+//! The progress of a job.
 
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;

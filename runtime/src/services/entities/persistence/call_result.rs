@@ -10,6 +10,9 @@ const TAG_ELSEWHERE: u8 = 2;
 const TAG_UNKNOWN: u8 = 3;
 const TAG_LOCKED: u8 = 4;
 const TAG_UNDECIDED: u8 = 5;
+/// In place of a receipt: this message is older than those that were dropped, and has not taken effect. An owner of release dea9174 gives it
+/// as the answer, so the sender keeps the message.
+pub(crate) const STILL_OPEN: CallResult = CallResult::Failure(AskError::not_executed(Cause::Unsupported));
 
 /// What became of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
