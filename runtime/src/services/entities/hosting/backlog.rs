@@ -19,6 +19,8 @@ pub(crate) struct Backlog {
     pub(crate) pauses: Vec<(u64, u64)>,
     /// Whether the owner wanted to write such a round.
     pub(crate) has_deferred: bool,
+    /// Whether any change or answer has come since the last write began, other than decisions that may wait.
+    pub(crate) is_urgent: bool,
 }
 
 impl Backlog {
@@ -30,6 +32,7 @@ impl Backlog {
     pub(crate) fn written(&mut self, round: u64) {
         if let Some((_, bytes)) = self.rounds.pop_front_if(|(oldest, _)| *oldest == round) {
             self.bytes -= bytes;
+            self.is_urgent &= self.bytes > 0;
         }
     }
 }

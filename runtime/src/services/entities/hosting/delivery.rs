@@ -5,6 +5,7 @@ use std::rc::Rc;
 use actix::Response;
 use bytes::{Bytes, BytesMut};
 use synod_protocols::shard::MessageId;
+use synod_protocols::shard::transaction::OutboxTraffic;
 
 use crate::error::{AskError, Cause};
 use crate::services::entities::hosting::arrived_bundle::ArrivedBundle;
@@ -13,6 +14,7 @@ use crate::services::entities::hosting::receipts::is_keeping;
 use crate::services::entities::hosting::region::{HELD_BYTES_MAX, Region, RegionHandler};
 use crate::services::entities::hosting::reply_batch::{FinishedBundles, ReplyBatch};
 use crate::services::entities::messages::delivery::{Deliver, DeliverForClient, DeliverReply};
+use crate::services::entities::messages::transactions::traffic_of;
 use crate::services::entities::name::kind_of;
 use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, placement_key, shard_of};
 use crate::services::entities::routing::packing::{CallResult, EntityCall, put_answer};
@@ -158,8 +160,11 @@ impl Region {
         if predecessor.is_none_or(|it| it == NO_PREDECESSOR) {
             self.rows.answered.remove(&sender);
         }
-        let gathered = self.backlog.bytes;
+        let (gathered, was_urgent) = (self.backlog.bytes, self.backlog.is_urgent);
+        // A decision frees its locks and answers its caller before it is written.
+        let mut may_wait = predecessor.is_some() && !self.locks.table.has_waiting();
         for mut call in bundle.calls() {
+            may_wait &= traffic_of(call.message) == OutboxTraffic::Decision;
             let ticket = bundle.batch.ticket();
             highest = call.number.max(highest);
             if self.owner.tenure().is_none() || bytes > HELD_BYTES_MAX || self.is_full() {
@@ -193,6 +198,13 @@ impl Region {
             self.evict_idle();
         }
         let has_sends = is_keeping(sender) || self.outbox.sender.last() > 0;
-        if has_sends && self.backlog.bytes > gathered { self.work_soon() } else { self.work() }
+        if !has_sends || self.backlog.bytes <= gathered {
+            self.work();
+        } else if may_wait {
+            self.backlog.is_urgent = was_urgent;
+            self.work_later();
+        } else {
+            self.work_soon();
+        }
     }
 }

@@ -341,6 +341,7 @@ impl Region {
             // The next owner of the sender's shard may send it again long after it was answered.
             after = self.gather([self.receipt(letter, entity, &answer)]);
         }
+        self.backlog.is_urgent = true;
         self.owner.handled(HeldReply { letter: letter.id, answer }, None, after);
         CallOutcome::Held { answer_bytes }
     }

@@ -1,5 +1,7 @@
 //! Carries out the decisions of a shard's owner: writes claims and changes into the log, requests proofs, and releases answers.
 
+use std::time::Duration;
+
 use synod_protocols::raft::Role;
 use synod_protocols::shard::{Ended, Verdict, Want};
 use tokio::task::yield_now;
@@ -17,6 +19,9 @@ use crate::services::replicated::{
     Audience, Execute, LeaderReply, LeaderRequest, Proof, ReplicaCause, ReplicaError, pack, reply_in,
 };
 
+/// How long decisions of transactions wait for other changes, whose round they then share.
+const DECISION_WAIT: Duration = Duration::from_millis(5);
+
 impl Region {
     /// Sends the answers that were decided, forgets what belongs to an ended tenure, and does what the owner wants next.
     pub(crate) fn go_on(&mut self, verdicts: Vec<Verdict<HeldReply>>) {
@@ -33,7 +38,9 @@ impl Region {
         self.announce_changes();
         let posted = self.outbox.sender.last();
         self.post();
-        if self.outbox.sender.last() > posted && self.backlog.bytes > 0 {
+        if self.backlog.bytes > 0 && !self.backlog.is_urgent {
+            self.work_later()
+        } else if self.outbox.sender.last() > posted && self.backlog.bytes > 0 {
             self.work_soon()
         } else {
             self.work()
@@ -107,6 +114,16 @@ impl Region {
         if !std::mem::replace(&mut self.progress.is_work_due, true) {
             self.spawn(yield_now(), |region, ()| {
                 region.progress.is_work_due = false;
+                region.work();
+            });
+        }
+    }
+
+    /// As [`Region::work`], after [`DECISION_WAIT`]. Any message in between writes the round at once.
+    pub(super) fn work_later(&mut self) {
+        if !std::mem::replace(&mut self.progress.has_work_timer, true) {
+            self.spawn(sleep(DECISION_WAIT), |region, ()| {
+                region.progress.has_work_timer = false;
                 region.work();
             });
         }

@@ -23,6 +23,8 @@ use crate::services::entities::transactions::link_turn::EntityLocks;
 pub(super) struct OwnerProgress {
     /// Whether a task is about to ask the owner for its next decisions.
     pub(super) is_work_due: bool,
+    /// The same after a pause.
+    pub(super) has_work_timer: bool,
     /// How often a round was given to the log.
     pub(super) writes: u64,
     /// When a proof by the lease last told the group to stay awake.

@@ -12,6 +12,7 @@ impl Region {
     ) -> u64 {
         self.reminders.note(changes.as_ref());
         self.indexes.iter().for_each(|indexes| indexes.note(changes.as_ref()));
+        self.backlog.is_urgent = true;
         self.rows.marks.note(changes.as_ref());
         let size = size_of_all(changes.as_ref());
         let Backlog { rounds, bytes, last, open_from, .. } = &mut self.backlog;

@@ -139,6 +139,7 @@ impl LinkTurn for Region {
     }
 
     fn answer_after(&mut self, letter: MessageId, answer: Bytes, round: u64) {
+        self.backlog.is_urgent = true;
         self.owner.handled(HeldReply { letter, answer: CallResult::Success(answer) }, None, round);
     }
 
