@@ -85,21 +85,21 @@ impl OperationsCommand {
 mod tests {
     use super::*;
 
-    const ANY: f64 = f64::INFINITY;
     /// Shards, operation with its clients, and the maximum of mean, p99, rounds, syncs and datagrams.
+    /// Each is about 15 % above its measured figure, which varies with the timing.
     const BOUNDS: [(u32, &str, OperationCosts); 12] = [
-        (12, "checkout_1", [20.0, ANY, ANY, 17.0, 40.0]),
-        (12, "checkout_64", [74.0, ANY, 49.0, 2.3, 9.6]),
-        (12, "transfer_1", [10.5, ANY, ANY, ANY, ANY]),
-        (12, "transfer_64", [34.0, ANY, ANY, ANY, ANY]),
-        (12, "event_1", [4.8, ANY, ANY, ANY, ANY]),
-        (12, "event_64", [12.4, ANY, ANY, ANY, ANY]),
-        (12, "read_1", [1.5, ANY, ANY, ANY, ANY]),
-        (12, "read_64", [1.9, ANY, ANY, ANY, ANY]),
-        (12, "read_beside_writers_1", [10.7, ANY, ANY, ANY, ANY]),
-        (12, "read_beside_writers_64", [10.7, ANY, ANY, ANY, ANY]),
-        (1, "checkout_1", [7.3, ANY, ANY, ANY, ANY]),
-        (1, "checkout_64", [7.4, ANY, 4.0, 0.19, 0.47]),
+        (12, "checkout_1", [24.4, 34.0, 6.1, 18.2, 52.0]),
+        (12, "checkout_64", [43.3, 58.0, 14.4, 0.69, 6.6]),
+        (12, "transfer_1", [11.8, 18.0, 3.1, 9.1, 22.6]),
+        (12, "transfer_64", [22.2, 30.0, 7.4, 0.37, 3.0]),
+        (12, "event_1", [5.5, 9.0, 1.16, 3.5, 9.2]),
+        (12, "event_64", [12.0, 18.0, 3.9, 0.2, 1.12]),
+        (12, "read_1", [1.7, 4.0, 0.01, 0.01, 3.1]),
+        (12, "read_64", [1.6, 4.0, 0.01, 0.01, 0.21]),
+        (12, "read_beside_writers_1", [1.6, 3.0, 0.34, 1.7, 6.2]),
+        (12, "read_beside_writers_64", [1.9, 5.0, 0.61, 0.06, 0.54]),
+        (1, "checkout_1", [8.4, 10.0, 1.16, 3.5, 11.8]),
+        (1, "checkout_64", [8.5, 10.0, 1.2, 0.07, 0.2]),
     ];
     /// A lone event takes a round trip, and a sync on a majority.
     const EVENT_MIN: OperationCosts = [3.0, 3.0, 0.6, 2.0, 2.0];
