@@ -157,6 +157,34 @@ fn a_conversion_is_one_way() {
     kinds::<third::Hall>().assert_schema(&file);
 }
 
+/// The first version, which gives up the collection into which the second one moves its rows.
+#[derive(Default, Serialize, Deserialize)]
+struct RevertedHall;
+
+#[entity("hall")]
+impl RevertedHall {
+    const REMOVED: &'static [&'static str] = &["places"];
+
+    fn apply(&mut self, (): ()) {}
+
+    pub(crate) fn seat(hall: &mut Live<Self>, seat: u16) -> Option<u32> {
+        first::SEATS.get(hall, seat)
+    }
+}
+
+#[test]
+fn a_roll_back_may_not_give_up_converted_rows() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("schema.txt");
+    kinds::<second::Hall>().assert_schema(&file);
+    let stored = std::fs::read_to_string(&file).unwrap();
+    for (program, class) in [(kinds::<first::Hall>(), "refuses"), (kinds::<RevertedHall>(), "misreads")] {
+        let found = program.schema_differences(&stored).unwrap();
+        let moved = found.iter().map(|it| it.to_json()).find(|it| it["path"] == "hall/collection places");
+        assert_eq!(moved.unwrap()["class"], class);
+    }
+}
+
 #[test]
 fn calls_transactions_workflows_and_live_reads_wait_for_all_pages() {
     run_on(&["a"], LogOptions::sim(), 1, async |world| {

@@ -37,7 +37,7 @@ pub(crate) fn check_collections(turn: &EntityTurn) -> Result<(), Failed> {
         if !is_unknown || marks.of(kind, collection).any(|mark| !mark.is_declared) {
             continue;
         }
-        let reason = "this program lacks it: run the version that wrote it, rename it with `.was(…)`, name it in `collections(…)` of #[entity], or list it in Entity::REMOVED";
+        let reason = "this program lacks it: run the version that wrote it, rename it with `.was(…)`, name it in `collections(…)` of #[entity], or give up its rows with Entity::REMOVED";
         let (why, reason) = match turn.rows.had_any(RowSpan::of_prefix(&row_key(&turn.name, collection, &[])))
         {
             Ok(false) => continue,

@@ -11,6 +11,7 @@ use crate::wire::{FieldPresence, SchemaNode, UNCHECKED};
 const NEW: &str = "it is new: the earlier program refuses the entities that use it";
 const LACKING: &str = "this program lacks it, and refuses the entities that have it";
 const PARTLY_CONVERTED: &str = "only one program converts it, and the other uses its source too: keep converted_from, and add it only under a new name";
+const MOVED: &str = "rows have moved into it from a collection that this program still uses: keep it with its converted_from, and do not list it in Entity::REMOVED";
 
 /// `program` has one tree for each kind. `stored` may have several, the oldest first.
 ///
@@ -30,7 +31,11 @@ pub(crate) fn compare_schemas(stored: &[SchemaNode], program: &[SchemaNode]) -> 
         }
     }
     for old in stored.iter().filter(|old| program.iter().all(|own| own.name != old.name)) {
-        let text = format!("{LACKING}: write `was = {:?}` in #[entity] if you renamed it", old.name);
+        let text = if old.name.ends_with(".jobs") {
+            format!("{LACKING}: add Kinds::with_jobs")
+        } else {
+            format!("{LACKING}: write `was = {:?}` in #[entity] if you renamed it", old.name)
+        };
         all.add(Refuses, &old.name, &text);
     }
     all.found
@@ -100,6 +105,9 @@ impl SchemaComparison<'_> {
                 }
                 (_, None, _) => self.add(OneWay, &path, NEW),
                 ("message", _, None) => self.add(Refuses, &path, "this program lacks it"),
+                ("collection", Some(old), None) if has_source(own, old) => {
+                    self.add(if self.is_removed(name) { Misreads } else { Refuses }, &path, MOVED);
+                }
                 ("collection", _, None) if self.is_removed(name) => {
                     self.add(OneWay, &path, "it is removed: the earlier program would read outdated rows");
                 }
@@ -275,6 +283,10 @@ fn lacking<'a>(stored: &'a SchemaNode, own: &'a SchemaNode) -> impl Iterator<Ite
 /// The names of the collections from which this one is converted.
 fn sources_of(collection: &SchemaNode) -> impl Iterator<Item = &str> {
     collection.parts.iter().filter_map(|part| part.name.strip_prefix("source "))
+}
+
+fn has_source(kind: &SchemaNode, converted: &SchemaNode) -> bool {
+    sources_of(converted).any(|name| kind.part(&format!("collection {name}")).is_some())
 }
 
 /// Whether a kind has a source of `converted`, and does not convert it into its own form of that collection.
