@@ -378,6 +378,20 @@ fn a_record_or_a_row_takes_one_read_whatever_its_run() {
 }
 
 #[test]
+fn new_names_rarely_need_a_read_although_there_are_many_runs() {
+    let mut replica = Replica::new();
+    replica.flush([event("k/a", 0, 1)]).unwrap();
+    for run in 0..5 {
+        replica.flush((0..200).map(|number| event(&format!("k/{run}-{number}"), 0, 1))).unwrap();
+    }
+    let replica = replica.restart();
+    let table = replica.with(|journal| journal.table().freeze());
+    let reads = (0..5_000).filter(|number| table.lookup(&format!("k/{number}")).exists().is_none()).count();
+    assert!(reads < 10, "{reads}");
+    (0..5).for_each(|run| replica.check_record(&format!("k/{run}-7")));
+}
+
+#[test]
 fn a_damaged_run_uncovers_no_older_record() {
     let replica = four_runs();
     replica.disk.fail_reads(Path::new(&replica.files(".run")[0]));

@@ -30,6 +30,9 @@ const BLOCK_BYTES: usize = 16 << 10;
 const BLOCK_ROWS: usize = 96;
 /// A larger block has one record, which an estimate judges by its name alone.
 const SAMPLED_BYTES_MAX: usize = 128 << 10;
+/// A run of changes with up to its shard's share of so many names has a filter of twice the size, which passes 1 in 13,000 others.
+/// Most runs are that small, and each name that any of them passes makes a whole bundle wait for a read.
+const DOUBLE_FILTER_NAMES_MAX: u32 = 1 << 20;
 
 /// [`SnapshotFile::read`], or [`SnapshotFile::sample`] where memory may have the same records.
 pub(crate) type FileRead = fn(&SnapshotFile, u64, usize) -> io::Result<Bytes>;
@@ -96,7 +99,7 @@ impl TableFile {
         start: JournalStart,
     ) -> io::Result<Arc<Self>> {
         let rows_position = position + JournalStart::BYTES + u64::from(start.head_bytes);
-        let (mut index, filters) = TableIndex::open(content, start.section, rows_position)?;
+        let (mut index, filters) = TableIndex::open(content, &start, rows_position)?;
         let (file, mut summary, mut notes_position) = (content.file(), RunSummary::default(), index.end);
         if start.section == RowSection::Changes {
             let length = read_number(&mut &file.sample(index.end, 4)?[..])?;
@@ -270,10 +273,10 @@ impl TableIndex {
     /// Takes the stored one. Without that, it reads the rows, the count and the records.
     fn open(
         content: &mut SnapshotContent,
-        section: RowSection,
+        start: &JournalStart,
         rows_position: u64,
     ) -> io::Result<(Self, RowFilters)> {
-        let has_filters = section == RowSection::Changes;
+        let has_filters = start.section == RowSection::Changes;
         if let Some(stored) = content.take_stored_index() {
             let decoded = if has_filters {
                 decode(&stored, usize::MAX)
@@ -284,19 +287,22 @@ impl TableIndex {
         }
         let head_bytes = rows_position - content.position();
         io::copy(&mut content.by_ref().take(head_bytes), &mut io::sink())?;
-        let (rows, filters) = section.index(content)?;
-        let built = (Self::build(content, section, rows)?, filters);
+        let (rows, filters) = start.section.index(content)?;
+        let built = (Self::build(content, start, rows)?, filters);
         content.store_index(if has_filters { encode_body(&built) } else { encode_body(&built.0) });
         Ok(built)
     }
 
     fn build(
         content: &mut SnapshotContent,
-        section: RowSection,
+        start: &JournalStart,
         rows: Vec<RowBlockPlace>,
     ) -> io::Result<Self> {
-        let count = read_number(content)?;
-        let (filter, end) = (KeyFilter::with_capacity(count as usize), content.position());
+        let (section, count) = (start.section, read_number(content)?);
+        let is_small =
+            section == RowSection::Changes && count <= DOUBLE_FILTER_NAMES_MAX / start.shards.max(1);
+        let capacity = if is_small { 2 * count } else { count };
+        let (filter, end) = (KeyFilter::with_capacity(capacity as usize), content.position());
         let (blocks, counts, pinned, segments) = Default::default();
         let mut index = Self { blocks, filter, counts, pinned, segments, end, rows };
         let (mut last, mut rows) = ((None, String::new()), 0);
