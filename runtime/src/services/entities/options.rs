@@ -22,7 +22,8 @@ pub struct EntityOptions {
     /// How long an entity is awake without a message. Default 10 minutes.
     pub idle: Duration,
     /// Bytes of encoded states and events that a node keeps in memory. Older ones are read from the disk when their entities wake up. Default 64 MiB.
-    /// At most a quarter of the node's [budget](super::Kinds::with_memory_budget) is used for them. The default grows with a larger budget.
+    /// At most a quarter of the node's [budget](super::Kinds::with_memory_budget) is used for them, apart from small changes that wait for a flush.
+    /// The default grows with a larger budget.
     pub memory_bytes: usize,
     /// This node's share of the shards, in percent of a usual node's. Minimum 1, maximum 1,000, default 100.
     pub weight: u16,

@@ -95,11 +95,12 @@ impl HostContext {
         self.options.awake_max.div_ceil(self.hosted.load(Ordering::Relaxed).max(1))
     }
 
-    /// How many bytes of one shard's records stay in memory.
-    pub(crate) fn memory_share(&self) -> usize {
+    /// How many bytes of one shard's records stay in memory: usually, and at most.
+    pub(crate) fn memory_share(&self) -> (usize, usize) {
         let setting =
             Some(self.options.memory_bytes).filter(|it| *it != EntityOptions::default().memory_bytes);
-        setting.unwrap_or(usize::MAX).min(self.budget.total() / 4) / self.placements.shards() as usize
+        let (most, shards) = (setting.unwrap_or(usize::MAX), self.placements.shards() as usize);
+        (most.min(self.budget.total() / 4) / shards, most / shards)
     }
 }
 

@@ -10,6 +10,7 @@ use crate::services::entities::persistence::table::runs::TableRuns;
 pub(crate) const RUNS_FROM_BYTES: u64 = 4 << 20;
 /// The runs of a pool's shards on one host. Each is an open file.
 const POOL_RUNS_MAX: usize = 2_048;
+const SHARD_RUNS_MAX: usize = 32;
 /// The minimum ratio of a merge's size to that of its largest run. Five runs of like size reach it.
 const GROWTH_MIN: f64 = 4.5;
 
@@ -22,7 +23,7 @@ pub(crate) struct RunLimits {
 
 impl RunLimits {
     pub(crate) fn new(from_bytes: u64, shards: u32) -> Self {
-        Self { from_bytes, runs_max: (POOL_RUNS_MAX / shards.max(1) as usize).clamp(8, 32) }
+        Self { from_bytes, runs_max: (POOL_RUNS_MAX / shards.max(1) as usize).clamp(8, SHARD_RUNS_MAX) }
     }
 
     pub(crate) fn is_large(self, runs: &TableRuns) -> bool {
@@ -32,6 +33,11 @@ impl RunLimits {
     /// Whether a flush writes only its changes. Otherwise it writes the whole shard.
     pub(super) fn allow_run(self, runs: &TableRuns) -> bool {
         self.is_large(runs) && runs.files.len() < self.runs_max && !runs.need_rewrite()
+    }
+
+    /// Whether more and smaller flushes cost little. With a lower limit for runs, they force merges of unlike sizes.
+    pub(super) fn has_cheap_flushes(self, runs: &TableRuns) -> bool {
+        self.runs_max == SHARD_RUNS_MAX && self.allow_run(runs)
     }
 
     /// Whether a shard with so many runs keeps its changes in memory for now, which slows its writers.

@@ -9,13 +9,14 @@ use bytes::Bytes;
 
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
+use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::replicated::Replicated;
 
-/// Writes the oldest records out until those in memory have `most` bytes. On a full disk they stay in memory.
-pub(crate) async fn page_out(pages: &Arc<Pages>, journal: &Replicated<Journal>, most: usize) {
+/// Writes the oldest records out until those in memory fit their `share`. On a full disk they stay in memory.
+pub(crate) async fn page_out(pages: &Arc<Pages>, journal: &Replicated<Journal>, share: (usize, usize)) {
     pages.sweep();
     loop {
-        let (_copy, due) = journal.inspect(|journal| (journal.note_copy(), journal.table().oldest(most)));
+        let (_copy, due) = journal.inspect(|journal| (journal.note_copy(), next_batch(journal, share)));
         if due.is_empty() {
             return;
         }
@@ -31,4 +32,17 @@ pub(crate) async fn page_out(pages: &Arc<Pages>, journal: &Replicated<Journal>, 
             return;
         }
     }
+}
+
+/// Where flushes are cheap, small changes take at most half of the `usual` bytes. The budget for changes bounds the rest of them.
+pub(super) fn next_batch(
+    journal: &mut Journal,
+    (usual, most): (usize, usize),
+) -> Vec<(Box<str>, EntityRecord)> {
+    let is_cheap = journal
+        .run_limits
+        .zip(journal.records().runs())
+        .is_some_and(|(limits, runs)| limits.has_cheap_flushes(&runs));
+    let small = if is_cheap { journal.table().usage().small_changes } else { 0 };
+    journal.table().oldest(usual.max(usual / 2 + small).min(most))
 }

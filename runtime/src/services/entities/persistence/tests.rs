@@ -15,6 +15,8 @@ use crate::services::entities::persistence::change::{EntityAction, RowUpdate, Sh
 use crate::services::entities::persistence::erasure::erasure_of;
 use crate::services::entities::persistence::feed_segments::segment_name;
 use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::merge_policy::RunLimits;
+use crate::services::entities::persistence::paging::next_batch;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpace, RowSpan};
 use crate::services::entities::persistence::rows::scan::RowScan;
 use crate::services::entities::persistence::side_records::SideRecord;
@@ -389,6 +391,29 @@ fn new_names_rarely_need_a_read_although_there_are_many_runs() {
     let reads = (0..5_000).filter(|number| table.lookup(&format!("k/{number}")).exists().is_none()).count();
     assert!(reads < 10, "{reads}");
     (0..5).for_each(|run| replica.check_record(&format!("k/{run}-7")));
+}
+
+#[test]
+fn small_changes_are_not_paged_out_where_flushes_are_cheap() {
+    // The size from which runs begin, the shards, the setting, the size of ten changes, and how many of them are due.
+    for (from_bytes, shards, most, length, due) in [
+        (0, 1, usize::MAX, 1_000, 0),
+        (0, 1, usize::MAX, 3_000, 9),
+        (0, 1, 4_500, 1_000, 6),
+        (0, 256, usize::MAX, 1_000, 6),
+        (1 << 20, 1, usize::MAX, 1_000, 6),
+    ] {
+        let mut replica = Replica::new();
+        replica.flush([event("k/a", 0, 1)]).unwrap();
+        replica.with(|journal| journal.run_limits = Some(RunLimits::new(from_bytes, shards)));
+        replica.apply((0..10).map(|number| event(&format!("k/{number}"), number, length)));
+        assert_eq!(replica.with(|journal| next_batch(journal, (4_500, most)).len()), due);
+        let flush = replica.begin_flush();
+        replica.end_flush(flush).unwrap();
+        assert!(replica.with(|journal| next_batch(journal, (4_500, most)).is_empty()));
+        assert!((3_000..6_000).contains(&replica.with(|journal| journal.usage().cached)));
+        replica.check();
+    }
 }
 
 #[test]

@@ -8,6 +8,8 @@ const SLOT_BYTES: usize = 176;
 const PAGE_BYTES: usize = 200;
 /// Fewer bytes stay in memory: what leads to them on the disk would take as much.
 const PAGE_BYTES_MIN: usize = 128;
+/// Paging out smaller records costs more writes than the larger runs save in merges.
+const SMALL_BYTES_MAX: usize = 2 << 10;
 
 #[derive(Clone, Default)]
 pub(super) struct TableSlot {
@@ -44,6 +46,8 @@ pub(crate) struct SlotUsage {
     pub(crate) pinned: usize,
     /// The part of all three that could be paged out.
     pub(super) pageable: usize,
+    /// The part of that in small records that wait for a flush.
+    pub(crate) small_changes: usize,
     /// About how many bytes the changed records take in a snapshot.
     pub(crate) unmerged: usize,
 }
@@ -93,6 +97,9 @@ impl SlotUsage {
             let stored =
                 slot.record.as_ref().map_or(0, |it| 8 + name.len() + it.bytes().len() + it.paged_bytes());
             self.unmerged = self.unmerged.saturating_add_signed(by * stored as isize);
+            if slot.pageable() <= SMALL_BYTES_MAX {
+                self.small_changes = self.small_changes.saturating_add_signed(by * slot.pageable() as isize);
+            }
             &mut self.changes
         };
         *sum = sum.saturating_add_signed(by * (SLOT_BYTES + name.len() + record) as isize);
