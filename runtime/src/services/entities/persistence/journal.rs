@@ -294,8 +294,7 @@ impl Journal {
                 }
                 let runs = TableRuns::after_flush(journal.table.runs().as_deref(), file);
                 let replaced = (journal.table.runs(), journal.rows.end_flush(runs.row_files(), blocks));
-                journal.table.end_flush(flush, runs);
-                Box::new(replaced)
+                Box::new((replaced, journal.table.end_flush(flush, runs)))
             }))
         });
         let older = self.table.runs().filter(|runs| self.run_limits.is_some_and(|it| it.allow_run(runs)));

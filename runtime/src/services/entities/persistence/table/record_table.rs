@@ -148,11 +148,14 @@ impl RecordTable {
         Arc::ptr_eq(&merge.id, &self.merge)
     }
 
-    /// `runs` have the records as they were when the last flush began.
-    pub(crate) fn end_flush(&mut self, TableFlush { frozen, .. }: TableFlush, runs: TableRuns) {
-        let (merged, now) = (self.ended, self.now);
-        for (bucket, frozen) in self.view.buckets.iter_mut().zip(frozen.buckets) {
-            let frozen = Some(frozen).filter(|frozen| !Arc::ptr_eq(bucket, frozen));
+    /// `runs` have the records as they were when the last flush began. Drop the result outside the shard's lock.
+    pub(crate) fn end_flush(&mut self, flush: TableFlush, runs: TableRuns) -> TableView {
+        let (merged, now, mut frozen, empty) = (self.ended, self.now, flush.frozen, Arc::default());
+        for (bucket, frozen) in self.view.buckets.iter_mut().zip(&mut frozen.buckets) {
+            if Arc::ptr_eq(bucket, frozen) {
+                // An unchanged bucket needs no copy.
+                *frozen = Arc::clone(&empty);
+            }
             if bucket.is_empty() {
                 continue;
             }
@@ -161,7 +164,7 @@ impl RecordTable {
                     slot.in_file = InFile::of(slot.presence());
                     return slot.record.is_some() && slot.tail_from == 0 && !is_expired(slot.expiry, now);
                 }
-                if let Some(was) = frozen.as_ref().and_then(|it| it.get(name)).filter(|_| !is_pinned(name)) {
+                if let Some(was) = frozen.get(name).filter(|_| !is_pinned(name)) {
                     slot.in_file = InFile::of(was.presence());
                     if let Some(written) =
                         was.record.as_ref().filter(|_| was.tail_from > 0 && slot.tail_from > 0)
@@ -175,6 +178,7 @@ impl RecordTable {
         Arc::make_mut(&mut self.view.erased).retain(|_, generation| *generation > merged);
         self.merged = merged;
         self.replace_runs(runs.files.len() - 1, runs);
+        frozen
     }
 
     /// Takes runs with the same records, of which the one at `new` was just written.
