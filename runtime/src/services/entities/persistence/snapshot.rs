@@ -33,6 +33,8 @@ use crate::wire::{Form, decode, encode, encode_body};
 const PIECE_BYTES: usize = 128 << 10;
 /// The same for one step of counting the records.
 const COUNTED_BYTES: usize = 1 << 20;
+/// Each piece of records reads up to 32 KiB of each run again. So the pieces of a merge grow with its runs, up to this size.
+const MERGED_PIECE_BYTES_MAX: usize = 768 << 10;
 
 pub(crate) type JournalHead = (OwnershipHistory, Receipts, Outbox);
 
@@ -53,6 +55,7 @@ pub(crate) struct FrozenJournal {
     notes: Option<ReminderNotes>,
     /// The last record that was counted or written.
     last: Option<String>,
+    piece_bytes: usize,
     copy: Option<Arc<()>>,
 }
 
@@ -67,7 +70,8 @@ impl FrozenJournal {
         let notes = Some(head.2.take_notes());
         let rows = Some((rows, RowSpan::of_prefix(&[])));
         let (count, counted, summary, last) = Default::default();
-        Self { shards, table, rows, head: Some(head), count, counted, summary, notes, last, copy: Some(copy) }
+        let (head, piece_bytes, copy) = (Some(head), PIECE_BYTES, Some(copy));
+        Self { shards, table, rows, head, count, counted, summary, notes, last, piece_bytes, copy }
     }
 
     /// The run into which these merge. Blocks.
@@ -80,6 +84,7 @@ impl FrozenJournal {
         Ok(Self {
             notes,
             summary,
+            piece_bytes: MERGED_PIECE_BYTES_MAX.min(PIECE_BYTES * runs.files.len()),
             ..Self::new(shards, head, TableView::of_runs(runs)?, rows, Arc::default())
         })
     }
@@ -105,7 +110,11 @@ impl FrozenJournal {
                 TableRow { name, effect, expiry, parts: &found.parts()? }.write(&mut piece)?;
             }
             self.count = self.count.wrapping_sub(1);
-            Ok(if piece.len() < PIECE_BYTES { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+            Ok(if piece.len() < self.piece_bytes {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            })
         })?;
         if self.last.is_some() {
             return Ok(Some(piece));
