@@ -163,7 +163,7 @@ fn key_of_client(request: &HttpRequest) -> Result<Option<String>, Fault> {
 impl From<IdempotencyError> for HttpError {
     fn from(error: IdempotencyError) -> Self {
         match error {
-            IdempotencyError::Ask(error) => Fault::Entity(error).into(),
+            IdempotencyError::Ask(error) => Self::of_entity(error),
             IdempotencyError::Key => Self::bad_request(error),
             IdempotencyError::Conflict => Self::new(StatusCode::UNPROCESSABLE_ENTITY, error),
             IdempotencyError::OverShare => Self::new(StatusCode::TOO_MANY_REQUESTS, error),
