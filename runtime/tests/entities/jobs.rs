@@ -1,5 +1,6 @@
 //! A job visits each entity once. Most tests start it from a node without a vote or a disk.
 
+use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -369,5 +370,22 @@ fn long_ids_with_a_placement_key_fit_into_small_log_entries() {
         for id in &ids {
             assert_eq!(shelves.get(id).stock().await, Ok(3));
         }
+    });
+}
+
+#[test]
+fn a_trial_reads_the_rows_of_a_job_and_repeats_no_example() {
+    run(0, program(), async |world, invoices| {
+        issue(&invoices, "acme", 30).await;
+        let job = invoices.job("raise").per_second(1);
+        job.start(|it| it.raise()).await.unwrap();
+        until(&job, |it| it.visited > 0).await;
+        let file = back_up(&world.node("writer"), ClusterBackupOptions::default()).await.unwrap();
+        let [own, unknown] = [program(), Kinds::default()].map(|kinds| {
+            let trial = kinds.try_backup("default", &mut &file[..], Path::new("file")).unwrap();
+            trial.counts.into_iter().find(|it| it.kind == "invoice.jobs" && it.part == "rows").unwrap()
+        });
+        assert!(own.tried > 1 && own.failed == 0 && own.skipped == 0, "{own:?}");
+        assert_eq!((unknown.failed, unknown.examples.len()), (own.tried, 1));
     });
 }

@@ -34,7 +34,7 @@ pub struct TrialCount {
     pub failed: u64,
     /// Rows of collections that the program does not declare.
     pub skipped: u64,
-    /// The first failures, each with its entity and reason.
+    /// The first distinct failures, each with its entity and reason.
     pub examples: Vec<String>,
 }
 
@@ -53,7 +53,10 @@ impl BackupTrial {
         let Err(reason) = result else { return };
         count.failed += 1;
         if count.examples.len() < EXAMPLES_MAX {
-            count.examples.push(format!("{entity}: {}", shortened(reason)));
+            let example = format!("{entity}: {}", shortened(reason));
+            if !count.examples.contains(&example) {
+                count.examples.push(example);
+            }
         }
     }
 

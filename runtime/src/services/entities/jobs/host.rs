@@ -7,9 +7,10 @@ use futures_util::stream::poll_fn;
 use tokio::sync::mpsc::unbounded_channel;
 
 use crate::node::Node;
+use crate::services::entities::collections::collection::CollectionProbe;
 use crate::services::entities::jobs::runner::JobRunner;
 use crate::services::entities::jobs::running::{JobTenure, RunningJobs};
-use crate::services::entities::jobs::stored_job::{StoredJob, StoredJobApi, kind_of_jobs};
+use crate::services::entities::jobs::stored_job::{QUEUE, StoredJob, StoredJobApi, kind_of_jobs};
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::routing::pools::Pools;
 use crate::services::entities::typed::EntityKind;
@@ -22,7 +23,9 @@ impl Kinds {
     /// Lets [jobs](crate::services::entities::EntityJob) visit the entities of `K`. Those of `order` are stored as the kind `order.jobs`.
     #[must_use]
     pub fn with_jobs<K: EntityKind>(self) -> Self {
-        self.with::<StoredJob, StoredJobApi>(&kind_of_jobs(K::KIND))
+        let kind = kind_of_jobs(K::KIND);
+        self.with::<StoredJob, StoredJobApi>(&kind)
+            .with_collections(&kind, vec![CollectionProbe(&QUEUE).collection_definition()])
             .with_settings(Arc::new(JobHosting(add_running_jobs)))
     }
 }

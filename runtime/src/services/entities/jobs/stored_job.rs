@@ -19,7 +19,7 @@ use crate::services::entities::keys::json::to_hex;
 use crate::services::entities::messages::indexes::IndexSelection;
 
 /// Ids by their hash, because an id may be too long for a key. One that is listed twice has one row.
-const QUEUE: Collection<String, String> = Collection::new("queue");
+pub(super) const QUEUE: Collection<String, String> = Collection::new("queue");
 /// How soon a job goes on after its task has ended.
 const RESUME_INTERVAL: Duration = Duration::from_secs(2);
 /// A job that has finished with failures tells its present host so for a day.
