@@ -240,3 +240,73 @@ fn a_roll_back_keeps_a_later_state_in_a_signal_and_the_next_deploy_resumes_the_r
         );
     });
 }
+
+/// A version of a program whose state reads any map.
+macro_rules! badge {
+    ($module:ident, $field:ident, $version:expr) => {
+        mod $module {
+            use super::*;
+
+            #[derive(Clone, Debug, Default, Serialize, Deserialize, Wire)]
+            pub(crate) struct Badge {
+                pub(crate) $field: Option<String>,
+            }
+
+            #[entity("badge", strict)]
+            impl Badge {
+                const STATE_VERSION: StateVersion<Self> = $version;
+
+                fn apply(&mut self, (): ()) {}
+
+                pub(crate) fn look(&self) {}
+
+                pub(crate) async fn print(flow: Workflow<Self>) -> Result<String, StepError> {
+                    let hour = Duration::from_secs(3_600);
+                    flow.signal::<bool>("begin", hour).await?;
+                    let badge = flow.signal::<Badge>("badge", hour).await?;
+                    flow.signal::<bool>("end", hour).await?;
+                    Ok(badge.and_then(|it| it.$field).unwrap_or_default())
+                }
+            }
+        }
+    };
+}
+
+badge!(with_name, name, StateVersion::FIRST);
+badge!(with_title, title, StateVersion::after::<with_name::Badge>());
+
+impl From<with_name::Badge> for with_title::Badge {
+    fn from(old: with_name::Badge) -> Self {
+        Self { title: old.name }
+    }
+}
+
+#[test]
+fn defaults_do_not_hide_a_later_state_in_a_signal() {
+    run_cluster(&["a"], 1, async |world| {
+        begin_with(&world, kinds::<with_name::Badge>()).await;
+        begin_with(&world, kinds::<with_title::Badge>()).await;
+        let badge = || world.node("writer").entities_of::<with_name::Badge>().unwrap().get("one");
+        let run = |id: &str| badge().workflow::<with_name::BadgePrint>(id);
+        for id in ["taken", "early"] {
+            badge().print().start(id).await.unwrap();
+            run(id).signal("badge", with_title::Badge { title: Some("Dr".to_owned()) }).await.unwrap();
+        }
+        run("taken").signal("begin", true).await.unwrap();
+        begin_with(&world, kinds::<with_name::Badge>()).await;
+        run("early").signal("begin", true).await.unwrap();
+        for id in ["taken", "early"] {
+            run(id).signal("end", true).await.unwrap();
+            seconds(1).await;
+            assert!(matches!(run(id).status(Duration::ZERO).await, Ok(WorkflowStatus::Paused)), "{id}");
+        }
+        begin_with(&world, kinds::<with_title::Badge>()).await;
+        seconds(3).await;
+        for id in ["taken", "early"] {
+            assert!(
+                matches!(run(id).status(TIMEOUT).await, Ok(WorkflowStatus::Done(it)) if it == "Dr"),
+                "{id}"
+            );
+        }
+    });
+}

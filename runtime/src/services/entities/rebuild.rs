@@ -53,6 +53,7 @@ pub(super) fn versions_of<E: Entity>() -> Vec<VersionTypes> {
         event: probe_type::<E::Event>,
         removed: E::REMOVED,
         finder: StructFinder::of::<E>(),
+        rewriter: Rewriter::of::<E>(),
         upgrade,
     });
     all

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::wire::{StructFinder, StructUpgrade, TraceFn};
+use crate::wire::{Rewriter, StructFinder, StructUpgrade, TraceFn};
 
 /// Begins a state or an event from version 2 on. The number follows. MessagePack never uses this byte, so release 0.2.0 refuses the value.
 const TAG: u8 = 0xC1;
@@ -66,6 +66,7 @@ pub(crate) struct VersionTypes {
     pub(crate) event: TraceFn,
     pub(crate) removed: &'static [&'static str],
     pub(crate) finder: StructFinder,
+    pub(crate) rewriter: Rewriter,
     /// `None` for the first version.
     pub(crate) upgrade: Option<StructUpgrade>,
 }

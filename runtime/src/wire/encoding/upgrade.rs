@@ -52,11 +52,17 @@ impl StructFinder {
 
     /// Whether the value has a map in the place of the struct `part`, which that cannot read.
     pub(crate) fn has_unreadable(self, value: &[u8], part: Self) -> bool {
+        self.maps_of(value, part).into_iter().any(|bytes| !part.reads(bytes))
+    }
+
+    /// The maps that the value has in the place of the struct `part`.
+    pub(crate) fn maps_of(self, value: &[u8], part: Self) -> Vec<&[u8]> {
         let fields = part.fields();
-        self.find(value).0.iter().filter(|it| !it.is_enum && Some(it.names) == fields).any(|it| {
-            let bytes = value.get(it.address.wrapping_sub(value.as_ptr().addr())..).and_then(first_value);
-            bytes.is_some_and(|bytes| is_map(bytes) && !part.reads(bytes))
-        })
+        let found = self.find(value).0.into_iter().filter(|it| !it.is_enum && Some(it.names) == fields);
+        let parts = found.filter_map(|it| {
+            value.get(it.address.wrapping_sub(value.as_ptr().addr())..).and_then(first_value)
+        });
+        parts.filter(|bytes| is_map(bytes)).collect()
     }
 
     fn replace_all(self, mut value: Bytes, upgrades: &[StructUpgrade]) -> Result<Bytes, &'static str> {

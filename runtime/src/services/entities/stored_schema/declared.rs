@@ -10,11 +10,14 @@ use bytes::Bytes;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::state_version::VersionTypes;
+use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::Unhandled;
-use crate::wire::{SchemaNode, StructFinder, TraceFn, UNCHECKED, trace_key, trace_value};
+use crate::wire::{SchemaNode, StructFinder, TraceFn, UNCHECKED, check_names_within, trace_key, trace_value};
 
 /// The form of a kind that may use collections beside those in its schema.
 pub(super) const OPEN_KIND: &str = "kind with any collections";
+/// Maximum number of bytes that are probed for the states of one kind in a signal.
+const SIGNAL_PROBED_BYTES_MAX: usize = 32 << 20;
 
 /// Reads an encoded key and a stored value that may have these removed fields.
 pub(crate) type ReadRowFn = dyn Fn(&[u8], &[u8], &[&str]) -> Result<(), String> + Send + Sync;
@@ -207,6 +210,23 @@ pub(crate) fn upgraded<'a>(
 pub(crate) fn has_unknown_state(settings: &EntitySettings, value: &Bytes, finder: StructFinder) -> bool {
     let Ok(value) = upgraded(settings, value, finder) else { return true };
     present_versions(settings).any(|it| finder.has_unreadable(&value, it.finder))
+        || check_states(settings, &value, finder).is_err()
+}
+
+/// Fails if an upgraded signal has a state of a strict kind with a renamed field. Defaults would hide that it is of a later version.
+pub(crate) fn check_states(
+    settings: &EntitySettings,
+    value: &[u8],
+    finder: StructFinder,
+) -> Result<(), String> {
+    for kind in settings.peek::<Vec<DeclaredKind>>().into_iter().flatten() {
+        let Some(own) = kind.versions.last().filter(|_| is_strict(settings, &kind.name)) else { continue };
+        let states = finder.maps_of(value, own.finder);
+        for state in &states {
+            check_names_within(state, own.removed, own.rewriter, SIGNAL_PROBED_BYTES_MAX / states.len())?;
+        }
+    }
+    Ok(())
 }
 
 /// That of each kind of the pool.

@@ -21,7 +21,7 @@ use crate::services::entities::entity::{Entity, Live, millis, stored};
 use crate::services::entities::name::{checked_name, id_of, kind_of};
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
-use crate::services::entities::stored_schema::declared::upgraded;
+use crate::services::entities::stored_schema::declared::{check_states, upgraded};
 use crate::services::entities::strict::{is_error, is_result};
 use crate::services::entities::workflow_steps::awaited::{AwaitedStep, pause};
 use crate::services::entities::workflow_steps::error::{CallError, StepError};
@@ -177,15 +177,18 @@ impl<E: Entity> Workflow<E> {
     ) -> Result<Option<T>, StepError> {
         let check = |settings: &EntitySettings, bytes: &Bytes| -> Result<(), String> {
             let bytes = &*upgraded(settings, bytes, StructFinder::of::<T>())?;
-            match check_arguments::<T>(bytes).and(decode_any_json::<T>(bytes))? {
-                Some(_) => Ok(()),
-                None => decode_foreign::<T>(Arc::new(()), bytes).map(drop).map_err(|it| it.to_string()),
+            if check_arguments::<T>(bytes).and(decode_any_json::<T>(bytes))?.is_none() {
+                decode_foreign::<T>(Arc::new(()), bytes).map_err(|it| it.to_string())?;
             }
+            check_states(settings, bytes, StructFinder::of::<T>())
         };
         let (timer, finder) = (StepTimer::After(millis(deadline)), StructFinder::of::<T>());
         let step =
             self.enter(name.into(), StepAction::Signal(timer, self.scope.settings.clone(), check, finder));
         let bytes = step.upgraded_result(finder).await?;
+        if let Err(reason) = check_states(&self.scope.settings, &bytes, finder) {
+            pause::<()>(&self.scope, &step.name, &reason).await;
+        }
         if let Some(value) = step.signalled(&bytes) {
             return Ok(Some(value));
         }
