@@ -220,6 +220,8 @@ fn an_erasure_after_a_restore_frees_a_value_from_the_disk() {
         let world = world.restore(&NAMES, &NAMES, &file, &RestoreOptions::default()).await;
         world.rest().await;
         assert!(world.entities().erase_again("player", "ann", 1, TIMEOUT).await.unwrap());
+        assert_eq!(PLAYER_NICK.owner_of(&world.node("writer"), "x").await, Ok(None));
+        assert_eq!(claims(&world).await, 1, "no claim names the erased player");
         assert!(claim(&world.node("writer"), "bob", "x").await);
         assert_eq!(claims(&world).await, 1);
     });
