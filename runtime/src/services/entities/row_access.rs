@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
@@ -28,11 +29,13 @@ pub(crate) struct OwnerRows {
     staged: Mutex<VecDeque<(u64, RowLayer)>>,
     /// The scans of the running turn that need the disk.
     missed: Mutex<Option<UnreadRows>>,
+    /// The number of all its scans.
+    scans: AtomicUsize,
 }
 
 impl OwnerRows {
     pub(crate) fn new(journal: Replicated<Journal>) -> Self {
-        Self { journal, staged: Mutex::default(), missed: Mutex::default() }
+        Self { journal, staged: Mutex::default(), missed: Mutex::default(), scans: AtomicUsize::new(0) }
     }
 
     pub(crate) fn stage(&self, changes: &[ShardChange], round: u64) {
@@ -63,6 +66,10 @@ impl OwnerRows {
         self.journal.inspect(|journal| journal.rows().scan_below(&newer, scan))
     }
 
+    pub(crate) fn take_scan_count(&self) -> usize {
+        self.scans.swap(0, Ordering::Relaxed)
+    }
+
     pub(crate) fn take_missed(&self) -> Option<UnreadRows> {
         self.missed.lock().take()
     }
@@ -70,6 +77,7 @@ impl OwnerRows {
 
 impl RowSource for OwnerRows {
     fn scan(&self, own: &RowLayer, scan: &RowScan) -> Option<ScannedRows> {
+        self.scans.fetch_add(1, Ordering::Relaxed);
         let note = |mut unread: UnreadRows| {
             self.take_missed().into_iter().for_each(|earlier| unread.include(earlier));
             *self.missed.lock() = Some(unread);

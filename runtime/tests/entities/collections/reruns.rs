@@ -219,3 +219,14 @@ fn a_missing_block_does_not_run_a_whole_transaction_again() {
         assert_eq!(book.pages_read().await, Ok(vec![59]));
     });
 }
+
+#[test]
+fn a_turn_with_many_missing_blocks_reads_ahead() {
+    alone(async |world| {
+        book_with(&world, 100).await.read(99).await.unwrap();
+        world.restart(Some(kinds(1 << 30).entity::<Book>())).await;
+        let book = world.node("writer").entities_of::<Book>().unwrap().get("one");
+        assert_eq!(book.look_back().deadline(DEADLINE).await, Ok(99));
+        assert!((64..70).contains(&world.gauge("a", RERUNS)), "{}", world.gauge("a", RERUNS));
+    });
+}

@@ -12,6 +12,7 @@ use crate::error::Cause;
 use crate::services::entities::name::EntityName;
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
 use crate::services::entities::persistence::rows::layer::RowLayer;
 use crate::services::entities::persistence::rows::scan::RowScan;
 use crate::services::entities::persistence::rows::table::{FetchedBlocks, UnreadRows};
@@ -28,6 +29,10 @@ const PINNED_BYTES_MAX: usize = 32 << 20;
 const TURN_MAX: (usize, usize) = (2 * TURN_SCANS_MAX, 256 << 20);
 /// After so many ticks without a run, a turn is taken for abandoned.
 const IDLE_TICKS_MAX: u32 = 5;
+/// A turn reads ahead once so many of its scans have needed the disk, and again whenever that number has doubled.
+const READ_AHEAD_FROM: usize = 64;
+/// Maximum number of rows and of bytes that it then reads in each direction.
+const READ_AHEAD_MAX: (usize, usize) = (64 << 10, 4 << 20);
 
 /// Those of one tenure.
 pub(crate) struct RowWaits {
@@ -56,6 +61,9 @@ struct RowWait {
     wanted: Option<UnreadRows>,
     /// The scans that have needed the disk. After a merge, one read fetches the blocks of all of them.
     scans: Vec<RowScan>,
+    /// The number of all scans of its last run.
+    run_scans: usize,
+    reads_ahead: u32,
     pinned: FetchedBlocks,
     bytes: usize,
     has_run: bool,
@@ -90,7 +98,7 @@ impl RowWaits {
 
     /// Notes the rows that a failed turn needs. If it has needed too many, it fails for good.
     pub(super) fn end_turn(&mut self, entity: &str, work: WorkSort, failed: Option<&mut Failed>) {
-        let missed = self.owned.take_missed();
+        let (missed, run_scans) = (self.owned.take_missed(), self.owned.take_scan_count());
         let Some(failed) = failed.filter(|failed| failed.why == Unhandled::Paged) else {
             let own = self.waits.iter_mut().filter(|it| it.turn.1 == Some(work) && *it.turn.0 == *entity);
             return own.for_each(|wait| (wait.has_run, wait.idle_ticks) = (true, 0));
@@ -98,6 +106,7 @@ impl RowWaits {
         debug_assert!(missed.is_some(), "a turn that needs the disk has noted its scan");
         let Some(unread) = missed else { return };
         let at = self.want(entity, Some(work), unread);
+        self.waits[at].run_scans = run_scans;
         if self.waits[at].scans.len() > TURN_MAX.0 || self.waits[at].bytes > TURN_MAX.1 {
             self.waits.remove(at);
             let reason = "it reads other rows from the disk each time it runs: take the keys from its message or its state";
@@ -131,12 +140,16 @@ impl RowWaits {
     }
 
     pub(super) fn begin_reads(&mut self) -> Vec<RowRead> {
+        let mut ahead = Vec::new();
         let begin = |wait: &mut RowWait| {
             let unread = wait.wanted.take()?;
+            wait.read_ahead(&unread, &mut ahead);
             let is_pinned = wait.scans.len() == 1 || unread.shares_file(&wait.pinned);
             Some((wait.turn.clone(), unread, if is_pinned { Vec::new() } else { wait.scans.clone() }))
         };
-        self.waits.iter_mut().filter_map(begin).collect()
+        let mut reads: Vec<RowRead> = self.waits.iter_mut().filter_map(begin).collect();
+        reads.append(&mut ahead);
+        reads
     }
 
     pub(super) fn end_reads(&mut self, journal: &Replicated<Journal>, results: Vec<RowReadResult>) {
@@ -173,6 +186,22 @@ impl RowWaits {
             wait.idle_ticks += u32::from(!self.reading.contains(&wait.turn.0));
             wait.idle_ticks <= IDLE_TICKS_MAX
         });
+    }
+}
+
+impl RowWait {
+    /// Each run repeats all earlier scans. So a turn with many also fetches its entity's rows around the missing one.
+    fn read_ahead(&mut self, unread: &UnreadRows, reads: &mut Vec<RowRead>) {
+        if self.scans.len().min(self.run_scans) < (READ_AHEAD_FROM << self.reads_ahead) {
+            return;
+        }
+        self.reads_ahead += 1;
+        for order in [RowOrder::Ascending, RowOrder::Descending] {
+            let span = RowSpan::of_collections(&self.turn.0).after(&unread.scan().span.start, order);
+            let scan = RowScan { span, order, rows_max: READ_AHEAD_MAX.0, bytes_max: READ_AHEAD_MAX.1 };
+            // Without a turn, the blocks are cached and not pinned.
+            reads.push((WaitingTurn::default(), unread.with_scan(scan), Vec::new()));
+        }
     }
 }
 

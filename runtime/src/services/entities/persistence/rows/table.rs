@@ -281,6 +281,12 @@ impl UnreadRows {
         &self.0.scan
     }
 
+    /// Another scan of the same committed rows.
+    pub(crate) fn with_scan(&self, scan: RowScan) -> Self {
+        let view = self.0.view.clone();
+        Self(Box::new(PendingScan { scan, others: Vec::new(), view, newer: Vec::new(), blocks: Vec::new() }))
+    }
+
     /// Lets its read also fetch the blocks of an earlier scan.
     pub(crate) fn include(&mut self, earlier: Self) {
         let PendingScan { scan, others, .. } = *earlier.0;
