@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
-use synod::services::entities::{Unique, UniqueError};
+use synod::services::entities::{Unique, UniqueError, WorkflowStatus};
 use tokio::time::sleep;
 
 use crate::entities::sweep::trouble;
@@ -28,6 +28,10 @@ impl Person {
 
     pub(super) fn email(&self) -> Option<String> {
         self.0.clone()
+    }
+
+    pub(super) async fn adopt(flow: Workflow<Self>) -> Result<bool, StepError> {
+        Ok(flow.transact("take", EMAILS.change(flow.entity_id(), Some("a@x"))).await?.is_ok())
     }
 
     pub(super) fn leave(person: &mut Live<Self>) {
@@ -159,6 +163,22 @@ fn a_change_takes_a_value_as_soon_as_its_release_is_acknowledged() {
             node.transact(EMAILS.change(&owner, Some("a@x"))).idempotent(&owner).await.unwrap();
             assert!(node.transact(EMAILS.change("other", Some("a@x"))).await.is_err());
             node.transact(EMAILS.change(&owner, None)).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_workflow_takes_a_value_as_soon_as_its_release_is_acknowledged() {
+    run(1, async |_, node| {
+        let people = node.entities_of::<Person>().unwrap();
+        for number in 0..20 {
+            let owner = number.to_string();
+            for (id, is_free) in [(owner.as_str(), true), ("other", false)] {
+                let run = people.get(id).adopt().start(&owner).await.unwrap();
+                let status = run.status(TIMEOUT).await;
+                assert!(matches!(status, Ok(WorkflowStatus::Done(it)) if it == is_free), "{id}");
+            }
+            EMAILS.release(&node, Person::at(owner.as_str()).set("none@x")).await.unwrap().unwrap();
         }
     });
 }

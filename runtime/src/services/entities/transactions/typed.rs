@@ -57,11 +57,11 @@ pub struct TransactionCalls {
     pub(super) conversions: Vec<(usize, RefusalConversion)>,
     /// For each claim: its position, the name of its `Unique`, and the kind of that one's owners.
     pub(crate) claims: Vec<(usize, &'static str, &'static str)>,
-    /// A caller awaits them for a while before it sends the transaction. A workflow does not.
+    /// A caller or workflow awaits them before it sends the transaction. Each gives up after a while.
     pub(crate) waits: Vec<PriorWait>,
 }
 
-type PriorWait = Box<dyn Fn(ActorSystem) -> BoxFuture<'static, ()> + Send + Sync>;
+pub(crate) type PriorWait = Box<dyn Fn(ActorSystem) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// The answers that are not decoded yet.
 pub struct TransactionAnswers {

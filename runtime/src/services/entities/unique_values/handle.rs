@@ -157,7 +157,7 @@ impl<K: EntityKind<Api: EntityKind>> Unique<K> {
 
     /// Up to two messages for a transaction of your own, which give the entity with the id `owner` this value or none.
     ///
-    /// The first one refuses if another entity has the value. In a workflow, it also refuses one that was given up a moment ago.
+    /// The first one refuses if another entity has the value.
     #[must_use]
     pub fn change(&self, owner: &str, value: Option<&str>) -> impl Transactable + use<K> {
         ClaimCalls(self.erased, self.erased.change(owner, value, ClaimAction::Take), value.map(str::to_owned))

@@ -146,6 +146,16 @@ impl<'a> AwaitedStep<'a> {
         steps.changed.push(self.name.clone());
     }
 
+    /// Ends an attempt without a result. The step then begins again with this action.
+    pub(crate) fn replace_action(&self, action: StepAction) {
+        let mut steps = self.scope.steps.borrow_mut();
+        if let Some(step) = steps.by_name.get_mut(&self.name) {
+            step.action = action;
+            step.withdraw();
+        }
+        steps.changed.push(self.name.clone());
+    }
+
     fn poll_result(&self, context: &Context<'_>) -> Poll<StepResult> {
         let (result, cause) = ready!(self.poll(context, |step| {
             let StepPhase::Offered(result) = &step.phase else { return Poll::Pending };

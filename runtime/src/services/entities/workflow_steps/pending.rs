@@ -164,6 +164,8 @@ pub(crate) enum StepAction {
     /// `None` after an attempt.
     Change(Option<ChangeFn>),
     Ask(OutboxMessage),
+    /// It runs as a call without an effect, and then becomes an ask.
+    DelayedAsk,
     Call,
     Child(WorkflowStart),
     Continue(WorkflowStart),

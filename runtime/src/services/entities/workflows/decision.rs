@@ -82,7 +82,7 @@ pub(crate) fn decide(
     StepDecision::Begin(match &step.action {
         StepAction::Change(_) => StepStart::Change,
         StepAction::Ask(message) => StepStart::Ask(message.clone()),
-        StepAction::Call => StepStart::Call,
+        StepAction::Call | StepAction::DelayedAsk => StepStart::Call,
         StepAction::Child(start) => StepStart::Child(start.clone()),
         StepAction::Continue(start) => StepStart::Continue(start.clone()),
         StepAction::Sleep(timer) | StepAction::Signal(timer, ..) => StepStart::Timer(*timer),
@@ -138,6 +138,7 @@ fn cancellable(
         StepAction::Call
         | StepAction::Change(_)
         | StepAction::Ask(_)
+        | StepAction::DelayedAsk
         | StepAction::Child(_)
         | StepAction::Continue(_)
         | StepAction::Sleep(_)

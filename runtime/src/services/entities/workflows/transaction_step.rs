@@ -1,5 +1,9 @@
 //! A transaction as a step. It is an ask to the first entity of its chain, so it is replayed and cancelled as one.
 
+use std::future::poll_fn;
+use std::task::{Context, ready};
+
+use futures_util::FutureExt;
 use synod_protocols::Outcome;
 
 use crate::services::entities::entity::{Entity, millis};
@@ -8,11 +12,13 @@ use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::routing::pools::Pools;
 use crate::services::entities::transactions::error::TransactionError;
-use crate::services::entities::transactions::typed::{Transactable, TransactionAnswers, TransactionCalls};
-use crate::services::entities::workflow_steps::awaited::pause;
+use crate::services::entities::transactions::typed::{
+    PriorWait, Transactable, TransactionAnswers, TransactionCalls,
+};
+use crate::services::entities::workflow_steps::awaited::{AwaitedStep, pause};
 use crate::services::entities::workflow_steps::context::Workflow;
 use crate::services::entities::workflow_steps::error::StepError;
-use crate::services::entities::workflow_steps::pending::{StepAction, StepPolicy, TaskScope};
+use crate::services::entities::workflow_steps::pending::{SharedScope, StepAction, StepPolicy, TaskScope};
 
 /// Lets `?` end a workflow at an aborted transaction. If a handler refused with a text, that text is the reason.
 impl From<TransactionError> for StepError {
@@ -33,13 +39,14 @@ impl<E: Entity> Workflow<E> {
         messages: T,
     ) -> Result<Result<T::Answers, TransactionError>, StepError> {
         let name = name.into();
-        let reply =
-            match TransactionCalls::of(&messages).and_then(|list| request(&self.scope, self.policy, list)) {
-                Ok(Some(request)) => self.enter(name.clone(), StepAction::Ask(request)).value().await?,
-                Ok(None) => TransactionReply::Done(Vec::new()),
-                // An error would hide a stored commit from a changed program.
-                Err(error) => pause(&self.scope, &name, &error.to_string()).await,
-            };
+        let reply = match TransactionCalls::of(&messages)
+            .and_then(|list| request(&self.scope, self.policy, list))
+        {
+            Ok(Some(request)) => enter(&self.scope, name.clone(), self.policy, request).await.value().await?,
+            Ok(None) => TransactionReply::Done(Vec::new()),
+            // An error would hide a stored commit from a changed program.
+            Err(error) => pause(&self.scope, &name, &error.to_string()).await,
+        };
         match reply
             .into_answers()
             .map(|it| TransactionAnswers::decode(&messages, it, self.scope.node.clone(), Some(&*self.scope)))
@@ -58,8 +65,8 @@ impl<E: Entity> Workflow<E> {
 fn request(
     scope: &TaskScope,
     policy: StepPolicy,
-    list: TransactionCalls,
-) -> Result<Option<OutboxMessage>, TransactionError> {
+    mut list: TransactionCalls,
+) -> Result<Option<(OutboxMessage, Vec<PriorWait>)>, TransactionError> {
     if list.calls.is_empty() {
         return Ok(None);
     }
@@ -69,6 +76,31 @@ fn request(
     let pool_of = |call: &TransactionCall| {
         Some(pools.as_ref()?.known_of_kind(kind_of(&call.entity))?.name().to_owned())
     };
+    let waits = std::mem::take(&mut list.waits);
     let (to, body) = list.into_request(&pool_of, None, millis(policy.retry.timeout))?;
-    Ok(Some(OutboxMessage { to, message: TRANSACT_STEP, body }))
+    Ok(Some((OutboxMessage { to, message: TRANSACT_STEP, body }, waits)))
+}
+
+/// Enters the step, and runs the waits unless the history has its ask. They add no entry, so any release replays it.
+async fn enter(
+    scope: &SharedScope,
+    name: String,
+    policy: StepPolicy,
+    (request, waits): (OutboxMessage, Vec<PriorWait>),
+) -> AwaitedStep<'_> {
+    let Some(system) = scope.system().filter(|_| !waits.is_empty()) else {
+        return AwaitedStep::enter(scope, name, StepAction::Ask(request), policy);
+    };
+    let step = AwaitedStep::enter(scope, name, StepAction::DelayedAsk, policy);
+    let Some(waker) = poll_fn(|context| step.poll_permit(context)).await else { return step };
+    for wait in waits {
+        let mut waiting = wait(system.clone());
+        let polled = poll_fn(|context| {
+            ready!(step.poll_attempt(context));
+            waiting.poll_unpin(&mut Context::from_waker(&waker))
+        });
+        polled.await;
+    }
+    step.replace_action(StepAction::Ask(request));
+    step
 }
