@@ -182,3 +182,29 @@ fn a_workflow_takes_a_value_as_soon_as_its_release_is_acknowledged() {
         }
     });
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_workflow_that_is_cancelled_or_replayed_during_its_claim_knows_whether_it_has_the_value() {
+    run(1, async |world, node| {
+        let people = node.entities_of::<Person>().unwrap();
+        for number in 0..16_u64 {
+            let (owner, cancels) = (number.to_string(), number & 1 == 0);
+            let run = people.get(owner.as_str()).adopt().start(&owner).await.unwrap();
+            sleep(Duration::from_millis(number)).await;
+            if cancels {
+                let _may_have_ended = run.cancel().await;
+            } else {
+                world.restart(None).await;
+                sleep(Duration::from_secs(10)).await;
+            }
+            let expected = match run.status(TIMEOUT).await.unwrap() {
+                WorkflowStatus::Done(true) => Some(owner.clone()),
+                WorkflowStatus::Failed(error) if cancels && error.is_cancelled() => None,
+                other => panic!("{number}: {other:?}"),
+            };
+            assert_eq!(EMAILS.owner_of(&node, "a@x").await, Ok(expected));
+            EMAILS.release(&node, Person::at(owner.as_str()).set("none@x")).await.unwrap().unwrap();
+        }
+    });
+}
