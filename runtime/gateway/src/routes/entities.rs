@@ -163,7 +163,10 @@ fn key_of_client(request: &HttpRequest) -> Result<Option<String>, Fault> {
 impl From<IdempotencyError> for HttpError {
     fn from(error: IdempotencyError) -> Self {
         match error {
-            IdempotencyError::Ask(error) => Self::of_entity(error),
+            IdempotencyError::Ask(error) if matches!(error.cause, Cause::Encode | Cause::Decode) => {
+                error.into()
+            }
+            IdempotencyError::Ask(error) => Fault::Entity(error).into(),
             IdempotencyError::Key => Self::bad_request(error),
             IdempotencyError::Conflict => Self::new(StatusCode::UNPROCESSABLE_ENTITY, error),
             IdempotencyError::OverShare => Self::new(StatusCode::TOO_MANY_REQUESTS, error),

@@ -83,7 +83,7 @@ pub(crate) async fn signal(
     let value = message_of(&request, payload, &state, deadline).await?;
     let _ticket = state.admit("signal", deadline).await?;
     let workflow = workflow.deadline(deadline.left());
-    converted(&name, workflow.signal(&name, value).boxed_local()).await?.map_err(signal_error)?;
+    converted(&name, workflow.signal(&name, value).boxed_local()).await?.map_err(HttpError::from)?;
     Ok(accepted())
 }
 
@@ -111,7 +111,7 @@ impl From<WorkflowError> for HttpError {
             WorkflowError::Ask(AskError { cause: Cause::NoSuchActor, outcome: Outcome::NotExecuted }) => {
                 return Self::bad_request("the kind is not a valid name, or the entity's id is too long");
             }
-            WorkflowError::Ask(error) => return Self::of_entity(error),
+            WorkflowError::Ask(error) => return Fault::Entity(error).into(),
             WorkflowError::Name => StatusCode::BAD_REQUEST,
             WorkflowError::NotFound => StatusCode::NOT_FOUND,
             WorkflowError::TooLate | WorkflowError::NeedsForce => StatusCode::CONFLICT,
@@ -120,14 +120,6 @@ impl From<WorkflowError> for HttpError {
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
         Self::new(status, error)
-    }
-}
-
-/// Status 400 for a value that does not have the type of its step, because the client chose it.
-fn signal_error(error: WorkflowError) -> HttpError {
-    match error {
-        WorkflowError::Ask(error) if error.cause == Cause::Decode => Fault::Entity(error).into(),
-        other => other.into(),
     }
 }
 
@@ -216,16 +208,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unreadable_data_is_blamed_on_the_program_unless_a_client_sent_it() {
-        for (cause, expected) in
-            [(Cause::Decode, [500, 500, 400]), (Cause::Denied, [403; 3]), (Cause::Timeout, [503; 3])]
-        {
+    fn unreadable_data_is_blamed_on_the_program_unless_it_may_be_a_signal_of_a_client() {
+        for (cause, expected) in [
+            (Cause::Decode, [500, 400]),
+            (Cause::Encode, [500, 400]),
+            (Cause::Denied, [403; 2]),
+            (Cause::Timeout, [503; 2]),
+        ] {
             let error = AskError::not_executed(cause);
-            let answers: [HttpError; 3] = [
-                IdempotencyError::Ask(error).into(),
-                WorkflowError::Ask(error).into(),
-                signal_error(WorkflowError::Ask(error)),
-            ];
+            let answers: [HttpError; 2] =
+                [IdempotencyError::Ask(error).into(), WorkflowError::Ask(error).into()];
             assert_eq!(answers.map(|it| it.status_code().as_u16()), expected, "{cause}");
         }
     }

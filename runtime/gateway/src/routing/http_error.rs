@@ -76,15 +76,6 @@ impl HttpError {
     pub fn with_outcome(self, outcome: Outcome) -> Self {
         Self { outcome, ..self }
     }
-
-    /// The status of `/entities`, but 500 for a value that does not fit its type. Check for a client's malformed input first.
-    pub(crate) fn of_entity(error: AskError) -> Self {
-        let answer = Self::from(Fault::Entity(error));
-        match error.cause {
-            Cause::Encode | Cause::Decode => Self { status: StatusCode::INTERNAL_SERVER_ERROR, ..answer },
-            _ => answer,
-        }
-    }
 }
 
 impl From<Fault> for HttpError {
