@@ -8,7 +8,6 @@ use synod_app::actix_web::rt::time::timeout;
 use synod_app::prelude::*;
 use synod_app::synod::services::entities::TransactionError;
 
-use crate::contention::RunningCheckout;
 use crate::entities::{Order, OrderCheckout, OrderRef, Phase, Refusal, Stock, User};
 use crate::settings::Settings;
 
@@ -23,8 +22,7 @@ pub async fn check_out(node: &Node, id: &str) -> HttpResult<Result<(), Refusal>>
         return run_workflow(&order).await;
     }
     let seen = order.find().await??;
-    let running = RunningCheckout::begin(node, &seen);
-    if seen.phase != Phase::Open || running.is_contended {
+    if seen.phase != Phase::Open {
         return run_workflow(&order).await;
     }
     let lines: Vec<_> = seen.items.iter().map(|(item, n)| Stock::at(item).subtract(*n)).collect();

@@ -1,7 +1,6 @@
 //! A shop whose stock, users and orders are entities. In a route, `?` answers 400 to a refusal and 503 to a failed call.
 
 mod checkout;
-mod contention;
 mod database;
 mod entities;
 mod order_list;
@@ -68,7 +67,6 @@ fn orders(app: App) -> App {
     order_list::add(app.entity::<Order>())
         .kinds(|kinds| kinds.with_workflow_options("order", settings::checkout_options()))
         .on_start(settings::connect_provider)
-        .on_start(contention::start_counting)
         .config_with("offer", Offer::default(), Offer::check)
         .post("/orders/create/{user}", create_order)
         .get("/orders/find/{order}", find_order)

@@ -8,15 +8,15 @@ use synod_app::SimClient;
 use synod_app::synod::sim::SimCluster;
 
 use crate::app;
-use crate::entities::{Order, Stock, User};
+use crate::entities::{Order, OrderCheckout, Stock, User};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const ITEMS: u32 = 400;
-/// The orders from this one on share ten items.
+/// The orders from this one on share ten items, and are checked out by the workflow.
 const FIRST_HOT: u32 = 600;
 const ORDERS: u32 = 900;
 
-/// A counter of all nodes together, and its maximum for a checkout with 64 clients, with one, and with 64 and hot items.
+/// A counter of all nodes together, and its maximum for a checkout with 64 clients, with one, and with 64 workflows.
 const BOUNDS: [(&str, [f64; 3]); 4] = [
     ("synod_driver_records_total{protocol=\"raft\"}", [8.3, 22.0, 9.0]),
     ("synod_log_bytes_total", [4_500.0, 6_500.0, 8_100.0]),
@@ -65,8 +65,15 @@ async fn fill(cluster: &SimCluster) {
 }
 
 async fn check_out(cluster: &SimCluster, orders: Range<u32>, clients: usize) {
-    let client = SimClient::of(&cluster.node("n1").await);
+    let node = cluster.node("n1").await;
+    let client = SimClient::of(&node);
     let buy = async |order: u32| {
+        if order >= FIRST_HOT {
+            let order = node.entities_of::<Order>().unwrap().get(order.to_string());
+            let id = order.begin_checkout().await.unwrap().unwrap().unwrap();
+            order.workflow::<OrderCheckout>(&id.to_string()).result().await.unwrap();
+            return;
+        }
         assert_eq!(client.post(&format!("/orders/checkout/{order}"), ()).await.unwrap().status(), 200);
     };
     stream::iter(orders).for_each_concurrent(clients, &buy).await;

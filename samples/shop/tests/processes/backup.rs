@@ -32,7 +32,9 @@ fn is_balanced(shop: &Shop, orders: &[Value]) -> bool {
     let number = |id: &Value| id.as_str().unwrap().parse::<usize>().unwrap();
     for order in orders.iter().filter(|order| order["paid"] == true) {
         credits[number(&order["user_id"])] -= 2;
-        order["items"].as_array().unwrap().iter().for_each(|line| stocks[number(&line[0])] -= 1);
+        for line in order["items"].as_array().unwrap() {
+            stocks[number(&line[0])] -= line[1].as_u64().unwrap();
+        }
     }
     (0..USERS).all(|id| shop.ok(&format!("GET /payment/find_user/{id}"))["credit"] == credits[id])
         && (0..ITEMS).all(|id| shop.ok(&format!("GET /stock/find/{id}"))["stock"] == stocks[id])
@@ -49,6 +51,8 @@ fn a_backup_under_load_restores_every_order_and_credit_into_another_cluster() {
     shop.ok(&format!("POST /stock/batch_init/{ITEMS}/{PLENTY}/1"));
     shop.ok(&format!("POST /payment/batch_init/{USERS}/{PLENTY}"));
     shop.ok(&format!("POST /orders/batch_init/{ORDERS}/{ITEMS}/{USERS}/1"));
+    // Three orders get too many lines for a transaction, so that workflows run during the backup.
+    in_parallel(3 * 61, |line| shop.ok(&format!("POST /orders/addItem/{}/0/0", line % 3)));
     let (created, paid, is_taken) = (orders(&shop), Mutex::new(Vec::new()), AtomicBool::new(false));
     let acknowledged = thread::scope(|scope| {
         scope.spawn(|| {
