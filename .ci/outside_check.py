@@ -10,8 +10,8 @@ from sandbox import HOST, Sandbox, sandbox
 PORT = int(os.environ.get("OUTSIDE_PORT", 24910))
 
 
-def start(box: Sandbox, name: str, program: str) -> None:
-    box.start_parent(name, [program, "--port", str(PORT)])
+def start(box: Sandbox, name: str, program: str, **env: str) -> None:
+    box.start_parent(name, [program, "--port", str(PORT)], **env)
     box.until(f"the {name}", lambda: re.search("(?m)^ready", box.log(name)), 120)
 
 
@@ -24,7 +24,7 @@ def expect(box: Sandbox, node: int, line: str, text: str) -> None:
 
 synod, shop, template = sys.argv[1:]
 with sandbox() as box:
-    start(box, "shop", shop)
+    start(box, "shop", shop, SHOP_SHARDS="12")
     expect(box, 0, "POST /stock/batch_init/1/5/1", "created")
     expect(box, 1, "POST /payment/batch_init/1/9", "created")
     expect(box, 2, "POST /orders/batch_init/1/1/1/1", "created")

@@ -80,7 +80,7 @@ def start_shops(box: Sandbox, synod: str, shop: str) -> None:
         box.run(within(box, name, "ip -batch -"), f"addr add {box.host(name)}/24 dev eth0\nlink set eth0 up\nlink set lo up\n")
         # Only on loopback does the operator's port need no token.
         listen = f"--set listen.http=127.0.0.1:8080 --set listen.app={box.host(name)}:3000"
-        box.start_node(name, *within(box, name, f"{shop} {listen}").split())
+        box.start_node(name, *within(box, name, f"{shop} {listen}").split(), SHOP_SHARDS="12")
     box.until("all nodes to serve", lambda: serving_nodes(box) == NAMES)
     for path in (
         f"/stock/batch_init/{ITEMS}/{PLENTY}/1",

@@ -38,7 +38,7 @@ def main() -> None:
     parser.add_argument("mode", nargs="?", choices=modes)
     for name, default, text in [
         ("seconds", 8, "of each run"), ("orders", 200_000, "of rate and growth; overload has half more, a round of the soak a third"), ("items", 100_000, "and users, in rate; accounts in transfers"),
-        ("factor", 10, "of the overload"), ("rate", 0, "of the soak; 0 is as fast as 64 clients can"),
+        ("shards", 12, "of the pool"), ("factor", 10, "of the overload"), ("rate", 0, "of the soak; 0 is as fast as 64 clients can"),
         ("retention", 60, "of results in the soak, in seconds"), ("kill-every", 3, "rounds of the soak"), ("port", 23500, "of the first node"),
     ]:
         parser.add_argument(f"--{name}", type=int, default=default, help=f"{text} (default {default})")
@@ -58,7 +58,7 @@ def main() -> None:
 def measure_rate(options: argparse.Namespace) -> None:
     print("  items  clients  checkouts/s  p99, ms  not paid  PostgreSQL  ratio")
     for items, counts in [(options.items, [64, 256]), (10, [64])]:
-        with running_shop(options.shop, options.port, items, options.items) as shop:
+        with running_shop(options.shop, options.port, options.shards, items, options.items) as shop:
             shop.create_orders(options.orders)
             runs = [run_clients(shop, count, options.seconds) for count in counts]
         orders = max(options.orders, 15_000 * options.seconds * len(counts))
@@ -72,7 +72,7 @@ def measure_rate(options: argparse.Namespace) -> None:
 
 def measure_transfers(options: argparse.Namespace) -> None:
     accounts, counts = options.items, [64, 256]
-    command = [options.shop, "bench", "entities", "--json", "--measure=transfers", "--shards=12", "--runs=1"]
+    command = [options.shop, "bench", "entities", "--json", "--measure=transfers", f"--shards={options.shards}", "--runs=1"]
     lines = subprocess.check_output([*command, f"--entities={accounts}", f"--seconds={options.seconds}"], text=True).splitlines()
     figures = {figure["name"]: figure["median"] for figure in map(json.loads, lines)}
     print("work          clients  transfers/s  p99, ms  PostgreSQL  ratio")
@@ -94,7 +94,7 @@ def run_clients(shop: Shop, count: int, seconds: float) -> Answers:
 
 def measure_growth(options: argparse.Namespace) -> None:
     """Caches fill at first, so only the second half counts."""
-    with running_shop(options.shop, options.port, FEW, FEW) as shop:
+    with running_shop(options.shop, options.port, options.shards, FEW, FEW) as shop:
         shop.create_orders(options.orders)
         shop.settle()
         samples = [(0, shop.memory_bytes())]
@@ -109,7 +109,7 @@ def measure_growth(options: argparse.Namespace) -> None:
 
 
 def measure_overload(options: argparse.Namespace) -> None:
-    with running_shop(options.shop, options.port, FEW, FEW) as shop:
+    with running_shop(options.shop, options.port, options.shards, FEW, FEW) as shop:
         shop.create_orders(options.orders * 3 // 2)
         best = max(run_clients(shop, count, options.seconds / 2).rate() for count in (256, 512))
         shop.settle()
@@ -134,7 +134,7 @@ def measure_overload(options: argparse.Namespace) -> None:
 
 def soak(options: argparse.Namespace) -> None:
     """Each round replaces the same orders and pays them all, so the live data has a fixed size."""
-    with running_shop(options.shop, options.port, FEW, FEW, SHOP_RESULTS_KEPT_SECONDS=str(options.retention)) as shop:
+    with running_shop(options.shop, options.port, options.shards, FEW, FEW, SHOP_RESULTS_KEPT_SECONDS=str(options.retention)) as shop:
         start, rounds, orders = time.monotonic(), 0, options.orders // 3
         written: dict[int, tuple[float, float, float]] = {}
         print("minute  checkouts/s  p99, ms  repeated  memory, MB  disk, MB   (of a node)")

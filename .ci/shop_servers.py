@@ -131,9 +131,9 @@ class Shop:
 
 
 @contextmanager
-def running_shop(program: str, port: int, items: int, users: int, **env: str) -> Iterator[Shop]:
+def running_shop(program: str, port: int, shards: int, items: int, users: int, **env: str) -> Iterator[Shop]:
     with sandbox() as box:
-        box.start_parent("shop", [program, "--json", "--port", str(port), "--dir", "cluster"], **env)
+        box.start_parent("shop", [program, "--json", "--port", str(port), "--dir", "cluster"], SHOP_SHARDS=str(shards), **env)
         shop = Shop(box, port, items, users)
         shop.await_nodes()
         shop.post(f"/stock/batch_init/{items}/{PLENTY}/1")

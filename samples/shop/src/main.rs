@@ -26,12 +26,12 @@ const BATCH_CALL_TIMEOUT: Duration = Duration::from_secs(60);
 type Reply = HttpResult<Json<serde_json::Value>>;
 
 fn main() -> std::process::ExitCode {
-    app().configure_node(tuning::threads).run_with_services(split::services())
+    app(settings::shards(1)).configure_node(tuning::threads).run_with_services(split::services())
 }
 
-fn app() -> App {
+fn app(shards: u32) -> App {
     let app = App::new("shop").version(env!("CARGO_PKG_VERSION")).settings::<Settings>();
-    orders(payment(stock(app))).entity_options(EntityOptions { shards: 12, ..EntityOptions::default() })
+    orders(payment(stock(app))).entity_options(EntityOptions { shards, ..EntityOptions::default() })
 }
 
 fn stock(app: App) -> App {

@@ -1,4 +1,4 @@
-//! The section `[app]` of the node's file, and the document `offer` of the configuration centre.
+//! The section `[app]` of the node's file, the shop's variables, and the document `offer` of the configuration centre.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -30,20 +30,28 @@ pub async fn connect_provider(node: Node) -> Result<(), Box<dyn Error>> {
     Ok(Settings::of(&node).provider.iter().try_for_each(|provider| provider.connect(&node))?)
 }
 
-/// Kinds are fixed before the node reads its file, so this setting is a variable. A bad value ends the program.
+/// The number of shards of a new pool. An existing pool keeps its own.
+pub fn shards(default: u32) -> u32 {
+    variable("SHOP_SHARDS", 4096).unwrap_or(default)
+}
+
 pub fn checkout_options() -> WorkflowOptions {
     let mut options = WorkflowOptions::default();
-    if let Some(text) = std::env::var_os("SHOP_RESULTS_KEPT_SECONDS") {
-        let Ok(seconds @ 1..) = text.to_string_lossy().parse::<u32>() else {
-            eprintln!(
-                "error: SHOP_RESULTS_KEPT_SECONDS has to be a number from 1 to {}, not {text:?}",
-                u32::MAX
-            );
-            std::process::exit(2);
-        };
+    if let Some(seconds) = variable("SHOP_RESULTS_KEPT_SECONDS", u32::MAX) {
         options.results_kept = Duration::from_secs(seconds.into());
     }
     options
+}
+
+/// Kinds and shards are fixed before the node reads its file, so their settings are variables. A bad value ends the program.
+fn variable(name: &str, max: u32) -> Option<u32> {
+    let text = std::env::var_os(name)?;
+    let number = text.to_string_lossy().parse::<u32>().ok().filter(|number| (1..=max).contains(number));
+    if number.is_none() {
+        eprintln!("error: {name} has to be a number from 1 to {max}, not {text:?}");
+        std::process::exit(2);
+    }
+    number
 }
 
 /// This one changes while the shop runs. It applies to the items that are added to an order from then on.

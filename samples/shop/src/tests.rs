@@ -1,6 +1,7 @@
 //! Tests of single entities without a node, and of the whole shop in simulation.
 
 mod costs;
+mod one_shard;
 mod paths;
 
 use std::cell::Cell;
@@ -25,7 +26,7 @@ fn refused<T>(reason: &str) -> Result<T, Refusal> {
 fn nine_of_ten_stored_fields_are_traced() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("schema.txt");
-    app().assert_schema(&file);
+    app(SHARDS).assert_schema(&file);
     synod_testkit::assert_mostly_traced("shop", &["order", "stock", "user"], &file);
 }
 
@@ -115,6 +116,8 @@ fn orders_of_the_earlier_version_open_and_one_that_is_half_way_stays_locked() ->
 }
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
+/// With so many, most checkouts cross shards.
+const SHARDS: u32 = 12;
 const USERS: u32 = 1000;
 const PIECES: u64 = 100;
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -127,7 +130,7 @@ fn no_seed_sells_more_than_there_is() {
         SimCluster::run(
             seed,
             &NODES,
-            |boot| app().start_simulated(boot, ""),
+            |boot| app(SHARDS).start_simulated(boot, ""),
             async |cluster| {
                 fill(&cluster.node("n1").await).await;
                 let answered = Cell::new(0);
@@ -225,7 +228,7 @@ fn a_checkout_that_is_cancelled_at_any_step_takes_everything_or_nothing() {
     SimCluster::run(
         0,
         &NODES,
-        |boot| app().start_simulated(boot, ""),
+        |boot| app(SHARDS).start_simulated(boot, ""),
         async |cluster| {
             let mut ends = BTreeSet::new();
             for pears in [1, 0] {

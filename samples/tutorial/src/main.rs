@@ -12,7 +12,7 @@ fn main() -> std::process::ExitCode {
 fn app() -> App {
     App::new("bank")
         .entity::<Account>()
-        .entity_options(EntityOptions { shards: 12, ..Default::default() })
+        .entity_options(EntityOptions { shards: 1, ..Default::default() })
         .get("/{id}", balance)
         .post("/{id}/deposits/{key}", deposit)
         .post("/lobbies/{at}", enter)

@@ -22,7 +22,8 @@ export async function startProgram(binary, ...options) {
 }
 
 async function start(binary, port, options) {
-  const child = spawn(binary, ["--json", "--exit-with-stdin", "--port", String(port), ...options]);
+  const env = { ...process.env, SHOP_SHARDS: "12" };
+  const child = spawn(binary, ["--json", "--exit-with-stdin", "--port", String(port), ...options], { env });
   const closed = once(child, "close");
   const nodes = new Map();
   let complaint = "";

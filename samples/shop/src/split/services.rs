@@ -4,7 +4,7 @@ use synod_app::Microservice;
 use synod_app::prelude::*;
 use synod_proxy::{Proxy, set_default_routes};
 
-use crate::settings::Settings;
+use crate::settings::{Settings, shards};
 use crate::split::demo_provider;
 use crate::{orders, payment, stock};
 
@@ -28,5 +28,5 @@ fn gateway() -> App {
 /// A service that registers itself under this name, and hosts its entities in shards of its own.
 fn pool(name: &'static str) -> App {
     let app = App::new(name).version(env!("CARGO_PKG_VERSION")).settings::<Settings>();
-    app.pool(name).entity_options(EntityOptions { shards: 6, ..EntityOptions::default() })
+    app.pool(name).entity_options(EntityOptions { shards: shards(6), ..EntityOptions::default() })
 }

@@ -7,6 +7,7 @@ use futures_util::{StreamExt, stream};
 use synod_app::SimClient;
 use synod_app::synod::sim::SimCluster;
 
+use super::SHARDS;
 use crate::app;
 use crate::entities::{Order, OrderCheckout, Stock, User};
 
@@ -44,7 +45,7 @@ fn a_checkout_costs_few_entries_bytes_syncs_and_frames() {
             }
         }
     };
-    SimCluster::run(0, &NODES, |boot| app().start_simulated(boot, ""), test);
+    SimCluster::run(0, &NODES, |boot| app(SHARDS).start_simulated(boot, ""), test);
 }
 
 /// Creates orders with two items each.

@@ -9,12 +9,12 @@ use synod_app::prelude::*;
 use synod_app::synod::services::kv::{Call, Consistency, Put};
 use synod_app::synod::sim::{Boot, SimCluster};
 
-use super::{DEADLINE, NODES};
+use super::{DEADLINE, NODES, SHARDS};
 use crate::app;
 use crate::entities::{Order, OrderRef, Stock, User};
 
 /// An order of so many apples, each on its own line. The user can afford `plenty`, and so many are in stock.
-async fn order_of(node: &Node, id: &str, lines: usize, plenty: u64) -> OrderRef {
+pub(super) async fn order_of(node: &Node, id: &str, lines: usize, plenty: u64) -> OrderRef {
     node.entities_of::<Stock>().unwrap().get("apple").create(1, plenty).deadline(DEADLINE).await.unwrap();
     node.entities_of::<User>().unwrap().get("ada").create(plenty).deadline(DEADLINE).await.unwrap();
     let order = node.entities_of::<Order>().unwrap().get(id);
@@ -28,7 +28,7 @@ async fn buy(node: &Node, id: &str) {
 }
 
 /// The credit and the stock.
-async fn left(node: &Node) -> [u128; 2] {
+pub(super) async fn left(node: &Node) -> [u128; 2] {
     let credit = node.entities_of::<User>().unwrap().get("ada").credit().await.unwrap().unwrap();
     [credit, node.entities_of::<Stock>().unwrap().get("apple").find().await.unwrap().unwrap().0]
 }
@@ -64,7 +64,7 @@ fn transactions_that_race_each_other_a_workflow_or_a_new_line_take_the_cost_once
             assert_eq!(left(&one).await, [100 - lines as u128; 2]);
         }
     };
-    SimCluster::run(0, &NODES, |boot| app().start_simulated(boot, ""), test);
+    SimCluster::run(0, &NODES, |boot| app(SHARDS).start_simulated(boot, ""), test);
 }
 
 #[test]
@@ -73,7 +73,8 @@ fn checkouts_and_lists_work_before_during_and_after_the_finish_of_an_upgrade() {
     let is_first_start = Cell::new(true);
     let start = move |boot: Boot| {
         let is_old = boot.name() == "n3" && is_first_start.replace(false);
-        let app = app().configure_node(move |it| if is_old { it.announce_earlier_release() } else { it });
+        let app =
+            app(SHARDS).configure_node(move |it| if is_old { it.announce_earlier_release() } else { it });
         app.start_simulated(boot, "")
     };
     SimCluster::run(0, &NODES, start, async |cluster| {

@@ -84,14 +84,12 @@ fn bad_settings_stop_the_start() {
     let site = Site::new();
     site.refuses("--config east.toml --set app.provider=bank", "has to be an http or https URL");
     site.refuses("--config east.toml --set app.postgres=port=x", "invalid connection string");
-    for seconds in ["1h", "0", ""] {
+    let (kept, shards) = ("SHOP_RESULTS_KEPT_SECONDS", "SHOP_SHARDS");
+    for (name, value) in [(kept, "1h"), (kept, "0"), (kept, ""), (shards, "0"), (shards, "4097")] {
         let mut shop = Command::new(env!("CARGO_BIN_EXE_shop"));
-        let output = shop.arg("--version").env("SHOP_RESULTS_KEPT_SECONDS", seconds).output().unwrap();
+        let output = shop.arg("--version").env(name, value).output().unwrap();
         let said = String::from_utf8(output.stderr).unwrap();
-        assert!(
-            !output.status.success() && said.contains("SHOP_RESULTS_KEPT_SECONDS has to be a number"),
-            "{said}"
-        );
+        assert!(!output.status.success() && said.contains(&format!("{name} has to be a number")), "{said}");
     }
 }
 

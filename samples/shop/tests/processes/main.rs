@@ -22,7 +22,7 @@ use synod_testkit::{Ports, Process, Signal, TIMEOUT, signal, until};
 const RAFT_TIMING: [(&str, &str); 2] =
     [("SYNOD_RAFT_ELECTION_TIMEOUT_MS", "1500"), ("SYNOD_RAFT_HEARTBEAT_MS", "250")];
 
-/// The program as `cargo run` starts it. Dropping it stops its nodes.
+/// The program as `cargo run` starts it, but with several shards. Dropping it stops its nodes.
 struct Shop {
     program: Process,
     ports: Option<Ports>,
@@ -53,6 +53,9 @@ impl Shop {
 
     fn spawn(arguments: &[&str]) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_shop"));
+        if !arguments.contains(&"--split") {
+            command.env("SHOP_SHARDS", "12");
+        }
         let program = Process::spawn(command.envs(RAFT_TIMING).arg("--exit-with-stdin").args(arguments));
         let config = ureq::Agent::config_builder().http_status_as_error(false).proxy(None);
         let agent = config.timeout_global(Some(TIMEOUT)).build().into();
