@@ -17,6 +17,8 @@ const PAGED_BYTES_MIN: f64 = 128.0;
 const MAP_LOG_MIB: f64 = 8.0;
 /// Entries that a replica of a shard caches: 4 MiB until a snapshot, and 1 MiB below it.
 const SHARD_LOG_MIB: f64 = 5.0;
+/// With a longer round trip, calls do not stream: a queue sends one bundle at a time.
+const STREAMED_RTT_MAX_MS: f64 = 20.0;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WriteEstimate {
@@ -41,7 +43,7 @@ pub(super) fn estimate_writes(inputs: &CapacityInputs) -> WriteEstimate {
     let batches = clients * costs.batches / (clients + costs.batches - 1.0);
     let (shards, shard_wait) = match inputs.workload {
         WriteKind::Map => (0.0, 0.0),
-        // A shard has one bundle under way. A write that finds one waits for half of its trip.
+        // A shard has one round under way. A write that finds one waits for half of it.
         WriteKind::Entities => (SHARDS * busy_share(clients), busy_share(clients - 1.0) / 2.0),
     };
     let write_us = costs.write_us + inputs.value_bytes * costs.byte_ns / 1e3;
@@ -58,7 +60,9 @@ pub(super) fn estimate_writes(inputs: &CapacityInputs) -> WriteEstimate {
     // From the client to the leader, and from there to a follower. The leader syncs while the follower does.
     let network_ms = 2.0 * inputs.rtt_ms;
     let disk_ms = inputs.sync_ms + sync_wait_ms(inputs.sync_ms, network_ms + work_ms / batches, clients);
-    let (network_ms, disk_ms) = (network_ms * (1.0 + shard_wait), disk_ms * (1.0 + shard_wait));
+    // A streamed call waits only for the trip to a follower. A bundle also waits for the trip to the leader.
+    let awaited_ms = if inputs.rtt_ms <= STREAMED_RTT_MAX_MS { inputs.rtt_ms } else { network_ms };
+    let (network_ms, disk_ms) = (network_ms + awaited_ms * shard_wait, disk_ms * (1.0 + shard_wait));
     let latency_ms = cycle_ms(queued_ms, parallel_ms + network_ms + disk_ms, batches);
 
     let bottleneck = if latency_ms - network_ms - disk_ms >= network_ms.max(disk_ms) {
@@ -163,6 +167,13 @@ mod tests {
             assert_near(writes(line).latency_ms, latency_ms);
             assert_eq!(writes(line).bottleneck, bottleneck, "{line}");
         }
+    }
+
+    #[test]
+    fn streams_save_half_a_round_trip_at_a_busy_shard() {
+        let load = "--workload entities --clients 2048 --nodes 256 --cores 8";
+        let [streamed, bundled] = ["20", "20.001"].map(|rtt| writes(&format!("{load} --rtt-ms {rtt}")));
+        assert_near(bundled.latency_ms - streamed.latency_ms, 10.0);
     }
 
     #[test]
