@@ -36,6 +36,7 @@ use crate::tools::{self, ToolCommand};
 use crate::topology::TopologyCommand;
 use crate::upgrade::UpgradeCommand;
 use crate::workflows::WorkflowsCommand;
+use crate::writes::WritesCommand;
 
 /// What a new user tries first.
 const EXAMPLES: &str = "\
@@ -86,6 +87,7 @@ enum Command {
     Recover(RecoverCommand),
     Repair(RepairCommand),
     Upgrade(UpgradeCommand),
+    Writes(WritesCommand),
     #[command(flatten)]
     Tool(ToolCommand),
 }
@@ -151,6 +153,7 @@ impl Cli {
             Command::Token(token) => token.run(form),
             Command::Repair(repair) => repair.run(form),
             Command::Upgrade(upgrade) => upgrade.run(form),
+            Command::Writes(writes) => writes.run(form),
             Command::Snapshot(snapshot) => snapshot.run(form),
             Command::Backup(backup) => backup.skipping(sections()).run(form),
             Command::Restore(restore) => restore.skipping(sections()).run(form),

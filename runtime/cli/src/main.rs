@@ -41,6 +41,7 @@ mod unique_values;
 mod upgrade;
 mod verdict;
 mod workflows;
+mod writes;
 
 use std::process::ExitCode;
 

@@ -121,6 +121,12 @@ pub trait StateMachine: Sized + Send + 'static {
         false
     }
 
+    /// Whether a cluster that is closed for writes still proposes this encoded command.
+    #[doc(hidden)]
+    fn passes_write_closure(_command: &[u8]) -> bool {
+        false
+    }
+
     /// Lets a command take effect from its encoding; `None`, and no change, when it cannot be read.
     ///
     /// By default the command is decoded and handed to [`StateMachine::apply`]. A state that keeps parts of its commands may spare

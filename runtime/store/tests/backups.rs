@@ -183,3 +183,22 @@ fn siblings_beyond_the_limit_of_a_write_are_reported_after_a_restore() {
             .await;
     });
 }
+
+#[test]
+fn stores_and_registers_refuse_writes_while_the_cluster_is_closed() {
+    run(1, &THREE, async |cluster| {
+        let (a, text) = (cluster.node("a").await, "text".to_owned());
+        create(&a, 3, &Level::ALL).await;
+        assert!(a.cluster().unwrap().close_for_writes().await.unwrap().is_empty());
+        let refusal = a.default_registers().put("key", "value").await.unwrap_err();
+        assert_eq!(refusal.outcome, synod::protocols::Outcome::NotExecuted);
+        for level in Level::ALL {
+            let error = store(&a, level).write("key", &text).await.unwrap_err();
+            assert!(error.outcome == refusal.outcome && error.to_string().contains("closed"), "{error}");
+        }
+        a.cluster().unwrap().open_for_writes().await.unwrap();
+        for level in Level::ALL {
+            store(&a, level).write("key", &text).await.unwrap();
+        }
+    });
+}

@@ -7,11 +7,12 @@ use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::EntityOptions;
+use synod::services::kv::{Call, Consistency, Put};
 use synod::services::members::Cluster;
 use synod::sim::{Boot, SimCluster};
 use tokio::time::sleep;
 
-use crate::entities::backup::back_up;
+use crate::entities::backup::{back_up, contents};
 use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster};
 use crate::sim_nodes::named;
 
@@ -35,14 +36,20 @@ impl Relay {
         relay.persist(number);
     }
 
+    pub(crate) fn later(relay: &mut Live<Self>, number: u32) {
+        relay.this().note(number).remind(relay, Duration::from_secs(3));
+    }
+
     pub(crate) fn noted(&self) -> Vec<u32> {
         self.numbers.clone()
     }
 }
 
+/// It takes any backup, so that tests can stop their traffic at any point.
 pub(super) fn dividing(pool: &str, shards: u32) -> RestoreOptions {
     let mut options = RestoreOptions::default();
     options.shards.insert(pool.to_owned(), shards);
+    options.accepts_loss = true;
     options
 }
 
@@ -134,5 +141,108 @@ fn a_division_needs_a_finished_upgrade() {
         let env = world.simulation.boot(&name);
         let refusal = synod::sim::restore(&env, (&name, &[named("e")]), &file, &options).await.unwrap_err();
         assert!(refusal.to_string().contains("upgrade finish"), "{refusal}");
+    });
+}
+
+fn without_loss() -> RestoreOptions {
+    let mut options = dividing("default", 2 * SHARDS);
+    options.accepts_loss = false;
+    options
+}
+
+#[test]
+fn a_closed_cluster_refuses_writes_through_restarts_until_it_is_opened() {
+    run_cluster(&NAMES, 1, |world| async move {
+        world.rest().await;
+        world.restart(Some(Kinds::default().entity::<Relay>())).await;
+        world.rest().await;
+        let cluster = || world.node("writer").cluster().unwrap();
+        let relay = || world.node("writer").entities_of::<Relay>().unwrap().get("one");
+        let put = async || cluster().map().put(Put::new("key", "value"), Call::default()).await;
+        relay().later(5_u32).deadline(TIMEOUT).await.unwrap();
+        assert!(cluster().close_for_writes().await.unwrap().is_empty());
+        world.kill("writer");
+        world.restart(None).await;
+        assert!(NAMES.iter().all(|name| world.system(name).is_closed_for_writes()));
+        // It has no disk.
+        world.start("writer").await;
+        world.rest().await;
+        assert!(world.node("writer").problems().await.iter().any(|it| it.text.contains("closed for writes")));
+        assert_eq!(relay().note(6_u32).deadline(TIMEOUT).await.unwrap_err().outcome, Outcome::NotExecuted);
+        assert_eq!(put().await.unwrap_err().outcome, Outcome::NotExecuted);
+        assert!(relay().noted().deadline(TIMEOUT).await.unwrap().is_empty());
+        assert!(cluster().open_for_writes().await.unwrap().is_empty());
+        put().await.unwrap();
+        sleep(Duration::from_secs(6)).await;
+        assert_eq!(relay().noted().deadline(TIMEOUT).await.unwrap(), [5]);
+    });
+}
+
+#[test]
+fn a_division_has_each_write_that_the_old_cluster_acknowledged() {
+    run_cluster(&NAMES, 1, |world| async move {
+        world.rest().await;
+        world.restart(Some(Kinds::default().entity::<Relay>())).await;
+        world.rest().await;
+        let cluster = || world.node("writer").cluster().unwrap();
+        let relay = |id: &str| world.node("writer").entities_of::<Relay>().unwrap().get(id);
+        // The calls overlap, and go on after the backup.
+        let write = |number: u32| async move {
+            sleep(Duration::from_millis(if number < 60 { number.into() } else { 5_000 })).await;
+            let note = async { relay("one").note(number).deadline(Duration::from_secs(1)).await.is_ok() };
+            let put = Put::new(number.to_string(), "value");
+            (number, join(note, async { cluster().map().put(put, Call::default()).await.is_ok() }).await)
+        };
+        let close = async {
+            sleep(Duration::from_millis(20)).await;
+            assert!(cluster().close_for_writes().await.unwrap().is_empty());
+            back_up(&world.node("writer"), ClusterBackupOptions::default()).await.unwrap()
+        };
+        let first = write(2).await;
+        assert_eq!(first.1, (true, true));
+        relay("two").later(5_u32).deadline(TIMEOUT).await.unwrap();
+        let (written, file) = join(join_all((3..62_u32).map(write)), close).await;
+        world.restore(&NAMES, &NAMES, &file, &without_loss()).await.rest().await;
+        let noted = relay("one").noted().deadline(TIMEOUT).await.unwrap();
+        for (number, (is_noted, is_put)) in written.into_iter().chain([first]) {
+            let row = cluster().map().get(&number.to_string(), Consistency::Linearizable).await.unwrap();
+            assert!(!is_noted || noted.contains(&number), "{number}");
+            assert!(!is_put || row.value.is_some(), "{number}");
+        }
+        assert_eq!(write(99).await.1, (true, true));
+        assert_eq!(relay("two").noted().deadline(TIMEOUT).await.unwrap(), [5]);
+    });
+}
+
+#[test]
+fn a_division_needs_a_backup_during_which_all_members_were_closed() {
+    run_cluster(&NAMES, 1, |world| async move {
+        world.rest().await;
+        let (node, options) = (world.node("a"), ClusterBackupOptions::default);
+        let cluster = node.cluster().unwrap();
+        let open = back_up(&node, options()).await.unwrap();
+        cluster.close_for_writes().await.unwrap();
+        let mut closed = contents(&back_up(&node, options()).await.unwrap());
+        without_loss().check_loss(&closed).unwrap();
+        closed.parts[1].name = "bft/ledger".to_owned();
+        assert!(without_loss().check_loss(&closed).unwrap_err().contains("bft/ledger"));
+
+        let (mut backup, mut reopened) = (node.backup_all(options()).await.unwrap(), Vec::new());
+        cluster.open_for_writes().await.unwrap();
+        cluster.close_for_writes().await.unwrap();
+        while let Some(piece) = backup.next().await.unwrap() {
+            reopened.extend_from_slice(&piece);
+        }
+        assert!(!contents(&reopened).is_final);
+
+        cluster.open_for_writes().await.unwrap();
+        world.kill("writer");
+        assert_eq!(cluster.close_for_writes().await.unwrap(), [named("writer")]);
+        assert!(!contents(&back_up(&node, options()).await.unwrap()).is_final);
+
+        let (name, options) = (named("e"), without_loss());
+        let env = world.simulation.boot(&name);
+        let refusal = synod::sim::restore(&env, (&name, &[named("e")]), &open, &options).await.unwrap_err();
+        assert!(refusal.to_string().contains("synod writes close"), "{refusal}");
     });
 }

@@ -56,6 +56,9 @@ pub struct RestoreCommand {
     /// for each pool, and give the same on all machines.
     #[arg(long, value_name = "[POOL=]N", value_parser = pool_and_shards)]
     shards: Vec<(String, u32)>,
+    /// Divide a backup that was taken without `synod writes close`. Writes after that backup are lost.
+    #[arg(long, requires = "shards")]
+    accept_loss: bool,
     #[arg(skip)]
     sections: Vec<&'static str>,
 }
@@ -147,6 +150,7 @@ impl RestoreCommand {
         }
         let mut options = RestoreOptions::default();
         (options.floor, options.skip) = (self.floor, skip.iter().cloned().collect());
+        options.accepts_loss = self.accept_loss;
         for (pool, shards) in &self.shards {
             if options.shards.insert(pool.clone(), *shards).is_some() {
                 return Err(Failure::new(format!("--shards: the pool {pool:?} is given twice")));
@@ -154,7 +158,9 @@ impl RestoreCommand {
         }
         let fits = match description {
             Description::Map(_) => options.restored_parts(&[]),
-            Description::Cluster(_, contents) => options.restored_parts(&contents.parts),
+            Description::Cluster(_, contents) => {
+                options.check_loss(contents).and_then(|()| options.restored_parts(&contents.parts))
+            }
         };
         fits.map_err(|reason| Failure::new(format!("{file}: {reason}")))?;
         if io::stderr().is_terminal() {

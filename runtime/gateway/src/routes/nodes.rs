@@ -149,6 +149,20 @@ pub(crate) async fn suspend_repair(
     Ok(HttpResponse::Ok().json(serde_json::json!({ "suspended": suspends })))
 }
 
+/// `PUT, DELETE /admin/writes/closure`
+pub(crate) async fn close_writes(
+    request: HttpRequest,
+    state: Data<GatewayState>,
+) -> Result<HttpResponse, Fault> {
+    let (deadline, closes) = (deadline_of(&request, &state)?, request.method() == Method::PUT);
+    let cluster = state.first.node().and_then(|node| node.cluster().ok());
+    let cluster = cluster.ok_or_else(|| Fault::NoRoute(request.path().to_owned()))?;
+    let change =
+        async { if closes { cluster.close_for_writes().await } else { cluster.open_for_writes().await } };
+    let unconfirmed: Vec<String> = deadline.finish(change).await??.iter().map(ToString::to_string).collect();
+    Ok(HttpResponse::Ok().json(serde_json::json!({ "closed": closes, "unconfirmed": unconfirmed })))
+}
+
 fn deadline_of(request: &HttpRequest, state: &GatewayState) -> Result<Deadline, Fault> {
     Query::of(request, &["timeout_ms"])?.deadline(request, &state.config)
 }

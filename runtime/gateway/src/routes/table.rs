@@ -127,7 +127,7 @@ fn of_groups() -> [Route; 4] {
     ]
 }
 
-fn of_the_cluster() -> [Route; 23] {
+fn of_the_cluster() -> [Route; 25] {
     let (drain, remove) = (Right::admin("lets nodes be drained"), Right::admin("lets nodes be removed"));
     let drop_send = Right::admin("lets sends be dropped");
     [
@@ -151,6 +151,8 @@ fn of_the_cluster() -> [Route; 23] {
         Route::new(PUT, "/admin/repair/suspension", Right::admin("suspends repair"), nodes::suspend_repair),
         Route::new(DELETE, "/admin/repair/suspension", Right::admin("resumes repair"), nodes::suspend_repair),
         Route::new(POST, "/admin/upgrade/finish", Right::admin("finishes upgrades"), nodes::finish_upgrade),
+        Route::new(PUT, "/admin/writes/closure", Right::admin("closes the cluster"), nodes::close_writes),
+        Route::new(DELETE, "/admin/writes/closure", Right::admin("opens the cluster"), nodes::close_writes),
         Route::new(GET, "/healthz", Right::OPEN, health::healthz),
         Route::new(GET, "/readyz", Right::OPEN, health::readyz),
         Route::new(GET, "/servingz", Right::OPEN, health::servingz),

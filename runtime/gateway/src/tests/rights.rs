@@ -99,6 +99,8 @@ async fn each_request_needs_its_rights() {
         ("DELETE /leases/1", "", [403, 403, 0, 403, 403, 403]),
         ("GET /nodes", "", [0, 0, 0, 0, 0, 0]),
         ("PUT /nodes/n/drain", "", [403, 403, 403, 403, 404, 403]),
+        ("PUT /admin/writes/closure", "", [403, 403, 403, 403, 404, 403]),
+        ("DELETE /admin/writes/closure", "", [403, 403, 403, 403, 404, 403]),
         ("PUT /admin/repair/suspension", "", [403, 403, 403, 403, 404, 403]),
         ("DELETE /admin/repair/suspension", "", [403, 403, 403, 403, 404, 403]),
         ("PUT /nodes/n/successor?name=m", "", [403, 403, 403, 403, 404, 403]),

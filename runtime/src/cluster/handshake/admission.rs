@@ -10,6 +10,7 @@ use synod_protocols::{LogIndex, NodeId};
 use synod_transport::{Peer, PeerName};
 
 use super::capability::Capability;
+use super::closure_epoch::ClosureEpoch;
 use super::format_level::{FormatLevel, check_level};
 use super::identity::{ClusterIdentity, Greeting};
 use crate::address::node_id;
@@ -49,7 +50,7 @@ pub(crate) enum Eviction {
 pub(crate) struct Admission {
     name: PeerName,
     origin: Origin,
-    version: u64,
+    pub(super) version: u64,
     /// Whether the node is entering a cluster or has entered one. Other nodes take no identity, and never stop.
     has_entered: bool,
     /// Whether the replica of the first map has got entries since the start.
@@ -68,6 +69,7 @@ pub(crate) struct Admission {
     is_founding: bool,
     /// The hosts of entities, if this node is one and has no cluster.
     pub(crate) fixed_hosts: Vec<PeerName>,
+    pub(crate) stored_closure: ClosureEpoch,
 }
 
 impl Admission {
@@ -87,6 +89,7 @@ impl Admission {
             eviction: None,
             is_founding: false,
             fixed_hosts: Vec::new(),
+            stored_closure: ClosureEpoch::default(),
         }
     }
 
@@ -117,6 +120,15 @@ impl Admission {
         self.version += 1;
     }
 
+    /// Takes a later epoch from another copy of this cluster's identity.
+    pub(crate) fn learn_closure(&mut self, other: &ClusterIdentity) {
+        let own = self.origin.identity.as_mut();
+        if let Some(own) = own.filter(|own| own.number == other.number && own.closure < other.closure) {
+            own.closure = other.closure;
+            self.version += u64::from(self.has_entered);
+        }
+    }
+
     /// The node's replica of the first map has entries now. A restored node counts as empty until it has an identity, because only its backup
     /// tells it from the old cluster until then.
     pub(crate) fn fill(&mut self) {
@@ -137,6 +149,7 @@ impl Admission {
             level: self.origin.level,
             is_unused: self.origin.is_unused,
             is_founding: self.is_founding(),
+            stored_closure: self.stored_closure,
         }
     }
 
@@ -208,6 +221,7 @@ impl Admission {
             return Err(mismatch);
         }
         check_level(&peer.name, theirs.capabilities, self.origin.level)?;
+        theirs.identity.iter().for_each(|other| self.learn_closure(other));
         if self.greetings.get(&peer.name).is_none_or(|(known, _)| *known <= peer.incarnation) {
             self.greetings.insert(peer.name.clone(), (peer.incarnation, theirs));
             self.learn_level(peer);

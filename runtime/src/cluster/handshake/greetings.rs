@@ -13,6 +13,7 @@ use synod_transport::{Peer, PeerName, Role};
 use tokio::sync::watch;
 
 use super::admission::Admission;
+use super::closure_epoch::ClosureEpoch;
 use super::format_level::{FormatLevel, check_level};
 use super::identity::GREETING_BYTES_MAX;
 use crate::address::MachineId;
@@ -33,12 +34,15 @@ pub(crate) struct Greetings {
     may_hold_back: AtomicBool,
     /// A copy of the format level.
     level: AtomicU8,
+    /// Whether the cluster is closed for writes.
+    is_closed: AtomicBool,
 }
 
 impl Greetings {
     pub(crate) fn new(admission: Admission) -> Self {
         Self {
             level: AtomicU8::new(admission.origin().level.0),
+            is_closed: AtomicBool::new(admission.closure().is_closed()),
             admission: Mutex::new(admission),
             refused: Mutex::default(),
             changed: watch::Sender::default(),
@@ -50,12 +54,13 @@ impl Greetings {
     /// Reads or changes the admission.
     pub(crate) fn with<T>(&self, work: impl FnOnce(&mut Admission) -> T) -> T {
         let mut admission = self.admission.lock();
-        let state = |it: &Admission| (it.version(), it.eviction().is_some(), it.origin().level);
+        let state = |it: &Admission| (it.version(), it.eviction().is_some(), it.origin().level, it.closure());
         let before = state(&admission);
         let result = work(&mut admission);
         if state(&admission) != before {
             self.may_hold_back.store(admission.may_hold_back(), Ordering::Release);
             self.level.store(admission.origin().level.0, Ordering::Release);
+            self.is_closed.store(admission.closure().is_closed(), Ordering::SeqCst);
             // Receivers read the admission while they hold the channel.
             drop(admission);
             self.changed.send_replace(());
@@ -65,6 +70,18 @@ impl Greetings {
 
     pub(crate) fn level(&self) -> FormatLevel {
         FormatLevel(self.level.load(Ordering::Acquire))
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.is_closed.load(Ordering::SeqCst)
+    }
+
+    /// Tells the peers that this node has stored `closure`.
+    pub(crate) fn confirm_closure(&self, closure: ClosureEpoch) {
+        self.with(|admission| {
+            admission.version += u64::from(admission.stored_closure != closure);
+            admission.stored_closure = closure;
+        });
     }
 
     pub(crate) fn changes(&self) -> watch::Receiver<()> {
@@ -138,5 +155,11 @@ impl Greetings {
             Err(reason) => self.refused.lock().insert(peer.name.clone(), (now, reason.clone())),
         };
         checked
+    }
+}
+
+impl Admission {
+    pub(crate) fn closure(&self) -> ClosureEpoch {
+        self.origin().identity.as_ref().map(|it| it.closure).unwrap_or_default()
     }
 }

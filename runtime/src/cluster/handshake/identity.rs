@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use synod_protocols::raft::Restoration;
 use synod_protocols::{LogIndex, NodeId};
 
+use super::closure_epoch::ClosureEpoch;
 use super::format_level::FormatLevel;
 use crate::wire::{Form, encode};
 
@@ -40,6 +41,9 @@ pub(crate) struct ClusterIdentity {
     /// The row of the first map has the present level. Other copies may have an earlier one.
     #[serde(default)]
     pub(crate) level: FormatLevel,
+    /// Whether the cluster is closed for writes.
+    #[serde(default, skip_serializing_if = "ClosureEpoch::is_zero")]
+    pub(crate) closure: ClosureEpoch,
 }
 
 /// What a member tells another one about its cluster.
@@ -69,6 +73,9 @@ pub(crate) struct Greeting {
     /// Whether the sender knows that its cluster is being founded, and so has no data of an earlier version.
     #[serde(default)]
     pub(crate) is_founding: bool,
+    /// The epoch on the sender's disk.
+    #[serde(default, skip_serializing_if = "ClosureEpoch::is_zero")]
+    pub(crate) stored_closure: ClosureEpoch,
 }
 
 impl ClusterIdentity {
@@ -79,6 +86,7 @@ impl ClusterIdentity {
         lost: impl Iterator<Item = NodeId>,
     ) -> Self {
         let level = predecessor.as_ref().map_or(self.level, |before| before.level);
+        let closure = predecessor.as_ref().map_or(self.closure, |before| before.closure);
         let (numbers, earlier) = predecessor.map_or_else(Default::default, |before| {
             ([vec![before.number], before.predecessors].concat(), before.lost)
         });
@@ -87,7 +95,7 @@ impl ClusterIdentity {
         let earlier: Vec<NodeId> = earlier.into_iter().filter(|node| !lost.contains(node)).collect();
         lost.extend(earlier);
         lost.truncate(LOST_MAX);
-        Self { predecessors, lost, level, ..self }
+        Self { predecessors, lost, level, closure, ..self }
     }
 
     /// The identity as its file and its row have it.
@@ -120,20 +128,27 @@ mod tests {
 
     #[test]
     fn a_greeting_fits_into_a_hello_after_any_number_of_recoveries() {
+        let closure = ClosureEpoch::default().closed();
         let large = |number: u64| u64::MAX - number;
         let fresh = |number| ClusterIdentity {
             number: large(number),
             index: LogIndex(u64::MAX),
             since_ms: u64::MAX,
             backup: u64::MAX,
+            closure,
             ..ClusterIdentity::default()
         };
         let lost = |round: u64| (0..5).map(move |node| NodeId(large(5 * round + node)));
         let identity =
             (1..100).fold(fresh(0), |before, round| fresh(round).recovered_from(Some(before), lost(round)));
         assert_eq!((identity.predecessors[0], identity.lost[0]), (large(98), NodeId(large(495))));
-        let greeting =
-            Greeting { version: u64::MAX, identity: Some(identity), backup: u64::MAX, ..Greeting::default() };
+        let greeting = Greeting {
+            version: u64::MAX,
+            identity: Some(identity),
+            backup: u64::MAX,
+            stored_closure: closure,
+            ..Greeting::default()
+        };
         let mut bytes = BytesMut::new();
         encode(&greeting, Form::Named, &mut bytes).unwrap();
         assert!(bytes.len() <= GREETING_BYTES_MAX, "{}", bytes.len());

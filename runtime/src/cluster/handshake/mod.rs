@@ -2,6 +2,7 @@
 
 pub(crate) mod admission;
 pub(crate) mod capability;
+pub(crate) mod closure_epoch;
 pub(crate) mod format_level;
 pub(crate) mod greetings;
 pub(crate) mod identity;

@@ -10,6 +10,7 @@ use futures_util::stream::BoxStream;
 use synod_macros::boxed;
 use tokio::time::{Instant, sleep};
 
+use crate::cluster::ClosureEpoch;
 use crate::error::Cause;
 use crate::node::{BackupError, Node};
 use crate::retry::Backoff;
@@ -49,6 +50,8 @@ pub struct ClusterBackup {
     /// The part that is being read, and its pieces.
     reading: Option<(String, BoxStream<'static, io::Result<ExportPiece>>)>,
     listing: PartListing,
+    /// The closure for writes under which it began.
+    closure: Option<ClosureEpoch>,
 }
 
 impl Node {
@@ -70,10 +73,11 @@ impl Node {
             taken_ms: u64::try_from(self.env().clock.wall().as_millis()).unwrap_or(u64::MAX),
             floor: 0,
         };
+        let closure = closure_of(self).await?;
         let listing = list(self, &cluster, &options.skip).await?;
         let (encoder, first) = ArchiveEncoder::begin(&header);
         let (node, first, encoder) = (self.clone(), Some(first), Some(encoder));
-        Ok(ClusterBackup { node, options, header, first, encoder, reading: None, listing })
+        Ok(ClusterBackup { node, options, header, first, encoder, reading: None, listing, closure })
     }
 }
 
@@ -97,6 +101,8 @@ impl ClusterBackup {
         loop {
             let Some((part, pieces)) = &mut self.reading else {
                 let Some((part, sources)) = self.listing.parts.pop_front() else {
+                    encoder.is_final =
+                        self.closure.is_some() && self.closure == closure_of(&self.node).await?;
                     let PartListing { mut left_out, silent, .. } = std::mem::take(&mut self.listing);
                     left_out.retain(|part| !encoder.contains(part));
                     return Ok(Some(encoder.finish(left_out, silent)));
@@ -169,6 +175,11 @@ impl fmt::Debug for ClusterBackup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ClusterBackup").field("header", &self.header).finish_non_exhaustive()
     }
+}
+
+async fn closure_of(node: &Node) -> Result<Option<ClosureEpoch>, BackupError> {
+    let cluster = node.cluster().map_err(BackupError::of)?;
+    cluster.confirmed_closure().await.map_err(BackupError::of)
 }
 
 /// `None` if the node has not answered by `until`.

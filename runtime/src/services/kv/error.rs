@@ -4,6 +4,7 @@
 
 use synod_protocols::{LogIndex, Outcome};
 
+use crate::cluster::CLOSED_FOR_WRITES;
 use crate::services::replicated::{ReplicaCause, ReplicaError};
 
 /// An operation on the map that did not come to its end.
@@ -142,6 +143,8 @@ impl From<ReplicaError> for KvError {
             ReplicaCause::Link(link) => KvCause::Link(link),
             ReplicaCause::Stopped => KvCause::Stopped,
             ReplicaCause::SessionExpired => KvCause::SessionExpired,
+            // The enum cannot grow, and this cause has a text and invites a later attempt.
+            ReplicaCause::Forbidden(reason) if reason == CLOSED_FOR_WRITES => KvCause::Link(reason),
             // What is forbidden a handle of the same version does not ask for.
             ReplicaCause::Unsupported | ReplicaCause::Forbidden(_) => KvCause::Unsupported,
             ReplicaCause::TagReused => KvCause::KeyReused,

@@ -57,6 +57,11 @@ impl StateMachine for Map {
         Some(Command::KeepAlive(LeaseId(0)))
     }
 
+    /// Nodes need their leases and their own rows to run.
+    fn passes_write_closure(command: &[u8]) -> bool {
+        decode_any(command).is_ok_and(|it| it.written().into_iter().all(|key| system_prefix(key).is_some()))
+    }
+
     fn is_open_to_readers(command: &Command) -> bool {
         matches!(command, Command::Txn(_)) && command.written().is_empty()
     }

@@ -20,7 +20,7 @@ use crate::services::members::failure_detector::FailureDetector;
 use crate::services::members::founded_services::FoundedServices;
 use crate::services::members::founding::prepare_for;
 use crate::services::members::local_view::LocalView;
-use crate::services::members::problems::{foreign_members, readiness, remind};
+use crate::services::members::problems::{foreign_members, readiness, remind, write_closure};
 use crate::services::members::recorded_parts::record_parts;
 use crate::services::members::rows;
 use crate::services::members::saved_members::remember;
@@ -68,7 +68,9 @@ impl Service for Cluster {
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
-        Box::pin(ready(foreign_members(&self.local)))
+        let mut problems = foreign_members(&self.local);
+        problems.extend(write_closure(&self.local));
+        Box::pin(ready(problems))
     }
 
     fn end(&self) {

@@ -5,6 +5,7 @@
 //! (`coordinator`).
 
 mod broadcast;
+mod closure;
 mod departure;
 pub(crate) mod facts_server;
 mod failure_detector;

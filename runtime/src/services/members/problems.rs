@@ -6,7 +6,7 @@ use std::time::Duration;
 use synod_transport::PeerName;
 use tokio::time::sleep;
 
-use crate::cluster::UPGRADE_ADVICE;
+use crate::cluster::{CLOSED_FOR_WRITES, UPGRADE_ADVICE};
 use crate::node::Problem;
 use crate::services::members::local_view::LocalView;
 
@@ -30,6 +30,10 @@ pub(crate) fn foreign_members(local: &LocalView) -> Vec<Problem> {
         Problem::new(SERVICE, format!("no link to {peer}, because {reason}: {advice}"))
     };
     core.greetings.refused(core.now()).into_iter().map(problem).collect()
+}
+
+pub(crate) fn write_closure(local: &LocalView) -> Option<Problem> {
+    local.system.is_closed_for_writes().then(|| Problem::new(SERVICE, CLOSED_FOR_WRITES))
 }
 
 /// Logs which founders are missing, until this node's replica has entries.

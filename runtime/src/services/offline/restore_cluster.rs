@@ -29,7 +29,8 @@ use crate::services::replicated::{ReplicaHost, SharedReplica, part_of_service, s
 use crate::services::stopped_replica::at_rest::Replayed;
 use crate::services::stopped_replica::restore::{open_state, restoration_of, restore_state};
 use crate::storage::{
-    ArchiveHeader, ArchivePart, ArchiveReader, BackupFault, BackupHeader, SectionHeader, Store, is_archive,
+    ArchiveContents, ArchiveHeader, ArchivePart, ArchiveReader, BackupFault, BackupHeader, SectionHeader,
+    Store, is_archive,
 };
 use crate::wire::{decode, encode_body};
 
@@ -45,6 +46,8 @@ pub struct RestoreOptions {
     pub skip: BTreeSet<String>,
     /// New numbers of shards, by the name of the pool. Each is a multiple of the number in the backup. Maximum 4,096.
     pub shards: BTreeMap<String, u32>,
+    /// Whether to divide shards although the old cluster may have acknowledged writes after the backup.
+    pub accepts_loss: bool,
     /// Gets the percentage of that division, and 100 at its end.
     #[doc(hidden)]
     pub progress: Option<fn(u64)>,
@@ -72,6 +75,22 @@ impl RestoreOptions {
             *sections = shards;
         }
         Ok(parts)
+    }
+
+    /// Refuses a division that may lose acknowledged writes.
+    #[doc(hidden)]
+    pub fn check_loss(&self, contents: &ArchiveContents) -> Result<(), String> {
+        const CLOSING: [&str; 4] = ["service/", "entities/", "registers/", "stores/"];
+        if self.shards.is_empty() || self.accepts_loss {
+            return Ok(());
+        }
+        if !contents.is_final {
+            return Err("cannot divide shards, because writes after this backup would be lost: run `synod writes close` and take a new backup, or give --accept-loss".to_owned());
+        }
+        let mut kept = contents.parts.iter().map(|part| &part.name).filter(|name| self.keeps(name));
+        kept.find(|name| !CLOSING.iter().any(|it| name.starts_with(*it))).map_or(Ok(()), |name| {
+            Err(format!("cannot divide shards, because {name} takes writes in a closed cluster: stop its writers before the backup, and give --accept-loss"))
+        })
     }
 
     fn keeps(&self, part: &str) -> bool {
@@ -102,7 +121,10 @@ pub(crate) async fn restore_parts(
     if options.floor > RestoreOptions::FLOOR_MAX {
         return Err(format!("the maximum floor is {}", RestoreOptions::FLOOR_MAX).into());
     }
-    let (header, parts) = unpack(store, backup, path, options)?;
+    let (header, contents) = unpack(store, backup, path, options)?;
+    options.check_loss(&contents)?;
+    let mut parts = contents.parts;
+    parts.retain(|part| options.keeps(&part.name));
     // A pool that began empty would number its sends anew, and the others would drop them as duplicates.
     if let Some(skipped) = options.skip.iter().find(|part| PoolName::is_backup_part(part))
         && parts.iter().any(|part| PoolName::is_backup_part(&part.name))
@@ -130,7 +152,7 @@ fn unpack(
     backup: &mut dyn Read,
     path: &Path,
     options: &RestoreOptions,
-) -> Result<(ArchiveHeader, Vec<ArchivePart>), BackupFault> {
+) -> Result<(ArchiveHeader, ArchiveContents), BackupFault> {
     let (first_map, unread) =
         (part_of_service(KV), |source| BackupFault::Read { path: path.to_owned(), source });
     let mut beginning = Vec::new();
@@ -143,7 +165,7 @@ fn unpack(
             (&mut backup).take(1 << 20).read_to_end(&mut chunk).map_err(unread)?;
             Ok((!chunk.is_empty()).then(|| Bytes::from(chunk)))
         })?;
-        return Ok((header, Vec::new()));
+        return Ok((header, ArchiveContents::default()));
     }
     let mut archive = ArchiveReader::open(backup, path)?;
     // Directories with other parts or shards are not of the same backup.
@@ -151,16 +173,15 @@ fn unpack(
     let id =
         options.shards.iter().fold(id, |id, (pool, to)| id ^ stable_hash(format!("{pool}={to}").as_bytes()));
     let header = ArchiveHeader { id, floor: options.floor, ..archive.header().clone() };
-    let is_kept = |part: &String| options.keeps(part);
     while let Some(mut section) = archive.next_section()? {
-        if is_kept(&section.part) {
+        if options.keeps(&section.part) {
             if !options.shards.is_empty() && PoolName::is_backup_part(&section.part) {
                 section.part = undivided(&section.part);
             }
             store.restored().write((&header, &section), || archive.next_chunk())?;
         }
     }
-    Ok((header, archive.verify()?.parts.into_iter().filter(|part| is_kept(&part.name)).collect()))
+    Ok((header, archive.verify()?))
 }
 
 /// Writes the sections of the new shards, and gives the parts with their new numbers.

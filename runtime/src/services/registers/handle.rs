@@ -18,7 +18,7 @@ use crate::address::node_id;
 use crate::node::Machine;
 use crate::services::registers::error::{RegisterCause, RegisterError};
 use crate::services::registers::key::{checked, prefix_of};
-use crate::services::registers::server::{AskStore, RegisterApi, StoreReply};
+use crate::services::registers::server::{AskStore, RegisterApi, StoreReply, execute};
 use crate::services::registers::status::{LOST_FOUNDER, StoreStatus};
 
 /// Maximum size of a value in bytes.
@@ -240,7 +240,9 @@ impl Registers {
 
     async fn ask(&self, command: Command) -> Result<Reply, RegisterError> {
         let server = match &self.location {
-            StoreLocation::Here(machine) => return Ok(machine.command(command).await?),
+            StoreLocation::Here(machine) => {
+                return execute(machine, &self.system.core.greetings, command).await;
+            }
             StoreLocation::Elsewhere(server) => server,
         };
         let is_read = matches!(command, Command::Get { .. } | Command::Status);

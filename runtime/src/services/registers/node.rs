@@ -219,14 +219,18 @@ impl Node {
             config.introduction = Duration::MAX;
         }
         let machine = self.host::<Machines>(name, config, move || Box::new(host)).await?;
-        let server = machine.clone();
+        let (server, greetings) = (machine.clone(), self.system().core.greetings.clone());
         self.system()
-            .spawn_by_links(server_name(name, false), move || RegisterServer::<false>(server.clone()))
+            .spawn_by_links(server_name(name, false), move || {
+                RegisterServer::<false>(server.clone(), greetings.clone())
+            })
             .await?;
         if self.service::<Replicas>().is_some_and(|replicas| replicas.is_open_to_clients(name)) {
-            let server = machine.clone();
+            let (server, greetings) = (machine.clone(), self.system().core.greetings.clone());
             self.system()
-                .spawn_by_links(server_name(name, true), move || RegisterServer::<true>(server.clone()))
+                .spawn_by_links(server_name(name, true), move || {
+                    RegisterServer::<true>(server.clone(), greetings.clone())
+                })
                 .await?;
         }
         let registers = Registers::here(machine, self.system().clone());

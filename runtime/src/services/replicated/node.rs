@@ -154,8 +154,7 @@ impl Node {
         config.max_uncommitted_bytes = raft.max_uncommitted_bytes;
         adjust(&mut config);
         config.validate().map_err(|error| ServiceError::Settings(error.to_string()))?;
-        let system = self.system();
-        let service: Arc<str> = name.into();
+        let (system, service) = (self.system(), Arc::<str>::from(name));
         let forwarder = ActorForwarder::new(system.clone(), service.clone(), members.clone());
         let started = Replicated::start(Start {
             name: service.clone(),
@@ -176,6 +175,7 @@ impl Node {
             CreateError::Recover(RecoverError::Removed { .. }) => ServiceError::Removed(name.into()),
             other => ServiceError::Create(other),
         })?;
+        replicated.replica().shared.greetings.get_or_init(|| system.core.greetings.clone());
         self.watch_for_strangers(&service, &replicated.names().members);
         let audience = if replicas.is_open_to_clients(name) { Audience::Clients } else { Audience::Members };
         replicas.open(&service, replicated.replica().clone(), audience).await?;

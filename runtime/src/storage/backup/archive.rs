@@ -59,6 +59,9 @@ pub struct ArchiveContents {
     /// `false` without entities, and if their hosts ran an earlier release or answered too slowly.
     #[serde(default)]
     pub is_moment: bool,
+    /// Whether all members were closed for writes from its beginning to its end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_final: bool,
 }
 
 /// One part of such a backup.
@@ -85,13 +88,14 @@ pub(crate) struct ArchiveEncoder {
     checksum: u32,
     parts: Vec<ArchivePart>,
     pub(crate) is_moment: bool,
+    pub(crate) is_final: bool,
 }
 
 impl ArchiveEncoder {
     /// Gives the first bytes too.
     pub(crate) fn begin(header: &ArchiveHeader) -> (Self, Bytes) {
         let (mut encoder, mut out) =
-            (Self { checksum: 0, parts: Vec::new(), is_moment: false }, BytesMut::new());
+            (Self { checksum: 0, parts: Vec::new(), is_moment: false, is_final: false }, BytesMut::new());
         out.put_slice(MAGIC);
         out.put_u32_le(FORMAT);
         encoder.frame(kind::HEADER, &named(header), &mut out);
@@ -127,7 +131,8 @@ impl ArchiveEncoder {
     /// Gives the last bytes.
     pub(crate) fn finish(mut self, left_out: Vec<String>, silent: Vec<String>) -> Bytes {
         let parts = std::mem::take(&mut self.parts);
-        let contents = ArchiveContents { parts, left_out, silent, is_moment: self.is_moment };
+        let contents =
+            ArchiveContents { parts, left_out, silent, is_moment: self.is_moment, is_final: self.is_final };
         let mut out = BytesMut::new();
         self.frame(kind::CONTENTS, &named(&contents), &mut out);
         out.freeze()

@@ -1,16 +1,14 @@
 //! One store on one node: checks each request, and passes it to the registers or to the store's machine.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::Bytes;
 use synod::Node;
-use synod::actor::CallRules;
+use synod::actor::{ActorSystem, CallRules};
 use synod::address::stable_hash;
-use synod::env::Clock;
 use synod::protocols::prng::Prng;
-use synod::protocols::{NodeId, StoreId};
+use synod::protocols::{NodeId, Outcome, StoreId};
 use tokio::time::{Instant, timeout_at};
 
 use crate::catalogue::StoreRow;
@@ -38,7 +36,7 @@ pub(crate) struct HostedStore {
     /// The number of snapshots that backups have begun.
     pub(crate) snapshots: AtomicU64,
     backend: Backend,
-    clock: Arc<dyn Clock>,
+    system: ActorSystem,
     writers: Writers,
     reads: RequestCounters,
     writes: RequestCounters,
@@ -71,7 +69,7 @@ impl HostedStore {
             machine_name,
             snapshots: AtomicU64::new(0),
             backend,
-            clock: node.env().clock.clone(),
+            system: node.system().clone(),
             writers: Writers::new(seed, definition.level != Level::Eventual),
             reads: meters.requests(name, "read"),
             writes: meters.requests(name, "write"),
@@ -133,18 +131,27 @@ impl HostedStore {
     ) -> Result<StoreContext, StoreError> {
         CallRules::check_write().map_err(StoreError::unavailable)?;
         let write = async {
+            self.check_open(Outcome::NotExecuted)?;
             let scope = self.check(&request)?;
             if let Some(size) = value.as_ref().map(Bytes::len).filter(|size| *size > VALUE_BYTES_MAX) {
                 return Err(StoreCause::TooLarge { size, limit: VALUE_BYTES_MAX }.into());
             }
-            let wall = Stamp(u64::try_from(self.clock.wall().as_micros()).unwrap_or_default());
+            let wall = Stamp(u64::try_from(self.system.env().clock.wall().as_micros()).unwrap_or_default());
             match &self.backend {
                 Backend::Registers(registers) => registers.write(request, scope, value).await,
                 Backend::Ring(replica) => replica.write(request, scope, value, wall).await,
                 Backend::Causal(replica) => replica.write(request, scope, value, wall).await,
             }
         };
-        self.writes.count(write.await)
+        let written = write.await.and_then(|context| self.check_open(Outcome::Unknown).map(|()| context));
+        self.writes.count(written)
+    }
+
+    fn check_open(&self, outcome: Outcome) -> Result<(), StoreError> {
+        if self.system.is_closed_for_writes() {
+            return Err(StoreError::unavailable("the cluster is closed for writes").with_outcome(outcome));
+        }
+        Ok(())
     }
 
     /// Returns the nodes that were not reached. Reads of registers are always current.

@@ -3,10 +3,11 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
+use std::time::Duration;
 
 use synod_app::prelude::serde_json::{self, Value, json};
 use synod_testkit::until;
@@ -145,7 +146,9 @@ fn a_restore_divides_the_shards_of_an_unchanged_program() {
     let site = Site::new();
     let shop = site.start("east", &[]);
     shop.ok("POST /payment/batch_init/100/7");
-    site.json(&format!("backup whole --all --addr {}", shop.addresses()));
+    site.json(&format!("backup early --all --addr {}", shop.addresses()));
+    assert_eq!(shop.request("http", 0, "PUT /admin/writes/closure").1["closed"], true);
+    assert_eq!(site.json(&format!("backup whole --all --addr {}", shop.addresses()))["final"], true);
     drop(shop);
     fs::remove_dir_all(site.path("east")).unwrap();
     let restore = "restore whole --config east.toml --shards";
@@ -154,12 +157,36 @@ fn a_restore_divides_the_shards_of_an_unchanged_program() {
     {
         site.refuses(&format!("{restore} {shards}"), cause);
     }
+    site.refuses("restore early --config east.toml --shards 24", "synod writes close");
+    kill_while_dividing(&site, &format!("{restore} 24"));
     site.json(&format!("{restore} 24"));
     let shop = site.start("east", &[]);
     assert!((0..100).all(|id| shop.ok(&format!("GET /payment/find_user/{id}"))["credit"] == 7));
     let report = site.json(&format!("backup divided --all --addr {}", shop.addresses()));
     let pool = parts(&report).iter().position(|name| *name == "entities/default").unwrap();
     assert_eq!(report["parts"][pool]["sections"], 24);
+}
+
+/// Kills a restore of `east` that has unpacked the backup and begun some new shards.
+fn kill_while_dividing(site: &Site, line: &str) {
+    let backup = site.json("backup whole --check");
+    let unpacked: u64 =
+        backup["parts"].as_array().unwrap().iter().map(|it| it["sections"].as_u64().unwrap()).sum();
+    let is_dividing = || {
+        let names = site.names("east/restoring/snapshots");
+        names.iter().filter(|name| name.ends_with(".restored")).count() as u64 > unpacked
+    };
+    until("a division is interrupted", || {
+        let _absent = fs::remove_dir_all(site.path("east"));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_shop"));
+        let mut child = command.args(line.split(' ')).current_dir(site.path(".")).spawn().unwrap();
+        while !is_dividing() && child.try_wait().unwrap().is_none() {
+            thread::sleep(Duration::from_millis(1));
+        }
+        child.kill().unwrap();
+        child.wait().unwrap();
+        is_dividing().then_some(())
+    });
 }
 
 fn bad_restores_write_nothing(site: &Site, whole: &[u8]) {

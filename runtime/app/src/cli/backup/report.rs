@@ -67,14 +67,17 @@ pub(super) fn report(
             )
         }
         (
-            Description::Cluster(header, ArchiveContents { parts, left_out, silent, is_moment, .. }),
+            Description::Cluster(
+                header,
+                ArchiveContents { parts, left_out, silent, is_moment, is_final, .. },
+            ),
             Form::Programs,
         ) => {
             let report = json!({
                 "file": file.display().to_string(), "bytes": bytes, "id": format!("{:016x}", header.id),
                 "cluster": header.cluster, "node": header.node, "program": header.program,
                 "taken_ms": header.taken_ms, "parts": parts, "left_out": left_out, "silent": silent,
-                "complete": is_complete, "moment": is_moment,
+                "complete": is_complete, "moment": is_moment, "final": is_final,
             });
             report.to_string()
         }

@@ -19,6 +19,8 @@ pub(crate) struct Backlog {
     pub(crate) pauses: Vec<(u64, u64)>,
     /// Whether the owner wanted to write such a round.
     pub(crate) has_deferred: bool,
+    /// Whether rounds or sends may wait for the cluster to open for writes.
+    pub(crate) awaits_opening: bool,
     /// Whether any change or answer has come since the last write began, other than decisions that may wait.
     pub(crate) is_urgent: bool,
 }

@@ -66,9 +66,27 @@ impl RegionHandler<TakeCutStep> for Region {
 }
 
 impl Region {
+    /// Whether the cluster is closed for writes. If so, [`Region::resume_if_opened`] goes on later.
+    pub(super) fn waits_for_opening(&mut self) -> bool {
+        let is_closed = self.host.system.is_closed_for_writes();
+        self.backlog.awaits_opening |= is_closed;
+        is_closed
+    }
+
+    pub(super) fn resume_if_opened(&mut self) {
+        if self.host.system.is_closed_for_writes() || !std::mem::take(&mut self.backlog.awaits_opening) {
+            return;
+        }
+        if std::mem::take(&mut self.backlog.has_deferred) { self.ended(Ended::Write) } else { self.observe() }
+    }
+
     /// Reminders are due by the log's time, which the journal learns from entries. A round of no tenure has no other effect.
+    ///
+    /// In a closed cluster it follows the last round, so that the copy has all that the shard will ever acknowledge.
     fn prepare(&self, tenure: OwnerEpoch) -> ResponseFuture<bool> {
-        if self.journal.inspect(|journal| journal.wake()).is_none() {
+        if self.journal.inspect(|journal| journal.wake()).is_none()
+            && !self.host.system.is_closed_for_writes()
+        {
             return Box::pin(ready(true));
         }
         let command = ShardCommand::Write { tenure: 0, round: 0, changes: Vec::new() };

@@ -68,6 +68,9 @@ impl Region {
 
     /// Advances some of the workflows that can go on, and gives their number. Reads the records for which others wait.
     pub(super) fn advance_workflows(&mut self) -> usize {
+        if self.waits_for_opening() {
+            return 0;
+        }
         let (advanced, unread) = self.with_workflows(|it, turn| (it.advance(turn), it.begin_read()));
         if let Some(batch) = unread {
             let records = batch.iter().flat_map(|name| {

@@ -37,7 +37,9 @@ impl Region {
         self.feeds.announce(|round| self.owner.is_settled(round));
         self.announce_changes();
         let posted = self.outbox.sender.last();
-        self.post();
+        if !self.waits_for_opening() {
+            self.post();
+        }
         if self.backlog.bytes > 0 && !self.backlog.is_urgent {
             self.work_later()
         } else if self.outbox.sender.last() > posted && self.backlog.bytes > 0 {
@@ -140,7 +142,7 @@ impl Region {
                     let claim = ShardCommand::Claim { owner, shards: self.host.placements.shards() };
                     self.write(Ended::Claim, &claim);
                 }
-                Want::Write(round) if self.backlog.is_paused(round.number) => {
+                Want::Write(round) if self.waits_for_opening() || self.backlog.is_paused(round.number) => {
                     self.backlog.written(round.number);
                     self.backlog.has_deferred = true;
                 }
@@ -202,10 +204,10 @@ impl Region {
         let number = self.progress.writes;
         let payload = pack(command).expect("bytes and numbers can be encoded");
         let (replica, execute) = (self.journal.replica().clone(), Execute { session: None, payload });
-        let gate = (what == Ended::Write && self.host.gate.holds_rounds()).then(|| self.host.gate.clone());
+        let held = (what == Ended::Write && self.host.gate.holds_rounds()).then(|| self.host.clone());
         let before = self.paced_changes();
         let writing = async move {
-            while gate.as_ref().is_some_and(|it| it.holds_rounds())
+            while held.as_ref().is_some_and(|it| it.gate.holds_rounds() || it.system.is_closed_for_writes())
                 && replica.shared.standing().get().role == Role::Leader
             {
                 sleep(PAUSE).await;

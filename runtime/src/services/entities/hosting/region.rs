@@ -247,6 +247,7 @@ impl Region {
 
     /// Call it once a second.
     pub(crate) fn tick(&mut self) {
+        self.resume_if_opened();
         if !self.outbox.arrived.numbers().is_empty() && self.owner.tenure().is_some() {
             self.gather_arrived();
             self.work();

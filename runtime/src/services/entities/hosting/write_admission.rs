@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use synod_protocols::shard::MessageId;
 
+use crate::cluster::CLOSED_FOR_WRITES;
 use crate::error::Cause;
 use crate::services::entities::hosting::receipts::is_keeping;
 use crate::services::entities::hosting::region::Region;
@@ -90,8 +91,11 @@ impl Region {
             && self.has_to_wait(origin.id.sender, call.body.len())
     }
 
-    /// Refuses the changes of one turn if the disk has no room for them.
+    /// Refuses the changes of one turn if the disk has no room for them, or the cluster is closed for writes.
     pub(super) fn check_room(&self, changes: &[ShardChange]) -> Result<(), Failed> {
+        if self.host.system.is_closed_for_writes() {
+            return Err(Failed::at_limit(Cause::MailboxFull, CLOSED_FOR_WRITES.to_owned()));
+        }
         if self.pressure() != WritePressure::Full || is_delete(changes) {
             return Ok(());
         }
@@ -156,6 +160,9 @@ impl Region {
     }
 
     fn pressure(&self) -> WritePressure {
+        if self.host.system.is_closed_for_writes() {
+            return WritePressure::Full;
+        }
         self.host.gate.pressure(self.backlog.bytes)
     }
 

@@ -342,6 +342,11 @@ impl StateMachine for Journal {
         read_command(command).map(drop).ok_or(Objection::Unreadable)
     }
 
+    /// The owner keeps its rounds back.
+    fn passes_write_closure(_command: &[u8]) -> bool {
+        true
+    }
+
     fn admit_of_client(_command: &[u8]) -> Result<(), Objection> {
         Err(Objection::Forbidden("entities change by messages to them".to_owned()))
     }

@@ -109,6 +109,7 @@ pub(crate) async fn read_or_propose(local: &LocalView) -> Result<IdentityRow, Kv
     let stored_level = stored.as_ref().map_or(FormatLevel::ZERO, |identity| identity.level);
     core.greetings.with(|admission| admission.raise_level(stored_level));
     if let Some((identity, written)) = stored.zip(written).filter(|(_, at)| !Restoration::parts(*at, index)) {
+        core.greetings.with(|admission| admission.learn_closure(&identity));
         return Ok(IdentityRow::Agreed(identity, written));
     }
     let linked = core.links.member_peers();
@@ -164,6 +165,7 @@ pub(crate) async fn maintain(local: Arc<LocalView>) {
                 continue;
             }
             tracing::info!(node = %system.name(), %identity, format_level = identity.level.0, "the cluster has its identity");
+            system.core.greetings.confirm_closure(identity.closure);
             stored = Some(identity);
         }
         // The sender lives as long as `local`.

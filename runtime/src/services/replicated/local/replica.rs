@@ -8,6 +8,7 @@ use synod_protocols::raft::{Command, Raft, Reply, Status};
 use synod_protocols::{LogIndex, Protocol};
 
 use crate::address::MachineId;
+use crate::cluster::CLOSED_FOR_WRITES;
 use crate::driver::DriverHandle;
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
@@ -42,11 +43,15 @@ impl<S: StateMachine> Replica<S> {
     ) -> Result<LeaderReply<(S::Answer, LogIndex)>, ReplicaError> {
         let unsupported = ReplicaError::not_executed(ReplicaCause::Unsupported);
         let mut query = None;
+        let was_closed = self.is_closed();
         let command = match request {
             LeaderRequest::Execute(Execute { session, payload }) => {
                 admit::<S>(from, &payload)?;
                 if from == Audience::Clients {
                     self.check_client(&payload).await?;
+                }
+                if was_closed && !payload::body(&payload).is_some_and(S::passes_write_closure) {
+                    return Err(objected(Objection::Forbidden(CLOSED_FOR_WRITES.to_owned())));
                 }
                 Command::Propose { session, payload }
             }
@@ -68,6 +73,10 @@ impl<S: StateMachine> Replica<S> {
             LeaderRequest::ReadIndex(proof) => proof.command(),
         };
         match (self.command(command).await?, query) {
+            // The final backup may lack it. A command that passes the closure gets its answer at the next attempt.
+            (Reply::Applied { .. }, _) if !was_closed && self.is_closed() => {
+                Err(ReplicaError::unknown(ReplicaCause::Busy))
+            }
             (Reply::Applied { index, result, .. }, _) => {
                 Ok(LeaderReply::Executed(Executed { index, result }))
             }
@@ -82,6 +91,10 @@ impl<S: StateMachine> Replica<S> {
             (Reply::Transferred { to }, _) => Ok(LeaderReply::Leader(to)),
             (reply, _) => Err(unexpected(&reply)),
         }
+    }
+
+    fn is_closed(&self) -> bool {
+        self.shared.greetings.get().is_some_and(|it| it.is_closed())
     }
 
     /// Refuses a client's command that the present state forbids.

@@ -10,6 +10,7 @@ use synod_protocols::raft::Role;
 use synod_protocols::session::{SessionLimits, Sessions};
 use synod_protocols::{LogIndex, NodeId, Term, Timestamp};
 
+use crate::cluster::Greetings;
 use crate::env::Clock;
 use crate::services::replicated::leader_status::LeaderStatus;
 use crate::services::replicated::local::application::Application;
@@ -42,6 +43,8 @@ pub(crate) struct SharedReplica<S> {
     ended: Watched<bool>,
     /// Who leads besides what this replica knows, from the first request on.
     others: OnceLock<Arc<LeaderCache>>,
+    /// Tells whether the cluster is closed for writes. Empty outside a node.
+    pub(crate) greetings: OnceLock<Arc<Greetings>>,
 }
 
 impl<S: StateMachine> SharedReplica<S> {
@@ -80,6 +83,7 @@ impl<S> SharedReplica<S> {
             current_until: AtomicU64::new(0),
             ended: Watched::new(false),
             others: OnceLock::new(),
+            greetings: OnceLock::new(),
         }
     }
 
