@@ -120,6 +120,10 @@ fn five_nodes_lose_two_founders_and_no_write() {
     site.prints("repair suspend", "is suspended");
     site.prints("status", "self-repair is suspended");
     site.prints("repair resume", "is on");
+    site.prints("writes close", "Its backups are final");
+    site.prints("status", "closed for writes");
+    assert!((0..4).all(|number| site.write(number).is_none()));
+    site.prints("writes open", "accepts writes");
     let written = thread::scope(|scope| {
         // A panic drops the sender too.
         let (stop, stopped) = channel::<()>();

@@ -141,6 +141,22 @@ fn a_failover_repeats_an_interrupted_run_and_loses_none_that_is_due() {
 
 #[test]
 #[ignore = "slow"]
+fn a_run_stays_due_while_the_cluster_is_closed_for_writes() {
+    use Step::{Began, Ended};
+    run(1, minutely_job, async |cluster, history| {
+        let owner = history.until(|step| step == Began(60)).await;
+        let members = cluster.node(&owner).await.cluster().unwrap();
+        members.close_for_writes().await.unwrap();
+        cluster.sleep(70 * SECOND).await;
+        assert_eq!(history.steps(), [Began(60), Ended(60)]);
+        members.open_for_writes().await.unwrap();
+        cluster.sleep(25 * SECOND).await;
+        assert_eq!(history.steps(), [Began(60), Ended(60), Began(60), Ended(60)]);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
 fn times_that_pass_while_all_nodes_are_down_become_one_run() {
     use Step::{Began, Ended};
     run(1, minutely_job, async |cluster, history| {

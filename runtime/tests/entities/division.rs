@@ -6,7 +6,7 @@ use futures_util::future::{join, join_all};
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::EntityOptions;
+use synod::services::entities::{EntityOptions, WorkflowStatus};
 use synod::services::kv::{Call, Consistency, Put};
 use synod::services::members::Cluster;
 use synod::sim::{Boot, SimCluster};
@@ -40,9 +40,20 @@ impl Relay {
         relay.this().note(number).remind(relay, Duration::from_secs(3));
     }
 
+    pub(crate) async fn spread(flow: Workflow<Self>, number: u32) -> Result<(), StepError> {
+        let [one, other] = pair().map(|id| Relay::at(id).note(number));
+        flow.transact("note", (one, other)).await??;
+        flow.sleep("rest", Duration::from_secs(1)).await
+    }
+
     pub(crate) fn noted(&self) -> Vec<u32> {
         self.numbers.clone()
     }
+}
+
+/// Two ids in different shards.
+fn pair() -> [String; 2] {
+    [0, 1].map(|shard| id_in("relay", "pair", shard))
 }
 
 /// It takes any backup, so that tests can stop their traffic at any point.
@@ -170,6 +181,10 @@ fn a_closed_cluster_refuses_writes_through_restarts_until_it_is_opened() {
         assert!(world.node("writer").problems().await.iter().any(|it| it.text.contains("closed for writes")));
         assert_eq!(relay().note(6_u32).deadline(TIMEOUT).await.unwrap_err().outcome, Outcome::NotExecuted);
         assert_eq!(put().await.unwrap_err().outcome, Outcome::NotExecuted);
+        for name in ["tickets", "synod-config"] {
+            let rows = world.node("writer").rows::<u32>(name).unwrap();
+            assert_eq!(rows.update("last", |_| Some(1)).await.unwrap_err().outcome(), Outcome::NotExecuted);
+        }
         assert!(relay().noted().deadline(TIMEOUT).await.unwrap().is_empty());
         assert!(cluster().open_for_writes().await.unwrap().is_empty());
         put().await.unwrap();
@@ -239,10 +254,61 @@ fn a_division_needs_a_backup_during_which_all_members_were_closed() {
         world.kill("writer");
         assert_eq!(cluster.close_for_writes().await.unwrap(), [named("writer")]);
         assert!(!contents(&back_up(&node, options()).await.unwrap()).is_final);
+        world.erase_disk("c");
+        for name in ["writer", "c"] {
+            world.start(name).await;
+            sleep(Duration::from_secs(3)).await;
+            assert!(world.system(name).is_closed_for_writes(), "{name}");
+        }
 
         let (name, options) = (named("e"), without_loss());
         let env = world.simulation.boot(&name);
         let refusal = synod::sim::restore(&env, (&name, &[named("e")]), &open, &options).await.unwrap_err();
         assert!(refusal.to_string().contains("synod writes close"), "{refusal}");
     });
+}
+
+#[test]
+#[ignore = "slow"]
+fn transactions_and_workflows_that_a_closure_interrupts_take_effect_once() {
+    for (seed, divides) in [(1, true), (2, false)] {
+        run_cluster(&NAMES, seed, |world| async move {
+            world.rest().await;
+            world.restart(Some(Kinds::default().entity::<Relay>())).await;
+            world.rest().await;
+            let cluster = world.node("writer").cluster().unwrap();
+            let relay = |id: &str| world.node("writer").entities_of::<Relay>().unwrap().get(id);
+            let write = async |number: u32| {
+                sleep(Duration::from_millis(3 * u64::from(number))).await;
+                if number & 1 == 1 {
+                    return (number, relay("flows").spread(number).start(&number.to_string()).await.is_ok());
+                }
+                let (node, [one, other]) = (world.node("writer"), pair().map(|id| relay(&id)));
+                (number, node.transact((one.note(number), other.note(number))).await.is_ok())
+            };
+            let close = async {
+                sleep(Duration::from_millis(40)).await;
+                assert!(cluster.close_for_writes().await.unwrap().is_empty());
+                back_up(&world.node("writer"), ClusterBackupOptions::default()).await.unwrap()
+            };
+            let first = [write(2).await, write(3).await];
+            let (written, file) = join(join_all((2..28).map(|later: u32| write(later + 2))), close).await;
+            assert!(first.iter().all(|it| it.1) && !write(40).await.1 && !write(41).await.1);
+            if divides {
+                world.restore(&NAMES, &NAMES, &file, &without_loss()).await.rest().await;
+            } else {
+                cluster.open_for_writes().await.unwrap();
+            }
+            sleep(TIMEOUT).await;
+            let [one, other] = pair().map(|id| relay(&id));
+            let noted = one.noted().deadline(TIMEOUT).await.unwrap();
+            assert_eq!(other.noted().deadline(TIMEOUT).await.unwrap(), noted);
+            for (number, is_acknowledged) in written.into_iter().chain(first) {
+                let times = noted.iter().filter(|it| **it == number).count();
+                assert!((usize::from(is_acknowledged)..=1).contains(&times), "{number}: {noted:?}");
+            }
+            let status = relay("flows").workflow::<RelaySpread>("3").status(TIMEOUT).await;
+            assert!(matches!(status, Ok(WorkflowStatus::Done(()))));
+        });
+    }
 }

@@ -10,8 +10,9 @@ use futures_util::stream::{once, select_all, unfold};
 use parking_lot::Mutex;
 use synod::Node;
 use synod::actor::ActorSystem;
+use synod::error::Outcome;
 use synod::services::ServiceError;
-use synod::services::kv::Consistency;
+use synod::services::kv::{Consistency, KvCause, KvError};
 use synod::services::members::Cluster;
 use synod::services::rows::{Rows, RowsError};
 use tokio::sync::watch;
@@ -124,14 +125,33 @@ impl LocalRegistry {
         mut change: impl FnMut(Option<InstanceRow>, u64) -> Result<Option<InstanceRow>, RegistryError>,
     ) -> Result<(), RegistryError> {
         self.await_sync().await?;
+        let mut is_lasting = false;
         let change = |row: Option<RegistryRow>, index| -> Result<_, RegistryError> {
-            let row = change(row.and_then(RegistryRow::into_instance), index)?;
+            let row = row.and_then(RegistryRow::into_instance);
+            let before = row.as_ref().and_then(InstanceRow::lasting_part);
+            let row = change(row, index)?;
+            is_lasting = before != row.as_ref().and_then(InstanceRow::lasting_part);
+            if is_lasting {
+                self.check_open(Outcome::NotExecuted)?;
+            }
             Ok(row.map(|row| RegistryRow::Instance(Box::new(row))))
         };
         let (_, index) = self.rows.try_update_indexed(&format!("{INSTANCES}{id}"), change).await??;
+        if is_lasting {
+            self.check_open(Outcome::Unknown)?;
+        }
         // The write has succeeded, also if this node was cut off before it saw that.
         let _late =
             timeout(MIRROR_TIMEOUT, self.until(|mirror| mirror.reflects(id, index).then_some(()))).await;
+        Ok(())
+    }
+
+    fn check_open(&self, outcome: Outcome) -> Result<(), RowsError> {
+        if self.system.is_closed_for_writes() {
+            let cause =
+                KvCause::Link("the cluster is closed for writes until `synod writes open`".to_owned());
+            return Err(RowsError::Map(KvError { cause, outcome }));
+        }
         Ok(())
     }
 

@@ -55,6 +55,11 @@ impl RegistryRow {
 }
 
 impl InstanceRow {
+    /// The registration and its maintenance, unless a member would register it again after a restore.
+    pub(super) fn lasting_part(&self) -> Option<(Instance, Option<String>)> {
+        self.process.is_none().then(|| (self.instance.clone(), self.maintenance.clone()))
+    }
+
     /// The row after `process` has registered `instance`. `index` is a recent log index, which tells it from a deleted row with the same id.
     pub(super) fn registered(
         before: Option<Self>,

@@ -281,3 +281,24 @@ fn quick_refusals_attract_no_calls_and_a_failing_request_stops_no_other() {
         }
     });
 }
+
+#[test]
+fn a_closed_cluster_keeps_its_instances_and_follows_their_health() {
+    on_one_node(async |node, registry| {
+        register(&registry, [checked("a", Health::Critical)]).await;
+        node.cluster().unwrap().close_for_writes().await.unwrap();
+        for error in [
+            registry.register(stock("b")).await.unwrap_err(),
+            registry.set_maintenance("a", Some("repair")).await.unwrap_err(),
+            registry.deregister("a").await.unwrap_err(),
+        ] {
+            assert!(
+                error.outcome() == Outcome::NotExecuted && error.to_string().contains("closed"),
+                "{error}"
+            );
+        }
+        registry.heartbeat("a", Health::Passing, "").await.unwrap();
+        sleep(seconds(1)).await;
+        assert_eq!(answering(&client(&node, in_turn()), "").await, "a");
+    });
+}

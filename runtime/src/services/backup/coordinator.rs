@@ -104,6 +104,7 @@ impl ClusterBackup {
                     encoder.is_final =
                         self.closure.is_some() && self.closure == closure_of(&self.node).await?;
                     let PartListing { mut left_out, silent, .. } = std::mem::take(&mut self.listing);
+                    encoder.is_final &= silent.is_empty();
                     left_out.retain(|part| !encoder.contains(part));
                     return Ok(Some(encoder.finish(left_out, silent)));
                 };

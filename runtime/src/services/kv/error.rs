@@ -32,8 +32,8 @@ pub enum KvCause {
     /// The deadline passed.
     #[error("the deadline passed")]
     Timeout,
-    /// The way to the leader broke.
-    #[error("the link to the leader failed: {0}")]
+    /// The way to the leader broke, or the cluster is closed for writes.
+    #[error("{prefix}{0}", prefix = link_prefix(.0))]
     Link(String),
     /// The key breaks a rule; nothing changed.
     #[error("bad key: {0}")]
@@ -128,6 +128,10 @@ impl KvError {
     pub const fn unknown(cause: KvCause) -> Self {
         Self { cause, outcome: Outcome::Unknown }
     }
+}
+
+fn link_prefix(reason: &str) -> &'static str {
+    if reason == CLOSED_FOR_WRITES { "" } else { "the link to the leader failed: " }
 }
 
 impl From<ReplicaError> for KvError {

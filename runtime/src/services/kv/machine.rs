@@ -9,7 +9,7 @@ use crate::driver::Frozen;
 use crate::services::kv::command::{Answer, Command, Extension, Query, Reply};
 use crate::services::kv::limits::KvLimits;
 use crate::services::kv::map::Map;
-use crate::services::kv::model::{EventKind, LeaseId, system_prefix};
+use crate::services::kv::model::{EventKind, LeaseId, RESERVED_ROWS, ROW_KEYS, system_prefix};
 use crate::services::kv::owner;
 use crate::services::kv::plain_put::PlainPut;
 use crate::services::kv::row::RowBuilder;
@@ -59,7 +59,7 @@ impl StateMachine for Map {
 
     /// Nodes need their leases and their own rows to run.
     fn passes_write_closure(command: &[u8]) -> bool {
-        decode_any(command).is_ok_and(|it| it.written().into_iter().all(|key| system_prefix(key).is_some()))
+        decode_any(command).is_ok_and(|it| it.written().into_iter().all(is_needed_by_nodes))
     }
 
     fn is_open_to_readers(command: &Command) -> bool {
@@ -131,6 +131,15 @@ impl StateMachine for Map {
 
     fn adopt(&mut self, previous: &mut Self) {
         previous.watches.leap(self.watches.oldest());
+    }
+}
+
+/// Whether nodes write this key in order to run. The rows of programs and the documents of the configuration are data.
+fn is_needed_by_nodes(key: &str) -> bool {
+    match key.strip_prefix(ROW_KEYS).and_then(|rest| rest.split_once('/')) {
+        Some(("synod-config", _)) => false,
+        Some((name, _)) => name.starts_with("synod-") || RESERVED_ROWS.contains(&name),
+        None => system_prefix(key).is_some(),
     }
 }
 

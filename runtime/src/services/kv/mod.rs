@@ -32,7 +32,7 @@ pub use limits::KvLimits;
 pub use map::{Map, RANGE_BYTES, TXN_READ_BYTES};
 #[doc(hidden)]
 pub use model::system_prefix;
-pub(crate) use model::{CACHE_KEYS, MEMBER_KEYS};
+pub(crate) use model::{CACHE_KEYS, MEMBER_KEYS, RESERVED_ROWS, ROW_KEYS};
 pub use model::{
     Call, Compare, Consistency, DeleteOutcome, Event, EventKind, Expect, GROUP_KEYS, KEY_LIMIT, KeyValue,
     LeaseId, LeaseState, Leased, Operation, OperationResult, Put, PutOutcome, Range, Read, Txn, TxnOutcome,

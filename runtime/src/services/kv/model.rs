@@ -17,21 +17,19 @@ pub const VALUE_LIMIT: usize = 1 << 20;
 /// What the keys begin with in which the nodes keep the list of groups: neither clients of the cluster nor HTTP write them.
 pub const GROUP_KEYS: &str = "synod/groups/";
 /// What the keys begin with in which the nodes keep what the cluster has agreed on: neither clients of the cluster nor HTTP write them.
-const SYSTEM_KEYS: [&str; 7] = [
-    GROUP_KEYS,
-    MEMBER_KEYS,
-    CACHE_KEYS,
-    "synod/locks/",
-    "synod/singletons/",
-    "synod/names/",
-    "synod/entities/",
-];
+const SYSTEM_KEYS: [&str; 7] =
+    [GROUP_KEYS, MEMBER_KEYS, CACHE_KEYS, "synod/locks/", "synod/singletons/", ROW_KEYS, "synod/entities/"];
 /// What all of them begin with.
 pub(crate) const SYSTEM: &str = "synod/";
 /// What the keys begin with in which the nodes keep who the cluster's members are.
 pub(crate) const MEMBER_KEYS: &str = "synod/members/";
 /// The prefix of the keys that list the hosts of each cache.
 pub(crate) const CACHE_KEYS: &str = "synod/caches/";
+/// The prefix of the rows of services.
+pub(crate) const ROW_KEYS: &str = "synod/names/";
+/// The names below [`ROW_KEYS`] that hold synod's own rows, in formats of their own.
+pub(crate) const RESERVED_ROWS: [&str; 9] =
+    ["actors", "cluster", "expiry", "founded", "founders", "groups", "leases", "map", "schedules"];
 
 /// The prefix of the rows that mark leases as times to live.
 pub(crate) const EXPIRY_KEYS: &str = "synod/names/expiry/";

@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Cluster {
-    /// Lets entities, maps, state machines, registers and stores refuse writes, also after restarts. Workflows, sends and reminders wait.
+    /// Lets entities, maps, state machines, registers and stores refuse writes, also after restarts. Workflows, sends, reminders and schedules wait.
     ///
     /// Returns the members that have not confirmed it. Once all have, backups are [final](crate::services::backup::ArchiveContents::is_final).
     ///

@@ -10,6 +10,7 @@ use futures_util::future::LocalBoxFuture;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
+use crate::cluster::Greetings;
 use crate::env::Clock;
 use crate::node::Node;
 use crate::retry::Backoff;
@@ -47,6 +48,7 @@ struct Scheduler {
     failures: Counter,
     map: Kv,
     clock: Arc<dyn Clock>,
+    greetings: Arc<Greetings>,
     ownership: Ownership,
     /// The row as this node last saw it.
     row: Expect,
@@ -101,10 +103,12 @@ impl Node {
     fn schedule_erased(&self, name: &str, schedule: Schedule, job: ScheduledJob) -> Result<(), ServiceError> {
         let (map, clock) = (self.cluster()?.map().clone(), self.env().clock.clone());
         let (key, failures) = (format!("{SCHEDULES}{name}"), failure_counter(self, name));
+        let greetings = self.system().core.greetings.clone();
         self.singleton_task(name, move |ownership| {
             let (key, schedule, map, clock) = (key.clone(), schedule.clone(), map.clone(), clock.clone());
             let (job, failures, row) = (job.clone(), failures.clone(), Expect::Absent);
-            Scheduler { key, schedule, job, failures, map, clock, ownership, row }.run().map(drop)
+            let greetings = greetings.clone();
+            Scheduler { key, schedule, job, failures, map, clock, greetings, ownership, row }.run().map(drop)
         })
     }
 }
@@ -125,7 +129,13 @@ impl Scheduler {
                 break;
             }
             let began = self.wait_until(due).await;
-            let has_succeeded = self.attempts(due, self.schedule.after(began)).await;
+            let was_closed = self.greetings.is_closed();
+            let has_succeeded = !was_closed && self.attempts(due, self.schedule.after(began)).await;
+            // A closed cluster refuses the job's writes, so the run stays due.
+            if was_closed || self.greetings.is_closed() {
+                sleep(RETRY).await;
+                continue;
+            }
             covered = self.write(began).await?;
             if !has_succeeded {
                 // The cause may be this node, so another candidate gets the next run.

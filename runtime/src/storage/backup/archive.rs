@@ -59,7 +59,7 @@ pub struct ArchiveContents {
     /// `false` without entities, and if their hosts ran an earlier release or answered too slowly.
     #[serde(default)]
     pub is_moment: bool,
-    /// Whether all members were closed for writes from its beginning to its end.
+    /// Whether all members answered, and were closed for writes from its beginning to its end.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_final: bool,
 }
