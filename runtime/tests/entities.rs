@@ -17,6 +17,7 @@ mod feed_sink;
 mod feeds;
 mod generated_changes;
 mod idempotency;
+mod import;
 mod indexes;
 mod inspection;
 mod jobs;

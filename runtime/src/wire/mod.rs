@@ -29,7 +29,7 @@ pub(crate) use encoding::probe::{Edit, Rewriter, Rewritten, edited, entries, is_
 pub(crate) use encoding::renamed_fields::{check_decoded, check_names, check_names_within, without_renamed};
 pub use encoding::scan::DEPTH_LIMIT;
 pub(crate) use encoding::scan::{check_nesting, has_hollow, parts};
-pub(crate) use encoding::unknown_fields::{unknown_in, unknown_name};
+pub(crate) use encoding::unknown_fields::{is_alike, unknown_in, unknown_name};
 pub(crate) use encoding::upgrade::{StructFinder, StructUpgrade};
 pub(crate) use encoding::wide_header::{has_wide_header, widen_header};
 #[doc(hidden)]
@@ -55,6 +55,7 @@ pub(crate) use json::codec::{JsonCodec, JsonRefusal, marked_as_json};
 #[doc(hidden)]
 pub use json::codec::{with_argument, with_literal_text};
 pub(crate) use json::signal::{check_arguments, decode_any_json};
+pub(crate) use json::stored::{ProgramValue, StoredJson};
 pub(crate) use json::untyped::widened;
 pub(crate) use json_schema::builder::SchemaBuilder;
 pub(crate) use json_schema::declared::JsonDirection;

@@ -13,7 +13,7 @@
 //! 1. `persistence` stores a shard, and `entity` and `workflow_steps` are what a program's code calls.
 //! 2. `kinds` has a program's declarations, and `messages` what nodes send each other.
 //! 3. `routing` reaches a shard from any node, and `shard_turn` reaches it on its host.
-//! 4. The features use those two: `feeds`, `idempotency`, `transactions`, `indexes`, `jobs`, `workflows`, `live`, `admin` and `erasure`.
+//! 4. The features use those two: `feeds`, `idempotency`, `transactions`, `indexes`, `jobs`, `workflows`, `live`, `admin`, `import` and `erasure`.
 //! 5. `hosting` calls the features, and `control` and `node` start it.
 
 mod admin;
@@ -29,6 +29,7 @@ mod facts;
 mod feeds;
 mod hosting;
 mod idempotency;
+mod import;
 mod indexes;
 mod jobs;
 mod keys;
@@ -85,6 +86,8 @@ pub use admin::workflow_inspection::WorkflowQuery;
 pub use admin::workflow_reports::{StepReport, WorkflowPage, WorkflowReport};
 pub(crate) use backup::cut::EntityBackup;
 #[doc(hidden)]
+pub use backup::json_export::{ExportFilter, ExportReport};
+#[doc(hidden)]
 pub use backup::trial_report::{BackupTrial, TrialCount};
 pub use collections::collection::Collection;
 #[doc(hidden)]
@@ -100,6 +103,12 @@ pub use feeds::batch::{FeedBatch, FeedChange, FeedItem};
 pub use feeds::offset::{FeedOffset, ParseOffsetError};
 pub use feeds::projection::Projection;
 pub use idempotency::calls::IdempotencyError;
+#[doc(hidden)]
+pub use import::calls::{ImportMode, ImportReport};
+#[doc(hidden)]
+pub use import::check::{CheckedLine, ImportCheck};
+#[doc(hidden)]
+pub use import::columns::ImportColumns;
 pub use indexes::loading::{LoadedEntry, LoadedPage};
 pub use indexes::page::{IndexCount, IndexCursor, IndexEntry, IndexPage};
 pub use indexes::query::IndexQuery;

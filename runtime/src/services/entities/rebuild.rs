@@ -9,8 +9,8 @@ use crate::services::entities::state_version::{
     PreviousVersion, Rebuilt, StateVersion, VersionTypes, untagged,
 };
 use crate::wire::{
-    Rewriter, StructFinder, StructUpgrade, check_names, decode, encode_named, has_wide_header, probe_type,
-    unknown_in,
+    Rewriter, StoredJson, StructFinder, StructUpgrade, check_names, decode, encode_named, has_wide_header,
+    probe_type, unknown_in,
 };
 
 impl<E: Entity> StateVersion<E> {
@@ -54,6 +54,13 @@ pub(super) fn versions_of<E: Entity>() -> Vec<VersionTypes> {
         removed: E::REMOVED,
         finder: StructFinder::of::<E>(),
         rewriter: Rewriter::of::<E>(),
+        json: StoredJson::of::<E>(),
+        swap: |one, other| {
+            let (Some(one), Some(other)) = (one.downcast_mut::<E>(), other.downcast_mut::<E>()) else {
+                unreachable!("both states have the type of their kind")
+            };
+            std::mem::swap(one, other);
+        },
         upgrade,
     });
     all

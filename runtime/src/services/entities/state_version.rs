@@ -1,8 +1,10 @@
 //! [`StateVersion`]: the number of an entity's version, and the tag that stores it. `rebuild` reads tagged records.
 
+use std::any::Any;
+
 use bytes::Bytes;
 
-use crate::wire::{Rewriter, StructFinder, StructUpgrade, TraceFn};
+use crate::wire::{Rewriter, StoredJson, StructFinder, StructUpgrade, TraceFn};
 
 /// Begins a state or an event from version 2 on. The number follows. MessagePack never uses this byte, so release 0.2.0 refuses the value.
 const TAG: u8 = 0xC1;
@@ -67,6 +69,9 @@ pub(crate) struct VersionTypes {
     pub(crate) removed: &'static [&'static str],
     pub(crate) finder: StructFinder,
     pub(crate) rewriter: Rewriter,
+    pub(crate) json: StoredJson,
+    /// Exchanges two states.
+    pub(crate) swap: fn(&mut dyn Any, &mut dyn Any),
     /// `None` for the first version.
     pub(crate) upgrade: Option<StructUpgrade>,
 }

@@ -81,7 +81,7 @@ pub(crate) fn unknown_name(
 }
 
 /// Whether two values have the same bytes in any order, as two copies of a hash map do.
-pub(super) fn is_alike(one: &[u8], other: &[u8]) -> bool {
+pub(crate) fn is_alike(one: &[u8], other: &[u8]) -> bool {
     let counts = |bytes: &[u8]| {
         let mut counts = [0_usize; 256];
         bytes.iter().for_each(|byte| counts[usize::from(*byte)] += 1);

@@ -28,7 +28,7 @@ use crate::wire::json_schema::parameters::takes;
 use crate::wire::json_schema::validation::{FieldError, REFUSED};
 
 /// Maximum memory of a value that is converted, in bytes. Its decoder has the same limit.
-const MEMORY_BYTES_MAX: usize = 512 << 20;
+pub(super) const MEMORY_BYTES_MAX: usize = 512 << 20;
 
 pub(super) const ARRAY_32: u8 = 0xDD;
 pub(super) const MAP_32: u8 = 0xDF;
@@ -209,7 +209,7 @@ fn pair_forms<'a>(readable: &'a [u8], binary: &'a [u8], forms: &mut BTreeMap<&'a
 }
 
 /// The path of the innermost part that has this address.
-fn path_to(value: &[u8], address: usize) -> String {
+pub(super) fn path_to(value: &[u8], address: usize) -> String {
     let has = |part: &[u8]| address.wrapping_sub(part.as_ptr().addr()) < part.len();
     let step = if is_map(value) {
         let entry = entries(value).find(|(key, part)| has(key) || has(part));

@@ -7,4 +7,5 @@ mod buffered;
 pub(crate) mod codec;
 mod hidden_bytes;
 pub(crate) mod signal;
+pub(crate) mod stored;
 pub(crate) mod untyped;

@@ -1,7 +1,8 @@
-//! Backs all shards up in one consistent cut, founds shards from such a backup, and tries a program on it.
+//! Backs all shards up in one consistent cut, founds shards from such a backup, tries a program on it, and writes it as JSON.
 
 pub(crate) mod cut;
 pub(crate) mod export;
+pub(crate) mod json_export;
 pub(crate) mod restore;
 mod trial;
 mod trial_conversion;

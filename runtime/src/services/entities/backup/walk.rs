@@ -31,6 +31,10 @@ pub(crate) enum BackupItem<'a> {
     Workflow(WorkflowName, EntityRecord),
     /// A send or reminder. Those of all pools come, because a sender keeps them.
     Message(&'a OutboxMessage),
+    /// A shard's part of an undecided transaction.
+    Intent,
+    /// The name of a further record.
+    Other(&'a str),
 }
 
 /// A row of a collection, as it is stored.
@@ -89,6 +93,9 @@ fn walk_shard(section: &mut dyn Read, visit: &mut dyn FnMut(BackupItem<'_>)) -> 
     read_head(section)?;
     let (_, _, outbox) = read_journal(&mut BufReader::new(section), &mut |entry| {
         match entry {
+            JournalEntry::Row { key, .. } if RowSpace::Transactions.strip(key).is_some() => {
+                visit(BackupItem::Intent)
+            }
             JournalEntry::Row { key, value } => {
                 if let Some(((entity, _), (collection, key))) =
                     RowSpace::Collections.split(key).zip(split_row_key(key))
@@ -102,7 +109,7 @@ fn walk_shard(section: &mut dyn Read, visit: &mut dyn FnMut(BackupItem<'_>)) -> 
             JournalEntry::Record(row) if row.name.starts_with(FAR_REMINDERS) => {
                 visit(BackupItem::Message(&FarReminder::of(&row.record()?)?.posted));
             }
-            JournalEntry::Record(row) if is_counter(row.name) => {}
+            JournalEntry::Record(row) if is_counter(row.name) => visit(BackupItem::Other(row.name)),
             JournalEntry::Record(row) => visit(BackupItem::Entity(row.name, row.record()?)),
         }
         Ok(())

@@ -14,7 +14,7 @@ use crate::services::entities::collections::stored_form::{
     KEY_BYTES_MAX, StoredForm, abandon, checked_key, row_key, split_row_key, unreadable,
 };
 use crate::services::entities::entity::{Entity, EntityTurn, Live};
-use crate::services::entities::keys::decoding::decode_key;
+use crate::services::entities::keys::decoding::{convert_prefix, decode_key};
 use crate::services::entities::keys::encoding::{KeyOrder, encode_key, encode_key_in};
 use crate::services::entities::keys::parts::{KeyError, text_prefix};
 use crate::services::entities::keys::typed::{KeyLike, KeyTuple};
@@ -22,10 +22,10 @@ use crate::services::entities::persistence::change::RowUpdate;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::scan::RowScan;
 use crate::services::entities::stored_schema::declared::{
-    CollectionDefinition, ConversionStep, RowConversion,
+    CollectionDefinition, ConversionStep, NormalKeyFn, RowConversion,
 };
 use crate::services::entities::turn_rows::RowFault;
-use crate::wire::{TraceFn, probe_type};
+use crate::wire::{StoredJson, TraceFn, probe_type};
 
 /// Rows of one entity, sorted by their keys. They change together with the events of a message, or not at all.
 ///
@@ -58,6 +58,7 @@ use crate::wire::{TraceFn, probe_type};
 /// ```
 pub struct Collection<K, V> {
     form: StoredForm<V>,
+    normal_key: NormalKeyFn,
     key: PhantomData<fn() -> K>,
 }
 
@@ -68,7 +69,7 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
     /// Unless the name has 1 to 63 letters, digits, dots, hyphens and underscores. For a constant, the compiler checks that.
     #[must_use]
     pub const fn new(name: &'static str) -> Self {
-        Self { form: StoredForm::new(name), key: PhantomData }
+        Self { form: StoredForm::new(name), normal_key: normal_key::<K>, key: PhantomData }
     }
 
     /// Renames a collection. Its rows stay under `stored`, its first name, which schemas and reports show too.
@@ -89,7 +90,7 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
     /// Beyond 15 earlier types.
     #[must_use]
     pub const fn with_earlier<P: Serialize + DeserializeOwned + Into<V>>(self) -> Self {
-        Self { form: self.form.with_earlier::<P>(), key: PhantomData }
+        Self { form: self.form.with_earlier::<P>(), ..self }
     }
 
     /// Declares that this collection replaces `source`, which has another name. `function` gives each row its new key and value.
@@ -217,6 +218,8 @@ impl<K: DeserializeOwned + 'static, V: Serialize + DeserializeOwned + 'static>
             name: self.0.form.name,
             key: probe_type::<K>,
             read: self.0.form.reader::<K>(),
+            normal_key: self.0.normal_key,
+            json: StoredJson::of::<V>(),
             rows: self.0.form.types(),
             conversion: self.0.form.conversion,
         })
@@ -251,6 +254,10 @@ where
     let key = key.map_err(|error| unreadable(source.name, &error.0))?;
     let (key, value) = with_type::<F>(step.conversion.function)(key, source.value(turn, row, step.removed)?);
     StoredForm::<V>::for_writing(&step.target).row(turn, &key, &value, step.removed)
+}
+
+fn normal_key<K: Serialize + DeserializeOwned>(key: &[u8], order: KeyOrder) -> Result<Vec<u8>, KeyError> {
+    encode_key_in(order, &decode_key::<K>(&convert_prefix::<K>(key)?)?)
 }
 
 fn with_type<T: Any>(argument: &dyn Any) -> &T {

@@ -62,7 +62,7 @@ pub(super) fn check_key(turn: &EntityTurn, collection: &str, key: TraceFn) -> Re
 }
 
 /// The same before a `put`, which stores the mark if the shard lacks it. Gives whether it does.
-pub(super) fn mark_key(turn: &mut EntityTurn, collection: &str, key: TraceFn) -> Result<bool, RowFault> {
+pub(crate) fn mark_key(turn: &mut EntityTurn, collection: &str, key: TraceFn) -> Result<bool, RowFault> {
     let rows = &turn.rows;
     if check_key(turn, collection, key)? || rows.new_marks.iter().any(|it| it.collection == collection) {
         return Ok(false);

@@ -26,10 +26,10 @@ use crate::services::entities::stored_schema::declared::{
 use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 use crate::services::entities::turn_rows::RowFault;
-use crate::wire::{Rewriter, TraceFn, probe_type, with_unknown_fields};
+use crate::wire::{ProgramValue, Rewriter, TraceFn, probe_type, with_unknown_fields};
 
 /// Maximum size of an encoded key.
-pub(super) const KEY_BYTES_MAX: usize = 1_024;
+pub(crate) const KEY_BYTES_MAX: usize = 1_024;
 const EARLIER_VERSIONS_MAX: usize = 15;
 
 /// Reads a stored value that has this version, and may have these removed fields.
@@ -143,14 +143,16 @@ impl<V: Serialize + DeserializeOwned> StoredForm<V> {
         Ok(value)
     }
 
-    /// Reads rows outside a turn, to find those that a turn would refuse.
+    /// Reads rows outside a handler, and refuses those that it would refuse.
     pub(super) fn reader<K: DeserializeOwned + 'static>(self) -> Arc<ReadRowFn>
     where
         V: 'static,
     {
         Arc::new(move |key: &[u8], value: &[u8], removed: &[&str]| {
             decode_key::<K>(key).map_err(|error| format!("a key cannot be read: {error}"))?;
-            self.decoded(value, removed).map(drop).map_err(|reason| format!("a row cannot be read: {reason}"))
+            let (value, unknown) =
+                self.decoded(value, removed).map_err(|reason| format!("a row cannot be read: {reason}"))?;
+            Ok((Box::new(value) as Box<dyn ProgramValue>, unknown))
         })
     }
 

@@ -30,7 +30,7 @@ pub struct FeedBatch<E: Entity> {
 pub struct FeedItem<E: Entity> {
     /// The entity's id.
     pub id: String,
-    /// The entity's event number after the change. Each event adds 1, and a deletion sets it to 0.
+    /// The entity's event number after the change. Each event or import adds 1, and a deletion sets it to 0.
     pub number: u64,
     /// When its host handled the message or read the state, to the millisecond.
     pub time: SystemTime,
@@ -41,7 +41,7 @@ pub struct FeedItem<E: Entity> {
 /// What has happened to an entity.
 #[non_exhaustive]
 pub enum FeedChange<E: Entity> {
-    /// Its whole state, after a reset. It replaces what you have of the entity.
+    /// Its whole state, after a reset or an import. It replaces what you have of the entity.
     State(E),
     /// Its next event.
     Event(E::Event),

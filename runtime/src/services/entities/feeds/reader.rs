@@ -238,6 +238,12 @@ impl FeedReader {
                     // Its state follows. A sink that gets batches again may have it already, and needs the deletion.
                     entry.changes.retain(|(_, change)| *change == EncodedChange::Deleted);
                 }
+                // An earlier version may have imported it.
+                if let [(number, EncodedChange::State(state))] = &entry.changes[..] {
+                    let woken =
+                        self.admitted_state(entry.id.clone(), &EntityRecord::of_state(state), *number)?;
+                    entry.changes = woken.map(|it| it.changes).unwrap_or_default();
+                }
                 entries.push(entry);
                 if entries.len() == most {
                     let offset = FeedOffset { segment, position, ..from.clone() };
@@ -250,16 +256,24 @@ impl FeedReader {
                 let offset = FeedOffset { copied: entries.last().map(|last| last.id.clone()), ..to };
                 return Ok(Some(EncodedBatch { reset, offset, entries }));
             }
-            let name = self.name_of(&id);
-            match self.quarantine.admit(&name, UserWork::WAKE) {
-                Ok(_running) => entries.push(self.state_of(id, &record, saved)?),
-                Err(TurnRefusal::Skipped) => {}
-                Err(_) => {
-                    return Err(FeedFailure::Failed("an entity cannot wake: it is set aside".to_owned()));
-                }
-            }
+            entries.extend(self.admitted_state(id, &record, saved)?);
         }
         Ok(Some(EncodedBatch { reset, offset: to, entries }))
+    }
+
+    /// `None` if an operator has skipped the entity.
+    fn admitted_state(
+        &self,
+        id: String,
+        record: &EntityRecord,
+        saved: u64,
+    ) -> Result<Option<EncodedEntry>, FeedFailure> {
+        let name = self.name_of(&id);
+        match self.quarantine.admit(&name, UserWork::WAKE) {
+            Ok(_running) => self.state_of(id, record, saved).map(Some),
+            Err(TurnRefusal::Skipped) => Ok(None),
+            Err(_) => Err(FeedFailure::Failed("an entity cannot wake: it is set aside".to_owned())),
+        }
     }
 
     fn state_of(&self, id: String, record: &EntityRecord, saved: u64) -> Result<EncodedEntry, FeedFailure> {

@@ -8,7 +8,7 @@
 //!
 //! An entry has the events of one message: time in milliseconds `u64`, the entity's event number before them `u64`, and the id. Then follow
 //! the events, and [`DELETED`] for each deletion. The id and each event stand behind their length as a `u32`.
-//! The entry of an erased entity is all zeros.
+//! An imported state follows [`REPLACED`], and needs format level 3. The entry of an erased entity is all zeros.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -24,6 +24,8 @@ use crate::wire::{decode, encode_body};
 
 /// The length that stands for a deletion.
 const DELETED: u32 = u32::MAX;
+/// The length that announces a state.
+const REPLACED: u32 = u32::MAX - 1;
 
 /// Says that a feed is complete from the start of its era up to the end of a tenure. It is too short to be paged out.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -49,14 +51,16 @@ pub(crate) fn offset_name(kind: &str, projection: &str) -> String {
     format!("#:o/{kind}/{projection}")
 }
 
-/// The entry for what a message did, if it has events or a deletion. The shard's owner puts the segment into its name.
+/// The entry for what a message did, if it has events, a state or a deletion. The shard's owner puts the segment into its name.
 pub(crate) fn entry_for(
     entity: &str,
     time: SystemTime,
     event_number: u64,
     actions: &[EntityAction],
 ) -> Option<ShardChange> {
-    actions.iter().find(|action| matches!(action, EntityAction::Event(_) | EntityAction::Delete))?;
+    actions.iter().find(|action| {
+        matches!(action, EntityAction::Event(_) | EntityAction::State(_) | EntityAction::Delete)
+    })?;
     let id = id_of(entity);
     let mut entry = Vec::with_capacity(20 + id.len() + actions.iter().map(|it| 4 + it.size()).sum::<usize>());
     entry.put_u64_le(time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64);
@@ -66,8 +70,11 @@ pub(crate) fn entry_for(
         match action {
             EntityAction::Event(event) => put_part(&mut entry, event),
             EntityAction::Delete => entry.put_u32_le(DELETED),
-            EntityAction::State(_)
-            | EntityAction::Keep { .. }
+            EntityAction::State(state) => {
+                entry.put_u32_le(REPLACED);
+                put_part(&mut entry, state);
+            }
+            EntityAction::Keep { .. }
             | EntityAction::Send(_)
             | EntityAction::Remind { .. }
             | EntityAction::Forget(_) => {}
@@ -86,6 +93,10 @@ pub(crate) fn read_entry(entry: &[u8]) -> Option<EncodedEntry> {
     while !rest.is_empty() {
         let change = match rest.try_get_u32_le().ok()? {
             DELETED => (0, EncodedChange::Deleted),
+            REPLACED => {
+                let length = rest.try_get_u32_le().ok()?;
+                (number + 1, EncodedChange::State(take_part(&mut rest, length)?))
+            }
             length => (number + 1, EncodedChange::Event(take_part(&mut rest, length)?)),
         };
         number = change.0;

@@ -106,8 +106,12 @@ impl Saving {
                     self.unmeasured += event.len();
                 }
                 EntityAction::Delete => *self = Self::new_after(0, 0),
-                EntityAction::State(_)
-                | EntityAction::Keep { .. }
+                // An imported state counts as one event.
+                EntityAction::State(state) => {
+                    self.saved += 1;
+                    self.replace_events(state.len());
+                }
+                EntityAction::Keep { .. }
                 | EntityAction::Send(_)
                 | EntityAction::Remind { .. }
                 | EntityAction::Forget(_) => {}

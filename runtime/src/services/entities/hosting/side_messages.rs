@@ -1,4 +1,4 @@
-//! Messages to an entity that its region handles: those about workflows, those with an idempotency key, live reads, erasures, and the expiry of side records.
+//! Messages to an entity that its region handles: those about workflows, those with an idempotency key, live reads, erasures, imports, and the expiry of side records.
 //!
 //! They travel like any other, so they keep their order and take effect once.
 
@@ -8,9 +8,12 @@ use crate::services::entities::erasure::handling::handle_erase;
 use crate::services::entities::hosting::receipts::refused;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::hosting::ruled_turn::RuledTurn;
+use crate::services::entities::import::put::put_work;
+use crate::services::entities::kinds::registry::EntityWork;
 use crate::services::entities::messages::erasure::EraseEntity;
 use crate::services::entities::messages::gateway::RULED;
 use crate::services::entities::messages::idempotency::{KeyedMessage, VISIT};
+use crate::services::entities::messages::import::PUT_LINES;
 use crate::services::entities::messages::live::LIVE_ASK;
 use crate::services::entities::messages::workflows::{StepAsk, WorkflowOperation, WorkflowRequest};
 use crate::services::entities::name::{ID_BYTES_MAX, id_of, kind_of};
@@ -43,6 +46,7 @@ impl Region {
             STEP_ASK => |region, message| handle_step_ask(region, message),
             KEYED => |region, message| region.with_keys(|keys, turn| keys.handle(turn, message)),
             ERASE => |region, message| handle_erase(region, message),
+            PUT_LINES => Self::handle_import,
             LIVE_ASK => Self::handle_live_ask,
             RULED => Self::handle_ruled_call,
             VISIT => Self::handle_visit,
@@ -112,6 +116,26 @@ impl Region {
             }
         }
         self.with_keys(|keys, turn| keys.handle(turn, visit))
+    }
+
+    fn handle_import(&mut self, message: SideMessage<'_>) -> Result<CallOutcome, Unhandled> {
+        if message.call.flags.is_foreign {
+            return Err(Cause::Denied.into());
+        }
+        let work = self.import_work(message.entity, &message.call.body)?;
+        self.run_and_reply(message, work, &mut |answer| Ok((answer, Vec::new())))
+    }
+
+    pub(super) fn import_work(
+        &mut self,
+        entity: &str,
+        body: &[u8],
+    ) -> Result<EntityWork<'static>, Unhandled> {
+        self.ensure_awake(entity)?;
+        let stored =
+            self.residents.find(entity, self.host.system.core.now()).filter(|it| it.saving.is_stored());
+        let present = stored.map(|it| it.entity.encoded().unwrap_or_default().freeze());
+        Ok(EntityWork::Change(put_work(ShardTurn::shard(self), entity, body, present)?))
     }
 
     fn expire_record(&mut self, message: SideMessage<'_>) -> Result<CallOutcome, Unhandled> {

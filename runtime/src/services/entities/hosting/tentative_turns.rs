@@ -7,6 +7,7 @@ use synod_protocols::shard::transaction::{LockClaim, LockWaiter, OutboxTraffic};
 use crate::error::Cause;
 use crate::services::entities::hosting::region::{HeldReply, Region};
 use crate::services::entities::kinds::registry::EntityWork;
+use crate::services::entities::messages::import::PUT_LINES;
 use crate::services::entities::messages::transactions::TransactionCall;
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::annotations::counter_of;
@@ -62,6 +63,8 @@ impl LinkTurn for Region {
         let event_number = self.residents.find(name, began).map_or(0, |it| it.saving.event_number());
         let work = if is_for_owner(&self.host.kinds.settings, call) {
             EntityWork::Change(owner_work(call.clone()))
+        } else if call.message == PUT_LINES {
+            self.import_work(name, &call.body)?
         } else {
             EntityWork::Message(call.message, &call.body)
         };

@@ -70,6 +70,9 @@ pub(crate) fn run_turn(
         }
         Save::Skipped(reason) => changed.unsaved = Some(reason),
     }
+    if actions.iter().any(|it| matches!(it, EntityAction::State(_))) {
+        changed.actions.push(set_count(&name, saving.saved()));
+    }
     let trace = TraceContext::current().and_then(|parent| {
         trace_of_sends(actions.iter().filter(|it| matches!(it, EntityAction::Send(_))).count(), parent)
     });

@@ -20,6 +20,10 @@ impl Kinds {
         self.settings.peek::<Vec<KindAlias>>().map_or(&[], Vec::as_slice)
     }
 
+    pub(crate) fn stored_name<'a>(&'a self, kind: &'a str) -> &'a str {
+        self.aliases().iter().find(|it| it.name == kind).map_or(kind, |it| it.stored.as_str())
+    }
+
     /// Call it once all kinds are added.
     pub(crate) fn check_aliases(&self) -> Result<(), String> {
         for alias in self.aliases() {

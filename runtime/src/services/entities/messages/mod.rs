@@ -10,6 +10,7 @@ pub(crate) mod erasure;
 pub(crate) mod feeds;
 pub(crate) mod gateway;
 pub(crate) mod idempotency;
+pub(crate) mod import;
 pub(crate) mod index_error;
 pub(crate) mod indexes;
 pub(crate) mod interfaces;

@@ -87,7 +87,7 @@ fn differ_in_ignored(one: &[u8], other: &[u8], written: &[u8]) -> bool {
 }
 
 /// Compares two values that the type has written. The order of a set's elements does not count.
-fn is_same_value(one: &[u8], other: &[u8], rewriter: Rewriter) -> bool {
+pub(crate) fn is_same_value(one: &[u8], other: &[u8], rewriter: Rewriter) -> bool {
     let sorted = |whole: &[u8]| {
         let mut probes = 0..copies_of(whole);
         // A set drops a repeated element, wherever it stands.

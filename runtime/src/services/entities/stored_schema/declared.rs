@@ -7,12 +7,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::services::entities::keys::encoding::KeyOrder;
+use crate::services::entities::keys::parts::KeyError;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::settings::EntitySettings;
-use crate::services::entities::state_version::VersionTypes;
+use crate::services::entities::state_version::{Rebuilt, VersionTypes};
 use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::Unhandled;
-use crate::wire::{SchemaNode, StructFinder, TraceFn, UNCHECKED, check_names_within, trace_key, trace_value};
+use crate::wire::{
+    ProgramValue, SchemaNode, StoredJson, StructFinder, TraceFn, UNCHECKED, check_names_within, trace_key,
+    trace_value,
+};
 
 /// The form of a kind that may use collections beside those in its schema.
 pub(super) const OPEN_KIND: &str = "kind with any collections";
@@ -20,7 +25,9 @@ pub(super) const OPEN_KIND: &str = "kind with any collections";
 const SIGNAL_PROBED_BYTES_MAX: usize = 32 << 20;
 
 /// Reads an encoded key and a stored value that may have these removed fields.
-pub(crate) type ReadRowFn = dyn Fn(&[u8], &[u8], &[&str]) -> Result<(), String> + Send + Sync;
+pub(crate) type ReadRowFn = dyn Fn(&[u8], &[u8], &[&str]) -> Rebuilt<Box<dyn ProgramValue>> + Send + Sync;
+/// Gives the bytes that a key's type writes for a key from JSON.
+pub(crate) type NormalKeyFn = fn(&[u8], KeyOrder) -> Result<Vec<u8>, KeyError>;
 
 /// A collection without its types.
 #[derive(Clone)]
@@ -30,6 +37,8 @@ pub struct CollectionDefinition {
     pub(crate) name: &'static str,
     pub(crate) key: TraceFn,
     pub(crate) read: Arc<ReadRowFn>,
+    pub(crate) normal_key: NormalKeyFn,
+    pub(crate) json: StoredJson,
     /// The oldest type first.
     pub(crate) rows: Vec<TraceFn>,
     pub(crate) conversion: Option<RowConversion>,
@@ -117,6 +126,11 @@ impl DeclaredKind {
 
     pub(crate) fn has_removed(&self, name: &str) -> bool {
         self.versions.iter().any(|version| version.removed.contains(&name))
+    }
+
+    /// With its number.
+    pub(crate) fn present_version(&self) -> (usize, &VersionTypes) {
+        (self.versions.len(), self.versions.last().expect("a kind has a version"))
     }
 
     /// `Entity::REMOVED` of its present version.

@@ -10,7 +10,7 @@ use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::messages::transactions::{TransactionKey, encode_keyed};
-use crate::services::entities::persistence::annotations::date_in;
+use crate::services::entities::persistence::annotations::{date_in, set_count};
 use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange};
 use crate::services::entities::persistence::feed_segments::kind_of_segment;
 use crate::services::entities::persistence::journal::Journal;
@@ -72,7 +72,10 @@ impl Intent {
         let unpack = |(index, event_number, packed): &(usize, u64, Bytes)| {
             let (entity, mut actions) = (self.entities.get(*index)?.clone(), unpack_changes(packed)?);
             if has_feed(&kinds.settings, &entity) {
+                // Only an imported state comes with a count. The one that a first row saves makes no entry.
+                let is_import = actions.contains(&set_count(&entity, event_number + 1));
                 let own = actions.iter().filter_map(|change| match change {
+                    ShardChange::Entity { deed: EntityAction::State(_), .. } if !is_import => None,
                     ShardChange::Entity { name, deed } if *name == entity => Some(deed.clone()),
                     _ => None,
                 });

@@ -10,6 +10,7 @@ use crate::error::Cause;
 use crate::services::entities::caller_shares::{KEPT_ADVICE, KeptShares, OVER_SHARE};
 use crate::services::entities::entity::millis;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
+use crate::services::entities::messages::import::PUT_LINES;
 use crate::services::entities::messages::transactions::{
     ANSWERS_BYTES_MAX, TransactionCall, TransactionChain, TransactionKey, TransactionReply,
 };
@@ -153,6 +154,9 @@ impl ChainLink {
         if chain.is_foreign
             && let Some(call) = calls.iter().find(is_claim)
         {
+            return stop(call, Cause::Denied);
+        }
+        if let Some(call) = calls.iter().find(|call| chain.is_foreign && call.message == PUT_LINES) {
             return stop(call, Cause::Denied);
         }
         // Its kind may be in another pool, to which the decision about an intent would go.

@@ -204,6 +204,6 @@ fn ask_error(error: TransactionError) -> AskError {
     }
 }
 
-fn reference<I: Interface>(system: Option<&ActorSystem>, kind: &str, id: &str) -> ActorRef<I> {
+pub(super) fn reference<I: Interface>(system: Option<&ActorSystem>, kind: &str, id: &str) -> ActorRef<I> {
     ActorRef::entity([kind, "/", id].concat().into(), system.map(|system| system.core.clone()))
 }

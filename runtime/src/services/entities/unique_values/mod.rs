@@ -8,3 +8,4 @@ pub(crate) mod admin;
 pub(crate) mod backfill;
 mod claim;
 pub(crate) mod handle;
+pub(crate) mod imported;

@@ -1,0 +1,246 @@
+//! Writes the states and rows of a backup as lines of JSON, by the program's types. It counts all else that entities have stored.
+
+use std::io::{self, Read, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::time::UNIX_EPOCH;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+use crate::actor::number_of;
+use crate::services::entities::backup::walk::{BackupItem, BackupRow, walk_backup};
+use crate::services::entities::collections::conversion::converted_row;
+use crate::services::entities::collections::stored_form::{row_key, split_row_key};
+use crate::services::entities::entity::EntityTurn;
+use crate::services::entities::keys::json::key_to_json;
+use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::kinds::unique_definition::UniqueDefinition;
+use crate::services::entities::name::{id_of, kind_of};
+use crate::services::entities::persistence::erasure::TOMBSTONES;
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::side_records::{EXPIRE, SideRecord, entity_of};
+use crate::services::entities::pool::PoolName;
+use crate::services::entities::stored_schema::declared::DeclaredKind;
+use crate::wire::{ProgramValue, StoredJson};
+
+const EXAMPLES_MAX: usize = 10;
+const UNKNOWN_KIND: &str = "this program lacks the kind";
+
+/// The entities that an export has. The default is all.
+#[derive(Debug, Default)]
+pub struct ExportFilter {
+    kinds: Vec<String>,
+    from: Option<String>,
+    before: Option<String>,
+}
+
+/// What an export has, and what it lacks.
+#[derive(Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct ExportReport {
+    /// The number of lines with a state.
+    pub states: u64,
+    /// The same for rows.
+    pub rows: u64,
+    /// A count for each sort of item that no line has.
+    pub left_out: Map<String, Value>,
+    /// The first items that the program cannot read, each with the reason.
+    pub failures: Vec<String>,
+}
+
+struct JsonExport<'a> {
+    kinds: &'a Kinds,
+    filter: &'a ExportFilter,
+    out: &'a mut dyn Write,
+    written: io::Result<()>,
+    report: ExportReport,
+}
+
+impl ExportFilter {
+    /// These kinds, or all if there are none. Ids compare by their bytes.
+    #[must_use]
+    pub const fn new(kinds: Vec<String>, from: Option<String>, before: Option<String>) -> Self {
+        Self { kinds, from, before }
+    }
+}
+
+impl Kinds {
+    /// Exports a pool from the backup of a whole cluster. `path` names the backup in errors. Blocks.
+    ///
+    /// # Errors
+    /// The filter has an unknown kind, the backup is damaged, or `out` fails.
+    #[doc(hidden)]
+    pub fn export_backup(
+        &self,
+        pool: &str,
+        (backup, path): (&mut dyn Read, &Path),
+        filter: &ExportFilter,
+        out: &mut dyn Write,
+    ) -> io::Result<ExportReport> {
+        if let Some(kind) = filter.kinds.iter().find(|kind| self.find(self.stored_name(kind)).is_none()) {
+            return Err(io::Error::other(format!("{UNKNOWN_KIND} {kind:?}")));
+        }
+        writeln!(out, r#"{{"export":"begin"}}"#)?;
+        let mut export =
+            JsonExport { kinds: self, filter, out, written: Ok(()), report: ExportReport::default() };
+        walk_backup((backup, path), &PoolName::new(pool), &mut |item| export.visit(item))
+            .map_err(io::Error::other)?;
+        let JsonExport { out, written, report, .. } = export;
+        written?;
+        writeln!(out, r#"{{"export":"end","left_out":{}}}"#, Value::Object(report.left_out.clone()))?;
+        out.flush().map(|()| report)
+    }
+}
+
+impl JsonExport<'_> {
+    fn visit(&mut self, item: BackupItem<'_>) {
+        if self.written.is_err() {
+            return;
+        }
+        match item {
+            BackupItem::Schemas(text) => self.compare_schemas(text),
+            BackupItem::Row(row) => self.attempt(row.entity, &|export| export.row(row)),
+            BackupItem::Entity(name, record) => {
+                match UniqueDefinition::all(&self.kinds.settings).iter().find(|it| it.name == kind_of(name)) {
+                    // An import claims it again.
+                    Some(unique) if unique.method.is_some() => {}
+                    Some(unique) if self.has_kind(unique.owner_kind) && !self.has(name) => {
+                        self.leave_out("claims of unique values");
+                    }
+                    Some(_) | None => self.attempt(name, &|export| export.state(name, &record)),
+                }
+            }
+            BackupItem::Workflow(name, _) => self.leave_out_of(name.entity(), "open workflows"),
+            BackupItem::Message(message) if message.message == number_of(EXPIRE) => {}
+            BackupItem::Message(message) => self.leave_out_of(&message.to, "sends and reminders"),
+            BackupItem::Intent => self.leave_out("parts of open transactions"),
+            BackupItem::Other(name) => {
+                if let Some(entity) = name.strip_prefix(TOMBSTONES) {
+                    self.leave_out_of(entity, "erasures");
+                }
+                for (side, what) in [
+                    (SideRecord::Answer, "idempotency keys"),
+                    (SideRecord::Ended, "results of workflows"),
+                    (SideRecord::Uses, "used ids of workflows"),
+                ] {
+                    if name.starts_with(side.prefix()) {
+                        self.leave_out_of(entity_of(name), what);
+                    }
+                }
+            }
+        }
+    }
+
+    /// A type may read a value without an error, and still misread it.
+    fn compare_schemas(&mut self, text: &[u8]) {
+        let differences = str::from_utf8(text).ok().and_then(|text| self.kinds.schema_differences(text));
+        for difference in differences.unwrap_or_default() {
+            let json = difference.to_json();
+            if json["class"] == "misreads"
+                && self.has_kind(kind_of(json["path"].as_str().unwrap_or_default()))
+            {
+                self.fail(difference.to_string());
+            }
+        }
+    }
+
+    fn attempt(&mut self, entity: &str, write: &dyn Fn(&mut Self) -> Result<(), String>) {
+        if !self.has(entity) {
+            return;
+        }
+        let result = catch_unwind(AssertUnwindSafe(|| write(self)));
+        if let Err(reason) = result.unwrap_or_else(|_| Err("its code panicked".to_owned())) {
+            self.fail(format!("{entity}: {reason:.300}"));
+        }
+    }
+
+    fn state(&mut self, name: &str, record: &EntityRecord) -> Result<(), String> {
+        let entity = self.kinds.find(kind_of(name)).ok_or(UNKNOWN_KIND)?.wake(Some(record))?;
+        let kind = DeclaredKind::find(&self.kinds.settings, kind_of(name)).ok_or(UNKNOWN_KIND)?;
+        let state = entity.encoded().and_then(|it| kind.present_version().1.json.decoded(&it));
+        let state = state.ok_or("its state does not read back")?;
+        self.write(name, r#""state""#, &*state, entity.unknown())?;
+        self.report.states += 1;
+        Ok(())
+    }
+
+    fn row(&mut self, row: BackupRow<'_>) -> Result<(), String> {
+        let BackupRow { entity, mut collection, key, value } = row;
+        let settings = &self.kinds.settings;
+        let kind = DeclaredKind::find(settings, kind_of(entity)).ok_or(UNKNOWN_KIND)?;
+        let mut row = (row_key(entity, collection, key), Bytes::copy_from_slice(value));
+        for step in DeclaredKind::conversions_of(settings, kind_of(entity)) {
+            if step.source.name == collection {
+                let mut turn = EntityTurn::new(entity.into(), UNIX_EPOCH, settings.clone());
+                row =
+                    converted_row(&mut turn, step, &row).map_err(|(_, reason)| reason.unwrap_or_default())?;
+                collection = step.target.name;
+            }
+        }
+        let key = split_row_key(&row.0).unwrap_or_default().1;
+        let reads = kind.definitions_of(collection).map(|it| (it.read)(key, &row.1, kind.removed_names()));
+        let (value, unknown) = match reads.reduce(Result::or) {
+            Some(read) => read.map_err(|reason| format!("the collection {collection:?}: {reason}"))?,
+            None if kind.has_removed(collection) => return Ok(()),
+            None => {
+                return Err(format!("name the collection {collection:?} in `collections(…)` of #[entity]"));
+            }
+        };
+        let key = key_to_json(key).map_err(|error| error.to_string())?;
+        let fields = format!(r#""collection":"{collection}","key":{key},"value""#);
+        self.write(entity, &fields, &*value, unknown.as_deref())?;
+        self.report.rows += 1;
+        Ok(())
+    }
+
+    /// `fields` end with the name of the value. `unknown` is a stored field that it lacks.
+    fn write(
+        &mut self,
+        entity: &str,
+        fields: &str,
+        value: &dyn ProgramValue,
+        unknown: Option<&str>,
+    ) -> Result<(), String> {
+        let (json, has_hollow) = StoredJson::write(value).ok_or("its type writes no JSON")?;
+        if has_hollow {
+            self.leave_out("differences between Some(None) and None");
+        }
+        if unknown.is_some() {
+            self.leave_out("stored fields that this program lacks");
+        }
+        let (kind, id) = (kind_of(entity), Value::from(id_of(entity)));
+        self.written = writeln!(self.out, r#"{{"kind":"{kind}","id":{id},{fields}:{json}}}"#);
+        Ok(())
+    }
+
+    fn has(&self, entity: &str) -> bool {
+        let (ExportFilter { from, before, .. }, id) = (self.filter, id_of(entity));
+        self.has_kind(kind_of(entity))
+            && from.as_deref().is_none_or(|from| from <= id)
+            && before.as_deref().is_none_or(|before| id < before)
+    }
+
+    fn has_kind(&self, kind: &str) -> bool {
+        self.filter.kinds.is_empty() || self.filter.kinds.iter().any(|it| self.kinds.stored_name(it) == kind)
+    }
+
+    fn fail(&mut self, example: String) {
+        self.leave_out("unreadable items");
+        if self.report.failures.len() < EXAMPLES_MAX {
+            self.report.failures.push(example);
+        }
+    }
+
+    fn leave_out_of(&mut self, entity: &str, what: &str) {
+        if self.has(entity) {
+            self.leave_out(what);
+        }
+    }
+
+    fn leave_out(&mut self, what: &str) {
+        let count = self.report.left_out.entry(what).or_insert(Value::Null);
+        *count = Value::from(count.as_u64().unwrap_or_default() + 1);
+    }
+}

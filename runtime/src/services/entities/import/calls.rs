@@ -1,0 +1,152 @@
+//! The call by which a member sends imported lines to their entities. It needs no types of the program.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use synod_macros::boxed;
+use synod_protocols::Outcome;
+
+use crate::actor::{ActorSystem, EntityTarget};
+use crate::boxed_join::join_all;
+use crate::error::{AskError, Cause};
+use crate::services::entities::import::line::{entity_of_line, parse_line};
+use crate::services::entities::messages::import::{LineOutcome, PutLines};
+use crate::services::entities::routing::handle::Entities;
+use crate::services::entities::transactions::error::TransactionError;
+use crate::services::entities::unique_values::imported::put_with_claims;
+
+/// Maximum number of rows in one turn, and of the bytes of their lines.
+const PAGE_MAX: (usize, usize) = (256, 256 << 10);
+/// Maximum number of open transactions of one call.
+const TRANSACTIONS_MAX: usize = 128;
+
+/// What an import does with a state or row that exists with other contents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ImportMode {
+    /// It refuses the line.
+    Keep,
+    /// It replaces the contents.
+    Overwrite,
+}
+
+/// The outcomes of some lines.
+#[derive(Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct ImportReport {
+    /// How many have changed their entity.
+    pub written: u64,
+    /// How many it had already.
+    pub unchanged: u64,
+    /// The index of each other line, from 0, with the reason.
+    pub refused: Vec<(usize, String)>,
+}
+
+/// One state, or rows of one entity that follow each other.
+struct LinePage<'a> {
+    entity: String,
+    first: usize,
+    lines: Vec<&'a str>,
+    /// The bytes that further rows may have.
+    room: usize,
+}
+
+impl Entities {
+    /// Imports lines into entities of any pool, all at the same time. One refused line does not stop the others.
+    ///
+    /// # Errors
+    /// An entity did not answer within `limit`. Some lines may be written, and the call can be repeated.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn import_lines(
+        &self,
+        lines: &str,
+        mode: ImportMode,
+        limit: Duration,
+    ) -> Result<ImportReport, AskError> {
+        let mut report = ImportReport::default();
+        let pages = pages_of(lines, &mut report);
+        let transactions = tokio::sync::Semaphore::new(TRANSACTIONS_MAX);
+        let mut sent = Vec::new();
+        for page in &pages {
+            sent.push(page.send(self.system(), mode, &transactions, limit));
+        }
+        let answers = join_all(sent).await;
+        for (page, answer) in pages.iter().zip(answers) {
+            let outcomes = match answer {
+                Ok(outcomes) => outcomes,
+                Err(error) => vec![LineOutcome::Refused(lasting_reason(error)?); page.lines.len()],
+            };
+            for (at, outcome) in (page.first..).zip(outcomes) {
+                match outcome {
+                    LineOutcome::Written => report.written += 1,
+                    LineOutcome::Unchanged => report.unchanged += 1,
+                    LineOutcome::Refused(reason) => report.refused.push((at, reason)),
+                    LineOutcome::Unclaimed(_) => return Err(AskError::unknown(Cause::Decode)),
+                }
+            }
+        }
+        Ok(report)
+    }
+}
+
+impl LinePage<'_> {
+    async fn send(
+        &self,
+        system: &ActorSystem,
+        mode: ImportMode,
+        transactions: &tokio::sync::Semaphore,
+        limit: Duration,
+    ) -> Result<Vec<LineOutcome>, TransactionError> {
+        let entity = EntityTarget::new(self.entity.as_str().into(), Some(system.core.clone()));
+        let outcomes = entity.ask(self.message(mode), limit).await?;
+        let [LineOutcome::Unclaimed(claims)] = &outcomes[..] else { return Ok(outcomes) };
+        let _permit = transactions.acquire().await;
+        let put = PutLines { has_claims: true, ..self.message(mode) };
+        put_with_claims(system, &self.entity, put, claims).await
+    }
+
+    fn message(&self, mode: ImportMode) -> PutLines {
+        let lines = self.lines.iter().map(|line| (*line).to_owned()).collect();
+        PutLines { lines, overwrites: mode == ImportMode::Overwrite, has_claims: false }
+    }
+}
+
+fn pages_of<'a>(lines: &'a str, report: &mut ImportReport) -> Vec<LinePage<'a>> {
+    let mut pages = Vec::<LinePage<'a>>::new();
+    for (at, text) in lines.lines().enumerate() {
+        let head = parse_line(text).and_then(|it| Ok((entity_of_line(&it)?, it.get("collection").is_some())));
+        match (head, pages.last_mut()) {
+            (Err(reason), _) => report.refused.push((at, reason)),
+            (Ok((entity, true)), Some(page))
+                if page.entity == entity
+                    && page.first + page.lines.len() == at
+                    && page.lines.len() < PAGE_MAX.0
+                    && text.len() <= page.room =>
+            {
+                page.lines.push(text);
+                page.room -= text.len();
+            }
+            (Ok((entity, is_row)), _) => {
+                let room = if is_row { PAGE_MAX.1.saturating_sub(text.len()) } else { 0 };
+                pages.push(LinePage { entity, first: at, lines: vec![text], room });
+            }
+        }
+    }
+    pages
+}
+
+/// An error if another attempt may succeed.
+fn lasting_reason(error: TransactionError) -> Result<String, AskError> {
+    let (TransactionError::Failed { cause, .. } | TransactionError::Ask(AskError { cause, .. })) = error
+    else {
+        return Ok(error.to_string());
+    };
+    if cause.is_passing() || error.outcome() == Outcome::Unknown {
+        Err(AskError::unknown(cause))
+    } else if cause == Cause::Unsupported {
+        Ok("the cluster has no such kind, or its host runs an earlier release".to_owned())
+    } else {
+        Ok(format!("its turn fails ({cause}): the log of its host has the reason"))
+    }
+}

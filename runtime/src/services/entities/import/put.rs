@@ -1,0 +1,117 @@
+//! The turn in which an entity takes imported lines. Indexes, feeds and live reads follow it as they do any other turn.
+
+use std::any::Any;
+
+use bytes::Bytes;
+
+use crate::error::Cause;
+use crate::services::entities::collections::compatibility::mark_key;
+use crate::services::entities::collections::stored_form::split_row_key;
+use crate::services::entities::entity::{EntityTurn, encoded};
+use crate::services::entities::import::line::{LineTarget, LineValue, declared_kind, parse_line, read_line};
+use crate::services::entities::kinds::unique_definition::UniqueDefinition;
+use crate::services::entities::messages::import::{LineOutcome, PutLines};
+use crate::services::entities::messages::unique_values::claim_of_value;
+use crate::services::entities::name::kind_of;
+use crate::services::entities::persistence::change::{EntityAction, RowUpdate};
+use crate::services::entities::persistence::erasure::ErasureTombstone;
+use crate::services::entities::persistence::rows::scan::RowScan;
+use crate::services::entities::shard_turn::ShardContext;
+use crate::services::entities::state_version::VersionTypes;
+use crate::services::entities::stored_schema::declared::CollectionDefinition;
+use crate::services::entities::turn_rows::RowFault;
+use crate::services::entities::workflow_steps::pending::ChangeFn;
+use crate::wire::{decode, encode_named};
+
+/// `present` is the encoded state, if the entity is stored.
+pub(crate) fn put_work(
+    shard: ShardContext<'_>,
+    entity: &str,
+    body: &[u8],
+    present: Option<Bytes>,
+) -> Result<ChangeFn, Cause> {
+    let put: PutLines = decode(body, usize::MAX).map_err(|_| Cause::Decode)?;
+    let is_erased = shard.journal.inspect(|it| ErasureTombstone::find(it.table(), entity)).is_some();
+    // Release 0.2.1 cannot read a state in a feed.
+    let refusal = if shard.system.may_write_level_3() {
+        is_erased.then_some("its id was erased")
+    } else {
+        Some("an import needs `synod upgrade finish`")
+    };
+    Ok(Box::new(move |state: &mut dyn Any, turn: &mut EntityTurn| {
+        let (settings, mut outcomes) = (turn.settings.clone(), Vec::new());
+        for text in &put.lines {
+            let line = refusal.map_or_else(|| parse_line(text), |reason| Err(reason.to_owned()));
+            outcomes.push(match line.and_then(|line| read_line(&settings, &turn.name, &line)) {
+                Err(reason) => LineOutcome::Refused(format!("{reason:.500}")),
+                Ok((LineTarget::State(_), _)) if !turn.actions.is_empty() => return Err(Cause::Decode),
+                Ok((LineTarget::State(types), value)) => match obstacle(&put, &value, present.as_deref()) {
+                    Some(outcome) => outcome,
+                    None => put_state(&put, types, value, state, turn)?,
+                },
+                // It goes on after a miss, so that one read of the disk fetches the blocks of all keys.
+                Ok((LineTarget::Row(collection, key), value)) => put_row(&put, collection, key, &value, turn)
+                    .unwrap_or_else(|fault| {
+                        turn.rows.fail(fault);
+                        LineOutcome::Unchanged
+                    }),
+            });
+        }
+        encoded(&outcomes)
+    }))
+}
+
+/// Why a value does not replace the present one.
+fn obstacle(put: &PutLines, value: &LineValue, present: Option<&[u8]>) -> Option<LineOutcome> {
+    if value.equals(present?) {
+        return Some(LineOutcome::Unchanged);
+    }
+    let reason = "it exists with other contents, which only --overwrite replaces";
+    (!put.overwrites).then(|| LineOutcome::Refused(reason.to_owned()))
+}
+
+fn put_state(
+    put: &PutLines,
+    types: &VersionTypes,
+    mut value: LineValue,
+    state: &mut dyn Any,
+    turn: &mut EntityTurn,
+) -> Result<LineOutcome, Cause> {
+    let (stored, mut claims) = (value.stored(), Vec::new());
+    let new: &mut dyn Any = &mut *value.typed;
+    for unique in UniqueDefinition::declared(&turn.settings, &turn.name) {
+        let before = unique.value_of(&*state).ok().flatten();
+        if let Some(after) = unique.value_of(&*new)?.filter(|it| before.as_ref() != Some(it)) {
+            claims.push((unique.name.to_owned(), claim_of_value(&after)));
+        }
+    }
+    if !claims.is_empty() && !put.has_claims {
+        return Ok(LineOutcome::Unclaimed(claims));
+    }
+    turn.add_action(EntityAction::State(stored));
+    (types.swap)(state, new);
+    Ok(LineOutcome::Written)
+}
+
+fn put_row(
+    put: &PutLines,
+    collection: &CollectionDefinition,
+    key: Bytes,
+    value: &LineValue,
+    turn: &mut EntityTurn,
+) -> Result<LineOutcome, RowFault> {
+    mark_key(turn, collection.name, collection.key)?;
+    let found = turn.rows.scan(&RowScan::of_key(&key)).map_err(|why| (why, None))?;
+    let removed = declared_kind(&turn.settings, kind_of(&turn.name)).map(|it| it.removed_names());
+    let removed = removed.unwrap_or_default();
+    // A row that cannot be read differs from all values.
+    let present = found.rows.first().map(|(key, stored)| {
+        let read = (collection.read)(split_row_key(key).unwrap_or_default().1, stored, removed);
+        read.ok().and_then(|(row, _)| encode_named(&*row, None)).unwrap_or_default()
+    });
+    if let Some(outcome) = obstacle(put, value, present.as_deref()) {
+        return Ok(outcome);
+    }
+    turn.rows.write_counted(RowUpdate::Put { key, value: value.stored() });
+    Ok(LineOutcome::Written)
+}
