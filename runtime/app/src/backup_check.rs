@@ -9,7 +9,7 @@ use std::{fs, panic};
 use clap::Args;
 use serde_json::{Value, json};
 use synod::node::NodeConfig;
-use synod::services::entities::{BackupTrial, TrialCount};
+use synod::services::entities::{BackupTrial, Kinds, TrialCount};
 
 use crate::app::App;
 use crate::cli::backup::{Description, StoredBackup, newest_complete};
@@ -65,9 +65,7 @@ impl BackupCheck {
     }
 
     fn choose(&self, place: &Path, sections: &[&str]) -> Result<StoredBackup<'_>, Failure> {
-        if fs::metadata(place).is_ok_and(|file| file.file_type().is_fifo()) {
-            return Err(Failure::at(place, "read a pipe twice", "save the backup to a file first"));
-        }
+        refuse_pipe(place)?;
         let Some(config) = self.config.as_deref().filter(|_| self.newest) else {
             return Ok(StoredBackup::new(place, self.config.as_deref()));
         };
@@ -82,17 +80,9 @@ impl BackupCheck {
             Some(config) => Some((app.settings)(Source::File(config, &[])).map_err(Failure::of)?),
             None => None,
         };
-        let unfit = |reason: &str| Failure::new(format!("{}: {reason}", stored.place.display()));
-        let (Description::Cluster(_, contents), _) = stored.verify()? else {
-            return Err(unfit("it has one map and no entities: take a backup with --all"));
+        let Some((mut kinds, pool)) = kinds_for_backup(app, stored)? else {
+            return Ok(BackupTrial::default());
         };
-        let Some(mut kinds) = app.program.kinds.clone() else { return Ok(BackupTrial::default()) };
-        let pool = app.program.pool.as_ref().map_or("default", |it| it.name);
-        if !contents.parts.iter().any(|part| part.name.strip_prefix("entities/") == Some(pool)) {
-            return Err(unfit(&format!(
-                "it has no entities of the pool {pool}: see `backup --check`, and --service"
-            )));
-        }
         if let Some(settings) = settings {
             kinds = settings.add_to_kinds(kinds);
         }
@@ -104,7 +94,33 @@ impl BackupCheck {
     }
 }
 
-fn limit_panic_messages() {
+pub(crate) fn refuse_pipe(place: &Path) -> Result<(), Failure> {
+    if fs::metadata(place).is_ok_and(|file| file.file_type().is_fifo()) {
+        return Err(Failure::at(place, "read a pipe twice", "save the backup to a file first"));
+    }
+    Ok(())
+}
+
+/// Verifies that a backup has the pool of a program. Gives its kinds and that pool, if it has entities.
+pub(crate) fn kinds_for_backup(
+    app: &App,
+    stored: &StoredBackup<'_>,
+) -> Result<Option<(Kinds, &'static str)>, Failure> {
+    let unfit = |reason: &str| Failure::new(format!("{}: {reason}", stored.place.display()));
+    let (Description::Cluster(_, contents), _) = stored.verify()? else {
+        return Err(unfit("it has one map and no entities: take a backup with --all"));
+    };
+    let Some(kinds) = app.program.kinds.clone() else { return Ok(None) };
+    let pool = app.program.pool.as_ref().map_or("default", |it| it.name);
+    if !contents.parts.iter().any(|part| part.name.strip_prefix("entities/") == Some(pool)) {
+        return Err(unfit(&format!(
+            "it has no entities of the pool {pool}: see `backup --check`, and --service"
+        )));
+    }
+    Ok(Some((kinds, pool)))
+}
+
+pub(crate) fn limit_panic_messages() {
     let (hook, count) = (panic::take_hook(), AtomicUsize::new(0));
     panic::set_hook(Box::new(move |info| {
         if count.fetch_add(1, Ordering::Relaxed) < PRINTED_PANICS_MAX {

@@ -15,6 +15,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::Form;
 use crate::cli::recover::RecoverCommand;
 use crate::cli::restore::RestoreCommand;
+use crate::data_commands::{ExportCommand, ImportCommand};
 use crate::development::DevelopmentOptions;
 use crate::microservice::Microservice;
 use crate::process::{NodeOptions, run_node};
@@ -45,6 +46,8 @@ struct Arguments {
 enum Offline {
     Backup(BackupCommand),
     Restore(RestoreCommand),
+    Export(ExportCommand),
+    Import(ImportCommand),
     /// Compares this program's stored types with those of a running cluster or a backup, and prints each difference with its class.
     ///
     /// Exits with 1 if the program would refuse or misread stored data. It changes nothing.
@@ -113,6 +116,14 @@ impl Arguments {
                     Some(place) => trial.run(&app, place, &sections, form),
                     None => check_cluster(&app, &connection, form),
                 }
+            }
+            (Some(Offline::Export(command)), _) => {
+                let app = command.service.as_ref().map_or(Ok(app), |name| service_named(services, name))?;
+                command.run(&app, form)
+            }
+            (Some(Offline::Import(command)), _) => {
+                let app = command.service.as_ref().map_or(Ok(app), |name| service_named(services, name))?;
+                command.run(&app, form)
             }
             (Some(Offline::Recover { options, connection }), _) => {
                 options.skipping(sections).run_with(form, |_| {

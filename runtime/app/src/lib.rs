@@ -46,6 +46,7 @@ mod built_in;
 #[doc(hidden)]
 pub mod cli;
 mod command;
+mod data_commands;
 mod development;
 mod documents;
 mod feature;

@@ -2,6 +2,7 @@
 
 pub mod backup;
 pub mod connection;
+pub mod csv_row;
 pub mod duration;
 pub mod ends;
 pub mod exit;

@@ -6,6 +6,7 @@ pub(crate) mod backup_frames;
 pub(crate) mod cluster_backup;
 pub(crate) mod entities;
 pub(crate) mod entity_admin;
+pub(crate) mod entity_import;
 pub(crate) mod feeds;
 pub(crate) mod groups;
 pub(crate) mod health;

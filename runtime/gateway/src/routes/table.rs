@@ -9,8 +9,8 @@ use crate::routes::{
     actors, backup, cluster_backup, entities, entity_admin, feeds, groups, health, indexes, kind_names,
     recovery,
 };
+use crate::routes::{entity_import, transactions, unique_values, verdict, workflow_admin, workflows};
 use crate::routes::{leader, members, nodes, pools, registers, sends, set_aside, shards, snapshot};
-use crate::routes::{transactions, unique_values, verdict, workflow_admin, workflows};
 use crate::routing::{Right, Route};
 
 const GET: Method = Method::GET;
@@ -40,6 +40,8 @@ pub(crate) fn built_in() -> Vec<Route> {
     let claim = Right::admin("lets unique values be claimed or freed");
     routes.push(Route::new(POST, "/admin/entities/claims", claim, unique_values::claim));
     routes.push(Route::new(DELETE, "/admin/entities/claims", claim, unique_values::free));
+    let import = Right::admin("lets entities be imported");
+    routes.push(Route::new(POST, "/admin/entities/import", import, entity_import::post));
     routes.extend(of_workflows());
     routes
 }

@@ -130,6 +130,7 @@ async fn each_request_needs_its_rights() {
         ("GET /admin/entities/erasures", "", [403, 403, 403, 403, 503, 403]),
         ("POST /admin/entities/claims?kind=a&name=b", "", [403, 403, 403, 403, 503, 403]),
         ("DELETE /admin/entities/claims?name=a&owner=b", "", [403, 403, 403, 403, 503, 403]),
+        ("POST /admin/entities/import", "", [403, 403, 403, 403, 503, 403]),
         ("POST /admin/entities/purge", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/sends", "", [403, 403, 403, 403, 503, 403]),
         ("DELETE /admin/entities/sends/0/1", "", [403, 403, 403, 403, 503, 403]),

@@ -3,6 +3,7 @@
 mod backup;
 mod bucket;
 mod checkout;
+mod export;
 mod mock_provider;
 mod postgres;
 mod schedule;

@@ -17,7 +17,6 @@ use super::stored::StoredBackup;
 use crate::cli::connection::{Connection, GroupOption};
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print};
-use crate::cli::s3::{Bucket, S3Settings, is_url};
 
 /// Saves a whole cluster or one map to a file, or checks or lists such files.
 ///
@@ -141,14 +140,7 @@ impl BackupCommand {
     }
 
     fn destination(&self) -> Result<Destination, Failure> {
-        if self.is_stream() {
-            Destination::output()
-        } else if is_url(&self.file) {
-            let (bucket, key) = Bucket::of_object(&self.file, &S3Settings::read(self.config.as_deref())?)?;
-            Destination::object(&self.file, bucket, key)
-        } else {
-            Destination::file(&self.file)
-        }
+        Destination::at(&self.file, self.config.as_deref())
     }
 }
 

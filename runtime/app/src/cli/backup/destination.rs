@@ -5,9 +5,10 @@ use std::io::{self, IsTerminal, Read, Write};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
+use super::description::STANDARD_STREAM;
 use super::target::Target;
 use crate::cli::failure::Failure;
-use crate::cli::s3::{Bucket, Upload};
+use crate::cli::s3::{Bucket, S3Settings, Upload, is_url};
 
 /// A file or an object appears only with [`keep`](Self::keep).
 pub(crate) struct Destination {
@@ -25,6 +26,18 @@ enum DestinationWriter {
 }
 
 impl Destination {
+    /// The place that a user has named. `config` is the node's file that may have `[backup.s3]`.
+    pub(crate) fn at(place: &Path, config: Option<&Path>) -> Result<Self, Failure> {
+        if place == Path::new(STANDARD_STREAM) {
+            Self::output()
+        } else if is_url(place) {
+            let (bucket, key) = Bucket::of_object(place, &S3Settings::read(config)?)?;
+            Self::object(place, bucket, key)
+        } else {
+            Self::file(place)
+        }
+    }
+
     pub(crate) fn file(path: &Path) -> Result<Self, Failure> {
         let target = Target::new(path)?;
         Ok(Self { name: target.part().to_owned(), writer: DestinationWriter::File(target), length: 0 })
@@ -88,6 +101,20 @@ impl Destination {
             DestinationWriter::Output(_) => Ok(()),
         };
         kept.map_err(|error| Failure::at(&self.name, "write it", error))
+    }
+}
+
+impl Write for Destination {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match &mut self.writer {
+            DestinationWriter::File(target) => target.as_file().write(bytes),
+            DestinationWriter::Object(upload) => upload.append(bytes).map(|()| bytes.len()),
+            DestinationWriter::Output(file) => file.write(bytes),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

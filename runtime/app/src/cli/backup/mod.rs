@@ -15,11 +15,13 @@ mod target;
 
 pub use command::BackupCommand;
 pub(crate) use description::{Description, STANDARD_STREAM};
+pub(crate) use destination::Destination;
 pub(crate) use listing::{
     ListedBackup, ListedState, MARKER, PARTIAL, TAG, after, list, name_suffix, parse_name, tag_of,
 };
 pub(crate) use location::BackupLocation;
 pub(crate) use newest::newest_complete;
+pub(crate) use progress::bar;
 pub use report::utc;
 pub(crate) use report::{described, left_out, parts_table, warn_of_gaps};
 pub(crate) use stored::StoredBackup;

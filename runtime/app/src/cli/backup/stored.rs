@@ -8,8 +8,11 @@ use std::path::{Path, PathBuf};
 use indicatif::ProgressBar;
 use synod::services::backup::is_archive;
 
+use super::cluster;
 use super::description::{Description, beginning_of, verify};
+use super::destination::Destination;
 use super::progress::{bar, reading};
+use crate::cli::connection::Connection;
 use crate::cli::failure::Failure;
 use crate::cli::s3::{Bucket, Download, S3Settings, is_url};
 
@@ -25,6 +28,17 @@ pub(crate) struct StoredBackup<'a> {
 impl<'a> StoredBackup<'a> {
     pub(crate) fn new(place: &Path, config: Option<&'a Path>) -> Self {
         Self { place: place.to_owned(), config, downloaded: OnceCell::new() }
+    }
+
+    /// A new backup of a whole cluster, in a temporary file.
+    pub(crate) fn take(connection: &Connection) -> Result<Self, Failure> {
+        let unkept =
+            |error: io::Error| Failure::at(&std::env::temp_dir(), "keep a backup there (TMPDIR)", error);
+        let folder = tempfile::tempdir().map_err(unkept)?;
+        let mut destination = Destination::file(&folder.path().join("backup"))?;
+        cluster::take(connection, &[], &mut destination)?;
+        let downloaded = OnceCell::from(File::open(&destination.name).map_err(unkept)?);
+        Ok(Self { place: PathBuf::from("the cluster's backup"), config: None, downloaded })
     }
 
     /// Reads it to its end. Gives its length too.
@@ -56,7 +70,7 @@ impl<'a> StoredBackup<'a> {
     }
 
     fn file(&self) -> Result<File, Failure> {
-        if !is_url(&self.place) {
+        if !is_url(&self.place) && self.downloaded.get().is_none() {
             return File::open(&self.place).map_err(|error| self.unread(error));
         }
         let mut file = match self.downloaded.get() {

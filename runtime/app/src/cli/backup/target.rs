@@ -45,6 +45,10 @@ impl Target {
         self.part.path()
     }
 
+    pub(super) fn as_file(&self) -> &File {
+        self.part.as_file()
+    }
+
     /// The file, empty again.
     ///
     /// # Errors

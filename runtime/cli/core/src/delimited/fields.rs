@@ -1,15 +1,8 @@
 //! Rows of separated text and their fields, as spreadsheets and databases write them (RFC 4180). Knows no keys.
-//!
-//! Not the `csv` crate: it takes a quote that never ends for one field up to the end of the file and says nothing, and it has
-//! delimiters of one byte only.
 
-use std::borrow::Cow;
+use synod_app::cli::csv_row::{Field, record};
 
-use crate::table::{printable, shortened};
 use crate::text::TextError;
-
-/// How much of a field is shown whose quotes are wrong.
-const SHOWN: usize = 40;
 
 /// One row, which may take several lines.
 #[derive(Debug)]
@@ -20,15 +13,6 @@ pub struct Record<'a> {
     pub text: &'a str,
     /// Its fields.
     pub fields: Vec<Field<'a>>,
-}
-
-/// What stands between two delimiters.
-#[derive(Debug)]
-pub struct Field<'a> {
-    /// What it says: without the quotes around it, and with one for every two inside.
-    pub text: Cow<'a, str>,
-    /// Whether it stands in quotes.
-    pub quoted: bool,
 }
 
 /// The rows of a text whose lines end with line feeds.
@@ -75,50 +59,6 @@ fn split(
     (records, None)
 }
 
-/// The first row of a text; an error has the place of the field at fault.
-fn record(text: &str, delimiter: char, quotes: bool) -> Result<(&str, Vec<Field<'_>>), (usize, String)> {
-    let (mut fields, mut at) = (Vec::new(), 0);
-    loop {
-        let (begun, rest) = (at, &text[at..]);
-        if let Some(inside) = rest.strip_prefix('"').filter(|_| quotes) {
-            let length = closing(inside, delimiter).ok_or_else(|| (begun, unclosed(rest)))?;
-            let said = &inside[..length];
-            let text = if said.contains('"') { said.replace("\"\"", "\"").into() } else { said.into() };
-            fields.push(Field { text, quoted: true });
-            at += length + 2;
-        } else {
-            let length = rest.find([delimiter, '\n']).unwrap_or(rest.len());
-            fields.push(Field { text: rest[..length].into(), quoted: false });
-            at += length;
-        }
-        if !text[at..].starts_with(delimiter) {
-            return Ok((&text[..at], fields));
-        }
-        at += delimiter.len_utf8();
-    }
-}
-
-/// Where the quote stands that ends a field, if the field ends there.
-fn closing(inside: &str, delimiter: char) -> Option<usize> {
-    let mut at = 0;
-    loop {
-        let quote = at + inside[at..].find('"')?;
-        let after = &inside[quote + 1..];
-        if !after.starts_with('"') {
-            return (after.is_empty() || after.starts_with([delimiter, '\n'])).then_some(quote);
-        }
-        at = quote + 2;
-    }
-}
-
-fn unclosed(rest: &str) -> String {
-    let line = rest[1..].lines().next().unwrap_or_default();
-    let shown = shortened(&printable(line), SHOWN);
-    format!(
-        "the quote before {shown} does not end with its field: write a quote that is text twice, in a field with quotes around it"
-    )
-}
-
 impl Record<'_> {
     /// Whether nothing stands in it, as in the rows that spreadsheets save below the last one.
     pub fn is_blank(&self) -> bool {
@@ -135,12 +75,6 @@ impl Record<'_> {
             false => field.text.to_string(),
         };
         self.fields.iter().map(written).collect::<Vec<_>>().join(delimiter.encode_utf8(&mut [0; 4]))
-    }
-}
-
-impl Field<'_> {
-    fn needs_quotes(&self, delimiter: char) -> bool {
-        self.text.contains([delimiter, '"', '\n'])
     }
 }
 

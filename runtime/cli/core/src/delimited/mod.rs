@@ -6,4 +6,5 @@ mod fields;
 
 pub use column::keys;
 pub use delimiter::{Delimited, parse_delimiter};
-pub use fields::{Field, Record};
+pub use fields::Record;
+pub use synod_app::cli::csv_row::Field;

@@ -1,0 +1,145 @@
+//! Sends checked lines to a cluster in batches. They wait in temporary files, so a change of the user's file has no effect.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, BufWriter, Seek, Write};
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+use synod::services::entities::CheckedLine;
+use ureq::Agent;
+
+use crate::cli::backup::bar;
+use crate::cli::connection::{Connection, Endpoint, is_for_another_node};
+use crate::cli::failure::Failure;
+use crate::cli::output::note;
+use crate::cli::table::printable;
+
+/// A batch ends with so many lines, or bytes.
+const BATCH_MAX: (usize, usize) = (2_048, 2 << 20);
+/// How long a batch is repeated by default, and how long one request may take.
+const TIMEOUT: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+const PAUSE: Duration = Duration::from_millis(200);
+/// The import stops when so many entities have refused a line.
+const REFUSED_MAX: usize = 100_000;
+
+pub(super) struct ImportUpload<'a> {
+    connection: &'a Connection,
+    agent: Agent,
+    path: String,
+    file: &'a Path,
+    /// Each failed request moves on to the next node.
+    failures: usize,
+    pub(super) written: u64,
+    pub(super) unchanged: u64,
+    pub(super) refused: u64,
+}
+
+/// Its number, entity and JSON, between tabs. None of them has a raw tab.
+pub(super) fn spool(out: &mut BufWriter<File>, number: u64, line: &CheckedLine) -> io::Result<()> {
+    writeln!(out, "{number}\t{:?}\t{}", line.entity, line.text)
+}
+
+pub(super) fn spool_failure(error: io::Error) -> Failure {
+    Failure::at(&std::env::temp_dir(), "keep the checked lines there (TMPDIR)", error)
+}
+
+impl<'a> ImportUpload<'a> {
+    pub(super) fn new(connection: &'a Connection, path: String, file: &'a Path) -> Result<Self, Failure> {
+        let agent = connection.agent_with_timeout(REQUEST_TIMEOUT + Duration::from_secs(2))?;
+        Ok(Self { connection, agent, path, file, failures: 0, written: 0, unchanged: 0, refused: 0 })
+    }
+
+    /// An entity that refuses its state gets none of its rows, which would mix with its own.
+    pub(super) fn send_all(&mut self, states: BufWriter<File>, rows: BufWriter<File>) -> Result<(), Failure> {
+        // A node that refuses the token closes the connection, and a long request would never read why.
+        self.post("")?;
+        let refusing = self.send(states, "importing states", &BTreeSet::new())?;
+        self.send(rows, "importing rows", &refusing).map(drop)
+    }
+
+    /// Gives the entities that have refused a line.
+    fn send(
+        &mut self,
+        spool: BufWriter<File>,
+        verb: &'static str,
+        skipped: &BTreeSet<String>,
+    ) -> Result<BTreeSet<String>, Failure> {
+        let mut file = spool.into_inner().map_err(|error| spool_failure(error.into_error()))?;
+        let bar = bar(file.stream_position().ok(), verb);
+        file.rewind().map_err(spool_failure)?;
+        let (mut lines, mut refusing) = (BufReader::new(file).lines(), BTreeSet::new());
+        while refusing.len() < REFUSED_MAX {
+            let (mut body, mut places) = (String::new(), Vec::new());
+            while places.len() < BATCH_MAX.0 && body.len() < BATCH_MAX.1 {
+                let Some(line) = lines.next().transpose().map_err(spool_failure)? else { break };
+                let (number, rest) = line.split_once('\t').unwrap_or_default();
+                let (entity, json) = rest.split_once('\t').unwrap_or_default();
+                bar.inc(line.len() as u64 + 1);
+                if skipped.contains(entity) {
+                    self.refused += 1;
+                } else {
+                    body.extend([json, "\n"]);
+                    places.push((number.to_owned(), entity.to_owned()));
+                }
+            }
+            if places.is_empty() {
+                bar.finish_and_clear();
+                return Ok(refusing);
+            }
+            let report = self.post(&body)?;
+            self.written += report["written"].as_u64().unwrap_or_default();
+            self.unchanged += report["unchanged"].as_u64().unwrap_or_default();
+            for refusal in report["refused"].as_array().into_iter().flatten() {
+                self.refused += 1;
+                let Some((number, entity)) = refusal[0].as_u64().and_then(|at| places.get(at as usize))
+                else {
+                    continue;
+                };
+                let reason = printable(refusal[1].as_str().unwrap_or_default());
+                bar.suspend(|| note(format!("{}:{number}: {entity}: {reason}", self.file.display())));
+                refusing.insert(entity.clone());
+            }
+        }
+        Err(Failure::new(format!(
+            "the import is incomplete: it stops after refusals of {REFUSED_MAX} entities"
+        )))
+    }
+
+    /// A batch can be repeated, because a line that is stored changes nothing.
+    fn post(&mut self, body: &str) -> Result<Value, Failure> {
+        let (nodes, until) =
+            (&self.connection.addr.0, Instant::now() + self.connection.timeout.unwrap_or(TIMEOUT));
+        loop {
+            let node = &nodes[self.failures % nodes.len()];
+            let (reason, is_passing) = match self.ask(node, body) {
+                Ok((status, text)) => {
+                    let answer: Value = serde_json::from_str(&text).unwrap_or_default();
+                    if status == 200 && answer["refused"].is_array() {
+                        return Ok(answer);
+                    }
+                    let reason =
+                        format!("status {status}: {}", answer["error"].as_str().unwrap_or("no report"));
+                    (reason, matches!(status, 408 | 429 | 502..=504) || is_for_another_node(text.as_bytes()))
+                }
+                Err(error) => (error.to_string(), true),
+            };
+            if !is_passing || Instant::now() >= until {
+                let reason = printable(&reason);
+                return Err(Failure::new(format!("{node}: {reason}; run the import again to complete it")));
+            }
+            self.failures += 1;
+            thread::sleep(PAUSE);
+        }
+    }
+
+    fn ask(&self, node: &Endpoint, body: &str) -> Result<(u16, String), ureq::Error> {
+        let request = self.agent.post(node.url(&self.path));
+        let mut answer =
+            request.header("Synod-Timeout-Ms", REQUEST_TIMEOUT.as_millis().to_string()).send(body)?;
+        Ok((answer.status().as_u16(), answer.body_mut().read_to_string()?))
+    }
+}

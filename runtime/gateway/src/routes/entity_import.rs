@@ -1,0 +1,36 @@
+//! `/admin/entities/import`: stores lines of an export in their entities.
+
+use actix_web::web::{Data, Payload};
+use actix_web::{HttpRequest, HttpResponse, Result};
+use synod::services::entities::ImportMode;
+
+use crate::request::body;
+use crate::request::query::{Query, malformed};
+use crate::routes::pools::for_call;
+use crate::routing::HttpError;
+use crate::state::gateway_state::GatewayState;
+
+const BODY_BYTES_MAX: usize = 16 << 20;
+const LINES_MAX: usize = 4_096;
+
+/// `POST /admin/entities/import`
+pub(crate) async fn post(
+    request: HttpRequest,
+    payload: Payload,
+    state: Data<GatewayState>,
+) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["overwrite", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let mode = match query.text("overwrite")?.as_deref() {
+        None | Some("false") => ImportMode::Keep,
+        Some("true") => ImportMode::Overwrite,
+        Some(_) => return Err(malformed("overwrite", "it is true or false").into()),
+    };
+    let any = deadline.wait(for_call(&state, "")).await??;
+    let body = body::read(&request, payload, BODY_BYTES_MAX, deadline).await?;
+    let lines = str::from_utf8(&body).ok().filter(|text| text.lines().count() <= LINES_MAX);
+    let lines = lines.ok_or_else(|| HttpError::bad_request("the body has at most 4,096 lines, in UTF-8"))?;
+    let report = deadline.finish(any.import_lines(lines, mode, deadline.left())).await?;
+    let report = report.map_err(|error| HttpError::unknown(format!("an entity did not answer: {error}")))?;
+    Ok(HttpResponse::Ok().json(report))
+}

@@ -1,0 +1,85 @@
+//! `shop export` and `shop import`.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::process::Stdio;
+
+use synod_app::prelude::json;
+
+use crate::site::Site;
+
+/// Those with a state.
+fn lines(site: &Site, file: &str) -> BTreeSet<String> {
+    let text = fs::read_to_string(site.path(file)).unwrap();
+    text.lines().filter(|line| line.starts_with("{\"kind\"")).map(str::to_owned).collect()
+}
+
+fn complaint(site: &Site, command: &str) -> String {
+    let output = site.run(command, Stdio::null());
+    assert_eq!(output.status.code(), Some(1), "{command}");
+    String::from_utf8(output.stderr).unwrap()
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_data_goes_out_and_comes_back_equal_in_other_shards() {
+    let site = Site::new();
+    let shop = site.start("east", &[]);
+    let at = format!("--addr {}", shop.addresses());
+    site.json(&format!("backup empty.backup --all {at}"));
+    shop.ok("POST /stock/batch_init/20/10/1");
+    shop.ok("POST /payment/batch_init/2500/18446744073709551615");
+    shop.ok("POST /orders/batch_init/30/20/1/1");
+    shop.ok("POST /orders/checkout/7");
+    let orders = shop.ok("GET /orders/list/0")["orders"].clone();
+    assert_eq!(site.json(&format!("export first.jsonl {at}"))["states"], 2550);
+    drop(shop);
+
+    fs::remove_dir_all(site.path("east")).unwrap();
+    site.json("restore empty.backup --config east.toml --shards 24");
+    let shop = site.start("east", &[]);
+    let import = format!("import first.jsonl --only-states {at}");
+    assert_eq!(site.json(&import)["written"], 2550);
+    assert_eq!(site.json(&import)["unchanged"], 2550);
+    shop.lists("0", &orders);
+    site.json(&format!("backup full.backup --all {at}"));
+    site.json("export second.jsonl --backup full.backup");
+    assert_eq!(lines(&site, "first.jsonl"), lines(&site, "second.jsonl"));
+
+    fs::write(site.path("stock.csv"), "id,price,pieces\nnew,5,6\n3,7,8\n").unwrap();
+    let import = format!("import stock.csv --kind stock {at}");
+    assert!(complaint(&site, &import).starts_with("stock.csv:3: \"stock/3\": it exists with other contents"));
+    assert_eq!(shop.ok("GET /stock/find/new"), json!({ "stock": 6, "price": 5 }));
+    assert_eq!(site.json(&format!("{import} --overwrite"))["written"], 1);
+    assert_eq!(shop.ok("GET /stock/find/3"), json!({ "stock": 8, "price": 7 }));
+}
+
+#[test]
+fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
+    let (site, check) = (Site::new(), "import file --kind stock --check");
+    let save = |bytes: &[u8]| fs::write(site.path("file"), bytes).unwrap();
+    for table in [
+        "id,price,pieces\na,,1\n5\" disk,2,3",
+        "\u{feff}sep=;\r\nID;Price;Pieces;\r\n\"a;\r\n\"\"b\"\"\";1;2;\r\nc;1;2;\r\n;;;\r\n",
+        "\n\"pieces\"\t\"id\"\tprice\n\"1\"\ta\t\\N\n\n2\tb\t3\n",
+    ] {
+        save(table.as_bytes());
+        assert_eq!(site.json(check)["checked"], 2, "{table}");
+    }
+    let refuses = |bytes: &[u8], command: &str, cause: &str| {
+        save(bytes);
+        let said = complaint(&site, command);
+        assert!(said.contains(cause) && said.contains("nothing is imported"), "{said}");
+    };
+    refuses(b"id,pieces\n\"a\nb\",1\nc,1.000\n", check, "file:4: state.pieces");
+    refuses(b"id,pieces\n\"a,1\nb,2\n", check, "file:2: the quote before");
+    refuses(b"id,pieces\nK\xF6ln,1\n", check, "file:2: it is not UTF-8");
+    refuses(b"Stock in May\nid,pieces\n", check, "file:1: CSV has to begin with a header");
+    refuses(b"id,pieces\n", "import file --check", "give --kind");
+    refuses(b"", "import file --check", "it is empty");
+    refuses(
+        br#"{"export":"end","left_out":{"open workflows":2}}"#,
+        "import file --check",
+        "open workflows: 2",
+    );
+}
