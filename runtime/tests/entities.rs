@@ -16,6 +16,7 @@ mod erasure;
 mod feed_sink;
 mod feeds;
 mod generated_changes;
+mod history;
 mod idempotency;
 mod import;
 mod indexes;

@@ -9,6 +9,7 @@ use synod::services::entities::{
 use ureq::http::Method;
 
 use crate::client::{Client, Connection, Path, Request, TimeLimit};
+use crate::entity_history::HistoryAction;
 use crate::erasure::ErasureAction;
 use crate::failure::Failure;
 use crate::find::FindArguments;
@@ -65,6 +66,8 @@ enum EntitiesAction {
         id: String,
     },
     #[command(flatten)]
+    History(HistoryAction),
+    #[command(flatten)]
     Erasure(ErasureAction),
     #[command(flatten)]
     Unique(UniqueAction),
@@ -102,6 +105,7 @@ impl EntitiesCommand {
             }
             EntitiesAction::Find(find) => find.run(&target.by_kind(form)),
             EntitiesAction::Show { kind, id } => show(connection, &kind, &id, form),
+            EntitiesAction::History(action) => action.run(&target.by_kind(form)),
             EntitiesAction::Erasure(action) => action.run(target, form),
             EntitiesAction::Unique(action) => action.run(&target.by_kind(form)),
             EntitiesAction::Sends => target.for_each(form, failed_sends),

@@ -11,6 +11,7 @@ mod command;
 mod config;
 mod demo;
 mod entities;
+mod entity_history;
 mod erasure;
 #[cfg(test)]
 mod fake_node;

@@ -48,6 +48,8 @@ fn an_operator_lists_shows_and_erases_entities_whose_ids_stay_text() {
         (&["erase", "cel", "one"], false, "there is no kind of entities called \"cel\""),
         (&["claim", "cell", "email"], false, "declares no unique value"),
         (&["free", "cell", "--owner", "one"], false, "no unique values called"),
+        (&["history", "cell", "one"], false, "keeps no history of \"cell\""),
+        (&["rebuild", "cell", "--write"], false, "keeps no history of \"cell\""),
         (&["transactions"], true, "No transaction holds a lock."),
         (&["resolve", "00ff", "abort"], false, "00ff is not open"),
         (&["resolve", "first", "commit"], false, "16 hexadecimal digits"),

@@ -7,6 +7,7 @@ pub(crate) mod cluster_backup;
 pub(crate) mod entities;
 pub(crate) mod entity_admin;
 pub(crate) mod entity_import;
+pub(crate) mod entity_history;
 pub(crate) mod feeds;
 pub(crate) mod groups;
 pub(crate) mod health;

@@ -6,8 +6,8 @@ use crate::auth::clients::Need;
 use crate::request::key::KEYS;
 use crate::routes::map::{kv, leases, txn};
 use crate::routes::{
-    actors, backup, cluster_backup, entities, entity_admin, feeds, groups, health, indexes, kind_names,
-    recovery,
+    actors, backup, cluster_backup, entities, entity_admin, entity_history, feeds, groups, health, indexes,
+    kind_names, recovery,
 };
 use crate::routes::{entity_import, transactions, unique_values, verdict, workflow_admin, workflows};
 use crate::routes::{leader, members, nodes, pools, registers, sends, set_aside, shards, snapshot};
@@ -78,10 +78,11 @@ fn of_a_map() -> [Route; 14] {
     ]
 }
 
-fn of_entity_admin() -> [Route; 15] {
+fn of_entity_admin() -> [Route; 18] {
     let forget = Right::admin("lets schemas be forgotten");
     let erase = Right::admin("lets entities be erased");
     let (inspect, change) = (Right::INSPECT, Right::admin("lets sends be retried or dropped"));
+    let rebuild = Right::admin("lets entities be rebuilt");
     let resolve = Right::admin("lets transactions be resolved");
     let decide = Right::admin("lets work be quarantined, released or skipped");
     [
@@ -93,6 +94,9 @@ fn of_entity_admin() -> [Route; 15] {
         Route::new(DELETE, "/admin/entities/entity", erase, entity_admin::erase),
         Route::new(GET, "/admin/entities/erasures", inspect, entity_admin::erasures),
         Route::new(POST, "/admin/entities/purge", erase, entity_admin::purge),
+        Route::new(GET, "/admin/entities/history", inspect, entity_history::read),
+        Route::new(GET, "/admin/entities/rebuild", inspect, entity_history::rebuild),
+        Route::new(POST, "/admin/entities/rebuild", rebuild, entity_history::rebuild),
         Route::new(GET, "/admin/entities/sends", inspect, sends::list),
         Route::new(DELETE, "/admin/entities/sends/{shard}/{number}", change, sends::delete),
         Route::new(POST, "/admin/entities/sends/{shard}/{number}/retry", change, entity_admin::retry),

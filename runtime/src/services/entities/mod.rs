@@ -14,6 +14,7 @@
 //! 2. `kinds` has a program's declarations, and `messages` what nodes send each other.
 //! 3. `routing` reaches a shard from any node, and `shard_turn` reaches it on its host.
 //! 4. The features use those two: `feeds`, `idempotency`, `transactions`, `indexes`, `jobs`, `workflows`, `live`, `admin`, `import` and `erasure`.
+//! 4. The features use those two: `feeds`, `idempotency`, `transactions`, `indexes`, `history`, `jobs`, `workflows`, `live`, `admin` and `erasure`.
 //! 5. `hosting` calls the features, and `control` and `node` start it.
 
 mod admin;
@@ -27,6 +28,7 @@ mod erasure;
 mod error;
 mod facts;
 mod feeds;
+mod history;
 mod hosting;
 mod idempotency;
 mod import;
@@ -102,6 +104,7 @@ pub(crate) use facts::{placed_shards, planned_shards, stored_placements};
 pub use feeds::batch::{FeedBatch, FeedChange, FeedItem};
 pub use feeds::offset::{FeedOffset, ParseOffsetError};
 pub use feeds::projection::Projection;
+pub use history::calls::{HistoryError, HistoryPage, RebuildMode, RebuildReport, RecordedEvent};
 pub use idempotency::calls::IdempotencyError;
 #[doc(hidden)]
 pub use import::calls::{ImportMode, ImportReport};

@@ -11,7 +11,7 @@ use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::scope::DecodeRefusals;
-use crate::wire::{Schema, Wire, encode_body, entries, is_map, text};
+use crate::wire::{Schema, Wire, decode, encode_body, entries, is_map, text};
 
 /// The name that `#[entity]` gives the field. No parameter can have it.
 const FIELD: &str = "@caller";
@@ -74,6 +74,12 @@ impl Principal {
             map.extend_from_slice(part);
         }
         Some(map.into())
+    }
+
+    /// The caller in an encoded message whose method takes one.
+    pub(crate) fn in_message(message: &[u8]) -> Option<Self> {
+        let (_, value) = entries(message).find(|(key, _)| is_map(message) && text(key) == Some(FIELD))?;
+        Self::unpacked(&decode::<Bytes>(value, usize::MAX).ok()?)
     }
 
     /// It is stored, so it never changes.

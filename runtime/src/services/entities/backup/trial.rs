@@ -10,6 +10,7 @@ use crate::services::entities::backup::trial_report::BackupTrial;
 use crate::services::entities::backup::walk::{BackupItem, BackupRow, walk_backup};
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
+use crate::services::entities::messages::history::HISTORY_EXPIRY;
 use crate::services::entities::messages::transactions::{DECIDE, PREPARE, PREPARE_LAST, TRANSACT_STEP};
 use crate::services::entities::messages::unique_values::CHANGE_CLAIM;
 use crate::services::entities::messages::workflows::{StepAsk, WorkflowOperation, WorkflowRequest};
@@ -110,7 +111,7 @@ fn try_message(kinds: &Kinds, OutboxMessage { to, message, body }: &OutboxMessag
     // Another pool may have the kind.
     let Some(kind) = kinds.find(kind_of(to)) else { return };
     let (number, body) = match *message {
-        EXPIRY | CHANGE_CLAIM | TRANSACT_STEP | PREPARE | PREPARE_LAST | DECIDE => return,
+        EXPIRY | HISTORY_EXPIRY | CHANGE_CLAIM | TRANSACT_STEP | PREPARE | PREPARE_LAST | DECIDE => return,
         REQUEST => return try_start(kinds, to, body, trial),
         STEP_ASK => {
             let Ok(ask) = decode::<StepAsk>(body, usize::MAX) else { return };

@@ -77,6 +77,16 @@ impl Region {
         if !self.rows.needs_read() || self.rows.has_failed_read() || self.rows.reading.len() >= WAITING_MAX {
             return self.send_back(letter.id, entity);
         }
+        self.park_for_read(letter, entity, call)
+    }
+
+    /// The message, and later ones to its entity, wait for a read of its records and of all wanted rows.
+    pub(super) fn park_for_read(
+        &mut self,
+        letter: CallOrigin,
+        entity: &str,
+        call: &EntityCall,
+    ) -> CallOutcome {
         let (entity, tenure) = (EntityName::from(entity), self.tenure);
         self.parked.entry(entity.clone()).or_default().calls.push((letter, call.clone()));
         self.rows.reading.insert(entity.clone());

@@ -9,6 +9,7 @@ mod features;
 mod fetching;
 pub(crate) mod guarded_cell;
 pub(crate) mod handling;
+mod history_requests;
 mod index_queries;
 mod inspected_shard;
 mod live_reads;

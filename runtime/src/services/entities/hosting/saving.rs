@@ -20,7 +20,6 @@ const UNSAVED_MAX: (u32, usize) = (100_000, 16 << 20);
 const GROWTH: usize = 4;
 
 /// What is stored of an entity that is awake.
-#[derive(Debug)]
 pub(crate) struct Saving {
     /// How many events the saved state replaces.
     saved: u64,
@@ -36,6 +35,8 @@ pub(crate) struct Saving {
     unknown: Option<Box<str>>,
     /// Whether a state is saved.
     has_state: bool,
+    /// In a kind with a history: the record until its first change, which may need it as a base.
+    pub(super) woken_from: Option<Box<EntityRecord>>,
 }
 
 /// What a message does to the saved state.
@@ -58,6 +59,7 @@ impl Saving {
         let has_state = record.is_some_and(|record| record.read().0.is_some());
         Self {
             has_state,
+            woken_from: None,
             saved,
             unsaved,
             due: INTERVAL,
@@ -71,9 +73,9 @@ impl Saving {
         self.saved
     }
 
-    /// About how many bytes the encoded state has.
-    pub(crate) const fn state_bytes(&self) -> usize {
-        self.size + self.unmeasured
+    /// About how many bytes the encoded state has, with the record that is kept for a base.
+    pub(crate) fn state_bytes(&self) -> usize {
+        self.size + self.unmeasured + self.woken_from.as_ref().map_or(0, |it| it.bytes().len())
     }
 
     pub(crate) fn unknown(&self) -> Option<&str> {
@@ -186,7 +188,16 @@ impl Saving {
     }
 
     const fn new_after(saved: u64, size: usize) -> Self {
-        Self { saved, unsaved: (0, 0), due: INTERVAL, size, unmeasured: 0, unknown: None, has_state: false }
+        Self {
+            saved,
+            unsaved: (0, 0),
+            due: INTERVAL,
+            size,
+            unmeasured: 0,
+            unknown: None,
+            has_state: false,
+            woken_from: None,
+        }
     }
 }
 

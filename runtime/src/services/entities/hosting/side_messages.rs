@@ -12,6 +12,7 @@ use crate::services::entities::import::put::put_work;
 use crate::services::entities::kinds::registry::EntityWork;
 use crate::services::entities::messages::erasure::EraseEntity;
 use crate::services::entities::messages::gateway::RULED;
+use crate::services::entities::messages::history::{HISTORY_EXPIRY, HISTORY_REQUEST};
 use crate::services::entities::messages::idempotency::{KeyedMessage, VISIT};
 use crate::services::entities::messages::import::PUT_LINES;
 use crate::services::entities::messages::live::LIVE_ASK;
@@ -50,6 +51,7 @@ impl Region {
             LIVE_ASK => Self::handle_live_ask,
             RULED => Self::handle_ruled_call,
             VISIT => Self::handle_visit,
+            HISTORY_REQUEST | HISTORY_EXPIRY => Self::handle_history,
             EXPIRY => Self::expire_record,
             _ => return None,
         })

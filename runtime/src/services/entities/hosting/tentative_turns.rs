@@ -181,7 +181,7 @@ impl Region {
     }
 
     /// A record after all rounds so far. `None` if that needs the disk.
-    fn staged_record(&self, journal: &Journal, name: &str) -> Option<Option<EntityRecord>> {
+    pub(super) fn staged_record(&self, journal: &Journal, name: &str) -> Option<Option<EntityRecord>> {
         let mut record = match journal.records().lookup(name) {
             RecordLookup::Known(record) => Some(record),
             RecordLookup::Unread(unread) => self

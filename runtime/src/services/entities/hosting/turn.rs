@@ -10,11 +10,12 @@ use crate::services::entities::collections::compatibility::check_collections;
 use crate::services::entities::entity::{EntityTurn, millis};
 use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
+use crate::services::entities::history::recording::record_turn;
 use crate::services::entities::hosting::resident_entities::Resident;
 use crate::services::entities::hosting::saving::Save;
 use crate::services::entities::indexes::upkeep::index_turn;
 use crate::services::entities::kinds::index_definition::IndexDefinition;
-use crate::services::entities::kinds::registry::IncomingMessage;
+use crate::services::entities::kinds::registry::{EntityWork, IncomingMessage};
 use crate::services::entities::persistence::annotations::{changes_of, set_count, trace_of_sends};
 use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange};
 use crate::services::entities::persistence::erasure::erasure_of;
@@ -37,6 +38,8 @@ pub(crate) fn run_turn(
     indexes: &[IndexDefinition],
     round_bytes_max: usize,
 ) -> Result<(Bytes, Changed), Failed> {
+    let message =
+        if let EntityWork::Message(number, body) = &call.work { Some((*number, *body)) } else { None };
     let Resident { entity, saving, .. } = resident;
     let was_stored = saving.is_stored();
     let unique_values = EarlierValues::of(&turn, entity.as_any());
@@ -50,6 +53,8 @@ pub(crate) fn run_turn(
         changed.undone = Some(if is_torn { UndoneTurn::Torn } else { UndoneTurn::Intact });
         return Ok((answer, changed));
     }
+    let history =
+        record_turn(&turn, message, saving.event_number(), &mut saving.woken_from, round_bytes_max)?;
     let EntityTurn { name, actions, rows, now, settings, is_erasure, .. } = turn;
     check_size(
         actions.iter().map(EntityAction::size).chain(rows.changes.iter().map(RowUpdate::size)).sum(),
@@ -88,5 +93,6 @@ pub(crate) fn run_turn(
     unique_values.compare(&name, entity.as_any(), &rows, &mut changed)?;
     changed.actions.extend(rows.changes.into_iter().map(ShardChange::Row));
     changed.actions.extend(rows.new_marks.iter().map(CollectionMark::change));
+    changed.actions.extend(history);
     Ok((answer, changed))
 }

@@ -1,6 +1,7 @@
 //! Makes entities from their records, and parks those whose record lacks a change that is not committed yet.
 
 use crate::error::Cause;
+use crate::services::entities::history::declaration::DeclaredHistory;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::hosting::saving::Saving;
 use crate::services::entities::name::{ID_BYTES_MAX, id_of, kind_of};
@@ -52,7 +53,10 @@ impl Region {
             host.refusals.note_entity(kind_of(name), &reason);
             Cause::Decode
         })?;
-        let saving = Saving::new(&*entity, record, counter.map_or(0, count_in));
+        let mut saving = Saving::new(&*entity, record, counter.map_or(0, count_in));
+        if DeclaredHistory::of(&host.kinds.settings, name).is_some() {
+            saving.woken_from = record.cloned().map(Box::new);
+        }
         self.residents.add(name.into(), entity, saving, self.host.system.core.now());
         Ok(())
     }

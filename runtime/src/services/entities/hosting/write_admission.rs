@@ -10,6 +10,7 @@ use synod_protocols::shard::MessageId;
 
 use crate::cluster::CLOSED_FOR_WRITES;
 use crate::error::Cause;
+use crate::services::entities::history::layout::is_history_key;
 use crate::services::entities::hosting::receipts::is_keeping;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::hosting::region_parts::WriteShape;
@@ -183,7 +184,8 @@ impl Region {
 
 /// Whether a turn deletes its entity, clears a collection or removes more rows than it puts, and adds little.
 fn is_delete(changes: &[ShardChange]) -> bool {
-    let in_collection = |key: &[u8]| isize::from(RowSpace::Collections.strip(key).is_some());
+    let in_collection =
+        |key: &[u8]| isize::from(RowSpace::Collections.strip(key).is_some() && !is_history_key(key));
     let (mut clears, mut removed_rows, mut added_bytes) = (erases(changes), 0_isize, 0_usize);
     for change in changes {
         match change {

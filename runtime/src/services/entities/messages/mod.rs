@@ -9,6 +9,7 @@ pub(crate) mod delivery;
 pub(crate) mod erasure;
 pub(crate) mod feeds;
 pub(crate) mod gateway;
+pub(crate) mod history;
 pub(crate) mod idempotency;
 pub(crate) mod import;
 pub(crate) mod index_error;

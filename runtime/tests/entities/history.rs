@@ -1,0 +1,207 @@
+//! A bank keeps its history, runs with a bug in `apply`, and is rebuilt. All calls come from a node without a vote or a disk.
+
+use std::time::Duration;
+
+use serde_json::json;
+use synod::node::RestoreOptions;
+use synod::prelude::*;
+use synod::services::backup::ClusterBackupOptions;
+use synod::services::entities::{HistoryError, Principal, RebuildMode, RebuildReport, RecordedEvent};
+use tokio::time::sleep;
+
+use crate::entities::backup::back_up;
+use crate::entities::world::{NAMES, TIMEOUT, World, id_in, run_cluster};
+
+#[derive(Default, Serialize, Deserialize)]
+struct Savings {
+    cents: u64,
+}
+
+#[entity("savings", strict)]
+impl Savings {
+    fn apply(&mut self, cents: u64) {
+        self.cents += cents;
+    }
+
+    pub(super) fn deposit(savings: &mut Live<Self>, cents: u64, times: u64) -> u64 {
+        (0..times).for_each(|_| savings.persist(cents));
+        savings.cents
+    }
+
+    pub(super) fn donate(savings: &mut Live<Self>, #[caller] caller: Principal) -> String {
+        savings.persist(7);
+        caller.id()
+    }
+
+    pub(super) fn bounce(savings: &mut Live<Self>) -> Result<(), String> {
+        savings.persist(1);
+        Err("not covered".to_owned())
+    }
+
+    pub(super) fn reopen(savings: &mut Live<Self>) {
+        savings.persist(1);
+        savings.delete();
+        savings.persist(2);
+    }
+
+    #[index]
+    pub(super) fn by_cents(&self) -> u64 {
+        self.cents
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct FaultySavings {
+    cents: u64,
+}
+
+#[entity("savings", strict)]
+impl FaultySavings {
+    fn apply(&mut self, cents: u64) {
+        self.cents += 100 * cents;
+    }
+
+    pub(super) fn deposit(savings: &mut Live<Self>, cents: u64, times: u64) -> u64 {
+        (0..times).for_each(|_| savings.persist(cents));
+        savings.cents
+    }
+
+    #[index]
+    pub(super) fn by_cents(&self) -> u64 {
+        self.cents
+    }
+}
+
+fn bank() -> Kinds {
+    Kinds::default().entity::<Savings>()
+}
+
+fn faulty_bank() -> Kinds {
+    Kinds::default().entity::<FaultySavings>()
+}
+
+fn run(seed: u64, kinds: Kinds, test: impl AsyncFnOnce(&World)) {
+    run_cluster(&NAMES, seed, async |world| {
+        sleep(Duration::from_secs(3)).await;
+        deploy(&world, kinds).await;
+        test(&world).await;
+    });
+}
+
+async fn deploy(world: &World, kinds: Kinds) {
+    world.restart(Some(kinds)).await;
+    world.rest().await;
+}
+
+fn accounts(world: &World) -> EntitiesOf<Savings> {
+    world.node("writer").entities_of().unwrap()
+}
+
+async fn deposit(world: &World, id: &str, cents: u64, times: u64) -> u64 {
+    accounts(world).get(id).deposit(cents, times).deadline(TIMEOUT).await.unwrap()
+}
+
+async fn rebuild(world: &World, id: &str) -> Result<RebuildReport, HistoryError> {
+    world.entities().rebuild("savings", id, RebuildMode::Write, TIMEOUT).await
+}
+
+async fn events(world: &World, id: &str) -> Vec<RecordedEvent> {
+    let (mut all, mut next) = (Vec::new(), Some(0));
+    while let Some(after) = next {
+        let page = world.entities().history("savings", id, after, TIMEOUT).await.unwrap();
+        all.extend(page.events);
+        next = page.next;
+    }
+    all
+}
+
+async fn amounts(world: &World, id: &str) -> Vec<(u64, u64)> {
+    events(world, id).await.iter().map(|it| (it.number, it.event::<Savings>().unwrap())).collect()
+}
+
+#[test]
+fn a_bug_in_apply_is_rolled_back_and_rebuilt_to_the_cent() {
+    // Hosts read all from their disks.
+    run(2, bank(), async |world| {
+        deposit(world, "old", 1, 99).await;
+        deploy(world, faulty_bank().with_history("savings")).await;
+        assert_eq!(deposit(world, "old", 0, 2).await, 9_900);
+        // This history has two pages.
+        for _ in 0..11 {
+            deposit(world, "new", 1, 100).await;
+        }
+        deploy(world, bank().with_history("savings")).await;
+        for (id, base, wrong, right) in [("old", 99, 9_900_u64, 99_u64), ("new", 0, 110_000, 1_100)] {
+            let shown = world.entities().rebuild("savings", id, RebuildMode::DryRun, TIMEOUT).await.unwrap();
+            assert_eq!((shown.base, shown.before), (base, json!({ "cents": wrong })));
+            assert_eq!(shown.after, json!({ "cents": right }));
+            assert_eq!(deposit(world, id, 0, 1).await, wrong);
+            assert!(rebuild(world, id).await.unwrap().differs);
+            let found = accounts(world).index(SavingsByCents).equal(right).await.unwrap();
+            assert_eq!(found.entries.len(), 1);
+            assert_eq!(deposit(world, id, 1, 1).await, right + 1);
+            let again = rebuild(world, id).await.unwrap();
+            assert_eq!((again.base, again.differs), (base, false));
+        }
+        assert!(events(world, "new").await.iter().map(|it| it.number).eq(1..=1_102));
+    });
+}
+
+#[test]
+fn events_of_a_program_without_history_are_never_rebuilt_away() {
+    run(0, bank().with_history("savings"), async |world| {
+        deposit(world, "ada", 1, 2).await;
+        deploy(world, bank()).await;
+        deposit(world, "ada", 10, 1).await;
+        deposit(world, "bob", 10, 1).await;
+        assert!(matches!(rebuild(world, "ada").await, Err(HistoryError::NoHistory(_))));
+        deploy(world, bank().with_history("savings")).await;
+        assert!(rebuild(world, "ada").await.unwrap_err().to_string().contains("gap after event 2"));
+        assert!(!rebuild(world, "bob").await.unwrap().differs);
+        assert_eq!(deposit(world, "ada", 5, 1).await, 17);
+        let report = rebuild(world, "ada").await.unwrap();
+        assert_eq!((report.base, report.last, report.differs), (3, 4, false));
+        assert_eq!(amounts(world, "ada").await, [(1, 1), (2, 1), (4, 5)]);
+    });
+}
+
+#[test]
+fn a_history_has_what_took_effect_until_its_entity_is_erased() {
+    run(0, bank().with_history("savings"), async |world| {
+        let (ada, bob) = (id_in("savings", "ada", 0), id_in("savings", "bob", 1));
+        let (node, one, other) = (world.node("writer"), accounts(world).get(&ada), accounts(world).get(&bob));
+        let caller = one.donate(Principal::new("idp", "eve")).deadline(TIMEOUT).await.unwrap();
+        assert!(one.bounce().await.unwrap().is_err());
+        assert!(node.transact((one.deposit(9_u64, 1_u64), other.bounce())).await.is_err());
+        assert!(node.transact((other.deposit(9_u64, 1_u64), one.bounce())).await.is_err());
+        assert!(events(world, &bob).await.is_empty());
+        node.transact((one.deposit(3_u64, 1_u64), other.deposit(4_u64, 3_u64))).await.unwrap();
+        other.reopen().await.unwrap();
+        let backup = back_up(&node, ClusterBackupOptions::default()).await.unwrap();
+        let world = &world.restore(&NAMES, &NAMES, &backup, &RestoreOptions::default()).await;
+        world.rest().await;
+        assert_eq!(amounts(world, &ada).await, [(1, 7), (2, 3)]);
+        assert_eq!(amounts(world, &bob).await, [(1, 2)]);
+        let kept = events(world, &ada).await;
+        assert_eq!((&kept[0].caller, &kept[1].caller), (&Some(caller), &None));
+        assert_eq!(kept[0].message.as_deref(), Some("savings.Donate"));
+        assert!(kept[0].time_ms < kept[1].time_ms);
+        world.entities().erase("savings", &ada, TIMEOUT).await.unwrap();
+        assert!(events(world, &ada).await.is_empty());
+    });
+}
+
+#[test]
+fn old_events_expire_and_leave_a_base() {
+    run(0, bank().with_history_for("savings", Duration::from_secs(10)), async |world| {
+        deposit(world, "ada", 1, 35).await;
+        sleep(Duration::from_secs(15)).await;
+        deposit(world, "ada", 2, 1).await;
+        assert_eq!(events(world, "ada").await.len(), 36);
+        for (base, left) in [(35, 1), (36, 0)] {
+            sleep(Duration::from_secs(11)).await;
+            let report = rebuild(world, "ada").await.unwrap();
+            assert_eq!((report.base, report.differs, events(world, "ada").await.len()), (base, false, left));
+        }
+    });
+}
