@@ -51,6 +51,7 @@ mod three_versions;
 mod transactions;
 mod transfers;
 mod transient;
+mod trial_copy;
 mod unique_declarations;
 mod unique_values;
 mod upgrade;

@@ -11,7 +11,7 @@ use actix_web::web::{self, ServiceConfig};
 use actix_web::{FromRequest, Handler, Responder};
 use serde::de::DeserializeOwned;
 use synod::actor::{Remote, Scope};
-use synod::node::{ConfigError, Node, NodeBuilder};
+use synod::node::{ConfigError, Node, NodeBuilder, TrialCopy};
 use synod::services::entities::{EntityKind, EntityOptions, HostedEntity, Kinds, Projection};
 use synod::services::locks::Ownership;
 use synod::services::singletons::{Schedule, ScheduledRun};
@@ -138,7 +138,7 @@ impl App {
     ) -> Self {
         let kind = <P::Entity as EntityKind>::KIND;
         let app = self.kinds(|kinds| kinds.with_feed(kind));
-        app.step(format!("start the projection {name}"), async move |node| {
+        app.step_unless_copy(format!("start the projection {name}"), async move |node| {
             if !node.cluster()?.founders().witnesses.contains(node.name()) {
                 node.projection(name, kind, make(node.clone()).await?)?;
             }
@@ -179,7 +179,7 @@ impl App {
         name: &'static str,
         mut task: impl FnMut(Node, Ownership) -> F + Send + 'static,
     ) -> Self {
-        self.step(format!("start the singleton {name}"), async move |node| {
+        self.step_unless_copy(format!("start the singleton {name}"), async move |node| {
             let own = node.clone();
             Ok(node.singleton_task(name, move |ownership| task(own.clone(), ownership))?)
         })
@@ -192,7 +192,7 @@ impl App {
         schedule: Schedule,
         mut job: impl FnMut(Node, ScheduledRun) -> F + Send + 'static,
     ) -> Self {
-        self.step(format!("schedule the job {name}"), async move |node| {
+        self.step_unless_copy(format!("schedule the job {name}"), async move |node| {
             let own = node.clone();
             Ok(node.schedule(name, schedule, move |run| job(own.clone(), run))?)
         })
@@ -205,7 +205,7 @@ impl App {
         schedule: Schedule,
         mut job: impl FnMut(Node, ScheduledRun) -> F + Send + 'static,
     ) -> Self {
-        self.step(format!("schedule the job {name}"), async move |node| {
+        self.step_unless_copy(format!("schedule the job {name}"), async move |node| {
             let own = node.clone();
             Ok(node.try_schedule(name, schedule, move |run| job(own.clone(), run))?)
         })
@@ -367,6 +367,17 @@ impl App {
         self.routes(move |routes| {
             routes.route(path, web::method(method.clone()).to(handler.clone()));
         })
+    }
+
+    fn step_unless_copy(
+        self,
+        action: String,
+        run: impl AsyncFnOnce(Node) -> Result<(), Box<dyn Error>> + 'static,
+    ) -> Self {
+        self.step(
+            action,
+            async move |node| if node.service::<TrialCopy>().is_some() { Ok(()) } else { run(node).await },
+        )
     }
 
     pub(crate) fn step(

@@ -137,7 +137,7 @@ impl Arguments {
                 Some(name) => run_node(service_named(services, &name)?, config, self.node),
                 None => run_node(app, config, self.node),
             },
-            (None, None) => self.development.run(app, services, &self.node, form),
+            (None, None) => self.development.run(app, services, &self.node, sections, form),
         }
     }
 }
@@ -166,6 +166,7 @@ mod tests {
         assert!(accepts("a check --service s --addr 127.0.0.1:1 --json"));
         assert!(accepts("a check --backup f") && accepts("a check --backup d --newest --config f"));
         assert!(!accepts("a check --backup f --addr 127.0.0.1:1") && !accepts("a check --backup d --newest"));
+        assert!(accepts("a --copy-of b --dir d") && !accepts("a --copy-of b --config f"));
         assert!(accepts("a recover --shards --addr 127.0.0.1:1"));
         assert!(accepts("a --split --port 1") && accepts("a --config f --service s"));
         assert!(

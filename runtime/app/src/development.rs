@@ -26,6 +26,7 @@ use crate::cli::processes::{
 use crate::microservice::Microservice;
 use crate::process::NodeOptions;
 use crate::settings::Source;
+use crate::trial_copy::open_copy;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -58,6 +59,9 @@ pub(crate) struct DevelopmentOptions {
     /// Run each service of the program in processes of its own.
     #[arg(long, conflicts_with = "nodes")]
     split: bool,
+    /// Begin with the data of this backup. Reminders, jobs, projections and calls of workflows stay off, also after a restart.
+    #[arg(long, value_name = "BACKUP", conflicts_with_all = ["config", "service"])]
+    copy_of: Option<PathBuf>,
 }
 
 /// The nodes to start, whose files are written.
@@ -88,6 +92,7 @@ impl DevelopmentOptions {
         app: App,
         services: Vec<Microservice>,
         node: &NodeOptions,
+        sections: Vec<&'static str>,
         form: Form,
     ) -> Result<(), Failure> {
         check_name(app.name, "a cluster")?;
@@ -105,6 +110,7 @@ impl DevelopmentOptions {
         } else {
             self.plan_whole(app, root.path(), &set)?
         };
+        open_copy(self.copy_of.as_deref(), &plan.places, sections, form)?;
         let binary = std::env::current_exe()
             .map_err(|error| Failure::new(format!("cannot find the path of this program: {error}")))?;
         let children = Children::start(&plan.places, GRACE, |place| plan.command(&binary, place))?;

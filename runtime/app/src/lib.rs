@@ -71,6 +71,7 @@ mod sim_client;
 mod startup;
 mod static_files;
 mod token_end;
+mod trial_copy;
 
 pub use actix_web;
 pub use app::App;

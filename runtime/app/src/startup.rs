@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use synod::node::{
     BackupError, Drain, Groups, HttpConfig, Node, NodeConfig, Problem, ProblemKind, Profile, Service,
+    TrialCopy,
 };
 use synod::protocols::small_code::CollectMap;
 use synod::services::ServiceError;
@@ -129,6 +130,7 @@ impl Program {
             // Of two documents with one type, the first counts.
             let kinds = self.documents.iter().rfold(kinds, |kinds, it| it.add_to_kinds(node, kinds));
             let kinds = self.late_kinds.into_iter().fold(kinds, |kinds, change| change(node, kinds));
+            let kinds = node.service::<TrialCopy>().into_iter().fold(kinds, Kinds::with_settings);
             let founders = cluster.founders();
             let voters = founders.voters.iter().map(PeerName::as_str);
             let started = if let Some(pool) = self.pool {

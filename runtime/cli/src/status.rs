@@ -279,6 +279,10 @@ fn repair_notes(answers: &[Answered]) -> String {
 fn job_notes(answers: &[Answered]) -> String {
     let reports = answers.iter().flat_map(|answer| &answer.status);
     let notes = reports.filter_map(|it| it.services.get("jobs")).flat_map(crate::jobs::notes);
+    let is_copy =
+        answers.iter().flat_map(|answer| &answer.status).any(|it| it.services.contains_key("trial_copy"));
+    let copy = "this is a copy for trying, so reminders, jobs, projections and calls of workflows are off";
+    let notes = notes.chain(is_copy.then(|| copy.to_owned()));
     notes.map(|note| format!("note: {}\n", printable(&note))).collect()
 }
 

@@ -22,6 +22,7 @@ mod redis;
 mod section;
 mod service;
 mod shutdown;
+mod trial_copy;
 mod validation;
 mod value_errors;
 
@@ -49,3 +50,4 @@ pub use health::{Problem, ProblemKind};
 pub use machine::Machine;
 pub use profile::Profile;
 pub use service::{Drain, Service, Serving};
+pub use trial_copy::TrialCopy;

@@ -27,7 +27,7 @@ const SMALL_BYTES: u64 = 16 << 20;
 ///
 /// The backup includes leases and the answers to recent requests. If a client retries a write that the backup contains, it does
 /// not take effect again.
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 #[command(
     after_help = "Example:\n  synod restore shop.backup --config node-1.toml --config node-2.toml --config node-3.toml"
 )]
@@ -64,6 +64,11 @@ pub struct RestoreCommand {
 }
 
 impl RestoreCommand {
+    /// Restores all of a backup for the nodes with these files.
+    pub(crate) fn of(file: &Path, config: Vec<PathBuf>) -> Self {
+        Self { file: file.to_owned(), config, ..Self::default() }
+    }
+
     /// Accepts the sections of these features in a node's file.
     #[must_use]
     pub fn skipping(self, sections: Vec<&'static str>) -> Self {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use actix_rt::{System, SystemRunner};
 use serde::Deserialize;
-use synod::node::{Node, NodeBuilder, NodeConfig};
+use synod::node::{Node, NodeBuilder, NodeConfig, TrialCopy};
 
 use crate::app::App;
 use crate::cli::failure::Failure;
@@ -15,6 +15,7 @@ use crate::process::options::NodeFile;
 use crate::self_registration::ProgramName;
 use crate::settings::{Settings, Source};
 use crate::startup::{Program, Services, entry};
+use crate::trial_copy::is_copy;
 
 /// How long each phase of an end may take.
 pub(super) const GRACE: Duration = Duration::from_secs(2);
@@ -59,6 +60,9 @@ impl NodePlan {
         on_started: impl FnOnce(),
     ) -> Result<(), Failure> {
         let Self { config, members, settings } = self;
+        if is_copy(&config.directory) {
+            node.add_service(Arc::<TrialCopy>::default());
+        }
         let services = Services::enter(node, entry(&config)).await?;
         let cluster = services.cluster.clone();
         if let Some(delay) = members.repair_after_ms {

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use synod::Node;
 use synod::actor::ActorSystem;
 use synod::error::Outcome;
+use synod::node::TrialCopy;
 use synod::services::ServiceError;
 use synod::services::kv::{Consistency, KvCause, KvError};
 use synod::services::members::Cluster;
@@ -45,6 +46,7 @@ pub(super) struct LocalRegistry {
     /// The instances that this node monitors, by id. Dropping a sender ends the checks.
     pub(super) monitored: Mutex<BTreeMap<String, watch::Sender<SharedTracker>>>,
     pub(super) is_shutting_down: AtomicBool,
+    pub(super) is_trial_copy: bool,
 }
 
 pub(super) type SharedTracker = Arc<Mutex<Tracker>>;
@@ -64,6 +66,7 @@ impl LocalRegistry {
             owned: Mutex::default(),
             monitored: Mutex::default(),
             is_shutting_down: AtomicBool::new(false),
+            is_trial_copy: node.service::<TrialCopy>().is_some(),
         })
     }
 

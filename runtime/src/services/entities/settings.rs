@@ -3,6 +3,8 @@
 use std::any::{Any, type_name};
 use std::sync::Arc;
 
+use crate::node::TrialCopy;
+
 type SettingValue = Arc<dyn Any + Send + Sync>;
 
 /// Gives the present value of settings that change, or `None` until the host has loaded them.
@@ -33,6 +35,10 @@ impl EntitySettings {
 
     pub(crate) fn peek<T: Any>(&self) -> Option<&T> {
         self.values().find_map(|value| value.downcast_ref())
+    }
+
+    pub(crate) fn is_trial_copy(&self) -> bool {
+        self.peek::<TrialCopy>().is_some()
     }
 
     fn values(&self) -> impl Iterator<Item = &SettingValue> {

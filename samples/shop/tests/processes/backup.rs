@@ -187,6 +187,21 @@ fn kill_while_dividing(site: &Site, line: &str) {
         child.wait().unwrap();
         is_dividing().then_some(())
     });
+#[test]
+#[ignore = "slow"]
+fn a_copy_has_the_data_and_is_still_a_copy_after_a_restart() {
+    let site = Site::new();
+    let shop = site.start("east", &[]);
+    shop.ok("POST /payment/batch_init/1/7");
+    site.json(&format!("backup whole --all --addr {}", shop.addresses()));
+    drop(shop);
+    let [backup, directory] = ["whole", "copy"].map(|name| site.path(name).display().to_string());
+    let arguments = ["--nodes", "1", "--dir", directory.as_str(), "--copy-of", backup.as_str()];
+    for given in [6, 4] {
+        let copy = Shop::start_nodes(1, &arguments[..given]);
+        assert_eq!(copy.ok("GET /payment/find_user/0")["credit"], 7);
+        assert_eq!(copy.request("http", 0, "GET /status").1["services"]["trial_copy"], true);
+    }
 }
 
 fn bad_restores_write_nothing(site: &Site, whole: &[u8]) {

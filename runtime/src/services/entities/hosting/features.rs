@@ -56,7 +56,9 @@ impl Region {
                 let feed = OwnedFeed::open(self, tenure, kind, options);
                 self.feeds.insert(feed);
             }
-            self.feeds.start(&host.system);
+            if !host.kinds.settings.is_trial_copy() {
+                self.feeds.start(&host.system);
+            }
         }
         self.watches.fire_all();
         self.indexes = None;

@@ -36,6 +36,8 @@ impl Region {
         let round = changed.max(self.reminders.redated);
         match self.journal.inspect(|journal| journal.outbox().is_cancelled(letter.number)) {
             Some(true) => Validity::Cancelled,
+            // That also keeps jobs off, because a reminder starts their tasks.
+            Some(false) if self.host.kinds.settings.is_trial_copy() => Validity::Cancelled,
             Some(false) if !self.owner.is_settled(round) => Validity::After(round),
             Some(false) | None => Validity::Valid,
         }

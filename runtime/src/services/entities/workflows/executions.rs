@@ -30,7 +30,9 @@ impl WorkflowHost {
     pub(crate) fn new(node: &Node, kinds: Kinds, failures: &CounterFamily) -> Arc<Self> {
         let resources = |kind: &str| {
             let failures = failures.get_or_create_owned(&vec![("kind", kind.to_owned())]);
-            (kind.to_owned(), KindResources::new(kinds.workflows(kind).options.calls_max, failures))
+            let permits =
+                if kinds.settings.is_trial_copy() { 0 } else { kinds.workflows(kind).options.calls_max };
+            (kind.to_owned(), KindResources::new(permits, failures))
         };
         let all: Vec<_> = kinds.names().map(resources).collect();
         node.add_service(Arc::new(FailingSteps(all.clone())));

@@ -1,0 +1,75 @@
+//! The option `--copy-of`: restores a backup into a cluster for development, and marks its nodes for good.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use crate::cli::failure::Failure;
+use crate::cli::output::{Form, note};
+use crate::cli::processes::Place;
+use crate::cli::restore::RestoreCommand;
+
+/// Restores `backup` if there is one, and says if the cluster is a copy. The files of the nodes may have the `sections`.
+pub(crate) fn open_copy(
+    backup: Option<&Path>,
+    places: &[Place],
+    sections: Vec<&'static str>,
+    form: Form,
+) -> Result<(), Failure> {
+    if let Some(backup) = backup {
+        if let Some(used) = places.iter().find(|it| it.data().exists()) {
+            return Err(Failure::new(format!(
+                "--copy-of: {} has data: give another --dir, or leave --copy-of out to start that cluster again",
+                used.directory.display()
+            )));
+        }
+        // The marks come first, so that no crash leaves data without them.
+        for place in places {
+            let mark = mark_of(&place.data());
+            let written = File::create(&mark).and_then(|_| File::open(&place.directory)?.sync_all());
+            written.map_err(|error| Failure::at(&mark, "write it", error))?;
+        }
+        let restore = RestoreCommand::of(backup, places.iter().map(Place::config).collect());
+        if let Err(failure) = restore.skipping(sections).run(form) {
+            for place in places.iter().filter(|it| !it.data().exists()) {
+                let _ = fs::remove_file(mark_of(&place.data()));
+            }
+            return Err(failure);
+        }
+    }
+    if places.iter().any(|it| is_copy(&it.data())) {
+        note(
+            "note: this is a copy for trying, so reminders, jobs, projections and calls of workflows are off",
+        );
+    }
+    Ok(())
+}
+
+/// Whether the node with this data directory belongs to a copy.
+pub(crate) fn is_copy(data: &Path) -> bool {
+    mark_of(data).exists()
+}
+
+/// It lies beside the directory, because a restore needs an empty one.
+fn mark_of(data: &Path) -> PathBuf {
+    data.with_file_name("synod-trial-copy")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::processes::prepare;
+
+    #[test]
+    fn a_refused_copy_marks_no_cluster() {
+        let root = tempfile::tempdir().unwrap();
+        let places = Place::all(root.path(), &[([127, 0, 0, 1], 1).into()], &[2]);
+        prepare(root.path(), &places).unwrap();
+        let backup = root.path().join("missing.backup");
+        for cause in ["missing.backup", "has data"] {
+            let refusal =
+                open_copy(Some(&backup), &places, Vec::new(), Form::People).unwrap_err().to_string();
+            assert!(refusal.contains(cause) && !is_copy(&places[0].data()), "{refusal}");
+            fs::create_dir_all(places[0].data()).unwrap();
+        }
+    }
+}
