@@ -17,7 +17,7 @@ use crate::services::entities::state_version::untagged;
 use crate::services::entities::turn_failure::Failed;
 use crate::wire::{decode, encode_body};
 
-/// The changes that follow a turn's actions. Each [`EntityAction::State`] among those becomes a base, and takes no number.
+/// The changes that follow a turn's actions. Each [`EntityAction::State`] among those counts as one event, and becomes a base.
 ///
 /// `number` is that of the last event before the turn. `woken_from` is the entity's record until its first change, which takes it.
 pub(crate) fn record_turn(
@@ -27,18 +27,13 @@ pub(crate) fn record_turn(
     woken_from: &mut Option<Box<EntityRecord>>,
     round_bytes_max: usize,
 ) -> Result<Vec<ShardChange>, Failed> {
+    let Some(declared) = DeclaredHistory::of(&turn.settings, &turn.name) else { return Ok(Vec::new()) };
     let (mut actions, mut changes) = (&turn.actions[..], Vec::new());
     if let Some(at) = actions.iter().rposition(|it| matches!(it, EntityAction::Delete)) {
         (actions, number, *woken_from) = (&actions[at + 1..], 0, None);
     }
     let Some(version) = actions.iter().find_map(version_of) else { return Ok(changes) };
-    let declared = DeclaredHistory::of(&turn.settings, &turn.name);
     let rows = HistoryRows { entity: &turn.name, source: &turn.rows, round_bytes_max };
-    // Missing events leave a gap in the numbers. A replaced state leaves none, so it also enters the history of another program.
-    let is_replaced = || actions.iter().any(|it| matches!(it, EntityAction::State(_)));
-    if declared.is_none() && (!is_replaced() || last_row(rows)?.is_none()) {
-        return Ok(changes);
-    }
     if let Some(record) = woken_from.take()
         && !last_row(rows)?.is_some_and(|last| continues(&last, number, version))
     {
@@ -50,10 +45,11 @@ pub(crate) fn record_turn(
             (number, stored.event) = (number + 1, event.clone());
             changes.push(RowUpdate::Put { key: rows.key(number, EVENT), value: encode_body(&stored) }.into());
         } else if let EntityAction::State(state) = action {
+            number += 1;
             changes.push(rows.put_base(number, &EntityRecord::of_state(state)));
         }
     }
-    if let Some(kept_ms) = declared.and_then(|it| it.kept_ms)
+    if let Some(kept_ms) = declared.kept_ms
         && rows.value(&rows.next_base_key())?.is_none()
     {
         changes.push(rows.put_next_base(None));
@@ -80,14 +76,10 @@ fn continues((key, value): &SortedRow, number: u64, version: u8) -> bool {
 }
 
 /// The fields that all events of a turn share.
-fn origin_of(
-    turn: &EntityTurn,
-    declared: Option<&DeclaredHistory>,
-    message: Option<(u32, &Bytes)>,
-) -> StoredEvent {
+fn origin_of(turn: &EntityTurn, declared: &DeclaredHistory, message: Option<(u32, &Bytes)>) -> StoredEvent {
     let time_ms = turn.now.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
     let mut stored = StoredEvent { time_ms, message: None, caller: None, event: Bytes::new() };
-    if let (Some(declared), Some((number, body))) = (declared, message)
+    if let Some((number, body)) = message
         && let Some(&(_, id, takes_caller)) = declared.messages.iter().find(|it| it.0 == number)
     {
         stored.message = Some(id.to_owned());

@@ -74,11 +74,7 @@ impl HistoryTurn<'_> {
                 changes.push(rows.expire_after(left_ms));
                 return Ok(());
             }
-            // The state may have been replaced since, under the same number.
-            let key = rows.key(number, BASE);
-            if rows.value(&key)?.is_none() {
-                changes.push(RowUpdate::Put { key, value }.into());
-            }
+            changes.push(RowUpdate::Put { key: rows.key(number, BASE), value }.into());
             rows.remove_before(number, changes);
             if number == self.number {
                 changes.push(end);
