@@ -1,9 +1,20 @@
 //! The notes of `synod status` on jobs.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 
+/// Sentences from the `services` of all nodes.
+pub(crate) fn notes_of_nodes(services: Vec<&BTreeMap<String, Value>>) -> Vec<String> {
+    if services.iter().any(|it| it.contains_key("trial_copy")) {
+        let note = "this is a copy for trying: reminders, jobs, projections and calls of workflows are off";
+        return vec![note.to_owned()];
+    }
+    services.iter().filter_map(|it| it.get("jobs")).flat_map(notes).collect()
+}
+
 /// Sentences from the `services.jobs` of a node.
-pub(crate) fn notes(status: &Value) -> Vec<String> {
+fn notes(status: &Value) -> Vec<String> {
     let mut notes = Vec::new();
     for (name, job) in status.as_object().into_iter().flatten() {
         let (done, total, failed) = (&job["done"], &job["total"], &job["failed"]);

@@ -278,11 +278,7 @@ fn repair_notes(answers: &[Answered]) -> String {
 
 fn job_notes(answers: &[Answered]) -> String {
     let reports = answers.iter().flat_map(|answer| &answer.status);
-    let notes = reports.filter_map(|it| it.services.get("jobs")).flat_map(crate::jobs::notes);
-    let is_copy =
-        answers.iter().flat_map(|answer| &answer.status).any(|it| it.services.contains_key("trial_copy"));
-    let copy = "this is a copy for trying, so reminders, jobs, projections and calls of workflows are off";
-    let notes = notes.chain(is_copy.then(|| copy.to_owned()));
+    let notes = crate::jobs::notes_of_nodes(reports.map(|it| &it.services).collect()).into_iter();
     notes.map(|note| format!("note: {}\n", printable(&note))).collect()
 }
 
