@@ -110,7 +110,7 @@ impl DevelopmentOptions {
         } else {
             self.plan_whole(app, root.path(), &set)?
         };
-        open_copy(self.copy_of.as_deref(), &plan.places, sections, form)?;
+        open_copy(self.copy_of.as_deref(), &plan.places, &set, sections, form)?;
         let binary = std::env::current_exe()
             .map_err(|error| Failure::new(format!("cannot find the path of this program: {error}")))?;
         let children = Children::start(&plan.places, GRACE, |place| plan.command(&binary, place))?;

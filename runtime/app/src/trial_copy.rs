@@ -3,19 +3,27 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
+use synod::node::Override;
+
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note};
 use crate::cli::processes::Place;
 use crate::cli::restore::RestoreCommand;
 
+/// Keys that begin like this may lead to another cluster, its data or its backups.
+const FIXED_KEYS: [&str; 7] =
+    ["cluster", "directory", "join", "peers", "tls", "http_peers", "backup_directory"];
+
 /// Restores `backup` if there is one, and says if the cluster is a copy. The files of the nodes may have the `sections`.
 pub(crate) fn open_copy(
     backup: Option<&Path>,
     places: &[Place],
+    set: &[Override],
     sections: Vec<&'static str>,
     form: Form,
 ) -> Result<(), Failure> {
     if let Some(backup) = backup {
+        check_isolation(set)?;
         if let Some(used) = places.iter().find(|it| it.data().exists()) {
             return Err(Failure::new(format!(
                 "--copy-of: {} has data: give another --dir, or leave --copy-of out to start that cluster again",
@@ -44,7 +52,25 @@ pub(crate) fn open_copy(
     Ok(())
 }
 
-/// Whether the node with this data directory belongs to a copy.
+/// Refuses options and variables that would connect a copy to its original. A shell may still have those of production.
+pub(crate) fn check_isolation(set: &[Override]) -> Result<(), Failure> {
+    let check = |origin: &str, key: &str| {
+        let key = key.to_lowercase().replace('.', "_");
+        if FIXED_KEYS.iter().any(|fixed| key.starts_with(*fixed)) {
+            let reason =
+                "a copy for trying must not reach another cluster or its backups: remove this setting";
+            return Err(Failure::new(format!("{origin}: {reason}")));
+        }
+        Ok(())
+    };
+    for (name, _) in std::env::vars_os().filter(|(_, value)| !value.is_empty()) {
+        let name = name.to_string_lossy();
+        check(&name, name.strip_prefix("SYNOD_").unwrap_or_default())?;
+    }
+    set.iter().try_for_each(|it| check(&it.origin, &it.key))
+}
+
+/// Whether the node with this data directory or file belongs to a copy.
 pub(crate) fn is_copy(data: &Path) -> bool {
     mark_of(data).exists()
 }
@@ -65,9 +91,14 @@ mod tests {
         let places = Place::all(root.path(), &[([127, 0, 0, 1], 1).into()], &[2]);
         prepare(root.path(), &places).unwrap();
         let backup = root.path().join("missing.backup");
+        for key in ["join", "directory", "tls.key", "http.peers", "backup.directory"] {
+            let set = [Override { origin: key.to_owned(), key: key.to_owned(), value: String::new() }];
+            let refusal = open_copy(Some(&backup), &places, &set, Vec::new(), Form::People).unwrap_err();
+            assert!(refusal.to_string().contains(&format!("{key}: a copy")), "{refusal}");
+        }
         for cause in ["missing.backup", "has data"] {
             let refusal =
-                open_copy(Some(&backup), &places, Vec::new(), Form::People).unwrap_err().to_string();
+                open_copy(Some(&backup), &places, &[], Vec::new(), Form::People).unwrap_err().to_string();
             assert!(refusal.contains(cause) && !is_copy(&places[0].data()), "{refusal}");
             fs::create_dir_all(places[0].data()).unwrap();
         }

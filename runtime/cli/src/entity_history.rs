@@ -13,6 +13,9 @@ use crate::output::{Form, note, print, print_json};
 use crate::pools::PoolClient;
 use crate::table::printable;
 
+/// Takes a line for people, and the same as JSON.
+type LinePrinter<'a> = &'a mut dyn FnMut(&str, &Value) -> Result<(), Failure>;
+
 #[derive(Subcommand, Debug)]
 pub(crate) enum HistoryAction {
     /// Prints the kept events of an entity, one a line: number, time, message, caller and event.
@@ -38,19 +41,27 @@ pub(crate) enum HistoryAction {
 
 impl HistoryAction {
     pub(crate) fn run(self, pool: &PoolClient<'_>) -> Result<(), Failure> {
+        self.run_into(pool, &mut |line, object| match pool.form {
+            Form::People => print(format!("{}\n", printable(line))),
+            Form::Programs => print_json(object),
+        })
+    }
+
+    fn run_into(self, pool: &PoolClient<'_>, show: LinePrinter<'_>) -> Result<(), Failure> {
         match self {
-            Self::History { kind, id } => history(pool, &kind, &id),
+            Self::History { kind, id } => history(pool, &kind, &id, show),
             Self::Rebuild { kind, id, write: false } => {
-                rebuild(pool, &kind, id, Request::read, "would change with --write")
+                rebuild(pool, &kind, id, Request::read, "would change with --write", show)
             }
             Self::Rebuild { kind, id, write: true } => {
-                rebuild(pool, &kind, id, |path| Request::change(Method::POST, path, Vec::new()), "changed")
+                let post = |path| Request::change(Method::POST, path, Vec::new());
+                rebuild(pool, &kind, id, post, "changed", show)
             }
         }
     }
 }
 
-fn history(pool: &PoolClient<'_>, kind: &str, id: &str) -> Result<(), Failure> {
+fn history(pool: &PoolClient<'_>, kind: &str, id: &str, show: LinePrinter<'_>) -> Result<(), Failure> {
     let mut next = Some(0_u64);
     while let Some(after) = next {
         let path = Path::new("/admin/entities/history").with("kind", kind).with("id", id);
@@ -58,7 +69,7 @@ fn history(pool: &PoolClient<'_>, kind: &str, id: &str) -> Result<(), Failure> {
         for it in page["events"].as_array().into_iter().flatten() {
             let [message, caller] = ["message", "caller"].map(|field| it[field].as_str().unwrap_or("-"));
             let time = utc(it["time_ms"].as_u64().unwrap_or(0) / 1000);
-            show(pool.form, &format!("{}  {time}  {message}  {caller}  {}", it["number"], it["event"]), it)?;
+            show(&format!("{}  {time}  {message}  {caller}  {}", it["number"], it["event"]), it)?;
         }
         next = page["next"].as_u64();
     }
@@ -72,6 +83,7 @@ fn rebuild(
     only: Option<String>,
     request: fn(Path) -> Request,
     verb: &str,
+    show: LinePrinter<'_>,
 ) -> Result<(), Failure> {
     let (client, mut after) = (Client::new(pool.connection)?, None::<String>);
     let (mut total, mut differing, mut partial, mut failed) = (0_u64, 0_u64, 0_u64, 0_u64);
@@ -93,21 +105,13 @@ fn rebuild(
                     if report["differs"] == true {
                         differing += 1;
                         report["id"] = json!(id);
-                        show(
-                            pool.form,
-                            &format!("{id}: {} -> {}", report["before"], report["after"]),
-                            &report,
-                        )?;
+                        show(&format!("{id}: {} -> {}", report["before"], report["after"]), &report)?;
                     }
                 }
                 Err(failure) if concerns_all => return Err(failure),
                 Err(failure) => {
                     failed += 1;
-                    show(
-                        pool.form,
-                        &format!("{id}: {failure}"),
-                        &json!({ "id": id, "error": failure.to_string() }),
-                    )?;
+                    show(&format!("{id}: {failure}"), &json!({ "id": id, "error": failure.to_string() }))?;
                 }
             }
         }
@@ -120,11 +124,7 @@ fn rebuild(
     if partial > 0 {
         text.push_str(&format!(" {partial} begin at a base, and may keep a fault from before it."));
     }
-    show(
-        pool.form,
-        &text,
-        &json!({ "total": total, "differing": differing, "partial": partial, "failed": failed }),
-    )?;
+    show(&text, &json!({ "total": total, "differing": differing, "partial": partial, "failed": failed }))?;
     if failed > 0 {
         Err(Failure::new(format!("the rebuild failed for {failed} of the entities")))
     } else {
@@ -132,9 +132,41 @@ fn rebuild(
     }
 }
 
-fn show(form: Form, line: &str, object: &Value) -> Result<(), Failure> {
-    match form {
-        Form::People => print(format!("{}\n", printable(line))),
-        Form::Programs => print_json(object),
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::Connection;
+    use crate::fake_node::{FakeNode, FakeReply, FakeRequest};
+
+    #[test]
+    fn both_commands_print_all_pages_and_a_dry_run_only_reads() {
+        let node = FakeNode::start(|request: &FakeRequest| {
+            let answers = [
+                ("after=0", 200, r#"{"events":[],"next":1}"#),
+                ("after=1", 200, r#"{"events":[{"number":2,"time_ms":5000,"message":"k.Add","event":7}]}"#),
+                ("after=ada", 200, r#"{"ids":["bob","eve"]}"#),
+                ("/ids", 200, r#"{"ids":["ada"],"next":"ada"}"#),
+                ("id=ada", 409, r#"{"error":"a gap"}"#),
+                ("id=bob", 200, r#"{"base":0,"differs":true,"before":9900,"after":99}"#),
+                ("id=eve", 200, r#"{"base":3,"differs":false}"#),
+            ];
+            let (_, status, body) = answers.into_iter().find(|it| request.line.contains(it.0)).unwrap();
+            FakeReply::Answer(status, Vec::new(), body.into())
+        });
+        let connection =
+            Connection { addr: node.address.parse().unwrap(), ca: None, token_file: None, timeout: None };
+        let pool = PoolClient { connection: &connection, form: Form::People, name: None };
+        let mut lines = Vec::new();
+        let mut show = |line: &str, _: &Value| -> Result<(), Failure> {
+            lines.push(line.to_owned());
+            Ok(())
+        };
+        history(&pool, "k", "ada", &mut show).unwrap();
+        let dry_run = HistoryAction::Rebuild { kind: "k".to_owned(), id: None, write: false };
+        assert!(dry_run.run_into(&pool, &mut show).is_err());
+        assert_eq!(lines[0], format!("2  {}  k.Add  -  7", utc(5)));
+        assert_eq!(lines[1..3], ["ada: a gap", "bob: 9900 -> 99"]);
+        assert!(lines[3].starts_with("1 of 3 entities would change with --write. 1 begin at a base"));
+        assert!(node.asked().iter().all(|it| it.line.starts_with("GET")));
     }
 }

@@ -27,6 +27,8 @@ pub struct CallRules {
     pub(crate) message: Option<JsonForm>,
     pub(crate) answer: Option<JsonForm>,
     pub(crate) effect: CallEffect,
+    /// The id of the signed-in caller, for an entity's history. It gives no right.
+    pub(crate) caller: Option<[u32; 4]>,
 }
 
 /// What a call may do.
@@ -88,12 +90,12 @@ pub(crate) struct EffectGuard(Option<Box<dyn Any + Send>>);
 impl CallRules {
     /// Those of the operator's port. It shares idempotency keys with programs, so answers keep their stored form.
     pub const OF_HTTP_API: Self =
-        Self { message: Some(JsonForm::Loose), answer: None, effect: CallEffect::Write };
+        Self { message: Some(JsonForm::Loose), answer: None, effect: CallEffect::Write, caller: None };
 
     /// Those of a route of the API gateway.
     #[must_use]
     pub const fn of_route(form: JsonForm, effect: CallEffect) -> Self {
-        Self { message: Some(form), answer: Some(form), effect }
+        Self { message: Some(form), answer: Some(form), effect, caller: None }
     }
 
     /// Applies them to all calls that `work` awaits. Also gives the last refusal.

@@ -1,16 +1,21 @@
 //! A bank keeps its history, runs with a bug in `apply`, and is rebuilt. All calls come from a node without a vote or a disk.
 
+use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde_json::json;
-use synod::node::RestoreOptions;
+use synod::actor::CallRules;
 use synod::prelude::*;
-use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::{HistoryError, Principal, RebuildMode, RebuildReport, RecordedEvent};
+use synod::services::entities::{
+    FeedBatch, FeedChange, HistoryError, Principal, Projection, RebuildMode, RebuildReport, RecordedEvent,
+    StateVersion,
+};
 use tokio::time::sleep;
 
-use crate::entities::backup::back_up;
-use crate::entities::world::{NAMES, TIMEOUT, World, id_in, run_cluster};
+use crate::entities::division::divided;
+use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Savings {
@@ -69,6 +74,47 @@ impl FaultySavings {
     #[index]
     pub(super) fn by_cents(&self) -> u64 {
         self.cents
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Deposits {
+    mills: u64,
+}
+
+impl From<Savings> for Deposits {
+    fn from(old: Savings) -> Self {
+        Self { mills: 10 * old.cents }
+    }
+}
+
+#[entity("deposits", strict, was = "savings")]
+impl Deposits {
+    const STATE_VERSION: StateVersion<Self> = StateVersion::after::<Savings>();
+
+    fn apply(&mut self, mills: u64) {
+        self.mills += mills;
+    }
+
+    pub(super) fn credit(deposits: &mut Live<Self>, mills: u64) -> u64 {
+        deposits.persist(mills);
+        deposits.mills
+    }
+}
+
+/// The number and the cents of the last state of "ada" in the feed.
+struct LastState(Arc<Mutex<(u64, u64)>>);
+
+impl Projection for LastState {
+    type Entity = Savings;
+
+    async fn apply(&self, batch: FeedBatch<Savings>) -> Result<(), Box<dyn Error>> {
+        for item in batch.items.into_iter().filter(|it| it.id == "ada") {
+            if let FeedChange::State(state) = item.change {
+                *self.0.lock() = (item.number, state.cents);
+            }
+        }
+        Ok(())
     }
 }
 
@@ -177,9 +223,7 @@ fn a_history_has_what_took_effect_until_its_entity_is_erased() {
         assert!(events(world, &bob).await.is_empty());
         node.transact((one.deposit(3_u64, 1_u64), other.deposit(4_u64, 3_u64))).await.unwrap();
         other.reopen().await.unwrap();
-        let backup = back_up(&node, ClusterBackupOptions::default()).await.unwrap();
-        let world = &world.restore(&NAMES, &NAMES, &backup, &RestoreOptions::default()).await;
-        world.rest().await;
+        let world = &divided(world, 8).await;
         assert_eq!(amounts(world, &ada).await, [(1, 7), (2, 3)]);
         assert_eq!(amounts(world, &bob).await, [(1, 2)]);
         let kept = events(world, &ada).await;
@@ -203,5 +247,58 @@ fn old_events_expire_and_leave_a_base() {
             let report = rebuild(world, "ada").await.unwrap();
             assert_eq!((report.base, report.differs, events(world, "ada").await.len()), (base, false, left));
         }
+    });
+}
+
+#[test]
+fn a_rebuild_repairs_projections_and_the_index_of_a_state_that_is_right() {
+    run(0, faulty_bank().with_history("savings"), async |world| {
+        deposit(world, "ada", 1, 100).await;
+        deposit(world, "bob", 3, 1).await;
+        let total = |name: &str| -> u64 {
+            let name = format!("synod_entity_{name}_total{{pool=\"default\"}}");
+            NAMES.iter().map(|host| world.gauge(host, &name)).sum()
+        };
+        assert!(total("history_bytes") > 101 * 17);
+        deploy(world, bank().with_history("savings").with_feed("savings")).await;
+        let last = Arc::new(Mutex::new((0, 0)));
+        for host in NAMES {
+            world.node(host).projection("last", "savings", LastState(last.clone())).unwrap();
+        }
+        sleep(Duration::from_secs(3)).await;
+        assert_eq!(*last.lock(), (100, 10_000));
+        for (id, differs) in [("ada", true), ("bob", false), ("bob", false), ("nobody", false)] {
+            assert_eq!(rebuild(world, id).await.unwrap().differs, differs);
+        }
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!((*last.lock(), total("rebuilds")), ((100, 100), 2));
+        assert_eq!(accounts(world).index(SavingsByCents).equal(3_u64).await.unwrap().entries.len(), 1);
+    });
+}
+
+#[test]
+fn a_new_version_of_a_renamed_kind_goes_on_from_a_base() {
+    run(0, bank().with_history("savings"), async |world| {
+        deposit(world, "ada", 2, 2).await;
+        deploy(world, Kinds::default().entity::<Deposits>().with_history("savings")).await;
+        let ada = world.node("writer").entities_of::<Deposits>().unwrap().get("ada");
+        assert_eq!(ada.credit(5_u64).deadline(TIMEOUT).await.unwrap(), 45);
+        let report = rebuild(world, "ada").await.unwrap();
+        assert_eq!((report.base, report.last, report.differs), (2, 3, false));
+        assert_eq!(events(world, "ada").await.len(), 3);
+    });
+}
+
+#[test]
+fn a_client_names_no_caller() {
+    run(0, faulty_bank().with_history("savings").open_to_clients("savings"), async |world| {
+        let eve = Principal::new("idp", "eve");
+        for node in [world.node("writer"), world.client(SHARDS).await] {
+            let ada = node.entities_of::<FaultySavings>().unwrap().get("ada");
+            let call = Box::pin(async { ada.deposit(1_u64, 1_u64).deadline(TIMEOUT).await.unwrap() });
+            eve.named_in(CallRules::default()).around(call).await;
+        }
+        let callers: Vec<_> = events(world, "ada").await.into_iter().map(|it| it.caller).collect();
+        assert_eq!(callers, [Some(eve.id()), None]);
     });
 }

@@ -15,7 +15,7 @@ use crate::process::options::NodeFile;
 use crate::self_registration::ProgramName;
 use crate::settings::{Settings, Source};
 use crate::startup::{Program, Services, entry};
-use crate::trial_copy::is_copy;
+use crate::trial_copy::{check_isolation, is_copy};
 
 /// How long each phase of an end may take.
 pub(super) const GRACE: Duration = Duration::from_secs(2);
@@ -35,6 +35,9 @@ pub(super) struct NodePlan {
 impl NodePlan {
     /// Also binds the program's port. Call it once for an `app`.
     pub(super) fn read(app: &mut App, file: &NodeFile) -> Result<(Self, Listeners), Failure> {
+        if is_copy(&file.path) {
+            check_isolation(&file.set)?;
+        }
         let config = file.config(&app.sections())?;
         let members = Members::read(file)?;
         let settings = app.read_settings(Source::File(&file.path, &file.set)).map_err(Failure::of)?;

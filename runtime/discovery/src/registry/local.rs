@@ -30,6 +30,8 @@ use crate::registry::tracker::Tracker;
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after a read that failed.
 const PAUSE: Duration = Duration::from_millis(250);
+/// Replaces [`ROWS`] in a copy for trying.
+const COPY_ROWS: &str = "synod-copy-services";
 
 pub(super) struct LocalRegistry {
     pub(super) system: ActorSystem,
@@ -46,7 +48,6 @@ pub(super) struct LocalRegistry {
     /// The instances that this node monitors, by id. Dropping a sender ends the checks.
     pub(super) monitored: Mutex<BTreeMap<String, watch::Sender<SharedTracker>>>,
     pub(super) is_shutting_down: AtomicBool,
-    pub(super) is_trial_copy: bool,
 }
 
 pub(super) type SharedTracker = Arc<Mutex<Tracker>>;
@@ -54,11 +55,13 @@ pub(super) type SharedTracker = Arc<Mutex<Tracker>>;
 impl LocalRegistry {
     pub(super) fn new(node: &Node) -> Result<Self, ServiceError> {
         let (cluster, metrics) = (node.cluster()?, RegistryMetrics::new(node.metrics()));
+        // A copy must neither probe nor call the instances of its original.
+        let name = if node.service::<TrialCopy>().is_some() { COPY_ROWS } else { ROWS };
         Ok(Self {
             system: node.system().clone(),
             cluster,
-            rows: node.rows(ROWS)?,
-            opaque_rows: node.rows(ROWS)?,
+            rows: node.rows(name)?,
+            opaque_rows: node.rows(name)?,
             mirror: Mutex::new(Mirror::new(node.system().clone(), metrics.clone())),
             metrics,
             started: Instant::now(),
@@ -66,7 +69,6 @@ impl LocalRegistry {
             owned: Mutex::default(),
             monitored: Mutex::default(),
             is_shutting_down: AtomicBool::new(false),
-            is_trial_copy: node.service::<TrialCopy>().is_some(),
         })
     }
 

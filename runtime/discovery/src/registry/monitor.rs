@@ -186,9 +186,6 @@ impl Monitor {
     }
 
     async fn run_check(&self, instance: Arc<RegisteredInstance>, position: usize) -> MonitorEvent {
-        if self.local.is_trial_copy {
-            return pending().await;
-        }
         let _permit = self.runs.acquire().await;
         let (health, output) = probes::run(Some(&instance), &instance.checks[position]).await;
         self.local.metrics.runs(health).inc();

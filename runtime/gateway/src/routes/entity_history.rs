@@ -5,7 +5,7 @@ use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use serde_json::json;
 use synod::protocols::Outcome;
-use synod::services::entities::{HistoryError, RebuildMode, RebuildReport};
+use synod::services::entities::{HistoryError, RebuildMode};
 
 use crate::request::query::Query;
 use crate::routes::entity_admin::{pool_of, required};
@@ -39,9 +39,7 @@ pub(crate) async fn rebuild(request: HttpRequest, state: Data<GatewayState>) -> 
     let pool = deadline.wait(pool_of(&state, &kind)).await??;
     let kind = stored_kind(&state, kind);
     let mode = if request.method() == Method::POST { RebuildMode::Write } else { RebuildMode::DryRun };
-    let RebuildReport { base, last, differs, before, after, .. } =
-        pool.rebuild(&kind, &id, mode, deadline.left()).await.map_err(http_error)?;
-    let report = json!({ "base": base, "last": last, "differs": differs, "before": before, "after": after });
+    let report = pool.rebuild(&kind, &id, mode, deadline.left()).await.map_err(http_error)?;
     Ok(HttpResponse::Ok().json(report))
 }
 

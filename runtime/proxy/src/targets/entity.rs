@@ -87,6 +87,7 @@ impl EntityRequest<'_> {
     ) -> Result<Response<Body>, ProxyError> {
         let route = self.call.route;
         let rules = CallRules::of_route(route.json_form(), self.effect);
+        let rules = self.variables.identity.map_or(rules, |it| it.principal.named_in(rules));
         match rules.around(pin!(self.send_with(pool, access))).await {
             (Err(_), Some(refusal)) => {
                 Err(errors::of_refusal(refusal, &self.target.message.id, route, self.variables))

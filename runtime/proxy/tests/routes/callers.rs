@@ -35,6 +35,10 @@ impl Lot {
         lot.0.len()
     }
 
+    pub(crate) fn pass(lot: &mut Live<Self>) {
+        lot.persist(String::new());
+    }
+
     pub(crate) fn who(&self, #[caller] caller: entities::Principal, #[serde(default)] n: u8) -> String {
         format!("{} {} {n}", caller.issuer(), caller.subject())
     }
@@ -116,6 +120,7 @@ const ROUTES: &str = r#"
 defaults.auth = "token"
 route = [
   { name = "who", path = "/who", to = { entity = "lot", id = "1", message = "lot.Who" } },
+  { name = "pass", path = "/pass", to = { entity = "lot", id = "2", message = "lot.Pass" } },
   { name = "who-a", path = "/a", auth = "jwt.a", to = { entity = "lot", id = "{caller}", message = "lot.Bid" } },
   { name = "who-b", path = "/b", auth = "jwt.b", to = { entity = "lot", id = "{caller}", message = "lot.Bid" } },
   { name = "bids", path = "/bids", auth = "jwt.a", to = { entity = "lot", index = "by_bidder", prefix = ["{caller}"] } },
@@ -155,9 +160,8 @@ fn with_lots(test: impl AsyncFnOnce(&Gateway, &Node)) {
         let issuer =
             |name| format!("\n[jwt.{name}]\nissuer = '{name}'\naudience = 'shop'\nsecret = '{SECRET}'");
         gateway.apply(&format!("{ROUTES}{}{}", issuer("a"), issuer("b"))).await;
-        host.host_pool("lots", ["b"], Kinds::default().entity::<Lot>().entity::<OpenKind>(), options())
-            .await
-            .unwrap();
+        let kinds = Kinds::default().entity::<Lot>().entity::<OpenKind>().with_history("lot");
+        host.host_pool("lots", ["b"], kinds, options()).await.unwrap();
         host.spawn("relay", || Relay).await.unwrap();
         eventually("the lot answers", async || gateway.send("GET /echo/eve", &[]).await.json == "eve").await;
         test(gateway, &host).await;
@@ -194,6 +198,19 @@ fn no_request_chooses_its_caller() {
         }
         let kill = r#"{"id": "1", "operation": "Kill"}"#;
         assert_eq!(gateway.post("/inner", &[ANN], kill).await.error(), "502 denied not_executed");
+    });
+}
+
+#[test]
+fn a_history_has_the_caller_of_a_method_that_takes_none() {
+    with_lots(async |gateway, host| {
+        gateway.post("/pass", &[ANN], "").await;
+        gateway.post("/pass", &[BOB, "idempotency-key: 1"], "").await;
+        host.entities_of::<Lot>().unwrap().get("2").pass().await.unwrap();
+        let page = host.entities().unwrap().history("lot", "2", 0, Duration::from_secs(30)).await.unwrap();
+        let callers: Vec<_> = page.events.into_iter().map(|it| it.caller).collect();
+        assert_eq!(callers, [Some(user("ann").id()), Some(user("bob").id()), None]);
+        assert_eq!(user("ann").id(), "30475fb11b5a1105f59077be899066a0");
     });
 }
 

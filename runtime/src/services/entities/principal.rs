@@ -4,12 +4,14 @@
 //! Nor do bytes that a client may have written: see [`DecodeRefusals`].
 
 use std::fmt;
+use std::io::{Cursor, Write};
 
-use bytes::Bytes;
-use ring::digest::{SHA256, digest};
+use bytes::{Buf, Bytes};
+use ring::digest::{Context, SHA256};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::actor::CallRules;
 use crate::scope::DecodeRefusals;
 use crate::wire::{Schema, Wire, decode, encode_body, entries, is_map, text};
 
@@ -43,8 +45,14 @@ impl Principal {
     /// 32 hexadecimal digits that identify it among the users of all issuers. They never change, and are `{caller}` in a route.
     #[must_use]
     pub fn id(&self) -> String {
-        let hash = digest(&SHA256, self.packed().as_bytes());
-        format!("{:032x}", u128::from_be_bytes(*hash.as_ref().first_chunk().expect("SHA-256 has 32 bytes")))
+        caller_id(self.id_words())
+    }
+
+    /// These rules, with this caller for the histories of entities.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn named_in(&self, rules: CallRules) -> CallRules {
+        CallRules { caller: Some(self.id_words()), ..rules }
     }
 
     /// The JWT's `iss`, `synod:token` for a client of a token file, or `synod:trial` for the trial sign-in.
@@ -82,6 +90,18 @@ impl Principal {
         Self::unpacked(&decode::<Bytes>(value, usize::MAX).ok()?)
     }
 
+    /// The first half of the SHA-256 of the packed form, without an allocation.
+    fn id_words(&self) -> [u32; 4] {
+        let (mut context, mut length) = (Context::new(&SHA256), Cursor::new([0_u8; 21]));
+        write!(length, "{}:", self.issuer.len()).expect("a length has at most 20 digits");
+        context.update(&length.get_ref()[..length.position() as usize]);
+        context.update(self.issuer.as_bytes());
+        context.update(self.subject.as_bytes());
+        let hash = context.finish();
+        let mut rest: &[u8] = hash.as_ref();
+        std::array::from_fn(|_| rest.get_u32())
+    }
+
     /// It is stored, so it never changes.
     fn packed(&self) -> String {
         format!("{}:{}{}", self.issuer.len(), self.issuer, self.subject)
@@ -91,6 +111,11 @@ impl Principal {
         let (length, both) = str::from_utf8(bytes).ok()?.split_once(':')?;
         both.split_at_checked(length.parse().ok()?).map(|(issuer, subject)| Self::new(issuer, subject))
     }
+}
+
+/// The text of [`Principal::id`].
+pub(crate) fn caller_id(words: [u32; 4]) -> String {
+    format!("{:032x}", words.iter().fold(0_u128, |id, word| (id << 32) | u128::from(*word)))
 }
 
 impl Wire for CallerField {

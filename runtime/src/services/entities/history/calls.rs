@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use serde::Serialize;
 use serde_json::Value;
 use synod_macros::boxed;
 use tokio::time::Instant;
@@ -38,7 +39,7 @@ pub struct RecordedEvent {
     pub time_ms: u64,
     /// The id of that message. `None` for a workflow's `change`.
     pub message: Option<String>,
-    /// The [id](crate::services::entities::Principal::id) of its caller, if the method takes `#[caller]`.
+    /// The [id](crate::services::entities::Principal::id) of its caller, if that signed in at the API gateway or the method takes `#[caller]`.
     pub caller: Option<String>,
     stored: Bytes,
 }
@@ -54,7 +55,7 @@ pub enum RebuildMode {
 }
 
 /// The result of a rebuild.
-#[derive(Debug)]
+#[derive(Debug, Serialize)]
 #[non_exhaustive]
 pub struct RebuildReport {
     /// The number of the event after which the replay began. A fault from before it may remain.
@@ -133,7 +134,7 @@ impl Entities {
 
     /// Replays an entity's history from its last base, with the `apply` of its host. The entity serves meanwhile.
     ///
-    /// Indexes and live reads follow a new state. Collections and feeds do not change, and nothing is sent.
+    /// Indexes, feeds and live reads follow a new state. Collections do not change, and nothing is sent.
     ///
     /// # Errors
     /// [`HistoryError`].

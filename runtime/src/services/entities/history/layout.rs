@@ -111,6 +111,18 @@ pub(crate) fn is_history_key(key: &[u8]) -> bool {
     RowSpace::Collections.split(key).is_some_and(|(_, rest)| rest.first() == ENTRIES.first())
 }
 
+pub(crate) fn written_history_bytes(changes: &[ShardChange]) -> u64 {
+    let mut bytes = 0;
+    for change in changes {
+        if let ShardChange::Row(RowUpdate::Put { key, value }) = change
+            && is_history_key(key)
+        {
+            bytes += (key.len() + value.len()) as u64;
+        }
+    }
+    bytes
+}
+
 /// The inverse of [`HistoryRows::key`].
 pub(super) fn number_and_sort(key: &[u8]) -> (u64, u8) {
     let end: [u8; 17] = key.last_chunk().copied().unwrap_or_default();

@@ -12,7 +12,7 @@ use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::RowOrder;
 use crate::services::entities::persistence::rows::scan::RowScan;
-use crate::services::entities::principal::Principal;
+use crate::services::entities::principal::{Principal, caller_id};
 use crate::services::entities::state_version::untagged;
 use crate::services::entities::turn_failure::Failed;
 use crate::wire::{decode, encode_body};
@@ -23,6 +23,7 @@ use crate::wire::{decode, encode_body};
 pub(crate) fn record_turn(
     turn: &EntityTurn,
     message: Option<(u32, &Bytes)>,
+    caller: Option<[u32; 4]>,
     mut number: u64,
     woken_from: &mut Option<Box<EntityRecord>>,
     round_bytes_max: usize,
@@ -40,6 +41,7 @@ pub(crate) fn record_turn(
         changes.push(rows.put_base(number, &record));
     }
     let mut stored = origin_of(turn, declared, message);
+    stored.caller = stored.caller.or(caller.map(caller_id));
     for action in actions {
         if let EntityAction::Event(event) = action {
             (number, stored.event) = (number + 1, event.clone());

@@ -1,8 +1,12 @@
 //! A shard's part in reading a history, rebuilding a state from it, and removing old events. The entity need not be able to wake.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use bytes::{Bytes, BytesMut};
 
 use crate::error::Cause;
+use crate::services::entities::feeds::declaration::has_feed;
+use crate::services::entities::feeds::records::entry_for;
 use crate::services::entities::history::declaration::DeclaredHistory;
 use crate::services::entities::history::layout::{BASE, HistoryRows, NextBase, StoredEvent, number_and_sort};
 use crate::services::entities::indexes::upkeep::index_turn;
@@ -32,6 +36,9 @@ pub(crate) struct HistoryTurn<'a> {
     pub(crate) indexes: &'a [IndexDefinition],
     pub(crate) rows: HistoryRows<'a>,
     pub(crate) tenure: u64,
+    pub(crate) now_ms: u64,
+    /// Whether all hosts can read a state in a feed.
+    pub(crate) may_feed_states: bool,
     /// The entity's record after all rounds so far, and the number of its last event.
     pub(crate) record: EntityRecord,
     pub(crate) number: u64,
@@ -59,8 +66,8 @@ impl HistoryTurn<'_> {
     }
 
     /// Lets the history begin at the record that was noted a period ago, and notes the present one. It runs no code of the program.
-    pub(crate) fn expire(&mut self, now_ms: u64) -> Result<(), Failed> {
-        let (rows, changes) = (self.rows, &mut self.changes);
+    pub(crate) fn expire(&mut self) -> Result<(), Failed> {
+        let (rows, now_ms, changes) = (self.rows, self.now_ms, &mut self.changes);
         let Some(noted) = rows.value(&rows.next_base_key())? else { return Ok(()) };
         let end = ShardChange::Row(RowUpdate::Remove(rows.next_base_key()));
         let Some(kept_ms) = DeclaredHistory::of(&self.kinds.settings, rows.entity).and_then(|it| it.kept_ms)
@@ -103,14 +110,8 @@ impl HistoryTurn<'_> {
             Some(state) => state.map(|it| EntityRecord::of_state(&it)),
             // It has not changed since its kind keeps a history.
             None if page.rows.is_empty() => {
-                let (number, (before, after)) = (self.number, (Bytes::new(), Bytes::new()));
-                return Ok(HistoryReply::Rebuilt {
-                    base: number,
-                    last: number,
-                    differs: false,
-                    before,
-                    after,
-                });
+                (cursor.base, cursor.last) = (self.number, self.number);
+                Ok(self.record.clone())
             }
             None => Ok(EntityRecord::default()),
         };
@@ -156,7 +157,8 @@ impl HistoryTurn<'_> {
         let before = present.as_ref().and_then(|it| it.encoded()).map(BytesMut::freeze).unwrap_or_default();
         let after = rebuilt.encoded().map(BytesMut::freeze).unwrap_or_default();
         // Equal maps may differ in their order.
-        let differs = before != after
+        let differs = self.number > 0
+            && before != after
             && !matches!((json_of(&before), json_of(&after)), (Ok(old), Ok(new)) if old == new);
         if differs {
             if let Some(name) = present.as_ref().and_then(|it| it.unknown()) {
@@ -170,14 +172,33 @@ impl HistoryTurn<'_> {
                     return Ok(HistoryReply::Refused(reason));
                 }
             }
-            self.changes
-                .push(ShardChange::Entity { name: rows.entity.to_owned(), deed: EntityAction::State(state) });
+            if has_feed(&self.kinds.settings, rows.entity) {
+                if !self.may_feed_states {
+                    let reason = "its feed needs a finished upgrade: run `synod upgrade finish`";
+                    return Ok(HistoryReply::Refused(reason.to_owned()));
+                }
+                // The state has the number of the last event.
+                let (now, previous) =
+                    (UNIX_EPOCH + Duration::from_millis(self.now_ms), self.number.saturating_sub(1));
+                self.changes.extend(entry_for(
+                    rows.entity,
+                    now,
+                    previous,
+                    &[EntityAction::State(state.clone())],
+                ));
+            }
             self.changes.push(set_count(rows.entity, self.number));
-            index_turn(self.indexes, rows.entity, rebuilt.as_any(), Some(rows.source), &mut self.changes)?;
             // The record that waits to become a base may have the fault too.
             if rows.value(&rows.next_base_key())?.is_some() {
                 self.changes.push(rows.put_next_base(None));
             }
+        }
+        // A state that was never saved with the fault is right again, but its index entries are not.
+        if self.number > 0 {
+            let mut changes =
+                vec![ShardChange::Entity { name: rows.entity.to_owned(), deed: EntityAction::State(state) }];
+            index_turn(self.indexes, rows.entity, rebuilt.as_any(), Some(rows.source), &mut changes)?;
+            self.changes.extend(changes.into_iter().skip(usize::from(!differs)));
         }
         let shown = |it: Bytes| if differs && it.len() <= SHOWN_BYTES_MAX { it } else { Bytes::new() };
         Ok(HistoryReply::Rebuilt {

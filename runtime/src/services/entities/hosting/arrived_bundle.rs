@@ -4,7 +4,9 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
+use crate::actor::RuledCall;
 use crate::services::entities::hosting::reply_batch::ReplyBatch;
+use crate::services::entities::messages::gateway::RULED;
 use crate::services::entities::routing::packing::{EntityCall, take_call};
 
 pub(super) struct ArrivedBundle {
@@ -25,6 +27,14 @@ impl ArrivedBundle {
         let mut packed = self.packed.clone();
         std::iter::from_fn(move || take_call(&mut packed)).map(move |mut call| {
             call.flags.is_foreign |= self.is_client;
+            // Only a member verifies callers.
+            if self.is_client
+                && call.message == RULED
+                && let Some(mut ruled) = RuledCall::in_body(&call.body)
+                && ruled.rules.caller.take().is_some()
+            {
+                call.body = ruled.to_body();
+            }
             call.trace.take_if(|_| !self.is_followed);
             call
         })

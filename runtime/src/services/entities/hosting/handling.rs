@@ -238,7 +238,8 @@ impl Region {
         let indexes = if self.indexes.is_some() { kinds.indexes(kind_of(name)) } else { &[] };
         // A publication or a tell cannot be undone with the turn.
         let restricted = self.ruled.rules.restriction().map(CallEffect::enter);
-        let mut ran = run_turn(resident, received, turn, indexes, self.settings.round_bytes_max);
+        let caller = self.ruled.rules.caller.take();
+        let mut ran = run_turn(resident, received, caller, turn, indexes, self.settings.round_bytes_max);
         drop(restricted);
         self.rows.end_turn(name, sort, ran.as_mut().err());
         if matches!(ran, Err(Failed { why: Unhandled::Paged, .. })) {

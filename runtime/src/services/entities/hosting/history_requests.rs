@@ -40,13 +40,15 @@ impl Region {
             indexes: if self.indexes.is_some() { host.kinds.indexes(kind_of(entity)) } else { &[] },
             rows: HistoryRows { entity, source: &source, round_bytes_max: self.settings.round_bytes_max },
             tenure: self.tenure.map_or(0, |tenure| tenure.0),
+            now_ms: host.system.env().clock.wall().as_millis() as u64,
+            may_feed_states: host.system.may_write_level_3(),
             record,
             number,
             changes: Vec::new(),
         };
         let mut ran = match request {
             Some(request) => turn.answer(request).map(|reply| encode_body(&reply)),
-            None => turn.expire(host.system.env().clock.wall().as_millis() as u64).map(|()| Bytes::new()),
+            None => turn.expire().map(|()| Bytes::new()),
         };
         self.rows.end_turn(entity, sort, ran.as_mut().err());
         let mut actions = turn.changes;
@@ -64,6 +66,7 @@ impl Region {
             self.hold(origin, &call.entity, answer, Changed { actions, ..Changed::default() }, after);
         if is_rebuilt {
             tracing::info!(node = %host.system.name(), entity, number, "a state is rebuilt from its history");
+            host.metrics.rebuilds.inc();
             self.residents.remove(entity);
             self.park_until(entity, self.backlog.last);
         }

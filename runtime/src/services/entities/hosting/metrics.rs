@@ -47,6 +47,8 @@ struct EntityMetricFamilies {
     transactions: CounterFamily,
     locks: GaugeFamily,
     erasures: CounterFamily,
+    history_bytes: CounterFamily,
+    rebuilds: CounterFamily,
     reruns: CounterFamily,
     converted_rows: CounterFamily,
     step_failures: CounterFamily,
@@ -62,6 +64,8 @@ pub(crate) struct HostMetrics {
     late_reminders: Gauge,
     pub(crate) hostless_shards: Gauge,
     pub(crate) erasures: Counter,
+    pub(crate) history_bytes: Counter,
+    pub(crate) rebuilds: Counter,
     pub(crate) reruns: Counter,
     pub(crate) converted_rows: Counter,
     workflows: Arc<WorkflowGauges>,
@@ -127,6 +131,8 @@ impl EntityMetricFamilies {
             erasures: metrics.counters("synod_entity_erasures", "Erasures of entities on this host"),
             converted_rows: metrics
                 .counters("synod_entity_converted_rows", "Rows that were moved out of an earlier collection"),
+            history_bytes: metrics.counters("synod_entity_history_bytes", "Bytes written to histories"),
+            rebuilds: metrics.counters("synod_entity_rebuilds", "Entities repaired from their history"),
             reruns: metrics.counters(
                 "synod_entity_reruns",
                 "Handlers that stopped for rows from the disk, to run again",
@@ -167,6 +173,8 @@ impl HostMetrics {
             hostless_shards: families.hostless_shards.get_or_create_owned(&labels),
             erasures: families.erasures.get_or_create_owned(&labels),
             converted_rows: families.converted_rows.get_or_create_owned(&labels),
+            history_bytes: families.history_bytes.get_or_create_owned(&labels),
+            rebuilds: families.rebuilds.get_or_create_owned(&labels),
             reruns: families.reruns.get_or_create_owned(&labels),
             transactions: ["committed", "aborted"].map(|result| {
                 families

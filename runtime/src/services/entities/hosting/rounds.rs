@@ -1,5 +1,6 @@
 //! Gathers a region's changes into rounds that each fit into one entry of the shard's log.
 
+use crate::services::entities::history::layout::written_history_bytes;
 use crate::services::entities::hosting::backlog::Backlog;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
@@ -14,6 +15,9 @@ impl Region {
         self.indexes.iter().for_each(|indexes| indexes.note(changes.as_ref()));
         self.backlog.is_urgent = true;
         self.rows.marks.note(changes.as_ref());
+        if let written @ 1.. = written_history_bytes(changes.as_ref()) {
+            self.host.metrics.history_bytes.inc_by(written);
+        }
         let size = size_of_all(changes.as_ref());
         let Backlog { rounds, bytes, last, open_from, .. } = &mut self.backlog;
         // The backlog's last round is the open one, because rounds go to the log in order.

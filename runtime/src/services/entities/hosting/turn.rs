@@ -34,6 +34,7 @@ const STATE_HEAD_BYTES: usize = 2_400;
 pub(crate) fn run_turn(
     resident: &mut Resident,
     call: IncomingMessage<'_>,
+    caller: Option<[u32; 4]>,
     mut turn: EntityTurn,
     indexes: &[IndexDefinition],
     round_bytes_max: usize,
@@ -54,7 +55,7 @@ pub(crate) fn run_turn(
         return Ok((answer, changed));
     }
     let history =
-        record_turn(&turn, message, saving.event_number(), &mut saving.woken_from, round_bytes_max)?;
+        record_turn(&turn, message, caller, saving.event_number(), &mut saving.woken_from, round_bytes_max)?;
     let EntityTurn { name, actions, rows, now, settings, is_erasure, .. } = turn;
     check_size(
         actions.iter().map(EntityAction::size).chain(rows.changes.iter().map(RowUpdate::size)).sum(),

@@ -328,7 +328,7 @@ impl<E: Entity> TestEntity<E> {
         let (decoder, limit) = (&mut Decoder::new(Arc::new(())), Limits::default().message_bytes_max);
         let call = IncomingMessage { work, decoder, limit };
         let indexes = self.kinds.indexes(kind_of(&self.name));
-        let ran = run_turn(&mut self.resident, call, turn, indexes, usize::MAX);
+        let ran = run_turn(&mut self.resident, call, None, turn, indexes, usize::MAX);
         if ran.as_ref().map_or_else(|failed| failed.is_torn, |(_, it)| it.undone == Some(UndoneTurn::Torn)) {
             let woken = wake(&self.kinds, &self.journal, &self.name);
             self.resident = woken.unwrap_or_else(|error| panic!("{error}"));
