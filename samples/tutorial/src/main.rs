@@ -12,9 +12,8 @@ fn main() -> std::process::ExitCode {
 fn app() -> App {
     App::new("bank")
         .entity::<Account>()
-        .entity_options(EntityOptions { shards: 1, ..Default::default() })
         .kinds(|kinds| kinds.with_history("account"))
-        .entity_options(EntityOptions { shards: 12, ..Default::default() })
+        .entity_options(EntityOptions { shards: 1, ..Default::default() })
         .get("/{id}", balance)
         .post("/{id}/deposits/{key}", deposit)
         .post("/lobbies/{at}", enter)

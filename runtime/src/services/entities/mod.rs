@@ -13,8 +13,7 @@
 //! 1. `persistence` stores a shard, and `entity` and `workflow_steps` are what a program's code calls.
 //! 2. `kinds` has a program's declarations, and `messages` what nodes send each other.
 //! 3. `routing` reaches a shard from any node, and `shard_turn` reaches it on its host.
-//! 4. The features use those two: `feeds`, `idempotency`, `transactions`, `indexes`, `jobs`, `workflows`, `live`, `admin`, `import` and `erasure`.
-//! 4. The features use those two: `feeds`, `idempotency`, `transactions`, `indexes`, `history`, `jobs`, `workflows`, `live`, `admin` and `erasure`.
+//! 4. The features use those two: `feeds`, `idempotency`, `transactions`, `indexes`, `history`, `jobs`, `workflows`, `live`, `admin`, `import` and `erasure`.
 //! 5. `hosting` calls the features, and `control` and `node` start it.
 
 mod admin;

@@ -187,6 +187,8 @@ fn kill_while_dividing(site: &Site, line: &str) {
         child.wait().unwrap();
         is_dividing().then_some(())
     });
+}
+
 #[test]
 #[ignore = "slow"]
 fn a_copy_has_the_data_and_is_still_a_copy_after_a_restart() {
