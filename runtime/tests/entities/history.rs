@@ -1,19 +1,22 @@
 //! A bank keeps its history, runs with a bug in `apply`, and is rebuilt. All calls come from a node without a vote or a disk.
 
 use std::error::Error;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use serde_json::json;
+use serde_json::{Value, json};
 use synod::actor::CallRules;
 use synod::prelude::*;
+use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::{
-    FeedBatch, FeedChange, HistoryError, Principal, Projection, RebuildMode, RebuildReport, RecordedEvent,
-    StateVersion,
+    ExportFilter, FeedBatch, FeedChange, HistoryError, ImportCheck, ImportMode, Principal, Projection,
+    RebuildMode, RebuildReport, RecordedEvent, StateVersion,
 };
 use tokio::time::sleep;
 
+use crate::entities::backup::back_up;
 use crate::entities::division::divided;
 use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster};
 
@@ -286,6 +289,63 @@ fn a_new_version_of_a_renamed_kind_goes_on_from_a_base() {
         let report = rebuild(world, "ada").await.unwrap();
         assert_eq!((report.base, report.last, report.differs), (2, 3, false));
         assert_eq!(events(world, "ada").await.len(), 3);
+    });
+}
+
+/// The lines of an export, by the types of these kinds.
+async fn exported(world: &World, kinds: Kinds) -> Vec<Value> {
+    let backup = back_up(&world.node("writer"), ClusterBackupOptions::default()).await.unwrap();
+    let (filter, mut out) = (ExportFilter::default(), Vec::new());
+    kinds.export_backup("default", (&mut &backup[..], Path::new("file")), &filter, &mut out).unwrap();
+    String::from_utf8(out).unwrap().lines().map(|line| line.parse::<Value>().unwrap()).collect()
+}
+
+#[test]
+fn an_export_has_histories_until_their_erasure_and_an_import_names_their_loss() {
+    run(0, bank().with_history_for("savings", Duration::from_secs(3_600)), async |world| {
+        let ada = accounts(world).get("ada");
+        let caller = ada.donate(Principal::new("idp", "eve")).deadline(TIMEOUT).await.unwrap();
+        deposit(world, "bob", 5, 3).await;
+        assert_eq!(exported(world, bank()).await.iter().filter(|it| it["id"] == "bob").count(), 4);
+        world.entities().erase("savings", "bob", TIMEOUT).await.unwrap();
+        let time_ms = events(world, "ada").await[0].time_ms;
+        let wanted = [
+            json!({ "export": "begin" }),
+            json!({
+                "kind": "savings", "id": "ada", "number": 1, "time_ms": time_ms,
+                "message": "savings.Donate", "caller": caller, "event": 7,
+            }),
+            json!({ "kind": "savings", "id": "ada", "state": { "cents": 7 } }),
+            json!({ "export": "end", "left_out": { "erasures": 1 } }),
+        ];
+        let (lines, kinds) = (exported(world, bank()).await, bank());
+        assert!(lines.len() == 4 && wanted.iter().all(|it| lines.contains(it)), "{lines:?}");
+        let mut check = ImportCheck::new(&kinds);
+        assert_eq!(lines.iter().filter_map(|it| check.line(&it.to_string()).unwrap()).count(), 1);
+        assert_eq!(check.finish().unwrap(), ["erasures: 1", "events of histories: 1"]);
+    });
+}
+
+#[test]
+fn a_state_of_an_old_version_goes_out_in_the_new_one_and_comes_back_as_a_base() {
+    run(0, bank(), async |world| {
+        let newer = || Kinds::default().entity::<Deposits>().with_history("savings");
+        deposit(world, "ada", 2, 100).await;
+        deposit(world, "ada", 3, 1).await;
+        let old = exported(world, bank()).await.remove(1);
+        let new = exported(world, newer()).await.remove(1);
+        assert_eq!(new, json!({ "kind": "savings", "id": "ada", "state": { "mills": 2_030 } }));
+        deploy(world, newer()).await;
+        let lines = format!("{old}\n{new}\n{}", new.to_string().replace("ada", "bob"));
+        let report = world.entities().import_lines(&lines, ImportMode::Overwrite, TIMEOUT).await.unwrap();
+        assert_eq!((report.written, report.unchanged), (1, 1), "{report:?}");
+        assert!(matches!(&report.refused[..], [(0, reason)] if reason.contains("`mills`")), "{report:?}");
+        let bob = world.node("writer").entities_of::<Deposits>().unwrap().get("bob");
+        assert_eq!(bob.credit(5_u64).deadline(TIMEOUT).await.unwrap(), 2_035);
+        let report = rebuild(world, "bob").await.unwrap();
+        assert_eq!((report.base, report.last, report.differs), (1, 2, false));
+        let lines = exported(world, newer()).await;
+        assert_eq!(Vec::from_iter(lines.iter().filter_map(|it| it["number"].as_u64())), [2]);
     });
 }
 

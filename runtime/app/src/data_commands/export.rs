@@ -1,4 +1,4 @@
-//! The command `export`: writes the states and rows of a backup as lines of JSON.
+//! The command `export`: writes the states, rows and histories of a backup as lines of JSON.
 
 use std::io::{BufWriter, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use crate::cli::table::printable;
 
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Writes the states and rows of entities as lines of JSON. Without --backup, it first takes a backup of the cluster.
+/// Writes the states, rows and histories of entities as lines of JSON. Without --backup, it first takes a backup of the cluster.
 #[derive(Args, Debug)]
 pub(crate) struct ExportCommand {
     /// A new file, `s3://BUCKET/NAME`, or - for standard output.
@@ -51,7 +51,10 @@ impl ExportCommand {
         if matches!(form, Form::Programs) && self.file != Path::new(STANDARD_STREAM) {
             print_json(&report)?;
         } else {
-            note(format!("Exported {} states and {} rows.", report.states, report.rows));
+            note(format!(
+                "Exported {} states, {} rows and {} events.",
+                report.states, report.rows, report.events
+            ));
             report
                 .left_out
                 .iter()

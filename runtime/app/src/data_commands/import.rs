@@ -37,7 +37,7 @@ pub(crate) struct ImportCommand {
     /// Replace states and rows that exist with other contents.
     #[arg(long)]
     overwrite: bool,
-    /// Accept an export that has left items out, such as reminders or workflows.
+    /// Give up what an import cannot carry, such as histories, reminders or workflows.
     #[arg(long)]
     only_states: bool,
     /// Only check the file. It needs no cluster.
@@ -126,7 +126,9 @@ impl ImportCommand {
             return Err(unfit(" it is empty".to_owned()));
         }
         if !left_out.is_empty() && !self.only_states {
-            return Err(unfit(format!(" the export lacks items ({left_out}), which --only-states gives up")));
+            return Err(unfit(format!(
+                " an import cannot carry some items ({left_out}), which --only-states gives up"
+            )));
         }
         Ok(good)
     }

@@ -55,6 +55,7 @@ pub(super) fn versions_of<E: Entity>() -> Vec<VersionTypes> {
         finder: StructFinder::of::<E>(),
         rewriter: Rewriter::of::<E>(),
         json: StoredJson::of::<E>(),
+        read_event: |stored| Some(Box::new(event_of::<E>(stored).ok()?)),
         swap: |one, other| {
             let (Some(one), Some(other)) = (one.downcast_mut::<E>(), other.downcast_mut::<E>()) else {
                 unreachable!("both states have the type of their kind")

@@ -4,7 +4,7 @@ use std::any::Any;
 
 use bytes::Bytes;
 
-use crate::wire::{Rewriter, StoredJson, StructFinder, StructUpgrade, TraceFn};
+use crate::wire::{ProgramValue, Rewriter, StoredJson, StructFinder, StructUpgrade, TraceFn};
 
 /// Begins a state or an event from version 2 on. The number follows. MessagePack never uses this byte, so release 0.2.0 refuses the value.
 const TAG: u8 = 0xC1;
@@ -70,11 +70,15 @@ pub(crate) struct VersionTypes {
     pub(crate) finder: StructFinder,
     pub(crate) rewriter: Rewriter,
     pub(crate) json: StoredJson,
+    pub(crate) read_event: ReadEventFn,
     /// Exchanges two states.
     pub(crate) swap: fn(&mut dyn Any, &mut dyn Any),
     /// `None` for the first version.
     pub(crate) upgrade: Option<StructUpgrade>,
 }
+
+/// Reads a stored event of this version or an earlier one.
+pub(crate) type ReadEventFn = fn(&[u8]) -> Option<Box<dyn ProgramValue>>;
 
 type RebuildFn<E> = fn(Option<&[u8]>, &mut dyn Iterator<Item = &[u8]>) -> Rebuilt<E>;
 

@@ -1,4 +1,4 @@
-//! Writes the states and rows of a backup as lines of JSON, by the program's types. It counts all else that entities have stored.
+//! Writes the states, rows and histories of a backup as lines of JSON, by the program's types. It counts all else that entities have stored.
 
 use std::io::{self, Read, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,16 +14,20 @@ use crate::services::entities::backup::walk::{BackupItem, BackupRow, walk_backup
 use crate::services::entities::collections::conversion::converted_row;
 use crate::services::entities::collections::stored_form::{row_key, split_row_key};
 use crate::services::entities::entity::EntityTurn;
+use crate::services::entities::history::layout::StoredEvent;
 use crate::services::entities::keys::json::key_to_json;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
+use crate::services::entities::messages::history::HISTORY_EXPIRY;
 use crate::services::entities::name::{id_of, kind_of};
 use crate::services::entities::persistence::erasure::TOMBSTONES;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::side_records::{EXPIRE, SideRecord, entity_of};
 use crate::services::entities::pool::PoolName;
+use crate::services::entities::state_version::untagged;
 use crate::services::entities::stored_schema::declared::DeclaredKind;
-use crate::wire::{ProgramValue, StoredJson};
+use crate::wire::json::untyped::json_of;
+use crate::wire::{ProgramValue, StoredJson, decode};
 
 const EXAMPLES_MAX: usize = 10;
 const UNKNOWN_KIND: &str = "this program lacks the kind";
@@ -44,6 +48,8 @@ pub struct ExportReport {
     pub states: u64,
     /// The same for rows.
     pub rows: u64,
+    /// The same for the events of histories.
+    pub events: u64,
     /// A count for each sort of item that no line has.
     pub left_out: Map<String, Value>,
     /// The first items that the program cannot read, each with the reason.
@@ -102,6 +108,9 @@ impl JsonExport<'_> {
         match item {
             BackupItem::Schemas(text) => self.compare_schemas(text),
             BackupItem::Row(row) => self.attempt(row.entity, &|export| export.row(row)),
+            BackupItem::Event(entity, number, row) => {
+                self.attempt(entity, &|export| export.event(entity, number, row));
+            }
             BackupItem::Entity(name, record) => {
                 match UniqueDefinition::all(&self.kinds.settings).iter().find(|it| it.name == kind_of(name)) {
                     // An import claims it again.
@@ -113,7 +122,8 @@ impl JsonExport<'_> {
                 }
             }
             BackupItem::Workflow(name, _) => self.leave_out_of(name.entity(), "open workflows"),
-            BackupItem::Message(message) if message.message == number_of(EXPIRE) => {}
+            BackupItem::Message(message)
+                if [number_of(EXPIRE), HISTORY_EXPIRY].contains(&message.message) => {}
             BackupItem::Message(message) => self.leave_out_of(&message.to, "sends and reminders"),
             BackupItem::Intent => self.leave_out("parts of open transactions"),
             BackupItem::Other(name) => {
@@ -192,6 +202,28 @@ impl JsonExport<'_> {
         let fields = format!(r#""collection":"{collection}","key":{key},"value""#);
         self.write(entity, &fields, &*value, unknown.as_deref())?;
         self.report.rows += 1;
+        Ok(())
+    }
+
+    fn event(&mut self, entity: &str, number: u64, row: &[u8]) -> Result<(), String> {
+        let unreadable = |_| format!("its event {number} cannot be read");
+        let kind = DeclaredKind::find(&self.kinds.settings, kind_of(entity)).ok_or(UNKNOWN_KIND)?;
+        let StoredEvent { time_ms, message, caller, event } =
+            decode::<StoredEvent>(row, usize::MAX).map_err(unreadable)?;
+        // A history outlives the variants of its events.
+        let (name, value) = match (kind.present_version().1.read_event)(&event) {
+            Some(typed) => ("event", typed),
+            None => (
+                "stored_event",
+                Box::new(json_of(untagged(&event).1).map_err(unreadable)?) as Box<dyn ProgramValue>,
+            ),
+        };
+        let (message, caller) = (Value::from(message), Value::from(caller));
+        let fields = format!(
+            r#""number":{number},"time_ms":{time_ms},"message":{message},"caller":{caller},"{name}""#
+        );
+        self.write(entity, &fields, &*value, None)?;
+        self.report.events += 1;
         Ok(())
     }
 

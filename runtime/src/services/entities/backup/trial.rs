@@ -56,7 +56,7 @@ impl Kinds {
                 replay(self, &name, WorkflowHistory::read(&record).ok_or("a later release wrote a workflow")?)
             }),
             BackupItem::Message(message) => try_message(self, message, &mut trial),
-            BackupItem::Intent | BackupItem::Other(_) => {}
+            BackupItem::Event(..) | BackupItem::Intent | BackupItem::Other(_) => {}
         })?;
         Ok(trial)
     }

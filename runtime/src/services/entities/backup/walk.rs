@@ -6,6 +6,7 @@ use std::path::Path;
 use crate::node::KV;
 use crate::services::entities::backup::export::read_head;
 use crate::services::entities::collections::stored_form::split_row_key;
+use crate::services::entities::history::layout::event_of_key;
 use crate::services::entities::persistence::annotations::is_counter;
 use crate::services::entities::persistence::far_reminders::FarReminder;
 use crate::services::entities::persistence::outbox::OutboxMessage;
@@ -25,6 +26,8 @@ pub(crate) enum BackupItem<'a> {
     /// The text of the pool's schemas. Release 0.2.1 stores none.
     Schemas(&'a [u8]),
     Row(BackupRow<'a>),
+    /// An event in a history: its entity, its number and its encoded `StoredEvent`.
+    Event(&'a str, u64, &'a [u8]),
     /// With its name. An entity that has only rows or reminders has no record.
     Entity(&'a str, EntityRecord),
     /// The history of one that has not ended.
@@ -101,6 +104,8 @@ fn walk_shard(section: &mut dyn Read, visit: &mut dyn FnMut(BackupItem<'_>)) -> 
                     RowSpace::Collections.split(key).zip(split_row_key(key))
                 {
                     visit(BackupItem::Row(BackupRow { entity, collection, key, value }));
+                } else if let Some((entity, number)) = event_of_key(key) {
+                    visit(BackupItem::Event(entity, number, value));
                 }
             }
             JournalEntry::Record(row) if row.name.starts_with(SideRecord::Open.prefix()) => {

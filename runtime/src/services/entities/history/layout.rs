@@ -33,12 +33,12 @@ const BASE_BYTES_MAX: usize = 3 << 19;
 
 /// It is stored by position.
 #[derive(Serialize, Deserialize)]
-pub(super) struct StoredEvent {
-    pub(super) time_ms: u64,
-    pub(super) message: Option<String>,
-    pub(super) caller: Option<String>,
+pub(crate) struct StoredEvent {
+    pub(crate) time_ms: u64,
+    pub(crate) message: Option<String>,
+    pub(crate) caller: Option<String>,
     /// With the tag of its version.
-    pub(super) event: Bytes,
+    pub(crate) event: Bytes,
 }
 
 /// The base at which the history begins after its next expiry: its time in milliseconds, its number and its value.
@@ -109,6 +109,13 @@ impl HistoryRows<'_> {
 
 pub(crate) fn is_history_key(key: &[u8]) -> bool {
     RowSpace::Collections.split(key).is_some_and(|(_, rest)| rest.first() == ENTRIES.first())
+}
+
+/// The entity and the number, if the row with this key has an event.
+pub(crate) fn event_of_key(key: &[u8]) -> Option<(&str, u64)> {
+    let (entity, _) = RowSpace::Collections.split(key).filter(|(_, rest)| rest.starts_with(ENTRIES))?;
+    let (number, sort) = number_and_sort(key);
+    (sort == EVENT).then_some((entity, number))
 }
 
 pub(crate) fn written_history_bytes(changes: &[ShardChange]) -> u64 {

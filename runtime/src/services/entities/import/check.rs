@@ -22,6 +22,8 @@ pub struct ImportCheck<'a> {
     /// Whether an export has begun and not ended.
     is_open: bool,
     left_out: Vec<String>,
+    /// The number of lines from histories.
+    events: u64,
 }
 
 /// A line that the program's types accept.
@@ -40,10 +42,10 @@ impl<'a> ImportCheck<'a> {
     /// Begins a file.
     #[must_use]
     pub fn new(kinds: &'a Kinds) -> Self {
-        Self { kinds, seen: BTreeSet::new(), is_open: false, left_out: Vec::new() }
+        Self { kinds, seen: BTreeSet::new(), is_open: false, left_out: Vec::new(), events: 0 }
     }
 
-    /// Takes the next line. `None` for the first and the last one of an export.
+    /// Takes the next line. `None` for the first and the last one of an export, and for an event, which no import carries.
     ///
     /// # Errors
     /// The field and the cause.
@@ -51,6 +53,11 @@ impl<'a> ImportCheck<'a> {
         let (kinds, mut line) = (self.kinds, parse_line(text)?);
         if line.get("kind").is_none() && line.get("export").is_some() {
             return self.boundary(&line).map(|()| None);
+        }
+        let has = |field: &str| line.get(field).is_some();
+        if (has("event") || has("stored_event")) && has("number") && !has("state") && !has("collection") {
+            self.events += 1;
+            return Ok(None);
         }
         if let Some(kind) = line["kind"].as_str().map(|kind| kinds.stored_name(kind).to_owned()) {
             line["kind"] = kind.into();
@@ -68,11 +75,14 @@ impl<'a> ImportCheck<'a> {
         }))
     }
 
-    /// Gives what the export has left out, such as `open workflows: 2`.
+    /// Gives what an import of the file would lose, such as `open workflows: 2`.
     ///
     /// # Errors
     /// The file is cut off.
-    pub fn finish(self) -> Result<Vec<String>, String> {
+    pub fn finish(mut self) -> Result<Vec<String>, String> {
+        if self.events > 0 {
+            self.left_out.push(format!("events of histories: {}", self.events));
+        }
         if self.is_open { Err(CUT_OFF.to_owned()) } else { Ok(self.left_out) }
     }
 
