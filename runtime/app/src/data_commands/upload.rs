@@ -1,9 +1,10 @@
 //! Sends checked lines to a cluster in batches. They wait in temporary files, so a change of the user's file has no effect.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Seek, Write};
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -18,7 +19,9 @@ use crate::cli::output::note;
 use crate::cli::table::printable;
 
 /// A batch ends with so many lines, or bytes.
-const BATCH_MAX: (usize, usize) = (2_048, 2 << 20);
+const BATCH_MAX: (usize, usize) = (1_024, 2 << 20);
+/// Maximum number of unanswered batches. They leave other callers room in the queue of one shard, which takes 4,096 calls.
+const WINDOW: usize = 3;
 /// How long a batch is repeated by default, and how long one request may take.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
@@ -27,15 +30,19 @@ const PAUSE: Duration = Duration::from_millis(200);
 const REFUSED_MAX: usize = 100_000;
 
 pub(super) struct ImportUpload<'a> {
-    connection: &'a Connection,
-    agent: Agent,
-    path: String,
+    sender: BatchSender<'a>,
     file: &'a Path,
-    /// Each failed request moves on to the next node.
-    failures: usize,
     pub(super) written: u64,
     pub(super) unchanged: u64,
     pub(super) refused: u64,
+}
+
+struct BatchSender<'a> {
+    connection: &'a Connection,
+    agent: Agent,
+    path: String,
+    /// A failure moves on to the next node. Requests that fail together count once.
+    failures: AtomicUsize,
 }
 
 /// Its number, entity and JSON, between tabs. None of them has a raw tab.
@@ -50,13 +57,14 @@ pub(super) fn spool_failure(error: io::Error) -> Failure {
 impl<'a> ImportUpload<'a> {
     pub(super) fn new(connection: &'a Connection, path: String, file: &'a Path) -> Result<Self, Failure> {
         let agent = connection.agent_with_timeout(REQUEST_TIMEOUT + Duration::from_secs(2))?;
-        Ok(Self { connection, agent, path, file, failures: 0, written: 0, unchanged: 0, refused: 0 })
+        let sender = BatchSender { connection, agent, path, failures: AtomicUsize::new(0) };
+        Ok(Self { sender, file, written: 0, unchanged: 0, refused: 0 })
     }
 
     /// An entity that refuses its state gets none of its rows, which would mix with its own.
     pub(super) fn send_all(&mut self, states: BufWriter<File>, rows: BufWriter<File>) -> Result<(), Failure> {
         // A node that refuses the token closes the connection, and a long request would never read why.
-        self.post("")?;
+        self.sender.post("").map_err(Failure::new)?;
         let refusing = self.send(states, "importing states", &BTreeSet::new())?;
         self.send(rows, "importing rows", &refusing).map(drop)
     }
@@ -72,49 +80,62 @@ impl<'a> ImportUpload<'a> {
         let bar = bar(file.stream_position().ok(), verb);
         file.rewind().map_err(spool_failure)?;
         let (mut lines, mut refusing) = (BufReader::new(file).lines(), BTreeSet::new());
-        while refusing.len() < REFUSED_MAX {
-            let (mut body, mut places) = (String::new(), Vec::new());
-            while places.len() < BATCH_MAX.0 && body.len() < BATCH_MAX.1 {
-                let Some(line) = lines.next().transpose().map_err(spool_failure)? else { break };
-                let (number, rest) = line.split_once('\t').unwrap_or_default();
-                let (entity, json) = rest.split_once('\t').unwrap_or_default();
-                bar.inc(line.len() as u64 + 1);
-                if skipped.contains(entity) {
+        let sender = &self.sender;
+        thread::scope(|scope| -> Result<BTreeSet<String>, Failure> {
+            let mut unanswered = VecDeque::new();
+            while refusing.len() < REFUSED_MAX {
+                let (mut body, mut places) = (String::new(), Vec::new());
+                while places.len() < BATCH_MAX.0 && body.len() < BATCH_MAX.1 {
+                    let Some(line) = lines.next().transpose().map_err(spool_failure)? else { break };
+                    let (number, rest) = line.split_once('\t').unwrap_or_default();
+                    let (entity, json) = rest.split_once('\t').unwrap_or_default();
+                    bar.inc(line.len() as u64 + 1);
+                    if skipped.contains(entity) {
+                        self.refused += 1;
+                    } else {
+                        body.extend([json, "\n"]);
+                        places.push((number.to_owned(), entity.to_owned()));
+                    }
+                }
+                if !places.is_empty() {
+                    unanswered.push_back((scope.spawn(move || sender.post(&body)), places));
+                    if unanswered.len() < WINDOW {
+                        continue;
+                    }
+                }
+                let Some((request, places)) = unanswered.pop_front() else {
+                    bar.finish_and_clear();
+                    return Ok(refusing);
+                };
+                let report = request.join().expect("a request does not panic").map_err(Failure::new)?;
+                self.written += report["written"].as_u64().unwrap_or_default();
+                self.unchanged += report["unchanged"].as_u64().unwrap_or_default();
+                for refusal in report["refused"].as_array().into_iter().flatten() {
                     self.refused += 1;
-                } else {
-                    body.extend([json, "\n"]);
-                    places.push((number.to_owned(), entity.to_owned()));
+                    let Some((number, entity)) = refusal[0].as_u64().and_then(|at| places.get(at as usize))
+                    else {
+                        continue;
+                    };
+                    let reason = printable(refusal[1].as_str().unwrap_or_default());
+                    bar.suspend(|| note(format!("{}:{number}: {entity}: {reason}", self.file.display())));
+                    refusing.insert(entity.clone());
                 }
             }
-            if places.is_empty() {
-                bar.finish_and_clear();
-                return Ok(refusing);
-            }
-            let report = self.post(&body)?;
-            self.written += report["written"].as_u64().unwrap_or_default();
-            self.unchanged += report["unchanged"].as_u64().unwrap_or_default();
-            for refusal in report["refused"].as_array().into_iter().flatten() {
-                self.refused += 1;
-                let Some((number, entity)) = refusal[0].as_u64().and_then(|at| places.get(at as usize))
-                else {
-                    continue;
-                };
-                let reason = printable(refusal[1].as_str().unwrap_or_default());
-                bar.suspend(|| note(format!("{}:{number}: {entity}: {reason}", self.file.display())));
-                refusing.insert(entity.clone());
-            }
-        }
-        Err(Failure::new(format!(
-            "the import is incomplete: it stops after refusals of {REFUSED_MAX} entities"
-        )))
+            Err(Failure::new(format!(
+                "the import is incomplete: it stops after refusals of {REFUSED_MAX} entities"
+            )))
+        })
     }
+}
 
+impl BatchSender<'_> {
     /// A batch can be repeated, because a line that is stored changes nothing.
-    fn post(&mut self, body: &str) -> Result<Value, Failure> {
+    fn post(&self, body: &str) -> Result<Value, String> {
         let (nodes, until) =
             (&self.connection.addr.0, Instant::now() + self.connection.timeout.unwrap_or(TIMEOUT));
         loop {
-            let node = &nodes[self.failures % nodes.len()];
+            let failures = self.failures.load(Ordering::Relaxed);
+            let node = &nodes[failures % nodes.len()];
             let (reason, is_passing) = match self.ask(node, body) {
                 Ok((status, text)) => {
                     let answer: Value = serde_json::from_str(&text).unwrap_or_default();
@@ -129,9 +150,9 @@ impl<'a> ImportUpload<'a> {
             };
             if !is_passing || Instant::now() >= until {
                 let reason = printable(&reason);
-                return Err(Failure::new(format!("{node}: {reason}; run the import again to complete it")));
+                return Err(format!("{node}: {reason}; run the import again to complete it"));
             }
-            self.failures += 1;
+            self.failures.fetch_max(failures + 1, Ordering::Relaxed);
             thread::sleep(PAUSE);
         }
     }
