@@ -1,6 +1,6 @@
 //! Reads the file of an import front to back, as lines of JSON or as a table. Memory holds one line or row.
 
-use std::io::{BufRead, Read};
+use std::io::{self, BufRead, Read};
 
 use synod::services::entities::{ImportColumns, Kinds};
 
@@ -18,11 +18,13 @@ pub(super) struct ImportSource<'a> {
     /// The line with which `text` begins.
     pub(super) number: u64,
     text: String,
+    /// The byte order, if the file is UTF-16.
+    utf16: Option<fn([u8; 2]) -> u16>,
 }
 
 impl<'a> ImportSource<'a> {
     pub(super) fn new(file: &'a mut dyn BufRead) -> Self {
-        Self { file, lines_read: 0, number: 0, text: String::new() }
+        Self { file, lines_read: 0, number: 0, text: String::new(), utf16: None }
     }
 
     pub(super) fn read_json(&mut self, visit: LineVisitor<'_>) -> Result<(), String> {
@@ -52,7 +54,8 @@ impl<'a> ImportSource<'a> {
             let (_, header) = record(self.row(), delimiter, true).ok()?;
             header.iter().any(|it| it.text.trim().eq_ignore_ascii_case("id")).then_some((delimiter, header))
         });
-        let (delimiter, header) = found.ok_or("CSV has to begin with a header that has the column \"id\"")?;
+        let (delimiter, header) = found
+            .ok_or("CSV has to begin with a header that has the column \"id\": remove any title above it")?;
         let columns =
             ImportColumns::new(kinds, kind, collection, &Vec::from_iter(header.iter().map(|it| &*it.text)))?;
         drop(header);
@@ -102,16 +105,41 @@ impl<'a> ImportSource<'a> {
     }
 
     fn append(&mut self) -> Result<bool, String> {
-        let (mut line, room) = (Vec::new(), LINE_BYTES_MAX - self.text.len());
-        let read = Read::take(&mut *self.file, room as u64 + 1).read_until(b'\n', &mut line);
-        if read.map_err(|error| format!("cannot read it: {error}"))? > room {
+        let room = LINE_BYTES_MAX - self.text.len();
+        let line = self.next_line(room).map_err(|error| format!("cannot read it: {error}"))?;
+        if line.len() > room {
             return Err("the line has more than 8 MiB, or a quote that does not end".to_owned());
         }
-        // UTF-16 has zeros.
+        // UTF-32 and binary files have zeros.
         let text = str::from_utf8(&line).ok().filter(|text| !text.contains('\0'));
         self.text += text.ok_or("it is not UTF-8: save the file as UTF-8, or convert it with `iconv`")?;
         self.lines_read += 1;
         Ok(!line.is_empty())
+    }
+
+    /// Converts UTF-16 to UTF-8. It stops when the line has more than `room` bytes.
+    fn next_line(&mut self, room: usize) -> io::Result<Vec<u8>> {
+        if self.lines_read == 0 {
+            match self.file.fill_buf()? {
+                [0xFF, 0xFE, ..] | [1..=255, 0, ..] => self.utf16 = Some(u16::from_le_bytes),
+                [0xFE, 0xFF, ..] | [0, 1..=255, ..] => self.utf16 = Some(u16::from_be_bytes),
+                _ => {}
+            }
+        }
+        let Some(unit_of) = self.utf16 else {
+            let mut line = Vec::new();
+            Read::take(&mut *self.file, room as u64 + 1).read_until(b'\n', &mut line)?;
+            return Ok(line);
+        };
+        let broken = || io::Error::other("its UTF-16 has half a character");
+        let (mut units, mut bytes) = (Vec::<u16>::new(), Read::bytes(&mut *self.file));
+        while units.len() <= room
+            && !units.ends_with(&[u16::from(b'\n')])
+            && let Some(first) = bytes.next()
+        {
+            units.push(unit_of([first?, bytes.next().ok_or_else(broken)??]));
+        }
+        String::from_utf16(&units).map(String::into_bytes).map_err(|_| broken())
     }
 
     fn row(&self) -> &str {

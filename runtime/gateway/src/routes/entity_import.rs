@@ -1,5 +1,6 @@
 //! `/admin/entities/import`: stores lines of an export in their entities.
 
+use actix_web::http::StatusCode;
 use actix_web::web::{Data, Payload};
 use actix_web::{HttpRequest, HttpResponse, Result};
 use synod::services::entities::ImportMode;
@@ -30,6 +31,11 @@ pub(crate) async fn post(
     let body = body::read(&request, payload, BODY_BYTES_MAX, deadline).await?;
     let lines = str::from_utf8(&body).ok().filter(|text| text.lines().count() <= LINES_MAX);
     let lines = lines.ok_or_else(|| HttpError::bad_request("the body has at most 4,096 lines, in UTF-8"))?;
+    // Entities would answer as under overload, and the command would keep trying.
+    if state.first.node().is_some_and(|node| node.system().is_closed_for_writes()) {
+        let reason = "the cluster is closed for writes until `synod writes open`";
+        return Err(HttpError::new(StatusCode::CONFLICT, reason).into());
+    }
     let report = deadline.finish(any.import_lines(lines, mode, deadline.left())).await?;
     let report = report.map_err(|error| HttpError::unknown(format!("an entity did not answer: {error}")))?;
     Ok(HttpResponse::Ok().json(report))

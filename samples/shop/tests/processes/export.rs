@@ -23,10 +23,10 @@ fn complaint(site: &Site, command: &str) -> String {
 #[test]
 #[ignore = "slow"]
 fn the_data_goes_out_and_comes_back_equal_in_other_shards() {
-    let site = Site::new();
+    let mut site = Site::new();
+    site.shards = 1;
     let shop = site.start("east", &[]);
     let at = format!("--addr {}", shop.addresses());
-    site.json(&format!("backup empty.backup --all {at}"));
     shop.ok("POST /stock/batch_init/20/10/1");
     shop.ok("POST /payment/batch_init/2500/18446744073709551615");
     shop.ok("POST /orders/batch_init/30/20/1/1");
@@ -36,13 +36,14 @@ fn the_data_goes_out_and_comes_back_equal_in_other_shards() {
     drop(shop);
 
     fs::remove_dir_all(site.path("east")).unwrap();
-    site.json("restore empty.backup --config east.toml --shards 24");
+    site.shards = 12;
     let shop = site.start("east", &[]);
     let import = format!("import first.jsonl --only-states {at}");
     assert_eq!(site.json(&import)["written"], 2550);
     assert_eq!(site.json(&import)["unchanged"], 2550);
     shop.lists("0", &orders);
-    site.json(&format!("backup full.backup --all {at}"));
+    let backup = site.json(&format!("backup full.backup --all {at}"));
+    assert!(backup["parts"].as_array().unwrap().iter().any(|it| it["sections"] == 12), "{backup}");
     site.json("export second.jsonl --backup full.backup");
     assert_eq!(lines(&site, "first.jsonl"), lines(&site, "second.jsonl"));
 
@@ -52,6 +53,9 @@ fn the_data_goes_out_and_comes_back_equal_in_other_shards() {
     assert_eq!(shop.ok("GET /stock/find/new"), json!({ "stock": 6, "price": 5 }));
     assert_eq!(site.json(&format!("{import} --overwrite"))["written"], 1);
     assert_eq!(shop.ok("GET /stock/find/3"), json!({ "stock": 8, "price": 7 }));
+
+    assert_eq!(shop.request("http", 0, "PUT /admin/writes/closure").1["closed"], true);
+    site.refuses(&import, "closed for writes until `synod writes open`");
 }
 
 #[test]
@@ -66,6 +70,14 @@ fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
         save(table.as_bytes());
         assert_eq!(site.json(check)["checked"], 2, "{table}");
     }
+    let table = "\u{feff}id\tpieces\r\nĊ😀\t1\r\nb\t2";
+    let orders: [fn(u16) -> [u8; 2]; 2] = [u16::to_le_bytes, u16::to_be_bytes];
+    for order in orders {
+        for skipped in [0, 1] {
+            save(&Vec::from_iter(table.encode_utf16().skip(skipped).flat_map(order)));
+            assert_eq!(site.json(check)["checked"], 2);
+        }
+    }
     let refuses = |bytes: &[u8], command: &str, cause: &str| {
         save(bytes);
         let said = complaint(&site, command);
@@ -74,6 +86,8 @@ fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
     refuses(b"id,pieces\n\"a\nb\",1\nc,1.000\n", check, "file:4: state.pieces");
     refuses(b"id,pieces\n\"a,1\nb,2\n", check, "file:2: the quote before");
     refuses(b"id,pieces\nK\xF6ln,1\n", check, "file:2: it is not UTF-8");
+    refuses(b"i\0d\0\n\0a", check, "file:2: cannot read it: its UTF-16");
+    refuses(br#"{"kind":"stock","id":"a","number":1,"event":2}"#, "import file --check", "histories: 1");
     refuses(b"Stock in May\nid,pieces\n", check, "file:1: CSV has to begin with a header");
     refuses(b"id,pieces\n", "import file --check", "give --kind");
     refuses(b"", "import file --check", "it is empty");

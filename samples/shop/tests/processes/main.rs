@@ -23,6 +23,8 @@ use synod_testkit::{Ports, Process, Signal, TIMEOUT, signal, until};
 const RAFT_TIMING: [(&str, &str); 2] =
     [("SYNOD_RAFT_ELECTION_TIMEOUT_MS", "1500"), ("SYNOD_RAFT_HEARTBEAT_MS", "250")];
 
+const SHARDS: u32 = 12;
+
 /// The program as `cargo run` starts it, but with several shards. Dropping it stops its nodes.
 struct Shop {
     program: Process,
@@ -45,17 +47,18 @@ impl Shop {
 
     fn start_nodes(count: u16, arguments: &[&str]) -> Self {
         let ports = Ports::reserve();
-        let mut shop = Self::spawn(&[&["--json", "--port", &ports.port(0).to_string()], arguments].concat());
+        let mut shop =
+            Self::spawn(&[&["--json", "--port", &ports.port(0).to_string()], arguments].concat(), SHARDS);
         shop.ports = Some(ports);
         shop.nodes = (0..count).map(|_| shop.wait_for("started")).collect();
         shop.wait_for("ready");
         shop
     }
 
-    fn spawn(arguments: &[&str]) -> Self {
+    fn spawn(arguments: &[&str], shards: u32) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_shop"));
         if !arguments.contains(&"--split") {
-            command.env("SHOP_SHARDS", "12");
+            command.env("SHOP_SHARDS", shards.to_string());
         }
         let program = Process::spawn(command.envs(RAFT_TIMING).arg("--exit-with-stdin").args(arguments));
         let config = ureq::Agent::config_builder().http_status_as_error(false).proxy(None);

@@ -9,10 +9,12 @@ use synod_app::synod::transport::{Authority, PeerName, Role, Validity};
 use synod_testkit::{Ports, until};
 use tempfile::TempDir;
 
-use crate::Shop;
+use crate::{SHARDS, Shop};
 
 /// A folder with the files of the voter `east`, and of `west`, which joins it.
 pub struct Site {
+    /// `SHOP_SHARDS` of the nodes that start from now on.
+    pub shards: u32,
     root: TempDir,
     addresses: Value,
     _ports: Ports,
@@ -38,7 +40,7 @@ impl Site {
             fs::write(root.path().join(format!("{name}.toml")), text).unwrap();
             addresses[name] = json!({ "http": http, "app": app });
         }
-        Self { root, addresses, _ports: ports }
+        Self { shards: SHARDS, root, addresses, _ports: ports }
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -57,8 +59,10 @@ impl Site {
     pub fn start(&self, name: &str, set: &[&str]) -> Shop {
         let config = self.path(&format!("{name}.toml"));
         let set = set.iter().flat_map(|setting| ["--set", setting]);
-        let mut shop =
-            Shop::spawn(&["--config", config.to_str().unwrap()].into_iter().chain(set).collect::<Vec<_>>());
+        let mut shop = Shop::spawn(
+            &["--config", config.to_str().unwrap()].into_iter().chain(set).collect::<Vec<_>>(),
+            self.shards,
+        );
         shop.nodes = vec![self.addresses[name].clone()];
         until("the node is ready", || shop.text("/readyz"));
         shop
