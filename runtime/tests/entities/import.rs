@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::BytesMut;
 use parking_lot::Mutex;
 use serde_json::json;
 use synod::node::RestoreOptions;
@@ -14,9 +15,10 @@ use synod::prelude::*;
 use synod::protocols::prng::Prng;
 use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::{
-    Collection, ExportFilter, ExportReport, FeedBatch, FeedChange, ImportCheck, ImportColumns, ImportMode,
-    ImportReport, Projection,
+    Collection, ExportFilter, ExportReport, FeedBatch, FeedChange, GatewayAccess, ImportCheck, ImportColumns,
+    ImportMode, ImportReport, Projection, TransactionError,
 };
+use synod::wire::{Form, encode};
 use tokio::time::{sleep, timeout};
 
 use crate::entities::backup::back_up;
@@ -138,7 +140,7 @@ impl Projection for Ages {
 }
 
 fn kinds() -> Kinds {
-    Kinds::default().entity::<Sample>().entity::<Guest>().with_feed("guest")
+    Kinds::default().entity::<Sample>().entity::<Guest>().with_feed("guest").open_to_gateway("sample")
 }
 
 fn run(seed: u64, test: impl AsyncFnOnce(World, Node)) {
@@ -269,6 +271,58 @@ fn an_import_spares_other_contents_and_erased_ids_and_is_closed_to_clients() {
             r#"{"export":"end","left_out":{"erasures":1,"sends and reminders":1}}"#,
         ];
         assert_eq!(Vec::from_iter(file.lines()), wanted);
+    });
+}
+
+/// A copy of the private message of an import.
+#[derive(Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Vec<PutOutcome>")]
+#[wire(id = "synod.entities.Put")]
+struct PutCopy {
+    lines: Vec<String>,
+    overwrites: bool,
+    has_claims: bool,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize, Wire)]
+enum PutOutcome {
+    Written,
+}
+
+interface!(GuestPuts = "guest.puts" { PutCopy });
+
+impl EntityKind for GuestPuts {
+    const KIND: &'static str = "guest";
+    type Api = Self;
+    type Ref = ActorRef<Self>;
+}
+
+#[test]
+fn only_a_member_puts_lines() {
+    const PUT: &str = "synod.entities.Put";
+    run(0, async |world, node| {
+        let message = || PutCopy { lines: vec![guest("eve", "", 9)], overwrites: true, has_claims: true };
+        let put = |node: &Node| node.entities_of::<GuestPuts>().unwrap().get("eve").invoke(message());
+        let age = |node: &Node| node.entities_of::<Guest>().unwrap().get("eve").age();
+        let client = world.client(SHARDS).await;
+        assert_eq!(age(&client).deadline(TIMEOUT).await, Ok(0));
+        assert_eq!(put(&client).await.unwrap_err().cause, Cause::Denied);
+        assert!(put(&client).idempotent("key").await.is_err());
+        let error = client.transact((age(&client), put(&client))).await.unwrap_err();
+        assert!(matches!(error, TransactionError::Failed { position: 1, cause: Cause::Denied }), "{error}");
+
+        // The routes of a member make these calls. The other messages wrap the calls of a workflow.
+        let (entities, mut body) = (world.entities(), BytesMut::new());
+        encode(&message(), Form::Named, &mut body).unwrap();
+        for id in [PUT, "synod.workflows.Ask", "synod.transactions.Step"] {
+            let answer = entities.call("guest", "eve", id, body.clone().freeze(), TIMEOUT).await;
+            assert_eq!(answer.unwrap_err().cause, Cause::Denied, "{id}");
+        }
+        for (id, access) in [("sample.Fill", GatewayAccess::Member), (PUT, GatewayAccess::Outsider)] {
+            assert_eq!(entities.gateway_access("sample", Some(id)).await, Some(access));
+        }
+        let answers = node.transact((age(&node), put(&node))).await.unwrap();
+        assert_eq!(answers, (0, vec![PutOutcome::Written]));
     });
 }
 
