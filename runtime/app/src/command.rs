@@ -15,7 +15,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::Form;
 use crate::cli::recover::RecoverCommand;
 use crate::cli::restore::RestoreCommand;
-use crate::data_commands::{ExportCommand, ImportCommand};
+use crate::data_commands::{ExportCommand, ImportCommand, PatchCommand};
 use crate::development::DevelopmentOptions;
 use crate::microservice::Microservice;
 use crate::process::{NodeOptions, run_node};
@@ -48,6 +48,7 @@ enum Offline {
     Restore(RestoreCommand),
     Export(ExportCommand),
     Import(ImportCommand),
+    Patch(PatchCommand),
     /// Compares this program's stored types with those of a running cluster or a backup, and prints each difference with its class.
     ///
     /// Exits with 1 if the program would refuse or misread stored data. It changes nothing.
@@ -125,6 +126,10 @@ impl Arguments {
                 let app = command.service.as_ref().map_or(Ok(app), |name| service_named(services, name))?;
                 command.run(&app, form)
             }
+            (Some(Offline::Patch(command)), _) => {
+                let app = command.service.as_ref().map_or(Ok(app), |name| service_named(services, name))?;
+                command.run(&app, form)
+            }
             (Some(Offline::Recover { options, connection }), _) => {
                 options.skipping(sections).run_with(form, |_| {
                     let nodes = connection.options(&GroupOption::default());
@@ -167,6 +172,8 @@ mod tests {
         assert!(accepts("a check --backup f") && accepts("a check --backup d --newest --config f"));
         assert!(!accepts("a check --backup f --addr 127.0.0.1:1") && !accepts("a check --backup d --newest"));
         assert!(accepts("a --copy-of b --dir d") && !accepts("a --copy-of b --config f"));
+        assert!(accepts("a patch k 1 --row c -1 -5 --write v") && accepts("a patch k 1 --row c 1 --remove"));
+        assert!(!accepts("a patch k 1") && !accepts("a patch k 1 {} --backup f"));
         assert!(accepts("a recover --shards --addr 127.0.0.1:1"));
         assert!(accepts("a --split --port 1") && accepts("a --config f --service s"));
         assert!(

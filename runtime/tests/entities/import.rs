@@ -1,5 +1,7 @@
 //! Data leaves a backup as lines of JSON, and enters a cluster through the turns of its entities.
 
+mod patch;
+
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::error::Error;
 use std::net::IpAddr;

@@ -11,7 +11,7 @@ use bytes::{Bytes, BytesMut};
 use serde_json::Value;
 use synod::actor::{CallRefusal, CallRules};
 use synod::error::{AskError, Cause, Outcome};
-use synod::services::entities::{IdempotencyError, json_of};
+use synod::services::entities::{Entities, GatewayAccess, IdempotencyError, json_of};
 use synod::wire::{Form, decode, encode};
 
 use crate::auth::authenticator::Caller;
@@ -39,21 +39,36 @@ pub(crate) async fn post(
     let key = key_of_client(&request)?;
     let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
     let body = message_of(&request, payload, &state, deadline).await?;
+    send(&state, &entities, GatewayAccess::Outsider, (&kind, &id, &message), key, body, deadline).await
+}
+
+/// Sends a message whose right is checked, and answers with its reply.
+pub(crate) async fn send(
+    state: &GatewayState,
+    entities: &Entities,
+    access: GatewayAccess,
+    (kind, id, message): (&str, &str, &str),
+    key: Option<String>,
+    body: Bytes,
+    deadline: Deadline,
+) -> Result<HttpResponse> {
     let _ticket = state.admit("message", deadline).await?;
     let call = async {
         match key {
             Some(key) => {
-                entities.call_once((&kind, &id), &key, &message, body.clone(), deadline.left()).await
+                entities
+                    .call_once_with(access, (kind, id), &key, message, body.clone(), deadline.left())
+                    .await
             }
             None => entities
-                .call(&kind, &id, &message, body.clone(), deadline.left())
+                .call_with(access, (kind, id), message, body.clone(), deadline.left())
                 .await
                 .map_err(IdempotencyError::Ask),
         }
     };
-    let answer = match converted(&message, pin!(call)).await? {
+    let answer = match converted(message, pin!(call)).await? {
         Err(IdempotencyError::Ask(error)) => {
-            return Err(explained(error, &state, (&kind, &message), &body, deadline).await.into());
+            return Err(explained(error, state, (kind, message), &body, deadline).await.into());
         }
         other => other.map_err(HttpError::from)?,
     };
@@ -152,7 +167,7 @@ fn parts(path: &str) -> Result<(String, String, String), Fault> {
 }
 
 /// The request's idempotency key. Each client has its own keys, so that none gets the answer of another.
-fn key_of_client(request: &HttpRequest) -> Result<Option<String>, Fault> {
+pub(crate) fn key_of_client(request: &HttpRequest) -> Result<Option<String>, Fault> {
     let Some(key) = idempotency_key(request)? else { return Ok(None) };
     Ok(Some(match Caller::of(request)? {
         Caller::Known(client) => token_hash(&format!("{key}\n{}", client.name)),

@@ -8,6 +8,7 @@ use synod::protocols::Outcome;
 use synod::services::entities::{HistoryError, RebuildMode};
 
 use crate::request::query::Query;
+use crate::routes::change_log::log_change;
 use crate::routes::entity_admin::{pool_of, required};
 use crate::routes::kind_names::stored_kind;
 use crate::routing::HttpError;
@@ -39,8 +40,13 @@ pub(crate) async fn rebuild(request: HttpRequest, state: Data<GatewayState>) -> 
     let pool = deadline.wait(pool_of(&state, &kind)).await??;
     let kind = stored_kind(&state, kind);
     let mode = if request.method() == Method::POST { RebuildMode::Write } else { RebuildMode::DryRun };
-    let report = pool.rebuild(&kind, &id, mode, deadline.left()).await.map_err(http_error)?;
-    Ok(HttpResponse::Ok().json(report))
+    let report = pool.rebuild(&kind, &id, mode, deadline.left()).await;
+    match (&report, mode) {
+        (Ok(report), RebuildMode::Write) if report.differs => log_change(&request, "written"),
+        (Err(HistoryError::Ask(_)), RebuildMode::Write) => log_change(&request, "failed or unknown"),
+        _ => {}
+    }
+    Ok(HttpResponse::Ok().json(report.map_err(http_error)?))
 }
 
 fn http_error(error: HistoryError) -> HttpError {

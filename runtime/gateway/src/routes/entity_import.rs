@@ -7,6 +7,7 @@ use synod::services::entities::ImportMode;
 
 use crate::request::body;
 use crate::request::query::{Query, malformed};
+use crate::routes::change_log::log_change;
 use crate::routes::pools::for_call;
 use crate::routing::HttpError;
 use crate::state::gateway_state::GatewayState;
@@ -36,6 +37,7 @@ pub(crate) async fn post(
         let reason = "the cluster is closed for writes until `synod writes open`";
         return Err(HttpError::new(StatusCode::CONFLICT, reason).into());
     }
+    log_change(&request, &format!("begun with {} lines", lines.lines().count()));
     let report = deadline.finish(any.import_lines(lines, mode, deadline.left())).await?;
     let report = report.map_err(|error| HttpError::unknown(format!("an entity did not answer: {error}")))?;
     Ok(HttpResponse::Ok().json(report))

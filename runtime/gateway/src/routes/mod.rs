@@ -3,11 +3,13 @@
 mod actors;
 pub(crate) mod backup;
 pub(crate) mod backup_frames;
+mod change_log;
 pub(crate) mod cluster_backup;
 pub(crate) mod entities;
 pub(crate) mod entity_admin;
 pub(crate) mod entity_history;
 pub(crate) mod entity_import;
+pub(crate) mod entity_repair;
 pub(crate) mod feeds;
 pub(crate) mod groups;
 pub(crate) mod health;

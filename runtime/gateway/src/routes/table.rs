@@ -9,7 +9,9 @@ use crate::routes::{
     actors, backup, cluster_backup, entities, entity_admin, entity_history, feeds, groups, health, indexes,
     kind_names, recovery,
 };
-use crate::routes::{entity_import, transactions, unique_values, verdict, workflow_admin, workflows};
+use crate::routes::{
+    entity_import, entity_repair, transactions, unique_values, verdict, workflow_admin, workflows,
+};
 use crate::routes::{leader, members, nodes, pools, registers, sends, set_aside, shards, snapshot};
 use crate::routing::{Right, Route};
 
@@ -42,6 +44,9 @@ pub(crate) fn built_in() -> Vec<Route> {
     routes.push(Route::new(DELETE, "/admin/entities/claims", claim, unique_values::free));
     let import = Right::admin("lets entities be imported");
     routes.push(Route::new(POST, "/admin/entities/import", import, entity_import::post));
+    let repair = Right::admin("lets entities be repaired");
+    routes.push(Route::new(POST, "/admin/entities/call", repair, entity_repair::call));
+    routes.push(Route::new(POST, "/admin/entities/patch", repair, entity_repair::patch));
     routes.extend(of_workflows());
     routes
 }

@@ -131,6 +131,8 @@ async fn each_request_needs_its_rights() {
         ("POST /admin/entities/claims?kind=a&name=b", "", [403, 403, 403, 403, 503, 403]),
         ("DELETE /admin/entities/claims?name=a&owner=b", "", [403, 403, 403, 403, 503, 403]),
         ("POST /admin/entities/import", "", [403, 403, 403, 403, 503, 403]),
+        ("POST /admin/entities/call?kind=a&id=b", "", [403, 403, 403, 403, 503, 403]),
+        ("POST /admin/entities/patch?entity=a/b", "", [403, 403, 403, 403, 503, 403]),
         ("POST /admin/entities/purge", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/history?kind=a&id=b", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/rebuild?kind=a&id=b", "", [403, 403, 403, 403, 503, 403]),

@@ -141,6 +141,8 @@ pub use messages::erasure::Erasure;
 pub use messages::feeds::ResetReason;
 #[doc(hidden)]
 pub use messages::gateway::GatewayAccess;
+#[doc(hidden)]
+pub use messages::import::PatchMode;
 pub use messages::index_error::IndexError;
 pub use messages::placement::ShardStatus;
 pub use messages::transactions::OpenTransaction;

@@ -5,6 +5,7 @@ mod bucket;
 mod checkout;
 mod export;
 mod mock_provider;
+mod patch;
 mod postgres;
 mod schedule;
 mod schema;

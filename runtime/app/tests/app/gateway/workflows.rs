@@ -11,7 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use serde_json::{Value, json};
 use synod::prelude::*;
-use synod::services::entities::WorkflowQuery;
+use synod::services::entities::{Principal, WorkflowQuery};
 use synod_gateway::{Config, LoadShedder, token_hash};
 use synod_testkit::eventually;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -67,6 +67,10 @@ struct Audit(u64);
 #[synod::entity("audit")]
 impl Audit {
     fn apply(&mut self, (): ()) {}
+
+    pub(crate) fn who(&self, #[caller] caller: Principal) -> String {
+        caller.subject().to_owned()
+    }
 
     pub(crate) async fn nap(workflow: Workflow<Self>) -> Result<(), StepError> {
         workflow.sleep("nap", HOUR).await
@@ -215,6 +219,10 @@ async fn only_an_operator_inspects_resumes_kills_and_reaches_a_closed_kind() {
         ("shop GET /workflows/audit/1/n?wait_ms=20000", 403, "denied"),
         ("shop POST /workflows/audit/1/n?signal=nap 1", 403, "denied"),
         ("shop DELETE /workflows/audit/1/n", 403, "denied"),
+        ("root POST /entities/audit/1/audit.Who {}", 403, "denied"),
+        ("shop POST /admin/entities/call?kind=audit&id=1&message=audit.Who", 403, "lacks the right"),
+        ("root POST /admin/entities/call?kind=audit&id=1&message=audit.Who&issuer=i&subject=ann", 200, "ann"),
+        ("root POST /admin/entities/call?kind=audit&id=1&message=synod.entities.Put", 400, "bad message"),
         ("shop GET /admin/workflows", 403, "lacks the right"),
         ("shop GET /admin/workflows/workflow?kind=order&entity=1&id=p", 403, "lacks the right"),
         ("shop POST /admin/workflows/resume?kind=order&entity=1&id=p", 403, "lacks the right"),

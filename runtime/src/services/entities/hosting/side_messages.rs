@@ -8,13 +8,14 @@ use crate::services::entities::erasure::handling::handle_erase;
 use crate::services::entities::hosting::receipts::refused;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::hosting::ruled_turn::RuledTurn;
+use crate::services::entities::import::patch::patch_work;
 use crate::services::entities::import::put::put_work;
 use crate::services::entities::kinds::registry::EntityWork;
 use crate::services::entities::messages::erasure::EraseEntity;
 use crate::services::entities::messages::gateway::RULED;
 use crate::services::entities::messages::history::{HISTORY_EXPIRY, HISTORY_REQUEST};
 use crate::services::entities::messages::idempotency::{KeyedMessage, VISIT};
-use crate::services::entities::messages::import::PUT_LINES;
+use crate::services::entities::messages::import::{PUT_LINES, PutLines};
 use crate::services::entities::messages::live::LIVE_ASK;
 use crate::services::entities::messages::workflows::{StepAsk, WorkflowOperation, WorkflowRequest};
 use crate::services::entities::name::{ID_BYTES_MAX, id_of, kind_of};
@@ -26,7 +27,7 @@ use crate::services::entities::shard_turn::{
 };
 use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::workflows::delivery::handle_step_ask;
-use crate::wire::WireId;
+use crate::wire::{WireId, decode};
 
 pub(super) const REQUEST: u32 = number_of(WorkflowRequest::ID);
 const STEP_ASK: u32 = number_of(StepAsk::ID);
@@ -136,8 +137,15 @@ impl Region {
         self.ensure_awake(entity)?;
         let stored =
             self.residents.find(entity, self.host.system.core.now()).filter(|it| it.saving.is_stored());
-        let present = stored.map(|it| it.entity.encoded().unwrap_or_default().freeze());
-        Ok(EntityWork::Change(put_work(ShardTurn::shard(self), entity, body, present)?))
+        let present = stored.map(|it| {
+            (it.entity.encoded().unwrap_or_default().freeze(), it.saving.unknown().map(str::to_owned))
+        });
+        let put: PutLines = decode(body, usize::MAX).map_err(|_| Cause::Decode)?;
+        Ok(EntityWork::Change(if put.patch.is_some() {
+            patch_work(ShardTurn::shard(self), entity, put, present)
+        } else {
+            put_work(ShardTurn::shard(self), entity, put, present.map(|it| it.0))
+        }))
     }
 
     fn expire_record(&mut self, message: SideMessage<'_>) -> Result<CallOutcome, Unhandled> {

@@ -82,7 +82,9 @@ impl Entities {
                     LineOutcome::Written => report.written += 1,
                     LineOutcome::Unchanged => report.unchanged += 1,
                     LineOutcome::Refused(reason) => report.refused.push((at, reason)),
-                    LineOutcome::Unclaimed(_) => return Err(AskError::unknown(Cause::Decode)),
+                    LineOutcome::Unclaimed(_) | LineOutcome::Compared(_) => {
+                        return Err(AskError::unknown(Cause::Decode));
+                    }
                 }
             }
         }
@@ -108,7 +110,7 @@ impl LinePage<'_> {
 
     fn message(&self, mode: ImportMode) -> PutLines {
         let lines = self.lines.iter().map(|line| (*line).to_owned()).collect();
-        PutLines { lines, overwrites: mode == ImportMode::Overwrite, has_claims: false }
+        PutLines { lines, overwrites: mode == ImportMode::Overwrite, has_claims: false, patch: None }
     }
 }
 
@@ -137,7 +139,7 @@ fn pages_of<'a>(lines: &'a str, report: &mut ImportReport) -> Vec<LinePage<'a>> 
 }
 
 /// An error if another attempt may succeed.
-fn lasting_reason(error: TransactionError) -> Result<String, AskError> {
+pub(super) fn lasting_reason(error: TransactionError) -> Result<String, AskError> {
     let (TransactionError::Failed { cause, .. } | TransactionError::Ask(AskError { cause, .. })) = error
     else {
         return Ok(error.to_string());

@@ -118,18 +118,29 @@ fn read_row<'a>(
             step.target.name
         ));
     }
-    let order = if is_strict(settings, entity) { KeyOrder::Checked } else { KeyOrder::Unchecked };
     let read = |collection: &'a CollectionDefinition| -> Result<(LineTarget<'a>, LineValue), String> {
-        let key = key_from_json(&line["key"]).and_then(|key| (collection.normal_key)(&key, order));
-        let key = key.map_err(|error| format!("key: {error}"))?;
-        if key.len() > KEY_BYTES_MAX {
-            return Err("key: it has more than 1,024 bytes".to_owned());
-        }
+        let key = key_of_line(settings, collection, entity, line)?;
         let encoded = collection.json.read("value", &line["value"], kind.removed_names())?;
         let value = LineValue::new("value", collection.json, encoded, collection.rows.len())?;
-        Ok((LineTarget::Row(collection, row_key(entity, name, &key)), value))
+        Ok((LineTarget::Row(collection, key), value))
     };
     // Several constants may share a name, each for some of the rows.
     let found = kind.definitions_of(name).map(read).reduce(Result::or);
     found.unwrap_or_else(|| Err(format!("its kind declares no collection {name:?}")))
+}
+
+/// The whole key of its row.
+pub(super) fn key_of_line(
+    settings: &EntitySettings,
+    collection: &CollectionDefinition,
+    entity: &str,
+    line: &Value,
+) -> Result<Bytes, String> {
+    let order = if is_strict(settings, entity) { KeyOrder::Checked } else { KeyOrder::Unchecked };
+    let key = key_from_json(&line["key"]).and_then(|key| (collection.normal_key)(&key, order));
+    let key = key.map_err(|error| format!("key: {error}"))?;
+    if key.len() > KEY_BYTES_MAX {
+        return Err("key: it has more than 1,024 bytes".to_owned());
+    }
+    Ok(row_key(entity, collection.name, &key))
 }

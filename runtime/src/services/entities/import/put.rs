@@ -21,16 +21,15 @@ use crate::services::entities::state_version::VersionTypes;
 use crate::services::entities::stored_schema::declared::CollectionDefinition;
 use crate::services::entities::turn_rows::RowFault;
 use crate::services::entities::workflow_steps::pending::ChangeFn;
-use crate::wire::{decode, encode_named};
+use crate::wire::encode_named;
 
 /// `present` is the encoded state, if the entity is stored.
 pub(crate) fn put_work(
     shard: ShardContext<'_>,
     entity: &str,
-    body: &[u8],
+    put: PutLines,
     present: Option<Bytes>,
-) -> Result<ChangeFn, Cause> {
-    let put: PutLines = decode(body, usize::MAX).map_err(|_| Cause::Decode)?;
+) -> ChangeFn {
     let is_erased = shard.journal.inspect(|it| ErasureTombstone::find(it.table(), entity)).is_some();
     // Release 0.2.1 cannot read a state in a feed.
     let refusal = if shard.system.may_write_level_3() {
@@ -38,7 +37,7 @@ pub(crate) fn put_work(
     } else {
         Some("an import needs `synod upgrade finish`")
     };
-    Ok(Box::new(move |state: &mut dyn Any, turn: &mut EntityTurn| {
+    Box::new(move |state: &mut dyn Any, turn: &mut EntityTurn| {
         let (settings, mut outcomes) = (turn.settings.clone(), Vec::new());
         for text in &put.lines {
             let line = refusal.map_or_else(|| parse_line(text), |reason| Err(reason.to_owned()));
@@ -58,7 +57,7 @@ pub(crate) fn put_work(
             });
         }
         encoded(&outcomes)
-    }))
+    })
 }
 
 /// Why a value does not replace the present one.
@@ -70,7 +69,7 @@ fn obstacle(put: &PutLines, value: &LineValue, present: Option<&[u8]>) -> Option
     (!put.overwrites).then(|| LineOutcome::Refused(reason.to_owned()))
 }
 
-fn put_state(
+pub(super) fn put_state(
     put: &PutLines,
     types: &VersionTypes,
     mut value: LineValue,

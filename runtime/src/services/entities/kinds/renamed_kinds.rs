@@ -20,7 +20,10 @@ impl Kinds {
         self.settings.peek::<Vec<KindAlias>>().map_or(&[], Vec::as_slice)
     }
 
-    pub(crate) fn stored_name<'a>(&'a self, kind: &'a str) -> &'a str {
+    /// The name under which a kind is stored, which differs after a rename.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stored_name<'a>(&'a self, kind: &'a str) -> &'a str {
         self.aliases().iter().find(|it| it.name == kind).map_or(kind, |it| it.stored.as_str())
     }
 

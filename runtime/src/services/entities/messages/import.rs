@@ -10,8 +10,6 @@ use crate::wire::WireId;
 pub(crate) const PUT_LINES: u32 = number_of(PutLines::ID);
 
 /// Lines of an export, which the host reads with its own types in one turn. The answer has an outcome for each.
-///
-/// A host refuses a line with an unknown field. So a further condition, such as the expected old value, can be a field of the line.
 #[derive(Message, Wire, Serialize, Deserialize)]
 #[rtype(result = "Vec<LineOutcome>")]
 #[wire(id = "synod.entities.Put")]
@@ -21,6 +19,22 @@ pub(crate) struct PutLines {
     pub(crate) overwrites: bool,
     /// Whether its transaction has the claims of [`LineOutcome::Unclaimed`].
     pub(crate) has_claims: bool,
+    /// Makes the lines a patch, which has one outcome. It writes only with the version that its dry run gave.
+    pub(crate) patch: Option<(PatchMode, Option<String>)>,
+}
+
+/// The meaning of a patch's lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum PatchMode {
+    /// One line has some fields of a state or row.
+    Merge,
+    /// One line has all of them.
+    Replace,
+    /// One line names a row.
+    Remove,
+    /// They are the state and all rows.
+    Restore,
 }
 
 #[derive(Clone, Wire, Serialize, Deserialize)]
@@ -31,4 +45,6 @@ pub(crate) enum LineOutcome {
     Refused(String),
     /// Nothing changed. The state needs these unique values: each name, with the id of its claim.
     Unclaimed(Vec<(String, String)>),
+    /// The report of a dry run, as JSON.
+    Compared(String),
 }

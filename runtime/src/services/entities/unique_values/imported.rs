@@ -37,7 +37,7 @@ pub(crate) async fn put_with_claims(
     };
     let reason = match claims.get(position / 2).filter(|_| position % 2 == 1) {
         Some((name, _)) => format!("its unique value {name} belongs to another entity"),
-        None => "it has changed during the import".to_owned(),
+        None => "it has changed meanwhile".to_owned(),
     };
     Ok(vec![LineOutcome::Refused(reason)])
 }

@@ -1,0 +1,154 @@
+//! The command `patch`: changes one entity by hand, or puts it back from a backup.
+
+use std::io::{Cursor, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{ArgGroup, Args};
+use serde_json::{Value, json};
+use synod::services::entities::ExportFilter;
+
+use crate::app::App;
+use crate::backup_check::{kinds_for_backup, refuse_pipe};
+use crate::cli::backup::StoredBackup;
+use crate::cli::connection::{Connection, is_for_another_node};
+use crate::cli::failure::Failure;
+use crate::cli::output::{Form, print, print_json, warn};
+use crate::cli::table::printable;
+
+const LINES_BYTES_MAX: usize = 2 << 20;
+/// How long each node may take.
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Changes the state or a row of an entity, or puts the entity back from a backup. Without --write, it only shows the difference.
+#[derive(Args, Debug)]
+#[command(group(ArgGroup::new("change").required(true).args(["value", "remove", "backup"])))]
+pub(crate) struct PatchCommand {
+    /// Name of its kind.
+    kind: String,
+    /// Its id.
+    #[arg(allow_negative_numbers = true)]
+    id: String,
+    /// JSON with the fields that change, such as '{"balance": 99}'.
+    #[arg(allow_negative_numbers = true)]
+    value: Option<String>,
+    /// Patch this row. A compound key is an array of JSON.
+    #[arg(long, num_args = 2, value_names = ["COLLECTION", "KEY"], action = clap::ArgAction::Set)]
+    #[arg(allow_negative_numbers = true, conflicts_with = "backup")]
+    row: Vec<String>,
+    /// The value is the whole state or row, which need not exist.
+    #[arg(long, conflicts_with_all = ["remove", "backup"])]
+    replace: bool,
+    /// Remove the row.
+    #[arg(long, requires = "row")]
+    remove: bool,
+    /// Take the state and all rows from this backup file or `s3://BUCKET/NAME`.
+    #[arg(long, value_name = "FILE")]
+    backup: Option<PathBuf>,
+    /// Store the change, if the entity still has the version that the dry run printed.
+    #[arg(long, value_name = "VERSION")]
+    write: Option<String>,
+    /// Configuration file of a node, for the bucket.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// The service that has the kind. Default: the whole program.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) service: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+impl PatchCommand {
+    pub(crate) fn run(&self, app: &App, form: Form) -> Result<(), Failure> {
+        let kind = app.program.kinds.as_ref().map_or(self.kind.as_str(), |it| it.stored_name(&self.kind));
+        let (mode, lines) = match &self.backup {
+            Some(place) => ("restore", self.lines_in(app, place)?),
+            None if self.remove => ("remove", self.line(kind)?),
+            None => (if self.replace { "replace" } else { "merge" }, self.line(kind)?),
+        };
+        let report = self.post(&format!("{kind}/{}", self.id), mode, &lines)?;
+        match (form, report["version"].as_str()) {
+            (Form::Programs, _) => print_json(&report),
+            (Form::People, _) if report["differs"] == false => print("Nothing differs.\n"),
+            (Form::People, None) => print("Written.\n"),
+            (Form::People, Some(version)) => {
+                for change in report["changes"].as_array().into_iter().flatten() {
+                    print(printable(change.as_str().unwrap_or_default()) + "\n")?;
+                }
+                if report["more"] != 0 {
+                    print(format!("and {} more\n", report["more"]))?;
+                }
+                print(format!("Nothing is written yet. Add --write {}\n", printable(version)))
+            }
+        }
+    }
+
+    fn line(&self, kind: &str) -> Result<String, Failure> {
+        let parse = |name: &str, text: &str| {
+            serde_json::from_str::<Value>(text)
+                .map_err(|error| Failure::new(format!("the {name} is no JSON: {error}")))
+        };
+        let value = parse("value", self.value.as_deref().unwrap_or("null"))?;
+        let [collection, key] = &self.row[..] else {
+            return Ok(json!({ "kind": kind, "id": self.id, "state": value }).to_string());
+        };
+        let key = if key.starts_with('[') { parse("key", key)? } else { json!(key) };
+        Ok(json!({ "kind": kind, "id": self.id, "collection": collection, "key": key, "value": value })
+            .to_string())
+    }
+
+    fn lines_in(&self, app: &App, place: &Path) -> Result<String, Failure> {
+        refuse_pipe(place)?;
+        let unfit = |reason: &str| Failure::at(place, "take the entity from it", printable(reason));
+        let stored = StoredBackup::new(place, self.config.as_deref());
+        let (kinds, pool) =
+            kinds_for_backup(app, &stored)?.ok_or_else(|| unfit("this program has no entities"))?;
+        let filter =
+            ExportFilter::new(vec![self.kind.clone()], Some(self.id.clone()), Some(format!("{}\0", self.id)));
+        let (mut backup, bar) = stored.open("searching")?;
+        let mut out = Cursor::new(vec![0_u8; LINES_BYTES_MAX].into_boxed_slice());
+        let report = kinds.export_backup(pool, (&mut backup, place), &filter, &mut out);
+        bar.finish_and_clear();
+        let report = report.map_err(|error| match error.kind() {
+            ErrorKind::WriteZero => {
+                unfit("it has more than 2 MiB of JSON: use `export` and `import --overwrite`")
+            }
+            _ => unfit(&error.to_string()),
+        })?;
+        if report.states == 0 || !report.failures.is_empty() {
+            return Err(unfit(report.failures.first().map_or("it has no such id", String::as_str)));
+        }
+        warn("other entities are not undone: they keep all that this one has sent or taken since the backup");
+        for what in report.left_out.keys() {
+            warn(&format!("the patch leaves out the backup's {what}"));
+        }
+        let text = String::from_utf8_lossy(out.get_ref());
+        Ok(text.split_inclusive('\n').filter(|line| line.starts_with("{\"kind\"")).collect())
+    }
+
+    /// Another node may get a write again, because its version then no longer holds.
+    fn post(&self, entity: &str, mode: &str, lines: &str) -> Result<Value, Failure> {
+        let agent = self.connection.agent_with_timeout(self.connection.timeout.unwrap_or(TIMEOUT))?;
+        let mut errors = Vec::new();
+        for node in &self.connection.addr.0 {
+            let request =
+                agent.post(node.url("/admin/entities/patch")).query("entity", entity).query("mode", mode);
+            let sent = request.query_pairs(self.write.as_deref().map(|it| ("write", it))).send(lines);
+            match sent.and_then(|mut it| Ok((it.status().as_u16(), it.body_mut().read_to_string()?))) {
+                Ok((status, text)) => {
+                    let answer: Value = serde_json::from_str(&text).unwrap_or_default();
+                    if answer["differs"].is_boolean() {
+                        return Ok(answer);
+                    }
+                    let reason = answer["error"].as_str().unwrap_or("the node gave no report");
+                    if status < 500 && errors.is_empty() && !is_for_another_node(text.as_bytes()) {
+                        return Err(Failure::new(printable(&format!("{entity} is not patched: {reason}"))));
+                    }
+                    errors.push(format!("{node}: {reason}"));
+                }
+                Err(error) => errors.push(format!("{node}: {error}")),
+            }
+        }
+        Err(Failure::new(printable(&errors.join("; ")) + "; a dry run shows whether it is written"))
+    }
+}

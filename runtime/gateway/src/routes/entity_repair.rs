@@ -1,0 +1,87 @@
+//! The routes by which an administrator calls a method of any kind, and patches an entity.
+
+use actix_web::http::StatusCode;
+use actix_web::web::{Data, Payload};
+use actix_web::{HttpRequest, HttpResponse, Result};
+use synod::protocols::Outcome;
+use synod::services::entities::{GatewayAccess, PatchMode, Principal};
+
+use crate::auth::admin::admit;
+use crate::request::body;
+use crate::request::query::{Query, malformed};
+use crate::routes::change_log::log_change;
+use crate::routes::entities::{key_of_client, message_of, send};
+use crate::routes::entity_admin::required;
+use crate::routes::kind_names::{stored_kind, stored_message};
+use crate::routes::pools::for_call;
+use crate::routing::HttpError;
+use crate::state::gateway_state::GatewayState;
+
+const PATCH_BYTES_MAX: usize = 2 << 20;
+
+/// `POST /admin/entities/call`
+pub(crate) async fn call(
+    request: HttpRequest,
+    payload: Payload,
+    state: Data<GatewayState>,
+) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["kind", "id", "message", "issuer", "subject", "timeout_ms"])?;
+    let (deadline, key) = (query.deadline(&request, &state.config)?, key_of_client(&request)?);
+    let (kind, id) = (required(&query, "kind")?, required(&query, "id")?);
+    let any = deadline.wait(for_call(&state, &kind)).await??;
+    let message = stored_message(&request, &kind, required(&query, "message")?);
+    if message.starts_with("synod.") {
+        return Err(malformed("message", "it is a method of the program, such as account.Deposit").into());
+    }
+    let (kind, mut body) =
+        (stored_kind(&state, kind), message_of(&request, payload, &state, deadline).await?);
+    if query.has("issuer") || query.has("subject") {
+        let caller = Principal::new(required(&query, "issuer")?, required(&query, "subject")?);
+        body =
+            caller.added_to(&body).ok_or_else(|| HttpError::bad_request("the body has to be an object"))?;
+    }
+    log_change(&request, "begun");
+    let answer = send(&state, &any, GatewayAccess::Member, (&kind, &id, &message), key, body, deadline).await;
+    log_change(&request, if answer.is_ok() { "answered" } else { "failed or unknown" });
+    answer
+}
+
+/// `POST /admin/entities/patch`
+pub(crate) async fn patch(
+    request: HttpRequest,
+    payload: Payload,
+    state: Data<GatewayState>,
+) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["entity", "mode", "write", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let (name, version) = (required(&query, "entity")?, query.text("write")?);
+    let mode = match query.text("mode")?.as_deref() {
+        None | Some("merge") => PatchMode::Merge,
+        Some("replace") => PatchMode::Replace,
+        Some("remove") => PatchMode::Remove,
+        Some("restore") => PatchMode::Restore,
+        Some(_) => return Err(malformed("mode", "it is merge, replace, remove or restore").into()),
+    };
+    // A dry run shows stored data.
+    admit(&request, &state.config, state.config.backup, "http.backup", "lets entities be inspected")?;
+    let any = deadline.wait(for_call(&state, "")).await??;
+    let body = body::read(&request, payload, PATCH_BYTES_MAX, deadline).await?;
+    let lines = str::from_utf8(&body).map_err(|_| HttpError::bad_request("the body is not UTF-8"))?;
+    let log = |stage: &str| {
+        if version.is_some() {
+            log_change(&request, stage);
+        }
+    };
+    log("begun");
+    match deadline.finish(any.patch(&name, lines, mode, version.clone(), deadline.left())).await? {
+        Ok(Ok(report)) => {
+            log(if report["differs"] == true { "written" } else { "unchanged" });
+            Ok(HttpResponse::Ok().json(report))
+        }
+        Ok(Err(reason)) => {
+            log("refused");
+            Err(HttpError::new(StatusCode::CONFLICT, reason).with_outcome(Outcome::NotExecuted).into())
+        }
+        Err(error) => Err(HttpError::unknown(format!("the entity did not answer: {error}")).into()),
+    }
+}

@@ -1,0 +1,97 @@
+//! Merges the JSON of a patch with a present value, and describes the difference for people.
+
+use bytes::Bytes;
+use serde_json::Value;
+
+use crate::wire::{ProgramValue, StoredJson, encode_named};
+
+/// Maximum number of shown differences.
+const SHOWN_MAX: usize = 100;
+
+/// A state or row before a patch.
+pub(super) struct PresentValue {
+    pub(super) json: Value,
+    /// Empty if the program cannot read it, so that it differs from all values.
+    pub(super) encoded: Bytes,
+    /// The part that `json` lacks.
+    loss: Option<String>,
+}
+
+/// Lines such as `state.balance: 9900 -> 99`.
+#[derive(Default)]
+pub(super) struct ShownChanges {
+    pub(super) lines: Vec<String>,
+    /// The number of further ones.
+    pub(super) more: u64,
+}
+
+impl PresentValue {
+    /// Takes the value if it can be read, with a stored field that it lacks.
+    pub(super) fn new(read: Option<(Box<dyn ProgramValue>, Option<String>)>) -> Self {
+        let readable = read.and_then(|(value, unknown)| {
+            let (json, has_hollow) = StoredJson::write(&*value)?;
+            let loss = unknown.map(|name| format!("the stored field or variant {name:?}"));
+            let loss = loss.or_else(|| has_hollow.then(|| "a Some(None)".to_owned()));
+            Some(Self { json, encoded: encode_named(&*value, None)?, loss })
+        });
+        readable.unwrap_or_else(|| Self {
+            json: "(unreadable)".into(),
+            encoded: Bytes::new(),
+            loss: Some("an unreadable value".to_owned()),
+        })
+    }
+
+    /// Adds the fields that `given` lacks, at its top level.
+    pub(super) fn complete(&self, given: &mut Value) -> Result<(), String> {
+        if let Some(loss) = &self.loss {
+            return Err(format!("the patch would lose {loss}, which only --replace gives up"));
+        }
+        if let (Some(given), Some(present)) = (given.as_object_mut(), self.json.as_object()) {
+            for (name, value) in present {
+                given.entry(name.as_str()).or_insert_with(|| value.clone());
+            }
+        }
+        Ok(())
+    }
+}
+
+impl ShownChanges {
+    pub(super) fn compare(&mut self, path: &str, before: Option<&Value>, after: Option<&Value>) {
+        let text = |it: Option<&Value>| it.map_or_else(|| "(none)".to_owned(), |it| cut(&it.to_string()));
+        match (before, after) {
+            _ if before == after => {}
+            (Some(Value::Object(old)), Some(Value::Object(new))) => {
+                for name in old.keys().chain(new.keys().filter(|name| !old.contains_key(*name))) {
+                    self.compare(&format!("{path}.{name}"), old.get(name), new.get(name));
+                }
+            }
+            // A `HashSet` has another order each time, which would crowd out the other lines.
+            (Some(Value::Array(old)), Some(Value::Array(new)))
+                if before.map(sorted_text) != after.map(sorted_text) =>
+            {
+                for at in 0..old.len().max(new.len()) {
+                    self.compare(&format!("{path}[{at}]"), old.get(at), new.get(at));
+                }
+            }
+            _ if self.lines.len() == SHOWN_MAX => self.more += 1,
+            _ => self.lines.push(format!("{}: {} -> {}", cut(path), text(before), text(after))),
+        }
+    }
+}
+
+/// A text that is the same for each order of the value's sets and maps.
+pub(super) fn sorted_text(value: &Value) -> String {
+    let mut parts: Vec<String> = match value {
+        Value::Array(items) => items.iter().map(sorted_text).collect(),
+        Value::Object(fields) => {
+            fields.iter().map(|(name, it)| format!("{name}:{}", sorted_text(it))).collect()
+        }
+        _ => return value.to_string(),
+    };
+    parts.sort();
+    format!("[{}]", parts.join(","))
+}
+
+fn cut(text: &str) -> String {
+    format!("{text:.200}{}", if text.chars().count() > 200 { "…" } else { "" })
+}

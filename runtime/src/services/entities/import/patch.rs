@@ -1,0 +1,207 @@
+//! The turn in which an entity takes a patch. It compares all values first, and then writes all that differ or none.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+
+use crate::error::Cause;
+use crate::services::entities::collections::compatibility::mark_key;
+use crate::services::entities::collections::stored_form::split_row_key;
+use crate::services::entities::entity::{EntityTurn, encoded};
+use crate::services::entities::import::difference::{PresentValue, ShownChanges, sorted_text};
+use crate::services::entities::import::line::{
+    LineTarget, LineValue, declared_kind, key_of_line, parse_line, read_line,
+};
+use crate::services::entities::import::put::put_state;
+use crate::services::entities::keys::json::key_to_json;
+use crate::services::entities::messages::import::{LineOutcome, PatchMode, PutLines};
+use crate::services::entities::name::kind_of;
+use crate::services::entities::persistence::change::RowUpdate;
+use crate::services::entities::persistence::erasure::ErasureTombstone;
+use crate::services::entities::persistence::rows::keys::RowSpan;
+use crate::services::entities::persistence::rows::scan::RowScan;
+use crate::services::entities::settings::EntitySettings;
+use crate::services::entities::shard_turn::ShardContext;
+use crate::services::entities::stored_schema::declared::DeclaredKind;
+use crate::services::entities::workflow_steps::pending::ChangeFn;
+use crate::wire::StoredJson;
+
+/// An entity with so many rows, or bytes of them, is too large to be restored in one turn.
+const ROWS_MAX: (usize, usize) = (10_000, 2 << 20);
+
+/// By the key of a row. The state has the empty key, so it comes first.
+type PresentValues = BTreeMap<Bytes, PresentValue>;
+
+#[derive(Default)]
+struct PatchPlan<'a> {
+    version: String,
+    /// A state comes first.
+    puts: Vec<(LineTarget<'a>, LineValue)>,
+    removals: Vec<Bytes>,
+    shown: ShownChanges,
+}
+
+/// `stored` is the encoded state of a stored entity, with a field of it that this program lacks.
+pub(crate) fn patch_work(
+    shard: ShardContext<'_>,
+    entity: &str,
+    put: PutLines,
+    stored: Option<(Bytes, Option<String>)>,
+) -> ChangeFn {
+    let is_erased = shard.journal.inspect(|it| ErasureTombstone::find(it.table(), entity)).is_some();
+    let refusal = if shard.system.may_write_level_3() {
+        is_erased.then_some("its id was erased")
+    } else {
+        Some("a patch needs `synod upgrade finish`")
+    };
+    Box::new(move |state: &mut dyn Any, turn: &mut EntityTurn| {
+        let (mode, expected) = put.patch.as_ref().ok_or(Cause::Decode)?;
+        let settings = turn.settings.clone();
+        let plan = match refusal {
+            Some(reason) => Err(reason.to_owned()),
+            None => PatchPlan::new(&settings, turn, *mode, &put.lines, stored),
+        };
+        let outcome = match (plan, expected) {
+            (Err(reason), _) => LineOutcome::Refused(format!("{reason:.500}")),
+            (Ok(plan), None) => plan.report(),
+            // So a write whose answer was lost can be repeated.
+            (Ok(plan), Some(_)) if plan.puts.is_empty() && plan.removals.is_empty() => LineOutcome::Unchanged,
+            (Ok(plan), Some(version)) if plan.version == *version => plan.write(&put, state, turn)?,
+            (Ok(_), Some(_)) => {
+                LineOutcome::Refused("it has changed since the dry run: repeat that".to_owned())
+            }
+        };
+        encoded(&vec![outcome])
+    })
+}
+
+impl<'a> PatchPlan<'a> {
+    fn new(
+        settings: &'a EntitySettings,
+        turn: &EntityTurn,
+        mode: PatchMode,
+        texts: &[String],
+        stored: Option<(Bytes, Option<String>)>,
+    ) -> Result<Self, String> {
+        let (kind, mut lines) = (declared_kind(settings, kind_of(&turn.name))?, BTreeMap::new());
+        for text in texts {
+            let line = parse_line(text)?;
+            lines.insert(place_of(settings, kind, &turn.name, &line)?, line);
+        }
+        let span = match (mode, lines.keys().next()) {
+            _ if lines.len() < texts.len() => return Err("two lines have the same key".to_owned()),
+            (PatchMode::Restore, Some(key)) if key.is_empty() => Some(RowSpan::of_collections(&turn.name)),
+            (PatchMode::Restore, _) => return Err("no line has its state".to_owned()),
+            (PatchMode::Remove, Some(key)) if key.is_empty() => {
+                return Err("only a row can be removed".to_owned());
+            }
+            (_, Some(key)) if lines.len() == 1 => (!key.is_empty()).then(|| RowSpan::of_key(key)),
+            _ => return Err("this mode takes one line".to_owned()),
+        };
+        let (mut present, checksum) = present_values(kind, turn, stored, span)?;
+        let mut plan = Self { version: format!("{}-{checksum:08x}", turn.event_number), ..Self::default() };
+        for (key, mut line) in lines.into_iter().filter(|_| mode != PatchMode::Remove) {
+            let before = present.remove(&key);
+            if mode == PatchMode::Merge {
+                let before = before
+                    .as_ref()
+                    .ok_or("nothing is stored there: check id and key, or create it with --replace")?;
+                let field = if key.is_empty() { "state" } else { "value" };
+                line.get_mut(field).map_or(Ok(()), |given| before.complete(given))?;
+            }
+            let (target, value) = read_line(settings, &turn.name, &line)?;
+            if !before.as_ref().is_some_and(|it| value.equals(&it.encoded)) {
+                let (after, _) = StoredJson::write(&*value.typed).unwrap_or_default();
+                plan.shown.compare(&label_of(&key), before.as_ref().map(|it| &it.json), Some(&after));
+                plan.puts.push((target, value));
+            }
+        }
+        for (key, before) in present.into_iter().filter(|(key, _)| !key.is_empty()) {
+            plan.shown.compare(&label_of(&key), Some(&before.json), None);
+            plan.removals.push(key);
+        }
+        Ok(plan)
+    }
+
+    fn report(&self) -> LineOutcome {
+        let differs = !self.puts.is_empty() || !self.removals.is_empty();
+        let ShownChanges { lines, more } = &self.shown;
+        let report = json!({ "differs": differs, "version": self.version, "changes": lines, "more": more });
+        LineOutcome::Compared(report.to_string())
+    }
+
+    fn write(self, put: &PutLines, state: &mut dyn Any, turn: &mut EntityTurn) -> Result<LineOutcome, Cause> {
+        for (target, value) in self.puts {
+            match target {
+                LineTarget::State(types) => {
+                    let outcome = put_state(put, types, value, state, turn)?;
+                    if !matches!(outcome, LineOutcome::Written) {
+                        return Ok(outcome);
+                    }
+                }
+                LineTarget::Row(collection, key) => match mark_key(turn, collection.name, collection.key) {
+                    Ok(_) => turn.rows.write_counted(RowUpdate::Put { key, value: value.stored() }),
+                    Err(fault) => turn.rows.fail(fault),
+                },
+            }
+        }
+        for key in self.removals {
+            turn.rows.write_counted(RowUpdate::Remove(key));
+        }
+        Ok(LineOutcome::Written)
+    }
+}
+
+fn place_of(
+    settings: &EntitySettings,
+    kind: &DeclaredKind,
+    entity: &str,
+    line: &Value,
+) -> Result<Bytes, String> {
+    let Some(name) = line.get("collection") else { return Ok(Bytes::new()) };
+    let definitions = kind.definitions_of(name.as_str().unwrap_or_default());
+    let key = definitions.map(|it| key_of_line(settings, it, entity, line)).reduce(Result::or);
+    key.unwrap_or_else(|| Err(format!("its kind declares no collection {name}")))
+}
+
+/// The state and the rows in `span`, with their checksum. The number of the last event would miss rows, rebuilds and deletions.
+fn present_values(
+    kind: &DeclaredKind,
+    turn: &EntityTurn,
+    stored: Option<(Bytes, Option<String>)>,
+    span: Option<RowSpan>,
+) -> Result<(PresentValues, u32), String> {
+    let (mut values, mut checksum) = (PresentValues::new(), 0);
+    if let Some((state, unknown)) = stored {
+        let value = PresentValue::new(kind.present_version().1.json.decoded(&state).map(|it| (it, unknown)));
+        checksum = crc32c::crc32c(sorted_text(&value.json).as_bytes());
+        values.insert(Bytes::new(), value);
+    }
+    let Some(span) = span else { return Ok((values, checksum)) };
+    let scan = RowScan { rows_max: ROWS_MAX.0, bytes_max: ROWS_MAX.1, ..RowScan::all(span) };
+    // The turn fails without an answer, and runs again when memory has the rows.
+    let found = turn.rows.scan(&scan).map_err(|why| {
+        turn.rows.fail((why, None));
+        String::new()
+    })?;
+    if found.is_full {
+        return Err("a patch compares less than 10,000 rows and 2 MiB: use `import --overwrite`".to_owned());
+    }
+    for (key, stored) in found.rows {
+        checksum = crc32c::crc32c_append(crc32c::crc32c_append(checksum, &key), &stored);
+        let (name, inner) = split_row_key(&key).unwrap_or_default();
+        let read =
+            kind.definitions_of(name).find_map(|it| (it.read)(inner, &stored, kind.removed_names()).ok());
+        values.insert(key, PresentValue::new(read));
+    }
+    Ok((values, checksum))
+}
+
+fn label_of(key: &[u8]) -> String {
+    match split_row_key(key) {
+        Some((name, key)) => format!("{name}[{}]", key_to_json(key).unwrap_or_default()),
+        None => "state".to_owned(),
+    }
+}

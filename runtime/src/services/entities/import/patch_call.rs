@@ -1,0 +1,61 @@
+//! The call by which a member sends a patch to its entity. It needs no types of the program.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use synod_macros::boxed;
+
+use crate::actor::EntityTarget;
+use crate::error::{AskError, Cause};
+use crate::services::entities::import::calls::lasting_reason;
+use crate::services::entities::import::line::{entity_of_line, parse_line};
+use crate::services::entities::messages::import::{LineOutcome, PatchMode, PutLines};
+use crate::services::entities::routing::handle::Entities;
+use crate::services::entities::transactions::error::TransactionError;
+use crate::services::entities::unique_values::imported::put_with_claims;
+
+impl Entities {
+    /// Patches an entity with lines of an export, and gives a report or the reason for a refusal. Without a version, it is a dry run.
+    ///
+    /// # Errors
+    /// The entity did not answer within `limit`. The call can be repeated.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn patch(
+        &self,
+        name: &str,
+        lines: &str,
+        mode: PatchMode,
+        version: Option<String>,
+        limit: Duration,
+    ) -> Result<Result<Value, String>, AskError> {
+        let check = |text: &str| -> Result<String, String> {
+            let is_own = entity_of_line(&parse_line(text)?)? == name;
+            if is_own { Ok(text.to_owned()) } else { Err("a line has another entity".to_owned()) }
+        };
+        let lines: Vec<String> = match lines.trim().split('\n').map(check).collect() {
+            Ok(lines) => lines,
+            Err(reason) => return Ok(Err(reason)),
+        };
+        let message = |has_claims| PutLines {
+            lines: lines.clone(),
+            overwrites: false,
+            has_claims,
+            patch: Some((mode, version.clone())),
+        };
+        let entity = EntityTarget::new(name.into(), Some(self.system().core.clone()));
+        let mut answer = entity.ask(message(false), limit).await.map_err(TransactionError::from);
+        if let Ok([LineOutcome::Unclaimed(claims)]) = answer.as_deref() {
+            let claims = claims.clone();
+            answer = put_with_claims(self.system(), name, message(true), &claims).await;
+        }
+        Ok(match answer.map(|mut outcomes| outcomes.pop()) {
+            Ok(Some(LineOutcome::Compared(report))) => parse_line(&report),
+            Ok(Some(LineOutcome::Written)) => Ok(json!({ "differs": true })),
+            Ok(Some(LineOutcome::Unchanged)) => Ok(json!({ "differs": false })),
+            Ok(Some(LineOutcome::Refused(reason))) => Err(reason),
+            Ok(Some(LineOutcome::Unclaimed(_)) | None) => return Err(AskError::unknown(Cause::Decode)),
+            Err(error) => Err(lasting_reason(error)?),
+        })
+    }
+}

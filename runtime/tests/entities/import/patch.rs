@@ -1,0 +1,90 @@
+//! A patch shows its difference first, and writes only to the entity that it has shown.
+
+use serde_json::{Value, json};
+use synod::services::entities::PatchMode::{self, Merge, Remove, Replace, Restore};
+use synod::services::entities::{ExportFilter, ImportMode};
+
+use super::{GUEST_MAIL, Guest, GuestByAge, checked, export, guest, import, run, visit};
+use crate::entities::world::{TIMEOUT, World};
+
+/// Writes with the version of `dry_run`, unless that is null.
+async fn patch(world: &World, mode: PatchMode, lines: &str, dry_run: &Value) -> Result<Value, String> {
+    let version = dry_run["version"].as_str().map(str::to_owned);
+    world.entities().patch("guest/ann", lines, mode, version, TIMEOUT).await.unwrap()
+}
+
+async fn compare(world: &World, mode: PatchMode, lines: &str) -> Value {
+    patch(world, mode, lines, &Value::Null).await.unwrap()
+}
+
+async fn apply(world: &World, mode: PatchMode, lines: &str) -> Result<Value, String> {
+    let dry_run = patch(world, mode, lines, &Value::Null).await?;
+    patch(world, mode, lines, &dry_run).await.map(|_| dry_run["changes"].clone())
+}
+
+fn fields(state: Value) -> String {
+    json!({ "kind": "guest", "id": "ann", "state": state }).to_string()
+}
+
+#[test]
+fn a_patch_fails_if_the_entity_has_changed() {
+    run(0, async |world, node| {
+        let (guests, age) = (node.entities_of::<Guest>().unwrap(), fields(json!({ "age": 40 })));
+        assert!(apply(&world, Merge, &age).await.unwrap_err().contains("nothing is stored"));
+        import(&world, &(guest("ann", "a", 30) + &guest("bob", "b", 50)), ImportMode::Keep).await;
+        let stale = compare(&world, Merge, &age).await;
+        assert_eq!(stale["changes"], json!(["state.age: 30 -> 40"]));
+        guests.get("ann").grow().await.unwrap();
+        assert!(patch(&world, Merge, &age, &stale).await.unwrap_err().contains("has changed"));
+        assert_eq!(guests.get("ann").age().await, Ok(31));
+
+        let fresh = compare(&world, Merge, &age).await;
+        world.restart(None).await;
+        world.rest().await;
+        for differs in [true, false] {
+            assert_eq!(patch(&world, Merge, &age, &fresh).await.unwrap()["differs"], differs);
+        }
+        assert_eq!(guests.index(GuestByAge).await.unwrap().entries[0].key, 40);
+        for (mode, line, cause) in [
+            (Merge, fields(json!({ "agee": 1 })), "agee"),
+            (Merge, fields(json!({ "age": 300 })), "state.age"),
+            (Merge, fields(json!({ "mail": "b" })), "belongs to another"),
+            (Merge, guest("bob", "b", 1), "another entity"),
+            (Replace, age.clone(), "missing field"),
+            (Remove, age, "only a row"),
+            (Restore, visit("ann", 1, &[]), "no line has its state"),
+        ] {
+            let reason = apply(&world, mode, &line).await.unwrap_err();
+            assert!(reason.contains(cause), "{line}: {reason}");
+        }
+    });
+}
+
+#[test]
+fn an_entity_comes_back_with_its_rows_unless_it_is_erased() {
+    run(0, async |world, node| {
+        let lines = guest("ann", "a", 30) + &visit("ann", 1, &[1]) + &visit("ann", 2, &[2]);
+        apply(&world, Restore, &lines).await.unwrap();
+        let exported = async || checked(&export(&world, ExportFilter::default()).await.0).unwrap();
+        let backup = exported().await;
+        apply(&world, Merge, &fields(json!({ "mail": "b" }))).await.unwrap();
+        apply(&world, Remove, &visit("ann", 2, &[])).await.unwrap();
+        apply(&world, Replace, &visit("ann", 3, &[3])).await.unwrap();
+        let stale = compare(&world, Restore, &backup).await;
+        apply(&world, Merge, &visit("ann", 1, &[9])).await.unwrap();
+        assert!(patch(&world, Restore, &backup, &stale).await.unwrap_err().contains("has changed"));
+
+        let wanted = [
+            r#"state.mail: "b" -> "a""#,
+            "visits[1][0]: 9 -> 1",
+            "visits[2]: (none) -> [2]",
+            "visits[3]: [3] -> (none)",
+        ];
+        assert_eq!(apply(&world, Restore, &backup).await.unwrap(), json!(wanted));
+        world.rest().await;
+        assert_eq!(exported().await, backup);
+        assert_eq!(GUEST_MAIL.owner_of(&node, "a").await.unwrap().as_deref(), Some("ann"));
+        world.entities().erase("guest", "ann", TIMEOUT).await.unwrap();
+        assert_eq!(apply(&world, Restore, &backup).await.unwrap_err(), "its id was erased");
+    });
+}
