@@ -5,6 +5,9 @@ use synod_app::prelude::*;
 #[derive(Default, Serialize, Deserialize)]
 pub struct Account {
     balance: u64,
+
+    #[serde(default)]
+    owner: String,
 }
 
 #[derive(Serialize, Deserialize)]
