@@ -18,7 +18,7 @@ use synod::protocols::prng::Prng;
 use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::{
     Collection, ExportFilter, ExportReport, FeedBatch, FeedChange, GatewayAccess, ImportCheck, ImportColumns,
-    ImportMode, ImportReport, Projection, TransactionError,
+    ImportMode, ImportReport, PatchMode, Projection, TransactionError,
 };
 use synod::wire::{Form, encode};
 use tokio::time::{sleep, timeout};
@@ -284,6 +284,7 @@ struct PutCopy {
     lines: Vec<String>,
     overwrites: bool,
     has_claims: bool,
+    patch: Option<(PatchMode, Option<String>)>,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize, Wire)]
@@ -303,7 +304,8 @@ impl EntityKind for GuestPuts {
 fn only_a_member_puts_lines() {
     const PUT: &str = "synod.entities.Put";
     run(0, async |world, node| {
-        let message = || PutCopy { lines: vec![guest("eve", "", 9)], overwrites: true, has_claims: true };
+        let message =
+            || PutCopy { lines: vec![guest("eve", "", 9)], overwrites: true, has_claims: true, patch: None };
         let put = |node: &Node| node.entities_of::<GuestPuts>().unwrap().get("eve").invoke(message());
         let age = |node: &Node| node.entities_of::<Guest>().unwrap().get("eve").age();
         let client = world.client(SHARDS).await;

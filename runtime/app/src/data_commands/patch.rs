@@ -103,8 +103,7 @@ impl PatchCommand {
         let stored = StoredBackup::new(place, self.config.as_deref());
         let (kinds, pool) =
             kinds_for_backup(app, &stored)?.ok_or_else(|| unfit("this program has no entities"))?;
-        let filter =
-            ExportFilter::new(vec![self.kind.clone()], Some(self.id.clone()), Some(format!("{}\0", self.id)));
+        let filter = ExportFilter::of_entity(&self.kind, &self.id);
         let (mut backup, bar) = stored.open("searching")?;
         let mut out = Cursor::new(vec![0_u8; LINES_BYTES_MAX].into_boxed_slice());
         let report = kinds.export_backup(pool, (&mut backup, place), &filter, &mut out);

@@ -1,10 +1,12 @@
 //! A patch shows its difference first, and writes only to the entity that it has shown.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 use synod::services::entities::PatchMode::{self, Merge, Remove, Replace, Restore};
 use synod::services::entities::{ExportFilter, ImportMode};
 
-use super::{GUEST_MAIL, Guest, GuestByAge, checked, export, guest, import, run, visit};
+use super::{GUEST_MAIL, Guest, GuestByAge, export, guest, import, kinds, run, visit};
 use crate::entities::world::{TIMEOUT, World};
 
 /// Writes with the version of `dry_run`, unless that is null.
@@ -63,9 +65,15 @@ fn a_patch_fails_if_the_entity_has_changed() {
 #[test]
 fn an_entity_comes_back_with_its_rows_unless_it_is_erased() {
     run(0, async |world, node| {
+        world.restart(Some(kinds().with_history("guest"))).await;
+        world.rest().await;
         let lines = guest("ann", "a", 30) + &visit("ann", 1, &[1]) + &visit("ann", 2, &[2]);
         apply(&world, Restore, &lines).await.unwrap();
-        let exported = async || checked(&export(&world, ExportFilter::default()).await.0).unwrap();
+        node.entities_of::<Guest>().unwrap().get("ann").grow().await.unwrap();
+        let exported = async || {
+            let (file, _) = export(&world, ExportFilter::of_entity("guest", "ann")).await;
+            String::from_iter(file.split_inclusive('\n').filter(|line| line.contains("ann")))
+        };
         let backup = exported().await;
         apply(&world, Merge, &fields(json!({ "mail": "b" }))).await.unwrap();
         apply(&world, Remove, &visit("ann", 2, &[])).await.unwrap();
@@ -82,8 +90,9 @@ fn an_entity_comes_back_with_its_rows_unless_it_is_erased() {
         ];
         assert_eq!(apply(&world, Restore, &backup).await.unwrap(), json!(wanted));
         world.rest().await;
-        assert_eq!(exported().await, backup);
+        assert_eq!(BTreeSet::from_iter(exported().await.lines()), BTreeSet::from_iter(backup.lines()));
         assert_eq!(GUEST_MAIL.owner_of(&node, "a").await.unwrap().as_deref(), Some("ann"));
+        assert_eq!(world.entities().history("guest", "ann", 0, TIMEOUT).await.unwrap().events.len(), 1);
         world.entities().erase("guest", "ann", TIMEOUT).await.unwrap();
         assert_eq!(apply(&world, Restore, &backup).await.unwrap_err(), "its id was erased");
     });

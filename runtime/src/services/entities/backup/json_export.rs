@@ -38,6 +38,7 @@ pub struct ExportFilter {
     kinds: Vec<String>,
     from: Option<String>,
     before: Option<String>,
+    skips_events: bool,
 }
 
 /// What an export has, and what it lacks.
@@ -68,7 +69,14 @@ impl ExportFilter {
     /// These kinds, or all if there are none. Ids compare by their bytes.
     #[must_use]
     pub const fn new(kinds: Vec<String>, from: Option<String>, before: Option<String>) -> Self {
-        Self { kinds, from, before }
+        Self { kinds, from, before, skips_events: false }
+    }
+
+    /// The state and rows of one entity, without its history.
+    #[must_use]
+    pub fn of_entity(kind: &str, id: &str) -> Self {
+        let (from, before) = (Some(id.to_owned()), Some(format!("{id}\0")));
+        Self { kinds: vec![kind.to_owned()], from, before, skips_events: true }
     }
 }
 
@@ -108,6 +116,7 @@ impl JsonExport<'_> {
         match item {
             BackupItem::Schemas(text) => self.compare_schemas(text),
             BackupItem::Row(row) => self.attempt(row.entity, &|export| export.row(row)),
+            BackupItem::Event(..) if self.filter.skips_events => {}
             BackupItem::Event(entity, number, row) => {
                 self.attempt(entity, &|export| export.event(entity, number, row));
             }

@@ -107,6 +107,11 @@ impl HistoryRows<'_> {
     }
 }
 
+/// The rows of all collections of an entity.
+pub(crate) fn span_without_history(entity: &str) -> RowSpan {
+    RowSpan { end: RowSpace::Collections.key_of(entity, &[ENTRIES]), ..RowSpan::of_collections(entity) }
+}
+
 pub(crate) fn is_history_key(key: &[u8]) -> bool {
     RowSpace::Collections.split(key).is_some_and(|(_, rest)| rest.first() == ENTRIES.first())
 }

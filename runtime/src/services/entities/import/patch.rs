@@ -10,6 +10,7 @@ use crate::error::Cause;
 use crate::services::entities::collections::compatibility::mark_key;
 use crate::services::entities::collections::stored_form::split_row_key;
 use crate::services::entities::entity::{EntityTurn, encoded};
+use crate::services::entities::history::layout::span_without_history;
 use crate::services::entities::import::difference::{PresentValue, ShownChanges, sorted_text};
 use crate::services::entities::import::line::{
     LineTarget, LineValue, declared_kind, key_of_line, parse_line, read_line,
@@ -92,7 +93,7 @@ impl<'a> PatchPlan<'a> {
         }
         let span = match (mode, lines.keys().next()) {
             _ if lines.len() < texts.len() => return Err("two lines have the same key".to_owned()),
-            (PatchMode::Restore, Some(key)) if key.is_empty() => Some(RowSpan::of_collections(&turn.name)),
+            (PatchMode::Restore, Some(key)) if key.is_empty() => Some(span_without_history(&turn.name)),
             (PatchMode::Restore, _) => return Err("no line has its state".to_owned()),
             (PatchMode::Remove, Some(key)) if key.is_empty() => {
                 return Err("only a row can be removed".to_owned());
