@@ -8,5 +8,25 @@ pub(crate) fn log_change(request: &HttpRequest, stage: &str) {
     let caller = Caller::of(request);
     let client: &str = if let Ok(Caller::Known(client)) = &caller { &client.name } else { "-" };
     let peer = request.peer_addr().map(|it| it.to_string()).unwrap_or_default();
-    tracing::info!(client, %peer, request = %request.uri(), stage, "an administrator changes entities");
+    tracing::info!(client, %peer, request = %logged_url(request), stage, "an administrator changes entities");
+}
+
+/// It lacks the `subject`, which is often a user's mail address.
+fn logged_url(request: &HttpRequest) -> String {
+    let kept: Vec<&str> =
+        request.query_string().split('&').filter(|it| !it.starts_with("subject=")).collect();
+    format!("{}?{}", request.path(), kept.join("&"))
+}
+
+#[cfg(test)]
+mod tests {
+    use actix_web::test::TestRequest;
+
+    use super::*;
+
+    #[test]
+    fn the_log_lacks_the_subject() {
+        let request = TestRequest::post().uri("/call?id=1&subject=ann&issuer=i").to_http_request();
+        assert_eq!(logged_url(&request), "/call?id=1&issuer=i");
+    }
 }

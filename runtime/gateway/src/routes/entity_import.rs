@@ -32,13 +32,18 @@ pub(crate) async fn post(
     let body = body::read(&request, payload, BODY_BYTES_MAX, deadline).await?;
     let lines = str::from_utf8(&body).ok().filter(|text| text.lines().count() <= LINES_MAX);
     let lines = lines.ok_or_else(|| HttpError::bad_request("the body has at most 4,096 lines, in UTF-8"))?;
-    // Entities would answer as under overload, and the command would keep trying.
-    if state.first.node().is_some_and(|node| node.system().is_closed_for_writes()) {
-        let reason = "the cluster is closed for writes until `synod writes open`";
-        return Err(HttpError::new(StatusCode::CONFLICT, reason).into());
-    }
+    check_open(&state)?;
     log_change(&request, &format!("begun with {} lines", lines.lines().count()));
     let report = deadline.finish(any.import_lines(lines, mode, deadline.left())).await?;
     let report = report.map_err(|error| HttpError::unknown(format!("an entity did not answer: {error}")))?;
     Ok(HttpResponse::Ok().json(report))
+}
+
+/// Entities would answer as under overload, and the command would keep trying.
+pub(crate) fn check_open(state: &GatewayState) -> Result<()> {
+    if state.first.node().is_some_and(|node| node.system().is_closed_for_writes()) {
+        let reason = "the cluster is closed for writes until `synod writes open`";
+        return Err(HttpError::new(StatusCode::CONFLICT, reason).into());
+    }
+    Ok(())
 }

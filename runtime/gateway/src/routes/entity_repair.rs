@@ -7,11 +7,13 @@ use synod::protocols::Outcome;
 use synod::services::entities::{GatewayAccess, PatchMode, Principal};
 
 use crate::auth::admin::admit;
+use crate::fault::Fault;
 use crate::request::body;
 use crate::request::query::{Query, malformed};
 use crate::routes::change_log::log_change;
 use crate::routes::entities::{key_of_client, message_of, send};
 use crate::routes::entity_admin::required;
+use crate::routes::entity_import::check_open;
 use crate::routes::kind_names::{stored_kind, stored_message};
 use crate::routes::pools::for_call;
 use crate::routing::HttpError;
@@ -19,12 +21,18 @@ use crate::state::gateway_state::GatewayState;
 
 const PATCH_BYTES_MAX: usize = 2 << 20;
 
+/// A reply and a dry run show stored data.
+fn admit_reader(request: &HttpRequest, state: &GatewayState) -> Result<(), Fault> {
+    admit(request, &state.config, state.config.backup, "http.backup", "lets entities be inspected")
+}
+
 /// `POST /admin/entities/call`
 pub(crate) async fn call(
     request: HttpRequest,
     payload: Payload,
     state: Data<GatewayState>,
 ) -> Result<HttpResponse> {
+    admit_reader(&request, &state)?;
     let query = Query::of(&request, &["kind", "id", "message", "issuer", "subject", "timeout_ms"])?;
     let (deadline, key) = (query.deadline(&request, &state.config)?, key_of_client(&request)?);
     let (kind, id) = (required(&query, "kind")?, required(&query, "id")?);
@@ -52,6 +60,7 @@ pub(crate) async fn patch(
     payload: Payload,
     state: Data<GatewayState>,
 ) -> Result<HttpResponse> {
+    admit_reader(&request, &state)?;
     let query = Query::of(&request, &["entity", "mode", "write", "timeout_ms"])?;
     let deadline = query.deadline(&request, &state.config)?;
     let (name, version) = (required(&query, "entity")?, query.text("write")?);
@@ -62,11 +71,10 @@ pub(crate) async fn patch(
         Some("restore") => PatchMode::Restore,
         Some(_) => return Err(malformed("mode", "it is merge, replace, remove or restore").into()),
     };
-    // A dry run shows stored data.
-    admit(&request, &state.config, state.config.backup, "http.backup", "lets entities be inspected")?;
     let any = deadline.wait(for_call(&state, "")).await??;
     let body = body::read(&request, payload, PATCH_BYTES_MAX, deadline).await?;
     let lines = str::from_utf8(&body).map_err(|_| HttpError::bad_request("the body is not UTF-8"))?;
+    check_open(&state)?;
     let log = |stage: &str| {
         if version.is_some() {
             log_change(&request, stage);

@@ -691,6 +691,11 @@ async fn a_backup_goes_to_whom_the_configuration_says() {
         let answer = node.ask(asked(from).uri("/backup/all")).await;
         assert!(answer.json()["error"].as_str().unwrap().contains("http.backup"), "{access:?}");
     }
+    let closed = Node::of(Config { backup: BackupAccess::Nobody, ..Config::loopback(0) });
+    for path in ["/admin/entities/call", "/admin/entities/patch"] {
+        let answer = closed.ask(TestRequest::post().uri(path).peer_addr(near.parse().unwrap())).await;
+        assert!(answer.json()["error"].as_str().unwrap().contains("http.backup"), "{path}");
+    }
     let unknown = Node::of(open).get("/backup?from=1").await;
     assert_eq!(unknown.status, StatusCode::BAD_REQUEST);
 }
