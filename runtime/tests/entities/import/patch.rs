@@ -55,9 +55,10 @@ fn a_patch_fails_if_the_entity_has_changed() {
             (Replace, age.clone(), "missing field"),
             (Remove, age, "only a row"),
             (Restore, visit("ann", 1, &[]), "no line has its state"),
+            (Restore, "{\"kind\":\"guest\",\"id\":\"ann\"}\n".repeat(10_001), "10,000 rows"),
         ] {
             let reason = apply(&world, mode, &line).await.unwrap_err();
-            assert!(reason.contains(cause), "{line}: {reason}");
+            assert!(reason.contains(cause), "{line:.200}: {reason}");
         }
     });
 }

@@ -14,7 +14,7 @@ pub(super) struct PresentValue {
     /// Empty if the program cannot read it, so that it differs from all values.
     pub(super) encoded: Bytes,
     /// The part that `json` lacks.
-    loss: Option<String>,
+    pub(super) loss: Option<String>,
 }
 
 /// Lines such as `state.balance: 9900 -> 99`.
@@ -56,6 +56,14 @@ impl PresentValue {
 }
 
 impl ShownChanges {
+    pub(super) fn add(&mut self, line: String) {
+        if self.lines.len() < SHOWN_MAX {
+            self.lines.push(line);
+        } else {
+            self.more += 1;
+        }
+    }
+
     pub(super) fn compare(&mut self, path: &str, before: Option<&Value>, after: Option<&Value>) {
         let text = |it: Option<&Value>| it.map_or_else(|| "(none)".to_owned(), |it| cut(&it.to_string()));
         match (before, after) {
@@ -73,8 +81,7 @@ impl ShownChanges {
                     self.compare(&format!("{path}[{at}]"), old.get(at), new.get(at));
                 }
             }
-            _ if self.lines.len() == SHOWN_MAX => self.more += 1,
-            _ => self.lines.push(format!("{}: {} -> {}", cut(path), text(before), text(after))),
+            _ => self.add(format!("{}: {} -> {}", cut(path), text(before), text(after))),
         }
     }
 }

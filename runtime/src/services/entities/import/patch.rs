@@ -15,12 +15,11 @@ use crate::services::entities::import::difference::{PresentValue, ShownChanges, 
 use crate::services::entities::import::line::{
     LineTarget, LineValue, declared_kind, key_of_line, parse_line, read_line,
 };
-use crate::services::entities::import::put::put_state;
+use crate::services::entities::import::put::{put_state, refusal_of};
 use crate::services::entities::keys::json::key_to_json;
 use crate::services::entities::messages::import::{LineOutcome, PatchMode, PutLines};
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::RowUpdate;
-use crate::services::entities::persistence::erasure::ErasureTombstone;
 use crate::services::entities::persistence::rows::keys::RowSpan;
 use crate::services::entities::persistence::rows::scan::RowScan;
 use crate::services::entities::settings::EntitySettings;
@@ -31,6 +30,7 @@ use crate::wire::StoredJson;
 
 /// An entity with so many rows, or bytes of them, is too large to be restored in one turn.
 const ROWS_MAX: (usize, usize) = (10_000, 2 << 20);
+const TOO_LARGE: &str = "a patch compares less than 10,000 rows and 2 MiB: use `import --overwrite`";
 
 /// By the key of a row. The state has the empty key, so it comes first.
 type PresentValues = BTreeMap<Bytes, PresentValue>;
@@ -51,12 +51,7 @@ pub(crate) fn patch_work(
     put: PutLines,
     stored: Option<(Bytes, Option<String>)>,
 ) -> ChangeFn {
-    let is_erased = shard.journal.inspect(|it| ErasureTombstone::find(it.table(), entity)).is_some();
-    let refusal = if shard.system.may_write_level_3() {
-        is_erased.then_some("its id was erased")
-    } else {
-        Some("a patch needs `synod upgrade finish`")
-    };
+    let refusal = refusal_of(shard, entity);
     Box::new(move |state: &mut dyn Any, turn: &mut EntityTurn| {
         let (mode, expected) = put.patch.as_ref().ok_or(Cause::Decode)?;
         let settings = turn.settings.clone();
@@ -86,6 +81,9 @@ impl<'a> PatchPlan<'a> {
         texts: &[String],
         stored: Option<(Bytes, Option<String>)>,
     ) -> Result<Self, String> {
+        if texts.len() > ROWS_MAX.0 {
+            return Err(TOO_LARGE.to_owned());
+        }
         let (kind, mut lines) = (declared_kind(settings, kind_of(&turn.name))?, BTreeMap::new());
         for text in texts {
             let line = parse_line(text)?;
@@ -116,6 +114,9 @@ impl<'a> PatchPlan<'a> {
             if !before.as_ref().is_some_and(|it| value.equals(&it.encoded)) {
                 let (after, _) = StoredJson::write(&*value.typed).unwrap_or_default();
                 plan.shown.compare(&label_of(&key), before.as_ref().map(|it| &it.json), Some(&after));
+                if let Some(loss) = before.and_then(|it| it.loss) {
+                    plan.shown.add(format!("{}: loses {loss}", label_of(&key)));
+                }
                 plan.puts.push((target, value));
             }
         }
@@ -188,7 +189,7 @@ fn present_values(
         String::new()
     })?;
     if found.is_full {
-        return Err("a patch compares less than 10,000 rows and 2 MiB: use `import --overwrite`".to_owned());
+        return Err(TOO_LARGE.to_owned());
     }
     for (key, stored) in found.rows {
         checksum = crc32c::crc32c_append(crc32c::crc32c_append(checksum, &key), &stored);

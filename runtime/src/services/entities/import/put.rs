@@ -30,13 +30,7 @@ pub(crate) fn put_work(
     put: PutLines,
     present: Option<Bytes>,
 ) -> ChangeFn {
-    let is_erased = shard.journal.inspect(|it| ErasureTombstone::find(it.table(), entity)).is_some();
-    // Release 0.2.1 cannot read a state in a feed.
-    let refusal = if shard.system.may_write_level_3() {
-        is_erased.then_some("its id was erased")
-    } else {
-        Some("an import needs `synod upgrade finish`")
-    };
+    let refusal = refusal_of(shard, entity);
     Box::new(move |state: &mut dyn Any, turn: &mut EntityTurn| {
         let (settings, mut outcomes) = (turn.settings.clone(), Vec::new());
         for text in &put.lines {
@@ -58,6 +52,17 @@ pub(crate) fn put_work(
         }
         encoded(&outcomes)
     })
+}
+
+/// Why an entity takes no lines at all.
+pub(super) fn refusal_of(shard: ShardContext<'_>, entity: &str) -> Option<&'static str> {
+    let is_erased = shard.journal.inspect(|it| ErasureTombstone::find(it.table(), entity)).is_some();
+    // Release 0.2.1 cannot read a state in a feed.
+    if shard.system.may_write_level_3() {
+        is_erased.then_some("its id was erased")
+    } else {
+        Some("imports and patches need `synod upgrade finish`")
+    }
 }
 
 /// Why a value does not replace the present one.
