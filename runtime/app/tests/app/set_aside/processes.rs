@@ -59,7 +59,12 @@ impl Host {
     fn until<T>(&mut self, what: &str, mut condition: impl FnMut(&Self) -> Option<T>) -> T {
         until(what, || {
             if let Some(status) = self.child.status() {
-                assert_eq!(status.signal(), Some(Signal::ABORT.as_raw()));
+                if status.signal() == Some(Signal::SEGV.as_raw()) {
+                    // The standard library says this if the projection and the host both overflow their stacks.
+                    self.child.stderr.line_with("deadlock in SIGSEGV handler");
+                } else {
+                    assert_eq!(status.signal(), Some(Signal::ABORT.as_raw()));
+                }
                 assert!(self.aborts < 5, "the aborts go on");
                 (self.child, self.aborts) = (Process::spawn(&mut self.command), self.aborts + 1);
             }

@@ -6,7 +6,7 @@
 use std::io::{self, PipeReader, Read, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
+use std::thread::{self, Thread};
 use std::time::Duration;
 
 use rustix::io::ioctl_fionbio;
@@ -27,9 +27,10 @@ pub(super) struct AbortDelay {
 }
 
 impl AbortDelay {
-    pub(super) fn new() -> Self {
+    /// An abort unparks `watchdog`. That has little time if a second thread overflows its stack, because `SIGSEGV` then ends the process.
+    pub(super) fn new(watchdog: Thread) -> Self {
         let mut delay = Self { is_aborting: Arc::default(), actions: Vec::new() };
-        if let Err(error) = delay.install() {
+        if let Err(error) = delay.install(watchdog) {
             tracing::warn!(%error, "cannot catch aborts, so work that aborts this node is not set aside");
         }
         delay
@@ -40,10 +41,10 @@ impl AbortDelay {
     }
 
     #[expect(clippy::disallowed_methods, reason = "only nodes with real threads catch aborts")]
-    fn install(&mut self) -> io::Result<()> {
+    fn install(&mut self, watchdog: Thread) -> io::Result<()> {
         let ((woken, wake), (unread, mut full)) = (io::pipe()?, io::pipe()?);
         let is_aborting = self.is_aborting.clone();
-        let end = move || end_after_abort(woken, unread, &is_aborting);
+        let end = move || end_after_abort(woken, unread, &is_aborting, &watchdog);
         thread::Builder::new().name("aborts".to_owned()).spawn(end)?;
         self.actions.push(pipe::register(SIGABRT, wake)?);
         self.actions.push(pipe::register(SIGABRT, full.try_clone()?)?);
@@ -67,9 +68,11 @@ fn end_after_abort(
     mut woken: PipeReader,
     mut full: PipeReader,
     is_aborting: &Arc<AtomicBool>,
+    watchdog: &Thread,
 ) -> io::Result<()> {
     woken.read_exact(&mut [0])?;
     is_aborting.store(true, Ordering::SeqCst);
+    watchdog.unpark();
     for _ in (0..WAIT.1).take_while(|_| Arc::strong_count(is_aborting) > 1) {
         thread::sleep(WAIT.0);
     }

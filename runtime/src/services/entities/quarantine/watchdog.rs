@@ -5,7 +5,7 @@
 
 use std::cmp::Reverse;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Weak, mpsc};
 use std::thread;
 use std::time::Duration;
 
@@ -38,11 +38,12 @@ struct ObservedWork {
     reason = "it runs while the threads of actors are stuck, and never in simulation"
 )]
 pub(super) fn start(quarantine: &Arc<WorkQuarantine>) {
-    let (weak, delay, mut observed) = (Arc::downgrade(quarantine), AbortDelay::new(), Vec::new());
+    let (weak, (sender, receiver)) = (Arc::downgrade(quarantine), mpsc::channel::<AbortDelay>());
     let watch = move || {
-        let mut times = Vec::new();
+        let Ok(delay) = receiver.recv() else { return };
+        let (mut observed, mut times) = (Vec::new(), Vec::new());
         for tick in (0..LOAD_TICKS).cycle() {
-            thread::sleep(TICK);
+            thread::park_timeout(TICK);
             let Some(quarantine) = weak.upgrade().filter(|it| !it.has_ended.load(Ordering::Relaxed)) else {
                 return;
             };
@@ -61,8 +62,11 @@ pub(super) fn start(quarantine: &Arc<WorkQuarantine>) {
             judge(&quarantine, &mut observed);
         }
     };
-    if let Err(error) = thread::Builder::new().name("watchdog".to_owned()).spawn(watch) {
-        tracing::error!(%error, "cannot start the watchdog, so work that hangs is not set aside");
+    match thread::Builder::new().name("watchdog".to_owned()).spawn(watch) {
+        Ok(watchdog) => sender.send(AbortDelay::new(watchdog.thread().clone())).expect("the thread waits"),
+        Err(error) => {
+            tracing::error!(%error, "cannot start the watchdog, so work that hangs is not set aside")
+        }
     }
 }
 
