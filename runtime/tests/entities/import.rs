@@ -28,7 +28,7 @@ use crate::entities::workflows::job::seconds;
 use crate::entities::world::{SHARDS, TIMEOUT, World, run_cluster};
 
 const SAMPLES: Collection<(String, i128), Sample> = Collection::new("samples");
-const VISITS: Collection<u32, HashSet<u32>> = Collection::new("visits");
+const STAYS: Collection<u32, HashSet<u32>> = Collection::new("stays");
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Sample {
@@ -105,7 +105,7 @@ impl Guest {
     pub(super) fn grow(guest: &mut Live<Self>) -> u64 {
         let age = guest.age + 1;
         guest.persist(age);
-        VISITS.remove(guest, u32::MAX);
+        STAYS.remove(guest, u32::MAX);
         guest.this().grow().remind(guest, Duration::from_secs(86_400));
         guest.event_number()
     }
@@ -159,7 +159,7 @@ fn guest(id: &str, mail: &str, age: u16) -> String {
 }
 
 fn visit(id: &str, key: u32, value: &[u32]) -> String {
-    format!("{}\n", json!({ "kind": "guest", "id": id, "collection": "visits", "key": key, "value": value }))
+    format!("{}\n", json!({ "kind": "guest", "id": id, "collection": "stays", "key": key, "value": value }))
 }
 
 async fn export(world: &World, filter: ExportFilter) -> (String, ExportReport) {
@@ -378,7 +378,7 @@ fn a_bad_line_is_refused_with_its_field() {
         (row.clone() + &row.replace(":1,", ":\"1\","), "the same key"),
         (row.replace(":1,", ":-1,"), "key: "),
         (row.replace("[7]", "[7,null]"), "value[1]"),
-        (row.replace("visits", "trips"), "no collection \"trips\""),
+        (row.replace("stays", "trips"), "no collection \"trips\""),
         (format!("{{\"export\":\"begin\"}}\n{ann}"), "cut off"),
     ] {
         let error = checked(&file).unwrap_err();
@@ -398,7 +398,7 @@ fn the_type_of_its_field_decides_what_a_cell_means() {
     assert!(checked(&grouped).unwrap_err().starts_with("state.age"));
     assert_eq!(states.line(&[Some("1")]).unwrap_err(), "it has 1 cells, and the header has 6");
     assert!(columns(None, &["id", "agee"]).is_err_and(|error| error.contains("\"agee\"")));
-    let rows = columns(Some("visits"), &["id", "key", "value"]).unwrap();
+    let rows = columns(Some("stays"), &["id", "key", "value"]).unwrap();
     let row = checked(&rows.line(&[Some("ann"), Some("5"), Some("[1, 2]")]).unwrap()).unwrap();
     assert!(row.contains(r#""key":["5"],"kind":"guest","value":[1,2]"#), "{row}");
 }

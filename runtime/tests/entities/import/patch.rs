@@ -85,9 +85,9 @@ fn an_entity_comes_back_with_its_rows_unless_it_is_erased() {
 
         let wanted = [
             r#"state.mail: "b" -> "a""#,
-            "visits[1][0]: 9 -> 1",
-            "visits[2]: (none) -> [2]",
-            "visits[3]: [3] -> (none)",
+            "stays[1][0]: 9 -> 1",
+            "stays[2]: (none) -> [2]",
+            "stays[3]: [3] -> (none)",
         ];
         assert_eq!(apply(&world, Restore, &backup).await.unwrap(), json!(wanted));
         world.rest().await;

@@ -49,7 +49,7 @@ pub(crate) struct BackupRow<'a> {
     pub(crate) value: &'a [u8],
 }
 
-/// Visits the items of a pool. They count only after success, because a file can be cut off. `path` names it in errors. Blocks.
+/// Reads the items of a pool. They count only after success, because a file can be cut off. `path` names it in errors. Blocks.
 pub(crate) fn walk_backup(
     (backup, path): (&mut dyn Read, &Path),
     pool: &PoolName,

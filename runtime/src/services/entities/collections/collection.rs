@@ -104,9 +104,9 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
     /// ```
     /// use synod::services::entities::Collection;
     ///
-    /// const BY_USER: Collection<(String, u32), u64> = Collection::new("visits");
+    /// const BY_USER: Collection<(String, u32), u64> = Collection::new("logins");
     /// const BY_DAY: Collection<(u32, String), u64> =
-    ///     Collection::new("visits-by-day").converted_from(&BY_USER, &|(user, day), count| ((day, user), count));
+    ///     Collection::new("logins-by-day").converted_from(&BY_USER, &|(user, day), count| ((day, user), count));
     /// ```
     ///
     /// # Panics

@@ -44,8 +44,10 @@ impl RunningJobs {
                 "synod_jobs_delayed",
                 "Jobs of this host that wait for a rollout, a shard or an index",
             ),
-            visits: metrics
-                .counters("synod_job_visits", "Visits by the jobs of this host, by kind and outcome"),
+            visits: metrics.counters(
+                "synod_job_visits",
+                "Entities that the jobs of this host visited, by kind and outcome",
+            ),
         }
     }
 

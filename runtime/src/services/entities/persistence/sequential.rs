@@ -21,7 +21,7 @@ pub(crate) enum JournalEntry<'a> {
     Record(TableRow<'a>),
 }
 
-/// Visits all rows, and then all records.
+/// Reads all rows, and then all records.
 pub(crate) fn read_journal(
     reader: &mut dyn BufRead,
     visit: &mut dyn FnMut(JournalEntry<'_>) -> io::Result<()>,

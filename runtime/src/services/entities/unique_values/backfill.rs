@@ -133,7 +133,7 @@ impl ClaimBackfill {
         Some(())
     }
 
-    /// Visits a page of entities, and gives the changes that record it. After an error, `head` is unchanged.
+    /// Handles a page of entities, and gives the changes that record it. After an error, `head` is unchanged.
     async fn step(&self, head: &mut IndexHead) -> Result<Vec<ShardChange>, String> {
         let UniqueDefinition { name, owner_kind, .. } = self.unique;
         let (rows, mut ids) = (IndexRows::of_unique(&self.unique), self.next_ids(head).await?);

@@ -21,7 +21,7 @@ struct RunCursor<'a> {
 }
 
 impl TableRuns {
-    /// Visits the rows with this prefix that follow `last`, also tombstones, until `visit` gives a name. Blocks.
+    /// Reads the rows with this prefix that follow `last`, also tombstones, until `visit` gives a name. Blocks.
     pub(super) fn scan_bucket(
         &self,
         (bucket, prefix, last): (usize, &str, Option<&str>),
