@@ -254,7 +254,7 @@ fn old_events_expire_and_leave_a_base() {
 }
 
 #[test]
-fn a_rebuild_repairs_projections_and_the_index_of_a_state_that_is_right() {
+fn a_rebuild_repairs_projections_and_indexes() {
     run(0, faulty_bank().with_history("savings"), async |world| {
         deposit(world, "ada", 1, 100).await;
         deposit(world, "bob", 3, 1).await;
@@ -274,8 +274,10 @@ fn a_rebuild_repairs_projections_and_the_index_of_a_state_that_is_right() {
             assert_eq!(rebuild(world, id).await.unwrap().differs, differs);
         }
         sleep(Duration::from_secs(2)).await;
-        assert_eq!((*last.lock(), total("rebuilds")), ((100, 100), 2));
-        assert_eq!(accounts(world).index(SavingsByCents).equal(3_u64).await.unwrap().entries.len(), 1);
+        assert_eq!((*last.lock(), total("rebuilds")), ((100, 100), 1), "the deploy has repaired bob");
+        for cents in [3_u64, 100] {
+            assert_eq!(accounts(world).index(SavingsByCents).equal(cents).await.unwrap().entries.len(), 1);
+        }
     });
 }
 

@@ -91,8 +91,11 @@ impl Shop {
         let mut nodes = self.nodes.iter().cycle().skip(first % 3);
         until(line, || {
             let url = format!("http://{}{path}", nodes.next()?[port].as_str().unwrap());
-            let sent =
-                if method == "GET" { self.agent.get(url).call() } else { self.agent.post(url).send_empty() };
+            let sent = match method {
+                "GET" => self.agent.get(url).call(),
+                "PUT" => self.agent.put(url).send_empty(),
+                _ => self.agent.post(url).send_empty(),
+            };
             let mut answer = sent.ok()?;
             let (status, body) = (answer.status().as_u16(), answer.body_mut().read_to_string().ok()?);
             (status != 503).then(|| (status, serde_json::from_str(&body).unwrap()))
