@@ -9,6 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 use synod_protocols::raft::Role;
 use synod_protocols::session::{SessionLimits, Sessions};
 use synod_protocols::{LogIndex, NodeId, Term, Timestamp};
+use tokio::sync::Notify;
 
 use crate::cluster::Greetings;
 use crate::env::Clock;
@@ -40,7 +41,8 @@ pub(crate) struct SharedReplica<S> {
     /// The end of this leader's lease, while the state has every committed entry. Otherwise zero.
     current_until: AtomicU64,
     /// Whether there is no replica any more.
-    ended: Watched<bool>,
+    has_ended: AtomicBool,
+    ended: Notify,
     /// Who leads besides what this replica knows, from the first request on.
     others: OnceLock<Arc<LeaderCache>>,
     /// Tells whether the cluster is closed for writes. Empty outside a node.
@@ -81,7 +83,8 @@ impl<S> SharedReplica<S> {
             has_had_leader: AtomicBool::new(false),
             shown: AtomicU64::new(0),
             current_until: AtomicU64::new(0),
-            ended: Watched::new(false),
+            has_ended: AtomicBool::new(false),
+            ended: Notify::new(),
             others: OnceLock::new(),
             greetings: OnceLock::new(),
         }
@@ -141,24 +144,26 @@ impl<S> SharedReplica<S> {
 
     /// Completes when the replica is known to have stopped, or there is none any more.
     pub(crate) async fn stopped(&self) {
-        let (mut standing, mut ended) = (self.standing.watch(), self.ended.watch());
-        while !standing.see().has_stopped && !ended.see() {
+        // The future precedes the look at the flag, so it misses no end.
+        let (mut standing, mut ended) = (self.standing.watch(), std::pin::pin!(self.ended.notified()));
+        while !standing.see().has_stopped && !self.has_ended.load(Ordering::SeqCst) {
             tokio::select! {
                 biased;
                 () = standing.changed() => {}
-                () = ended.changed() => {}
+                () = &mut ended => {}
             }
         }
     }
 
     /// Whether nothing is applied here any more.
     pub(crate) fn has_stopped(&self) -> bool {
-        self.standing.get().has_stopped || self.ended.get()
+        self.standing.get().has_stopped || self.has_ended.load(Ordering::SeqCst)
     }
 
     /// There is no replica any more.
     pub(crate) fn end(&self) {
-        self.ended.set(true);
+        self.has_ended.store(true, Ordering::SeqCst);
+        self.ended.notify_waiters();
     }
 
     /// The standing and its changes.
