@@ -100,6 +100,9 @@ fn rebuild(
             let concerns_all = answer.as_ref().is_ok_and(|it| it.status == 403 || it.status == 404);
             total += 1;
             match answer.map_err(|error| Failure::new(error.to_string())).and_then(|it| read::<Value>(&it)) {
+                Ok(report) if only.is_some() && report["last"] == 0 => {
+                    return Err(Failure::new(printable(&format!("{kind}/{id} has no events: check the id"))));
+                }
                 Ok(mut report) => {
                     partial += u64::from(report["base"] != 0);
                     if report["differs"] == true {
@@ -148,6 +151,7 @@ mod tests {
                 ("/ids", 200, r#"{"ids":["ada"],"next":"ada"}"#),
                 ("id=ada", 409, r#"{"error":"a gap"}"#),
                 ("id=bob", 200, r#"{"base":0,"differs":true,"before":9900,"after":99}"#),
+                ("id=nobody", 200, r#"{"base":0,"last":0,"differs":false}"#),
                 ("id=eve", 200, r#"{"base":3,"differs":false}"#),
             ];
             let (_, status, body) = answers.into_iter().find(|it| request.line.contains(it.0)).unwrap();
@@ -164,6 +168,8 @@ mod tests {
         history(&pool, "k", "ada", &mut show).unwrap();
         let dry_run = HistoryAction::Rebuild { kind: "k".to_owned(), id: None, write: false };
         assert!(dry_run.run_into(&pool, &mut show).is_err());
+        let absent = rebuild(&pool, "k", Some("nobody".to_owned()), Request::read, "", &mut show);
+        assert!(absent.unwrap_err().to_string().contains("k/nobody has no events"));
         assert_eq!(lines[0], format!("2  {}  k.Add  -  7", utc(5)));
         assert_eq!(lines[1..3], ["ada: a gap", "bob: 9900 -> 99"]);
         assert!(lines[3].starts_with("1 of 3 entities would change with --write. 1 begin at a base"));

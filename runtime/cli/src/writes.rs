@@ -52,7 +52,9 @@ impl WritesCommand {
                 unconfirmed.join(", ")
             ))),
             Form::People if closed => print("The cluster is closed for writes. Its backups are final.\n"),
-            Form::People => print("The cluster accepts writes. Delete its final backups, which lack them.\n"),
+            Form::People => print(
+                "The cluster accepts writes. Delete the backups taken while it was closed: they lack new writes.\n",
+            ),
             Form::Programs => {
                 print_json(&serde_json::json!({ "closed": closed, "unconfirmed": unconfirmed }))
             }

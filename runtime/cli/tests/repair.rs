@@ -123,7 +123,7 @@ fn five_nodes_lose_two_founders_and_no_write() {
     site.prints("writes close", "Its backups are final");
     site.prints("status", "closed for writes");
     assert!((0..4).all(|number| site.write(number).is_none()));
-    site.prints("writes open", "accepts writes");
+    site.prints("writes open", "accepts writes. Delete the backups taken while it was closed");
     let written = thread::scope(|scope| {
         // A panic drops the sender too.
         let (stop, stopped) = channel::<()>();

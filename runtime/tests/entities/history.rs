@@ -11,8 +11,8 @@ use synod::actor::CallRules;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::{
-    ExportFilter, FeedBatch, FeedChange, HistoryError, ImportCheck, ImportMode, Principal, Projection,
-    RebuildMode, RebuildReport, RecordedEvent, StateVersion,
+    ExportFilter, FeedBatch, FeedChange, HistoryError, ImportCheck, ImportMode, PatchMode, Principal,
+    Projection, RebuildMode, RebuildReport, RecordedEvent, StateVersion,
 };
 use tokio::time::sleep;
 
@@ -154,6 +154,14 @@ async fn rebuild(world: &World, id: &str) -> Result<RebuildReport, HistoryError>
     world.entities().rebuild("savings", id, RebuildMode::Write, TIMEOUT).await
 }
 
+/// Whether the dry run of a patch advises a rebuild.
+async fn patch_warns(world: &World, id: &str) -> bool {
+    let line = json!({ "kind": "savings", "id": id, "state": { "cents": 5 } }).to_string();
+    let (entities, name) = (world.entities(), format!("savings/{id}"));
+    let report = entities.patch(&name, &line, PatchMode::Merge, None, TIMEOUT).await.unwrap().unwrap();
+    report["warning"].as_str().is_some_and(|it| it.contains("synod entities rebuild"))
+}
+
 async fn events(world: &World, id: &str) -> Vec<RecordedEvent> {
     let (mut all, mut next) = (Vec::new(), Some(0));
     while let Some(after) = next {
@@ -185,12 +193,14 @@ fn a_bug_in_apply_is_rolled_back_and_rebuilt_to_the_cent() {
             assert_eq!((shown.base, shown.before), (base, json!({ "cents": wrong })));
             assert_eq!(shown.after, json!({ "cents": right }));
             assert_eq!(deposit(world, id, 0, 1).await, wrong);
+            assert!(patch_warns(world, id).await);
             assert!(rebuild(world, id).await.unwrap().differs);
             let found = accounts(world).index(SavingsByCents).equal(right).await.unwrap();
             assert_eq!(found.entries.len(), 1);
             assert_eq!(deposit(world, id, 1, 1).await, right + 1);
             let again = rebuild(world, id).await.unwrap();
             assert_eq!((again.base, again.differs), (base, false));
+            assert!(!patch_warns(world, id).await);
         }
         assert!(events(world, "new").await.iter().map(|it| it.number).eq(1..=1_102));
     });
@@ -320,10 +330,11 @@ fn an_export_has_histories_until_their_erasure_and_an_import_names_their_loss() 
             json!({ "kind": "savings", "id": "ada", "state": { "cents": 7 } }),
             json!({ "export": "end", "left_out": { "erasures": 1 } }),
         ];
-        let (lines, kinds) = (exported(world, bank()).await, bank());
+        let (lines, kinds) = (exported(world, bank()).await, bank().with_history("savings"));
         assert!(lines.len() == 4 && wanted.iter().all(|it| lines.contains(it)), "{lines:?}");
         let mut check = ImportCheck::new(&kinds);
         assert_eq!(lines.iter().filter_map(|it| check.line(&it.to_string()).unwrap()).count(), 1);
+        assert!(check.overwrite_warning.is_some());
         assert_eq!(check.finish().unwrap(), ["erasures: 1", "events of histories: 1"]);
     });
 }

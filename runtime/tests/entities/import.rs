@@ -398,6 +398,10 @@ fn the_type_of_its_field_decides_what_a_cell_means() {
     assert!(checked(&grouped).unwrap_err().starts_with("state.age"));
     assert_eq!(states.line(&[Some("1")]).unwrap_err(), "it has 1 cells, and the header has 6");
     assert!(columns(None, &["id", "agee"]).is_err_and(|error| error.contains("\"agee\"")));
+    assert_eq!(states.check_complete(), Ok(()));
+    assert_eq!(columns(None, &["id", "state"]).unwrap().check_complete(), Ok(()));
+    let error = columns(None, &["id", "mail", "age"]).unwrap().check_complete().unwrap_err();
+    assert!(error.ends_with("add is_vip, tags"), "{error}");
     let rows = columns(Some("stays"), &["id", "key", "value"]).unwrap();
     let row = checked(&rows.line(&[Some("ann"), Some("5"), Some("[1, 2]")]).unwrap()).unwrap();
     assert!(row.contains(r#""key":["5"],"kind":"guest","value":[1,2]"#), "{row}");

@@ -56,17 +56,18 @@ pub struct RestoreCommand {
     /// for each pool, and give the same on all machines.
     #[arg(long, value_name = "[POOL=]N", value_parser = pool_and_shards)]
     shards: Vec<(String, u32)>,
-    /// Divide a backup that was taken without `synod writes close`. Writes after that backup are lost.
-    #[arg(long, requires = "shards")]
+    /// Divide a backup that was taken without `synod writes close`, and lose later writes. Or restore that of a
+    /// copy for trying, which drops reminders.
+    #[arg(long)]
     accept_loss: bool,
     #[arg(skip)]
     sections: Vec<&'static str>,
 }
 
 impl RestoreCommand {
-    /// Restores all of a backup for the nodes with these files.
+    /// Restores all of a backup for a copy whose nodes have these files.
     pub(crate) fn of(file: &Path, config: Vec<PathBuf>) -> Self {
-        Self { file: file.to_owned(), config, ..Self::default() }
+        Self { file: file.to_owned(), config, accept_loss: true, ..Self::default() }
     }
 
     /// Accepts the sections of these features in a node's file.

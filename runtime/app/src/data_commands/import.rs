@@ -13,7 +13,7 @@ use crate::backup_check::limit_panic_messages;
 use crate::cli::backup::{STANDARD_STREAM, StoredBackup};
 use crate::cli::connection::Connection;
 use crate::cli::failure::Failure;
-use crate::cli::output::{Form, note, print, print_json};
+use crate::cli::output::{Form, note, print, print_json, warn};
 use crate::cli::table::{printable, shortened};
 use crate::data_commands::source::{ImportSource, LINE_BYTES_MAX};
 use crate::data_commands::upload::{ImportUpload, spool, spool_failure};
@@ -110,7 +110,9 @@ impl ImportCommand {
         };
         let mut source = ImportSource::new(&mut file);
         let read = match self.kind.as_deref() {
-            Some(kind) => source.read_table(kinds, (kind, self.collection.as_deref()), &mut visit),
+            Some(kind) => {
+                source.read_table(kinds, (kind, self.collection.as_deref()), self.overwrite, &mut visit)
+            }
             None => source.read_json(&mut visit),
         };
         bar.finish_and_clear();
@@ -118,6 +120,7 @@ impl ImportCommand {
             |reason: String| Failure::new(format!("{name}:{}; nothing is imported", printable(&reason)));
         read.map_err(|reason| unfit(format!("{}: {reason}", source.number)))?;
         spooled.map_err(spool_failure)?;
+        let warning = check.overwrite_warning;
         let left_out = check.finish().map_err(|reason| unfit(format!(" {reason}")))?.join(", ");
         if bad > 0 {
             return Err(unfit(format!(" {bad} of its lines do not fit this program")));
@@ -129,6 +132,11 @@ impl ImportCommand {
             return Err(unfit(format!(
                 " an import cannot carry some items ({left_out}), which --only-states gives up"
             )));
+        }
+        if self.overwrite
+            && let Some(warning) = warning
+        {
+            warn(warning);
         }
         Ok(good)
     }

@@ -45,7 +45,7 @@ pub(crate) struct PatchCommand {
     /// Take the state and all rows from this backup file or `s3://BUCKET/NAME`.
     #[arg(long, value_name = "FILE")]
     backup: Option<PathBuf>,
-    /// Store the change, if the entity still has the version that the dry run printed.
+    /// Store the change, if it and the entity are the same as in the dry run that printed this version.
     #[arg(long, value_name = "VERSION")]
     write: Option<String>,
     /// Configuration file of a node, for the bucket.
@@ -77,6 +77,9 @@ impl PatchCommand {
                 }
                 if report["more"] != 0 {
                     print(format!("and {} more\n", report["more"]))?;
+                }
+                if let Some(warning) = report["warning"].as_str() {
+                    warn(&printable(warning));
                 }
                 print(format!("Nothing is written yet. Add --write {}\n", printable(version)))
             }

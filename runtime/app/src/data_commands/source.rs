@@ -43,6 +43,7 @@ impl<'a> ImportSource<'a> {
         &mut self,
         kinds: &Kinds,
         (kind, collection): (&str, Option<&str>),
+        overwrites: bool,
         visit: LineVisitor<'_>,
     ) -> Result<(), String> {
         // Excel may declare the delimiter, which the header shows too.
@@ -59,6 +60,9 @@ impl<'a> ImportSource<'a> {
         let columns =
             ImportColumns::new(kinds, kind, collection, &Vec::from_iter(header.iter().map(|it| &*it.text)))?;
         drop(header);
+        if overwrites {
+            columns.check_complete()?;
+        }
         while self.advance()? {
             self.close_quotes(delimiter)?;
             let (_, fields) = record(self.row(), delimiter, true).map_err(|(_, reason)| reason)?;

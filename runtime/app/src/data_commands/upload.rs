@@ -150,7 +150,13 @@ impl BatchSender<'_> {
             };
             if !is_passing || Instant::now() >= until {
                 let reason = printable(&reason);
-                return Err(format!("{node}: {reason}; run the import again to complete it"));
+                // Only the first request is empty.
+                let end = if body.is_empty() {
+                    "nothing is imported"
+                } else {
+                    "run the import again to complete it"
+                };
+                return Err(format!("{node}: {reason}; {end}"));
             }
             self.failures.fetch_max(failures + 1, Ordering::Relaxed);
             thread::sleep(PAUSE);

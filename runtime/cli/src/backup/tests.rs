@@ -85,7 +85,10 @@ fn when_a_node_dies_in_the_middle_the_next_one_gives_a_backup_of_its_own() {
         assert_eq!((dying.asked().len(), alive.asked().len()), (1, 1));
         run(&[file.to_str().unwrap(), "--check"]).unwrap();
         let again = run(&[file.to_str().unwrap(), "--addr", &addresses]).unwrap_err();
-        assert!(again.ends_with("a.backup: it is there already, and a backup replaces nothing"), "{again}");
+        assert!(
+            again.ends_with("a.backup: it is there already, and this command replaces nothing"),
+            "{again}"
+        );
     });
 }
 

@@ -33,9 +33,21 @@ pub(crate) async fn post(
     let lines = str::from_utf8(&body).ok().filter(|text| text.lines().count() <= LINES_MAX);
     let lines = lines.ok_or_else(|| HttpError::bad_request("the body has at most 4,096 lines, in UTF-8"))?;
     check_open(&state)?;
-    log_change(&request, &format!("begun with {} lines", lines.lines().count()));
+    // The command tries its token with an empty request.
+    let log = |stage: &str| {
+        if !lines.is_empty() {
+            log_change(&request, stage);
+        }
+    };
+    log(&format!("begun with {} lines", lines.lines().count()));
     let report = deadline.finish(any.import_lines(lines, mode, deadline.left())).await?;
     let report = report.map_err(|error| HttpError::unknown(format!("an entity did not answer: {error}")))?;
+    log(&format!(
+        "{} written, {} unchanged, {} refused",
+        report.written,
+        report.unchanged,
+        report.refused.len()
+    ));
     Ok(HttpResponse::Ok().json(report))
 }
 

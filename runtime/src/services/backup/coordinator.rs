@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::ClosureEpoch;
 use crate::error::Cause;
-use crate::node::{BackupError, Node};
+use crate::node::{BackupError, Node, TrialCopy};
 use crate::retry::Backoff;
 use crate::services::backup::listing::{PartListing, PartSource, ambiguous, is_linked, list};
 use crate::services::backup_parts::exports::Exports;
@@ -75,7 +75,8 @@ impl Node {
         };
         let closure = closure_of(self).await?;
         let listing = list(self, &cluster, &options.skip).await?;
-        let (encoder, first) = ArchiveEncoder::begin(&header);
+        let (mut encoder, first) = ArchiveEncoder::begin(&header);
+        encoder.is_trial_copy = self.service::<TrialCopy>().is_some();
         let (node, first, encoder) = (self.clone(), Some(first), Some(encoder));
         Ok(ClusterBackup { node, options, header, first, encoder, reading: None, listing, closure })
     }

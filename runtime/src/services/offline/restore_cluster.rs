@@ -46,7 +46,7 @@ pub struct RestoreOptions {
     pub skip: BTreeSet<String>,
     /// New numbers of shards, by the name of the pool. Each is a multiple of the number in the backup. Maximum 4,096.
     pub shards: BTreeMap<String, u32>,
-    /// Whether to divide shards although the old cluster may have acknowledged writes after the backup.
+    /// Whether to divide shards although the old cluster may have acknowledged writes after the backup, and to restore that of a copy for trying.
     pub accepts_loss: bool,
     /// Gets the percentage of that division, and 100 at its end.
     #[doc(hidden)]
@@ -77,10 +77,13 @@ impl RestoreOptions {
         Ok(parts)
     }
 
-    /// Refuses a division that may lose acknowledged writes.
+    /// Refuses a division that may lose acknowledged writes, and the backup of a copy for trying.
     #[doc(hidden)]
     pub fn check_loss(&self, contents: &ArchiveContents) -> Result<(), String> {
         const CLOSING: [&str; 4] = ["service/", "entities/", "registers/", "stores/"];
+        if contents.is_trial_copy && !self.accepts_loss {
+            return Err("it is the backup of a copy for trying, which drops reminders: restore a backup of the original, or give --accept-loss".to_owned());
+        }
         if self.shards.is_empty() || self.accepts_loss {
             return Ok(());
         }

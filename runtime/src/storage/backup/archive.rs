@@ -62,6 +62,9 @@ pub struct ArchiveContents {
     /// Whether all members answered, and were closed for writes from its beginning to its end.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_final: bool,
+    /// Whether its cluster was a copy for trying, which drops reminders.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_trial_copy: bool,
 }
 
 /// One part of such a backup.
@@ -84,18 +87,19 @@ pub(crate) struct SectionHeader {
 }
 
 /// Encodes a file piece by piece, without I/O.
+#[derive(Default)]
 pub(crate) struct ArchiveEncoder {
     checksum: u32,
     parts: Vec<ArchivePart>,
     pub(crate) is_moment: bool,
     pub(crate) is_final: bool,
+    pub(crate) is_trial_copy: bool,
 }
 
 impl ArchiveEncoder {
     /// Gives the first bytes too.
     pub(crate) fn begin(header: &ArchiveHeader) -> (Self, Bytes) {
-        let (mut encoder, mut out) =
-            (Self { checksum: 0, parts: Vec::new(), is_moment: false, is_final: false }, BytesMut::new());
+        let (mut encoder, mut out) = (Self::default(), BytesMut::new());
         out.put_slice(MAGIC);
         out.put_u32_le(FORMAT);
         encoder.frame(kind::HEADER, &named(header), &mut out);
@@ -131,8 +135,8 @@ impl ArchiveEncoder {
     /// Gives the last bytes.
     pub(crate) fn finish(mut self, left_out: Vec<String>, silent: Vec<String>) -> Bytes {
         let parts = std::mem::take(&mut self.parts);
-        let contents =
-            ArchiveContents { parts, left_out, silent, is_moment: self.is_moment, is_final: self.is_final };
+        let Self { is_moment, is_final, is_trial_copy, .. } = self;
+        let contents = ArchiveContents { parts, left_out, silent, is_moment, is_final, is_trial_copy };
         let mut out = BytesMut::new();
         self.frame(kind::CONTENTS, &named(&contents), &mut out);
         out.freeze()

@@ -36,6 +36,9 @@ fn a_patch_fails_if_the_entity_has_changed() {
         import(&world, &(guest("ann", "a", 30) + &guest("bob", "b", 50)), ImportMode::Keep).await;
         let stale = compare(&world, Merge, &age).await;
         assert_eq!(stale["changes"], json!(["state.age: 30 -> 40"]));
+        assert_eq!(stale["version"], "1-01e07844", "the tutorial shows such a version");
+        let other = fields(json!({ "age": 41 }));
+        assert!(patch(&world, Merge, &other, &stale).await.unwrap_err().contains("another patch"));
         guests.get("ann").grow().await.unwrap();
         assert!(patch(&world, Merge, &age, &stale).await.unwrap_err().contains("has changed"));
         assert_eq!(guests.get("ann").age().await, Ok(31));

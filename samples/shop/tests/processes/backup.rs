@@ -203,7 +203,13 @@ fn a_copy_has_the_data_and_is_still_a_copy_after_a_restart() {
         let copy = Shop::start_nodes(1, &arguments[..given]);
         assert_eq!(copy.ok("GET /payment/find_user/0")["credit"], 7);
         assert_eq!(copy.request("http", 0, "GET /status").1["services"]["trial_copy"], true);
+        if given == 4 {
+            site.json(&format!("backup tried --all --addr {}", copy.addresses()));
+        }
     }
+    fs::remove_dir_all(site.path("east")).unwrap();
+    site.refuses("restore tried --config east.toml", "a copy for trying");
+    site.json("restore tried --config east.toml --accept-loss");
 }
 
 fn bad_restores_write_nothing(site: &Site, whole: &[u8]) {

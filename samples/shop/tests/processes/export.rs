@@ -33,11 +33,12 @@ fn the_data_goes_out_and_comes_back_equal_in_other_shards() {
     shop.ok("POST /orders/checkout/7");
     let orders = shop.ok("GET /orders/list/0")["orders"].clone();
     assert_eq!(site.json(&format!("export first.jsonl {at}"))["states"], 2550);
+    site.refuses(&format!("export first.jsonl {at}"), "this command replaces nothing");
     drop(shop);
 
     fs::remove_dir_all(site.path("east")).unwrap();
     site.shards = 12;
-    let shop = site.start("east", &[]);
+    let mut shop = site.start("east", &[]);
     let import = format!("import first.jsonl --only-states {at}");
     assert_eq!(site.json(&import)["written"], 2550);
     assert_eq!(site.json(&import)["unchanged"], 2550);
@@ -53,9 +54,11 @@ fn the_data_goes_out_and_comes_back_equal_in_other_shards() {
     assert_eq!(shop.ok("GET /stock/find/new"), json!({ "stock": 6, "price": 5 }));
     assert_eq!(site.json(&format!("{import} --overwrite"))["written"], 1);
     assert_eq!(shop.ok("GET /stock/find/3"), json!({ "stock": 8, "price": 7 }));
+    shop.program.stderr.line_with("1 written, 1 unchanged, 0 refused");
+    assert!(!shop.program.stderr.so_far().contains("begun with 0 lines"));
 
     assert_eq!(shop.request("http", 0, "PUT /admin/writes/closure").1["closed"], true);
-    site.refuses(&import, "closed for writes until `synod writes open`");
+    site.refuses(&import, "closed for writes until `synod writes open`; nothing is imported");
 }
 
 #[test]
@@ -90,6 +93,7 @@ fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
     refuses(br#"{"kind":"stock","id":"a","number":1,"event":2}"#, "import file --check", "histories: 1");
     refuses(b"Stock in May\nid,pieces\n", check, "file:1: CSV has to begin with a header");
     refuses(b"id,pieces\n", "import file --check", "give --kind");
+    refuses(b"id,pieces\na,1\n", &format!("{check} --overwrite"), "no column: add price");
     refuses(b"", "import file --check", "it is empty");
     refuses(
         br#"{"export":"end","left_out":{"open workflows":2}}"#,

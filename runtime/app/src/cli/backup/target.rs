@@ -26,7 +26,7 @@ impl Target {
     pub(crate) fn new(file: &Path) -> Result<Self, Failure> {
         if fs::symlink_metadata(file).is_ok() {
             return Err(Failure::new(format!(
-                "{}: it is there already, and a backup replaces nothing",
+                "{}: it is there already, and this command replaces nothing",
                 file.display()
             )));
         }

@@ -8,7 +8,7 @@ use rusty_s3::Method;
 use super::bucket::{Bucket, S3Request, elements, header};
 
 const PARTS_MAX: usize = 10_000;
-const EXISTS: &str = "it is there already, and a backup replaces nothing";
+const EXISTS: &str = "it is there already, and this command replaces nothing";
 /// The metadata by which an upload recognises its own object.
 const NONCE: &str = "x-amz-meta-synod-upload";
 const ABORT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -9,6 +9,9 @@ use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::name::kind_of;
 use crate::services::entities::settings::EntitySettings;
 
+/// For a patch or an import that replaces a state of such a kind.
+pub(crate) const BASE_WARNING: &str = "a written state becomes a base of its history, so an earlier bug in `apply` stays for good: check with `synod entities rebuild` first";
+
 /// The host's settings have a list of these.
 #[derive(Clone)]
 pub(crate) struct DeclaredHistory {

@@ -6,6 +6,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use serde_json::Value;
 
+use crate::services::entities::history::declaration::{BASE_WARNING, DeclaredHistory};
 use crate::services::entities::import::line::{LineTarget, entity_of_line, parse_line, read_line};
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
@@ -24,6 +25,8 @@ pub struct ImportCheck<'a> {
     left_out: Vec<String>,
     /// The number of lines from histories.
     events: u64,
+    /// For the user, if the lines so far may replace states.
+    pub overwrite_warning: Option<&'static str>,
 }
 
 /// A line that the program's types accept.
@@ -42,7 +45,14 @@ impl<'a> ImportCheck<'a> {
     /// Begins a file.
     #[must_use]
     pub fn new(kinds: &'a Kinds) -> Self {
-        Self { kinds, seen: BTreeSet::new(), is_open: false, left_out: Vec::new(), events: 0 }
+        Self {
+            kinds,
+            seen: BTreeSet::new(),
+            is_open: false,
+            left_out: Vec::new(),
+            events: 0,
+            overwrite_warning: None,
+        }
     }
 
     /// Takes the next line. `None` for the first and the last one of an export, and for an event, which no import carries.
@@ -102,6 +112,9 @@ impl<'a> ImportCheck<'a> {
     fn check_state(&mut self, entity: &str, state: &dyn Any) -> Result<(), String> {
         let kinds = self.kinds;
         self.add("id", entity.as_bytes())?;
+        if DeclaredHistory::of(&kinds.settings, entity).is_some() {
+            self.overwrite_warning = Some(BASE_WARNING);
+        }
         for index in kinds.indexes(kind_of(entity)) {
             index.keys_of(state).map_err(|(_, reason)| reason)?;
         }

@@ -15,6 +15,7 @@ pub struct ImportColumns {
     /// A column may have two roles, as an `id` that the state has too.
     roles: Vec<(usize, ColumnRole)>,
     width: usize,
+    schema: SchemaNode,
 }
 
 enum ColumnRole {
@@ -69,7 +70,29 @@ impl ImportColumns {
             };
             roles.extend(role.into_iter().chain(field.filter(|_| is_shared)).map(|role| (at, role)));
         }
-        Ok(Self { head, content, roles, width: header.len() })
+        Ok(Self { head, content, roles, width: header.len(), schema })
+    }
+
+    /// Checks that the table can replace stored values.
+    ///
+    /// # Errors
+    /// The fields without a column.
+    pub fn check_complete(&self) -> Result<(), String> {
+        let mut missing = Vec::new();
+        for part in &self.schema.parts {
+            let has_column = self.roles.iter().any(|(_, role)| match role {
+                ColumnRole::Field(name, _) => part.name.split('|').any(|it| it == SchemaNode::escaped(name)),
+                ColumnRole::Whole(_) => true,
+                _ => false,
+            });
+            if !has_column {
+                missing.push(part.name.as_str());
+            }
+        }
+        if missing.is_empty() || self.schema.base() != "struct" {
+            return Ok(());
+        }
+        Err(format!("--overwrite would reset the fields that have no column: add {}", missing.join(", ")))
     }
 
     /// The line for a row of the table. `None` is an empty cell without quotes.

@@ -10,6 +10,7 @@ use crate::error::Cause;
 use crate::services::entities::collections::compatibility::mark_key;
 use crate::services::entities::collections::stored_form::split_row_key;
 use crate::services::entities::entity::{EntityTurn, encoded};
+use crate::services::entities::history::declaration::{BASE_WARNING, DeclaredHistory};
 use crate::services::entities::history::layout::span_without_history;
 use crate::services::entities::import::difference::{PresentValue, ShownChanges, sorted_text};
 use crate::services::entities::import::line::{
@@ -61,13 +62,14 @@ pub(crate) fn patch_work(
         };
         let outcome = match (plan, expected) {
             (Err(reason), _) => LineOutcome::Refused(format!("{reason:.500}")),
-            (Ok(plan), None) => plan.report(),
+            (Ok(plan), None) => plan.report(turn),
             // So a write whose answer was lost can be repeated.
             (Ok(plan), Some(_)) if plan.puts.is_empty() && plan.removals.is_empty() => LineOutcome::Unchanged,
             (Ok(plan), Some(version)) if plan.version == *version => plan.write(&put, state, turn)?,
-            (Ok(_), Some(_)) => {
-                LineOutcome::Refused("it has changed since the dry run: repeat that".to_owned())
-            }
+            (Ok(_), Some(_)) => LineOutcome::Refused(
+                "it has changed since the dry run, or that was of another patch: repeat the dry run"
+                    .to_owned(),
+            ),
         };
         encoded(&vec![outcome])
     })
@@ -99,7 +101,12 @@ impl<'a> PatchPlan<'a> {
             (_, Some(key)) if lines.len() == 1 => (!key.is_empty()).then(|| RowSpan::of_key(key)),
             _ => return Err("this mode takes one line".to_owned()),
         };
-        let (mut present, checksum) = present_values(kind, turn, stored, span)?;
+        let (mut present, mut checksum) = present_values(kind, turn, stored, span)?;
+        for line in lines.values() {
+            // A line has the id and the new value. Each reading of a backup gives a `HashSet` another order.
+            let text = if mode == PatchMode::Restore { sorted_text(line) } else { line.to_string() };
+            checksum = crc32c::crc32c_append(checksum, format!("{mode:?}{text}").as_bytes());
+        }
         let mut plan = Self { version: format!("{}-{checksum:08x}", turn.event_number), ..Self::default() };
         for (key, mut line) in lines.into_iter().filter(|_| mode != PatchMode::Remove) {
             let before = present.remove(&key);
@@ -127,10 +134,16 @@ impl<'a> PatchPlan<'a> {
         Ok(plan)
     }
 
-    fn report(&self) -> LineOutcome {
+    fn report(&self, turn: &EntityTurn) -> LineOutcome {
         let differs = !self.puts.is_empty() || !self.removals.is_empty();
         let ShownChanges { lines, more } = &self.shown;
-        let report = json!({ "differs": differs, "version": self.version, "changes": lines, "more": more });
+        let mut report =
+            json!({ "differs": differs, "version": self.version, "changes": lines, "more": more });
+        if matches!(self.puts.first(), Some((LineTarget::State(_), _)))
+            && DeclaredHistory::of(&turn.settings, &turn.name).is_some()
+        {
+            report["warning"] = BASE_WARNING.into();
+        }
         LineOutcome::Compared(report.to_string())
     }
 

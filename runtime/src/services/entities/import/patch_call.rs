@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use synod_macros::boxed;
+use tokio::time::Instant;
 
 use crate::actor::EntityTarget;
 use crate::error::{AskError, Cause};
+use crate::services::entities::history::calls::RebuildMode;
 use crate::services::entities::import::calls::lasting_reason;
 use crate::services::entities::import::line::{entity_of_line, parse_line};
 use crate::services::entities::messages::import::{LineOutcome, PatchMode, PutLines};
@@ -44,18 +46,30 @@ impl Entities {
             patch: Some((mode, version.clone())),
         };
         let entity = EntityTarget::new(name.into(), Some(self.system().core.clone()));
+        let began = Instant::now();
         let mut answer = entity.ask(message(false), limit).await.map_err(TransactionError::from);
         if let Ok([LineOutcome::Unclaimed(claims)]) = answer.as_deref() {
             let claims = claims.clone();
             answer = put_with_claims(self.system(), name, message(true), &claims).await;
         }
-        Ok(match answer.map(|mut outcomes| outcomes.pop()) {
+        let mut result = match answer.map(|mut outcomes| outcomes.pop()) {
             Ok(Some(LineOutcome::Compared(report))) => parse_line(&report),
             Ok(Some(LineOutcome::Written)) => Ok(json!({ "differs": true })),
             Ok(Some(LineOutcome::Unchanged)) => Ok(json!({ "differs": false })),
             Ok(Some(LineOutcome::Refused(reason))) => Err(reason),
             Ok(Some(LineOutcome::Unclaimed(_)) | None) => return Err(AskError::unknown(Cause::Decode)),
             Err(error) => Err(lasting_reason(error)?),
-        })
+        };
+        // The warning stays unless a replay shows in time that the state is right.
+        if let Ok(Value::Object(report)) = &mut result
+            && report.contains_key("warning")
+        {
+            let (kind, id) = name.split_once('/').unwrap_or_default();
+            let left = limit.saturating_sub(began.elapsed());
+            if self.rebuild(kind, id, RebuildMode::DryRun, left / 2).await.is_ok_and(|it| !it.differs) {
+                report.remove("warning");
+            }
+        }
+        Ok(result)
     }
 }
