@@ -27,16 +27,21 @@ impl ArrivedBundle {
         let mut packed = self.packed.clone();
         std::iter::from_fn(move || take_call(&mut packed)).map(move |mut call| {
             call.flags.is_foreign |= self.is_client;
-            // Only a member verifies callers.
-            if self.is_client
-                && call.message == RULED
-                && let Some(mut ruled) = RuledCall::in_body(&call.body)
-                && ruled.rules.caller.take().is_some()
-            {
-                call.body = ruled.to_body();
+            if self.is_client {
+                remove_caller(&mut call);
             }
             call.trace.take_if(|_| !self.is_followed);
             call
         })
+    }
+}
+
+/// Only a member verifies callers.
+fn remove_caller(call: &mut EntityCall) {
+    if call.message == RULED
+        && let Some(mut ruled) = RuledCall::in_body(&call.body)
+        && ruled.rules.caller.take().is_some()
+    {
+        call.body = ruled.to_body();
     }
 }
