@@ -16,7 +16,7 @@ use crate::services::entities::persistence::change::{ShardCommand, ShardCommandR
 use crate::services::entities::persistence::packed_changes::pack_changes;
 use crate::services::entities::routing::packing::CallResult;
 use crate::services::replicated::{
-    Audience, Execute, LeaderReply, LeaderRequest, Proof, ReplicaCause, ReplicaError, pack, reply_in,
+    Audience, LeaderRequest, Proof, ReplicaCause, ReplicaError, pack, reply_in,
 };
 
 /// How long decisions of transactions wait for other changes, whose round they then share.
@@ -203,7 +203,7 @@ impl Region {
         self.progress.writes += u64::from(what == Ended::Write);
         let number = self.progress.writes;
         let payload = pack(command).expect("bytes and numbers can be encoded");
-        let (replica, execute) = (self.journal.replica().clone(), Execute { session: None, payload });
+        let replica = self.journal.replica().clone();
         let held = (what == Ended::Write && self.host.gate.holds_rounds()).then(|| self.host.clone());
         let before = self.paced_changes();
         let writing = async move {
@@ -212,11 +212,11 @@ impl Region {
             {
                 sleep(PAUSE).await;
             }
-            match replica.answer(Audience::Members, LeaderRequest::Execute(execute)).await {
-                Ok(LeaderReply::Executed(executed)) => Ok(reply_in::<ShardCommandResult>(&executed.result)),
-                failed => {
+            match replica.execute_own(payload).await {
+                Ok(result) => Ok(reply_in::<ShardCommandResult>(&result)),
+                Err(error) => {
                     sleep(PAUSE).await;
-                    failed.map(|_| None)
+                    Err(error)
                 }
             }
         };

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use synod_protocols::raft::{Command, Raft, Reply, Status};
 use synod_protocols::{LogIndex, Protocol};
 
@@ -90,6 +91,16 @@ impl<S: StateMachine> Replica<S> {
             }
             (Reply::Transferred { to }, _) => Ok(LeaderReply::Leader(to)),
             (reply, _) => Err(unexpected(&reply)),
+        }
+    }
+
+    /// Executes a command that this process has encoded, and that passes a closure for writes. It is not decoded to admit it.
+    pub(crate) async fn execute_own(&self, payload: Bytes) -> Result<Bytes, ReplicaError> {
+        debug_assert!(admit::<S>(Audience::Members, &payload).is_ok(), "a version reads what it encodes");
+        payload::body(&payload).ok_or_else(|| objected(Objection::Unreadable))?;
+        match self.command(Command::Propose { session: None, payload }).await? {
+            Reply::Applied { result, .. } => Ok(result),
+            reply => Err(unexpected(&reply)),
         }
     }
 
