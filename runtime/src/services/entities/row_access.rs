@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use parking_lot::Mutex;
 
 use crate::services::entities::persistence::annotations::is_counter;
-use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange};
 use crate::services::entities::persistence::erasure::TOMBSTONES;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
-use crate::services::entities::persistence::rows::keys::RowSpan;
+use crate::services::entities::persistence::rows::keys::{RowSpace, RowSpan};
 use crate::services::entities::persistence::rows::layer::RowLayer;
 use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
 use crate::services::entities::persistence::rows::table::UnreadRows;
@@ -41,7 +41,7 @@ impl OwnerRows {
     pub(crate) fn stage(&self, changes: &[ShardChange], round: u64) {
         let has_rows = || !self.staged.lock().is_empty() || self.journal.inspect(|it| it.rows().is_used());
         let clears_rows = || changes.iter().any(|it| deleted_by(it).is_some()) && has_rows();
-        if !writes_rows(changes) && !clears_rows() {
+        if !changes.iter().any(|it| scanned_row(it).is_some()) && !clears_rows() {
             return;
         }
         let mut staged = self.staged.lock();
@@ -114,10 +114,10 @@ pub(crate) fn writes_rows(changes: &[ShardChange]) -> bool {
     changes.iter().any(|change| matches!(change, ShardChange::Row(_)))
 }
 
-/// Does to a layer what a journal does to its rows.
+/// Does to a layer what a journal does to its rows, except for intents.
 pub(crate) fn add_changes(layer: &mut RowLayer, changes: &[ShardChange]) {
     for change in changes {
-        if let ShardChange::Row(change) = change {
+        if let Some(change) = scanned_row(change) {
             layer.apply(change);
         } else if let Some(entity) = deleted_by(change) {
             layer.remove(RowSpan::of_collections(entity));
@@ -134,6 +134,13 @@ pub(crate) fn state_change(change: &ShardChange) -> Option<(&str, bool)> {
         EntityAction::Forget(_) => Some((name.strip_prefix(TOMBSTONES)?, false)),
         EntityAction::Send(_) | EntityAction::Remind { .. } | EntityAction::Keep { .. } => None,
     }
+}
+
+/// The change of a row that the owner may scan before it is committed. The owner has its intents in a map of their own.
+fn scanned_row(change: &ShardChange) -> Option<&RowUpdate> {
+    let ShardChange::Row(update) = change else { return None };
+    let (RowUpdate::Put { key, .. } | RowUpdate::Remove(key) | RowUpdate::Clear(key)) = update;
+    RowSpace::Transactions.strip(key).is_none().then_some(update)
 }
 
 /// The entity that a change deletes or erases.

@@ -61,8 +61,13 @@ impl Intent {
         let pack = |turn: &TentativeTurn| {
             let index =
                 entities.iter().position(|it| *it == turn.entity).expect("a link locks what it changes");
-            let changes: Vec<ShardChange> = turn.changed.actions.iter().filter(is_stored).cloned().collect();
-            (index, turn.event_number, pack_changes(&changes))
+            let actions = &turn.changed.actions;
+            let packed = if actions.iter().all(|it| is_stored(&it)) {
+                pack_changes(actions)
+            } else {
+                pack_changes(&actions.iter().filter(is_stored).cloned().collect::<Vec<_>>())
+            };
+            (index, turn.event_number, packed)
         };
         turns.iter().map(pack).collect()
     }

@@ -61,6 +61,14 @@ impl RowLayer {
         self.bytes -= remove_entries(&mut self.rows, span);
     }
 
+    /// The same for one row.
+    pub(super) fn drop_row(&mut self, key: &Bytes) {
+        if let Some(value) = self.rows.remove(key) {
+            self.row_bytes -= key.len() + value.len();
+            self.bytes -= size_of_entry((key, &value));
+        }
+    }
+
     pub(super) fn absorb(&mut self, newer: &Self) {
         for (start, end) in newer.tombstones.iter() {
             self.remove(RowSpan { start: start.clone(), end: end.clone() });

@@ -108,6 +108,8 @@ impl RowTable {
     pub(crate) fn apply(&mut self, change: RowUpdate) {
         match change {
             RowUpdate::Put { key, value } => self.layer_of(&key).put(key, value),
+            // One tombstone hides all pinned rows of the runs.
+            RowUpdate::Remove(key) if is_pinned_key(&key) => self.layer_of(&key).drop_row(&key),
             RowUpdate::Remove(key) => self.remove(RowSpan::of_key(&key)),
             RowUpdate::Clear(prefix) => self.remove(RowSpan::of_prefix(&prefix)),
         }
