@@ -8,6 +8,7 @@ use synod_app::SimClient;
 use synod_app::synod::sim::SimCluster;
 
 use super::SHARDS;
+use super::paths::{left, order_of};
 use crate::app;
 use crate::entities::{Order, OrderCheckout, Stock, User};
 
@@ -46,6 +47,31 @@ fn a_checkout_costs_few_entries_bytes_syncs_and_frames() {
         }
     };
     SimCluster::run(0, &NODES, |boot| app(SHARDS).start_simulated(boot, ""), test);
+}
+
+#[test]
+fn checkouts_of_a_hot_item_share_their_commits_in_one_shard() {
+    const CLIENTS: u32 = 32;
+    let test = async |cluster: SimCluster| {
+        let node = cluster.node("n1").await;
+        for id in 0..=CLIENTS {
+            order_of(&node, &id.to_string(), 2, 100).await;
+        }
+        cluster.sleep(Duration::from_secs(3)).await;
+        check_out(&cluster, 0..1, 1).await;
+        cluster.sleep(Duration::from_millis(100)).await;
+        let before = counted(&cluster).await;
+        check_out(&cluster, 1..CLIENTS + 1, CLIENTS as usize).await;
+        let after = counted(&cluster).await;
+        let [entries, syncs] = [0, 2].map(|at: usize| (after[at] - before[at]) / NODES.len() as f64);
+        // A lock that lasts until its commit would take one of each for each client.
+        assert!(
+            entries > 0.0 && entries <= 6.0 && syncs <= 6.0,
+            "{entries} entries and {syncs} syncs on a node"
+        );
+        assert_eq!(left(&node).await, [34, 34]);
+    };
+    SimCluster::run(0, &NODES, |boot| app(1).start_simulated(boot, ""), test);
 }
 
 /// Creates orders with two items each.
