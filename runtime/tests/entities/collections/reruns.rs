@@ -221,6 +221,18 @@ fn a_missing_block_does_not_run_a_whole_transaction_again() {
 }
 
 #[test]
+fn a_transaction_runs_again_only_after_its_read() {
+    alone(async |world| {
+        let _ = book_with(&world, 20).await;
+        world.restart(Some(kinds(1 << 30).entity::<Book>())).await;
+        let book = world.node("writer").entities_of::<Book>().unwrap().get("one");
+        let messages = (book.count_run(), book.read(2));
+        assert_eq!(world.node("writer").transact(messages).deadline(DEADLINE).await, Ok(((), true)));
+        assert_eq!((RUNS.get(), world.gauge("a", RERUNS)), (2, 1));
+    });
+}
+
+#[test]
 fn a_turn_with_many_missing_blocks_reads_ahead() {
     alone(async |world| {
         book_with(&world, 100).await.read(99).await.unwrap();

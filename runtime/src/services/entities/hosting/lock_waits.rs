@@ -86,7 +86,7 @@ impl Region {
             let (claim, addressed) = (&waiter.claim, waiter.claim.entities[0].as_str());
             if self.bundle.sent_back.contains(addressed) || bytes > HELD_BYTES_MAX {
                 self.send_back(claim.message, addressed);
-            } else if self.is_full() || self.locks.table.blocks(claim) || !self.fetch(&claim.entities, &[]) {
+            } else if self.is_full() || self.locks.table.blocks(claim) || self.awaits_disk(&claim.entities) {
                 self.locks.table.wait(waiter);
             } else {
                 self.locks.resumed_since = Some(waiter.since);
@@ -96,14 +96,24 @@ impl Region {
         self.locks.resumed_since = None;
     }
 
+    /// Whether a waiting message to these entities has to wait for a read. Trying it earlier would repeat its lookups, handlers and reads.
+    fn awaits_disk(&mut self, entities: &[String]) -> bool {
+        let lacks_rows = entities.iter().any(|it| self.rows.is_awaited_by(it));
+        if self.locks.is_reading && (lacks_rows || !entities.iter().all(|it| self.residents.contains(it))) {
+            return true;
+        }
+        !self.fetch(entities, &[]) || (lacks_rows && self.rows.needs_read() && !self.locks.has_read)
+    }
+
     fn read_for_waiting(&mut self) {
         if self.locks.is_reading || (self.locks.wanted.is_empty() && !self.rows.needs_read()) {
             return;
         }
         self.locks.is_reading = true;
         self.read_then(self.unread(self.locks.wanted.iter()), |region| {
-            region.locks.is_reading = false;
+            (region.locks.is_reading, region.locks.has_read) = (false, true);
             region.go_on(Vec::new());
+            region.locks.has_read = false;
         });
     }
 }

@@ -109,6 +109,8 @@ pub(super) struct RegionLocks {
     /// The records that waiting messages need together, in their order.
     pub(super) wanted: Vec<String>,
     pub(super) is_reading: bool,
+    /// Whether that read has just ended. All waiting messages are tried then, so that the reads of later ones starve none.
+    pub(super) has_read: bool,
     pub(super) has_timer: bool,
 }
 

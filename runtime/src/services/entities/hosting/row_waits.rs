@@ -134,6 +134,11 @@ impl RowWaits {
         self.waits.iter().any(|wait| wait.wanted.is_some())
     }
 
+    /// Whether the last run of some turn of this entity has missed rows.
+    pub(super) fn is_awaited_by(&self, entity: &str) -> bool {
+        self.waits.iter().any(|wait| !wait.has_run && *wait.turn.0 == *entity)
+    }
+
     /// Whether the disk has just failed for some turn.
     pub(super) fn has_failed_read(&self) -> bool {
         self.waits.iter().any(|wait| wait.wanted.is_some() && wait.has_failed_read)
