@@ -23,7 +23,8 @@ impl EntitySettings {
 
     /// Panics if the host has none of this type.
     pub(crate) fn expect<T: Any + Send + Sync>(&self) -> Arc<T> {
-        let found = self.values().find_map(|value| value.clone().downcast().ok());
+        let found =
+            self.values().find(|value| value.is::<T>()).and_then(|value| value.clone().downcast().ok());
         found.unwrap_or_else(|| {
             let name = type_name::<T>();
             let Some(LiveSettings(present)) = self.peek::<LiveSettings<T>>() else {

@@ -94,15 +94,17 @@ impl Residents {
         saving: Saving,
         now: Timestamp,
     ) {
-        // One that replaces another keeps its place in the queue.
-        let (number, bytes) = self.by_name.get(&name).map(|it| (it.number, it.bytes)).unwrap_or_else(|| {
-            self.count += 1;
-            self.queue.push_back(IdleQueueEntry { name: name.clone(), seen: now, number: self.count });
-            (self.count, 0)
-        });
-        let mut resident = Resident { number, bytes, ..Resident::new(name.clone(), entity, saving, now) };
+        self.count += 1;
+        let mut resident =
+            Resident { number: self.count, ..Resident::new(name.clone(), entity, saving, now) };
         resident.measure(&mut self.bytes);
-        self.by_name.insert(name, resident);
+        if let Some(replaced) = self.by_name.insert(name.clone(), resident) {
+            self.bytes -= replaced.bytes as usize;
+            // It keeps the place in the queue.
+            self.by_name.get_mut(&*name).expect("it was just added").number = replaced.number;
+        } else {
+            self.queue.push_back(IdleQueueEntry { name, seen: now, number: self.count });
+        }
     }
 
     /// Forgets one; it is made anew when it is needed.

@@ -44,7 +44,7 @@ impl Region {
         record: Option<&EntityRecord>,
         counter: Option<&EntityRecord>,
     ) -> Result<(), Unhandled> {
-        let host = self.host.clone();
+        let host = &*self.host;
         let (node, kind) = (host.system.name(), host.kinds.find(kind_of(name)).ok_or(Cause::Unsupported)?);
         let _running = host.quarantine.admit(name, UserWork::WAKE).map_err(|_| TurnRefusal::SetAside)?;
         let entity = kind.wake(record).map_err(|reason| {

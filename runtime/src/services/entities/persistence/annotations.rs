@@ -16,7 +16,10 @@ const TRACE: &str = "trace ";
 
 /// The name of the record with an entity's count.
 pub(crate) fn counter_of(entity: &str) -> String {
-    format!("{MARK}{entity}")
+    let mut name = String::with_capacity(1 + entity.len());
+    name.push(MARK);
+    name.push_str(entity);
+    name
 }
 
 pub(crate) fn is_counter(name: &str) -> bool {
