@@ -1,6 +1,7 @@
 //! The directories of nodes that do not run: a backup of one, and the directories of a new cluster made of a backup.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
@@ -11,11 +12,12 @@ use synod_protocols::small_code::CollectMap;
 use synod_transport::PeerName;
 
 use crate::address::node_id;
+use crate::cluster::ClusterIdentity;
 use crate::node::{KV, NodeConfig};
 use crate::services::StateMachine;
 use crate::services::groups::Listed;
 use crate::services::kv::{Answer, Map, Query};
-use crate::services::members::{belongs_to, check_owner, remembered_members};
+use crate::services::members::{belongs_to, check_owner, read_identity, remembered_members};
 use crate::services::offline::{self, AtRest, OfflineFault, RestoreOptions, restore_parts, state_at_rest};
 use crate::services::replicated::member_names;
 use crate::services::stopped_replica::at_rest::query_at_rest;
@@ -145,14 +147,21 @@ impl NodeConfig {
     ) -> Result<Restored, RestingFault> {
         let joins = !self.join.is_empty() && self.founders.voters.is_empty();
         let voters = if joins { Vec::new() } else { self.restored_voters() };
-        let mut rings = Vec::new();
+        let (mut rings, mut is_unchecked) = (Vec::new(), false);
+        let (place, accepts_loss) = (self.directory.as_path(), options.accepts_loss);
+        let mut check = |identity: &ClusterIdentity| -> Result<(), String> {
+            is_unchecked = !accepts_loss && !stayed_closed(place, identity)?;
+            Ok(())
+        };
         let fill = async |store: &Store| {
-            let restored = restore_parts(store, (&self.node, &voters), (backup, path), options).await;
+            let restored =
+                restore_parts(store, (&self.node, &voters), (backup, path), options, &mut check).await;
             rings = restored.map_err(|cause| refused("restore", &self.directory)(io::Error::other(cause)))?;
             Ok(())
         };
         let mut restored = self.restore_by(fill).await?;
         restored.ring_stores = rings;
+        restored.is_closure_unchecked = is_unchecked;
         Ok(restored)
     }
 
@@ -201,6 +210,27 @@ impl NodeConfig {
     pub(super) fn state(&self, source: OfflineFault) -> RestingFault {
         RestingFault::State { directory: self.directory.clone(), source }
     }
+}
+
+/// Whether a directory beside `place` is of the backup's cluster, and has its closure. Fails if one has a later epoch.
+fn stayed_closed(place: &Path, backup: &ClusterIdentity) -> Result<bool, String> {
+    let mut is_confirmed = false;
+    let Ok(entries) = fs::read_dir(parent(place)) else { return Ok(false) };
+    for old in entries.flatten().map(|entry| entry.path()).filter(|old| old.join(LOG).is_dir()) {
+        // It may belong to another program.
+        let Ok(Some(stored)) = RealDisk::new(&old).and_then(|disk| read_identity(&disk)) else { continue };
+        if stored.number != backup.number && !stored.predecessors.contains(&backup.number) {
+            continue;
+        }
+        if stored.closure > backup.closure {
+            return Err(format!(
+                "{} shows that the cluster was opened for writes after this backup: take a new one after `synod writes close`, or give --accept-loss",
+                old.display()
+            ));
+        }
+        is_confirmed |= stored.closure == backup.closure;
+    }
+    Ok(is_confirmed)
 }
 
 async fn open(directory: &Path) -> Result<Store, RestingFault> {

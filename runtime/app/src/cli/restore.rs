@@ -117,10 +117,17 @@ impl RestoreCommand {
             restored.push(made.map_err(|fault| Failure::new(fault.to_string()))?);
         }
         let rings = restored.iter().map(|it| it.ring_stores().to_vec()).find(|it| !it.is_empty());
+        let mut is_unchecked = true;
         for directory in restored {
+            is_unchecked &= directory.is_closure_unchecked();
             directory.keep().map_err(|fault| Failure::new(fault.to_string()))?;
         }
         tell(form, &self.file, &description, &options, &nodes)?;
+        if is_unchecked {
+            warn(
+                "no old directory lies beside the new ones: make sure that `synod writes open` did not run after this backup, or later writes are lost",
+            );
+        }
         warn_of_gaps(&description);
         warn_of_small_rings(&rings.unwrap_or_default(), &nodes);
         Ok(())

@@ -35,6 +35,8 @@ use crate::storage::{
 use crate::wire::{decode, encode_body};
 
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
+/// Gets the identity in a backup before its division, and may refuse it.
+type IdentityCheck<'a> = &'a mut (dyn FnMut(&ClusterIdentity) -> Result<(), String> + Send);
 
 /// The settings of a restore. Give the same ones on all machines.
 #[derive(Clone, Debug, Default)]
@@ -111,7 +113,7 @@ pub async fn restore_cluster(
     backup: (&mut dyn Read, &Path),
     options: &RestoreOptions,
 ) -> Result<(), AnyError> {
-    restore_parts(store, nodes, backup, options).await.map(drop)
+    restore_parts(store, nodes, backup, options, &mut |_| Ok(())).await.map(drop)
 }
 
 /// As [`restore_cluster`]. At a voter, it returns the name and N of each store with a ring.
@@ -120,6 +122,7 @@ pub(crate) async fn restore_parts(
     (own, voters): (&PeerName, &[PeerName]),
     (backup, path): (&mut dyn Read, &Path),
     options: &RestoreOptions,
+    check: IdentityCheck<'_>,
 ) -> Result<Vec<(String, usize)>, AnyError> {
     if options.floor > RestoreOptions::FLOOR_MAX {
         return Err(format!("the maximum floor is {}", RestoreOptions::FLOOR_MAX).into());
@@ -134,8 +137,11 @@ pub(crate) async fn restore_parts(
     {
         return Err(format!("cannot skip {skipped} alone: skip all pools of entities, or none").into());
     }
-    let parts =
-        if options.shards.is_empty() { parts } else { divide((store, own), &header, &parts, options)? };
+    let parts = if options.shards.is_empty() {
+        parts
+    } else {
+        divide((store, own), &header, &parts, options, check)?
+    };
     let is_map =
         |part: &ArchivePart| service_of_part(&part.name).is_some_and(|it| it == KV || is_of_group(it));
     let (maps, pending): (Vec<_>, Vec<_>) = parts.into_iter().partition(is_map);
@@ -193,16 +199,18 @@ fn divide(
     header: &ArchiveHeader,
     parts: &[ArchivePart],
     options: &RestoreOptions,
+    check: IdentityCheck<'_>,
 ) -> Result<Vec<ArchivePart>, AnyError> {
     let divided = options.restored_parts(parts)?;
     let first = load_first_map(store, BTreeSet::from([node_id(own)]))?.0;
     let identity: Option<ClusterIdentity> =
         rows(&first, IDENTITY_KEY).pop().and_then(|row| decode(&row.value, GREETING_BYTES_MAX).ok());
     // The new cluster keeps the level, and so refuses release 0.2.1, which cannot read inherited sends.
-    if identity.is_none_or(|it| it.level < FormatLevel(3)) {
+    let Some(identity) = identity.filter(|it| it.level >= FormatLevel(3)) else {
         let refusal = "cannot divide shards, because the backup is from before the end of an upgrade: run `synod upgrade finish`, and take a new backup";
         return Err(refusal.into());
-    }
+    };
+    check(&identity)?;
     let known = rows(&first, "synod/entities/");
     let row = |key: &str| known.iter().find(|row| row.key == key).map(|row| row.value.clone());
     divide_pools((store, header), (parts, &divided[..]), &row, options.progress)?;

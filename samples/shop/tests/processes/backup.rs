@@ -147,10 +147,14 @@ fn a_restore_divides_the_shards_of_an_unchanged_program() {
     let shop = site.start("east", &[]);
     shop.ok("POST /payment/batch_init/100/7");
     site.json(&format!("backup early --all --addr {}", shop.addresses()));
-    assert_eq!(shop.request("http", 0, "PUT /admin/writes/closure").1["closed"], true);
-    assert_eq!(site.json(&format!("backup whole --all --addr {}", shop.addresses()))["final"], true);
+    for name in ["outdated", "whole"] {
+        assert_eq!(shop.request("http", 0, "DELETE /admin/writes/closure").1["closed"], false);
+        assert_eq!(shop.request("http", 0, "PUT /admin/writes/closure").1["closed"], true);
+        assert_eq!(site.json(&format!("backup {name} --all --addr {}", shop.addresses()))["final"], true);
+    }
     drop(shop);
-    fs::remove_dir_all(site.path("east")).unwrap();
+    fs::rename(site.path("east"), site.path("east.old")).unwrap();
+    only_the_old_directory_shows_a_later_opening(&site);
     let restore = "restore whole --config east.toml --shards";
     for (shards, cause) in
         [("18", "a multiple of its 12"), ("other=24", "has no part"), ("24 --shards default=36", "twice")]
@@ -165,6 +169,21 @@ fn a_restore_divides_the_shards_of_an_unchanged_program() {
     let report = site.json(&format!("backup divided --all --addr {}", shop.addresses()));
     let pool = parts(&report).iter().position(|name| *name == "entities/default").unwrap();
     assert_eq!(report["parts"][pool]["sections"], 24);
+}
+
+fn only_the_old_directory_shows_a_later_opening(site: &Site) {
+    let warns = |line: &str| {
+        let output = site.run(line, Stdio::null());
+        assert!(output.status.success(), "{output:?}");
+        fs::remove_dir_all(site.path("east")).unwrap();
+        String::from_utf8_lossy(&output.stderr).contains("no old directory")
+    };
+    let outdated = "restore outdated --config east.toml --shards 24";
+    site.refuses(outdated, "east.old shows that the cluster was opened");
+    assert!(!warns(&format!("{outdated} --accept-loss")));
+    assert!(!warns("restore whole --config east.toml --shards 24"));
+    fs::remove_dir_all(site.path("east.old")).unwrap();
+    assert!(warns(outdated));
 }
 
 /// Kills a restore of `east` that has unpacked the backup and begun some new shards.
