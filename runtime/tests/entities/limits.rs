@@ -165,11 +165,12 @@ fn a_full_outbox_refuses_only_messages_that_send() {
         let mut sent = 0;
         while ask(&world, "one", Do::SendAstray(1_000_000)).await.is_ok() {
             sent += 1;
-            assert!(sent < 70, "the outbox has no limit");
+            assert!(sent < 204, "the outbox has no limit");
         }
         sleep(Duration::from_secs(1)).await;
         assert_eq!(ask(&world, "one", Do::SendAstray(1)).await, Err(Cause::MailboxFull));
-        assert_eq!((sent, ask(&world, "one", Do::Events(1)).await), (68, Ok(1)));
+        // Each of four shards takes three times 64 MiB.
+        assert_eq!((sent, ask(&world, "one", Do::Events(1)).await), (202, Ok(1)));
     });
 }
 

@@ -45,8 +45,6 @@ impl Default for EntityOptions {
 }
 
 /// Multiplies the limits of a shard's load, so that a smaller pool takes as much as one with twelve shards.
-///
-/// It does not suit sends and intents, because each flush writes all of them again.
 pub(crate) fn limit_factor(shards: u32) -> usize {
     12_usize.div_ceil(shards.max(1) as usize)
 }

@@ -21,6 +21,7 @@ use crate::services::entities::messages::transactions::{
     DECIDE, PREPARE, PREPARE_LAST, TRANSACT, TRANSACT_STEP,
 };
 use crate::services::entities::name::kind_of;
+use crate::services::entities::options::limit_factor;
 use crate::services::entities::persistence::call_result::STILL_OPEN;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::erases;
@@ -34,8 +35,8 @@ use crate::services::entities::shard_turn::{
 use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
 use crate::telemetry::{TraceContext, TraceSpan};
 
-/// Size of a shard's undelivered messages above which a message that sends fails. Messages between entities may go on to four times as much,
-/// because only they empty outboxes.
+/// Size of a shard's undelivered messages above which a message that sends fails. Messages between entities may add three times as much,
+/// because only they empty outboxes. A small pool does not multiply that reserve, since a snapshot's head ends at 4 GiB.
 const OUTBOX_BYTES_MAX: usize = 64 << 20;
 
 /// Where a message goes. The first variant that applies counts.
@@ -306,7 +307,13 @@ impl Region {
         if !self.host.system.is_upgrade_finished() && changes.iter().any(is_send_by_key) {
             return Err(Failed::at_limit(Cause::Unsupported, KEYS_NEED_UPGRADE.to_owned()));
         }
-        let most = if is_keeping(sender) { 4 * OUTBOX_BYTES_MAX } else { OUTBOX_BYTES_MAX };
+        // A leader of release 0.2.1 would have no reserve to empty a larger outbox.
+        let factor = if self.host.system.may_write_level_3() {
+            limit_factor(self.host.placements.shards())
+        } else {
+            1
+        };
+        let most = OUTBOX_BYTES_MAX * if is_keeping(sender) { factor + 3 } else { factor };
         let bytes = self.journal.inspect(|journal| journal.outbox().bytes());
         if bytes <= most {
             return Ok(());

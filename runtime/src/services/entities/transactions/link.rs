@@ -15,6 +15,7 @@ use crate::services::entities::messages::transactions::{
     ANSWERS_BYTES_MAX, TransactionCall, TransactionChain, TransactionKey, TransactionReply,
 };
 use crate::services::entities::name::kind_of;
+use crate::services::entities::options::limit_factor;
 use crate::services::entities::persistence::change::size_of_all;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::placement_key::shard_of;
@@ -176,7 +177,7 @@ impl ChainLink {
             let locked = calls.iter().find(|call| turn.locks().is_locked(&call.entity));
             return stop(locked.unwrap_or(&calls[0]), Cause::Timeout);
         }
-        if claim.takes_locks && intents_bytes > INTENTS_BYTES_MAX {
+        if claim.takes_locks && intents_bytes > INTENTS_BYTES_MAX * limit_factor(turn.shard().shards) {
             return stop(&calls[0], Cause::MailboxFull);
         }
         let is_ready = !is_blocked && turn.fetch(&claim.entities, &self.records);
