@@ -94,6 +94,7 @@ impl Shop {
             let sent = match method {
                 "GET" => self.agent.get(url).call(),
                 "PUT" => self.agent.put(url).send_empty(),
+                "DELETE" => self.agent.delete(url).call(),
                 _ => self.agent.post(url).send_empty(),
             };
             let mut answer = sent.ok()?;
