@@ -120,9 +120,13 @@ fn events_of_entities_and_their_memory_are_measured_alone() {
 #[test]
 #[ignore = "slow"]
 fn transfers_keep_their_total_and_pages_of_an_index_are_right() {
-    for (measure, name) in [("transfers", "hot_transfer_8_p99"), ("index", "index_page_8_p50")] {
+    for (measure, shards, name) in [
+        ("transfers", 6, "hot_transfer_8_p99"),
+        ("transfers", 1, "hot_transfer_8_p99"),
+        ("index", 6, "index_page_8_p50"),
+    ] {
         let arguments = format!(
-            "entities --measure {measure} --shards 6 --count 200 --clients 8 --seconds 0.25 --runs 1"
+            "entities --measure {measure} --shards {shards} --count 200 --clients 8 --seconds 0.25 --runs 1"
         );
         let figures = bench(&arguments.split(' ').collect::<Vec<_>>());
         assert!(figures.contains_key(name), "{name} is missing: {figures:?}");

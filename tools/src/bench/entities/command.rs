@@ -61,7 +61,7 @@ pub(crate) struct EntitiesCommand {
     #[arg(long, visible_alias = "count", value_name = "N", default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1..))]
     entities: u32,
     /// Number of shards.
-    #[arg(long, value_name = "N", default_value_t = 256, value_parser = clap::value_parser!(u32).range(4..=512))]
+    #[arg(long, value_name = "N", default_value_t = 256, value_parser = clap::value_parser!(u32).range(1..=512))]
     shards: u32,
     /// Memory budget of each host for its entities, in MiB. Default: that of any node.
     #[arg(long, value_name = "MIB")]
@@ -103,14 +103,10 @@ impl EntitiesCommand {
     /// # Errors
     /// When a process does not start, or a message fails.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        let mut builder = tempfile::Builder::new();
-        builder.prefix("synod-bench-");
-        let root = match &self.dir {
-            Some(directory) => builder.tempdir_in(directory),
-            None => builder.tempdir(),
-        };
-        let root =
-            root.map_err(|error| Failure::new(format!("cannot make a temporary directory: {error}")))?;
+        if self.measure == Measurement::Messages && self.shards < 4 {
+            return Err(Failure::new("--shards: `messages` adds a fourth host, so it needs at least 4"));
+        }
+        let root = self.make_root()?;
         let places = Place::all(root.path(), &choose_http(HOSTS + 2)?, &choose_quic(HOSTS + 2)?);
         prepare(root.path(), &places)?;
         let [hosts @ .., newcomer, sender] = &places[..] else { unreachable!("there are five") };
@@ -170,6 +166,16 @@ impl EntitiesCommand {
             Ok::<(), Failure>(())
         })?;
         figures.finish()
+    }
+
+    fn make_root(&self) -> Result<tempfile::TempDir, Failure> {
+        let mut builder = tempfile::Builder::new();
+        builder.prefix("synod-bench-");
+        let root = match &self.dir {
+            Some(directory) => builder.tempdir_in(directory),
+            None => builder.tempdir(),
+        };
+        root.map_err(|error| Failure::new(format!("cannot make a temporary directory: {error}")))
     }
 
     async fn measure(
