@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde_json::Value;
+use synod::node::ProblemKind;
 use synod::prelude::*;
 use synod::services::entities::{Entity, Kinds, Live, Receive};
 use tokio::time::sleep;
 
-use crate::entities::world::{TIMEOUT, World, run_with};
+use crate::entities::world::{NAMES, TIMEOUT, World, run_with};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Store {
@@ -53,6 +54,8 @@ enum Do {
     RemindWide,
     Sink(String),
     Wide(Tagged),
+    /// Sets 2,000 reminders that stay in memory.
+    RemindMany(usize),
 }
 
 interface!(Stores = "test.stores" { Do });
@@ -87,6 +90,11 @@ impl Receive<Do> for Store {
             Do::SendAstray(bytes) => store.send::<Stores, _>("stroe", "one", Do::Sink("x".repeat(bytes))),
             Do::SendWide => store.send::<Stores, _>("store", "other", wide),
             Do::RemindWide => store.remind("wide", Duration::ZERO, wide),
+            Do::RemindMany(round) => {
+                for at in 0..2_000 {
+                    store.remind(&format!("{round}.{at}"), Duration::from_secs(600), Do::Pop);
+                }
+            }
             Do::Sink(_) | Do::Wide(_) => {}
         }
         store.event_number()
@@ -193,5 +201,24 @@ fn an_operator_sees_a_send_that_keeps_failing_and_drops_it_for_good() {
         sleep(Duration::from_secs(2)).await;
         let left = world.entities().failed_sends().await.sends;
         assert_eq!(left.iter().map(|send| send.number).collect::<Vec<_>>(), [second.number]);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_status_advises_more_shards_when_one_pins_half_of_the_budget() {
+    let kinds = Kinds::default().with::<Store, Stores>("store").with_memory_budget(128 << 20);
+    run_with(kinds, 8 << 20, 1, |world| async move {
+        for (rounds, wanted) in [(0..1, vec![]), (1..58, vec![ProblemKind::CopyBehind])] {
+            for round in rounds {
+                ask(&world, "one", Do::RemindMany(round)).await.unwrap();
+            }
+            let mut found = Vec::new();
+            for name in NAMES {
+                found.extend(world.node(name).problems().await);
+            }
+            found.retain(|it| it.text.contains("synod restore --shards"));
+            assert_eq!(Vec::from_iter(found.iter().map(|it| it.kind)), wanted, "{found:?}");
+        }
     });
 }

@@ -44,6 +44,10 @@ impl Default for EntityOptions {
     }
 }
 
+/// Size of a shard's undelivered messages above which a message that sends fails. Messages between entities may add three times as much,
+/// because only they empty outboxes. A small pool does not multiply that reserve, since a snapshot's head ends at 4 GiB.
+pub(crate) const OUTBOX_BYTES_MAX: usize = 64 << 20;
+
 /// Multiplies the limits of a shard's load, so that a smaller pool takes as much as one with twelve shards.
 pub(crate) fn limit_factor(shards: u32) -> usize {
     12_usize.div_ceil(shards.max(1) as usize)

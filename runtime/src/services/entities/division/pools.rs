@@ -20,6 +20,7 @@ use crate::services::entities::backup::export::read_head;
 use crate::services::entities::division::layout::PoolDivision;
 use crate::services::entities::division::sends::PendingSends;
 use crate::services::entities::messages::transactions::traffic_of;
+use crate::services::entities::options::{OUTBOX_BYTES_MAX, limit_factor};
 use crate::services::entities::persistence::outbox::Outbox;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::RowSpace;
@@ -88,6 +89,7 @@ pub(crate) fn divide_pools(
     settle(&pools, sends, &intents, &mut children)
         .ok_or_else(|| io::Error::other("cannot divide an open transaction that a later version wrote"))?;
     for (pool, children) in pools.iter().zip(&mut children) {
+        check_outboxes(&pool.name, children)?;
         for parent in 0..pool.before {
             let Range { start, end } = pool.children(parent);
             for first in (start..end).step_by(WRITTEN_MAX as usize) {
@@ -128,6 +130,18 @@ fn settle(
         children[pool][shard as usize].head.2.send(posted);
     }
     Some(())
+}
+
+/// A new shard keeps a part of its reserve. Without any, inherited messages whose handlers send would be refused for ever.
+fn check_outboxes(pool: &PoolName, children: &[ChildShard]) -> io::Result<()> {
+    let most = OUTBOX_BYTES_MAX * (limit_factor(children.len() as u32) + 1);
+    let bytes = children.iter().map(|child| child.head.2.bytes()).max().unwrap_or_default();
+    if bytes <= most {
+        return Ok(());
+    }
+    Err(io::Error::other(format!(
+        "a new shard of the pool {pool} would get {bytes} bytes of undelivered sends, and the maximum is {most}: let an undivided cluster deliver them, and take a new backup"
+    )))
 }
 
 impl DividedFiles<'_> {
@@ -250,4 +264,23 @@ fn intent_in(entry: &JournalEntry<'_>) -> Option<SortedRow> {
 
 fn failure(pool: &PoolDivision, parent: u32, error: &io::Error) -> io::Error {
     io::Error::other(format!("cannot divide shard {parent} of the pool {}: {error}", pool.name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::services::entities::persistence::outbox::OutboxMessage;
+
+    #[test]
+    fn a_new_shard_inherits_no_more_sends_than_it_can_handle() {
+        let mut children = Vec::from_iter((0..12).map(|_| ChildShard::default()));
+        let posted = OutboxMessage { to: "user/1".to_owned(), message: 1, body: vec![0_u8; 1 << 20].into() };
+        let pool = PoolName::new("default");
+        for _ in 0..128 {
+            check_outboxes(&pool, &children).unwrap();
+            children[1].head.2.send(posted.clone());
+        }
+        assert!(check_outboxes(&pool, &children).is_err());
+        check_outboxes(&pool, &children[..2]).unwrap();
+    }
 }

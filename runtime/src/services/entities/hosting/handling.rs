@@ -21,7 +21,7 @@ use crate::services::entities::messages::transactions::{
     DECIDE, PREPARE, PREPARE_LAST, TRANSACT, TRANSACT_STEP,
 };
 use crate::services::entities::name::kind_of;
-use crate::services::entities::options::limit_factor;
+use crate::services::entities::options::{OUTBOX_BYTES_MAX, limit_factor};
 use crate::services::entities::persistence::call_result::STILL_OPEN;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::erases;
@@ -34,10 +34,6 @@ use crate::services::entities::shard_turn::{
 };
 use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
 use crate::telemetry::{TraceContext, TraceSpan};
-
-/// Size of a shard's undelivered messages above which a message that sends fails. Messages between entities may add three times as much,
-/// because only they empty outboxes. A small pool does not multiply that reserve, since a snapshot's head ends at 4 GiB.
-const OUTBOX_BYTES_MAX: usize = 64 << 20;
 
 /// Where a message goes. The first variant that applies counts.
 enum CallDispatch {
