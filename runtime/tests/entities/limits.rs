@@ -171,14 +171,19 @@ fn a_burst_is_written_in_rounds_that_the_log_takes() {
 fn a_full_outbox_refuses_only_messages_that_send() {
     run(8 << 20, |world| async move {
         let mut sent = 0;
-        while ask(&world, "one", Do::SendAstray(1_000_000)).await.is_ok() {
-            sent += 1;
-            assert!(sent < 204, "the outbox has no limit");
+        // After the upgrade, each of four shards takes three times 64 MiB.
+        for most in [68, 202] {
+            while ask(&world, "one", Do::SendAstray(1_000_000)).await.is_ok() {
+                sent += 1;
+                assert!(sent <= most, "the outbox has no limit");
+            }
+            sleep(Duration::from_secs(1)).await;
+            assert_eq!((sent, ask(&world, "one", Do::SendAstray(1)).await), (most, Err(Cause::MailboxFull)));
+            for name in NAMES {
+                world.node(name).finish_upgrade().await.unwrap();
+            }
         }
-        sleep(Duration::from_secs(1)).await;
-        assert_eq!(ask(&world, "one", Do::SendAstray(1)).await, Err(Cause::MailboxFull));
-        // Each of four shards takes three times 64 MiB.
-        assert_eq!((sent, ask(&world, "one", Do::Events(1)).await), (202, Ok(1)));
+        assert_eq!(ask(&world, "one", Do::Events(1)).await, Ok(1));
     });
 }
 
