@@ -1,12 +1,12 @@
 //! The command `import`: checks a whole file, and then sends its states and after them its rows.
 
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter};
+use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::json;
-use synod::services::entities::{ImportCheck, Kinds};
+use synod::services::entities::{ImportCheck, ImportSpool, Kinds};
 
 use crate::app::App;
 use crate::backup_check::limit_panic_messages;
@@ -16,7 +16,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print, print_json, warn};
 use crate::cli::table::{printable, shortened};
 use crate::data_commands::source::{ImportSource, LINE_BYTES_MAX};
-use crate::data_commands::upload::{ImportUpload, spool, spool_failure};
+use crate::data_commands::upload::{ImportUpload, spool_failure};
 
 /// Maximum number of bad lines that a check prints.
 const SHOWN_MAX: u64 = 20;
@@ -58,12 +58,12 @@ impl ImportCommand {
         let kinds = app.program.kinds.as_ref().ok_or_else(|| Failure::new("this program has no entities"))?;
         let path = format!("/admin/entities/import?overwrite={}", self.overwrite);
         let mut upload = ImportUpload::new(&self.connection, path, &self.file)?;
-        let create = || tempfile::tempfile().map(BufWriter::new).map_err(spool_failure);
-        let mut spools = [create()?, create()?];
+        let create = || tempfile::tempfile().map_err(spool_failure);
+        let mut files = [create()?, create()?];
         limit_panic_messages();
-        let checked = self.check_file(kinds, &mut spools)?;
+        let checked = self.check_file(kinds, &mut files)?;
         if !self.check {
-            let [states, rows] = spools;
+            let [states, rows] = files;
             upload.send_all(states, rows)?;
         }
         let (written, unchanged, refused) = (upload.written, upload.unchanged, upload.refused);
@@ -80,14 +80,15 @@ impl ImportCommand {
         Ok(())
     }
 
-    /// Writes the states into the first spool, and the rows into the second. Gives their number.
-    fn check_file(&self, kinds: &Kinds, spools: &mut [BufWriter<File>; 2]) -> Result<u64, Failure> {
+    /// Writes the states into the first file, and the rows into the second. Gives their number.
+    fn check_file(&self, kinds: &Kinds, files: &mut [File; 2]) -> Result<u64, Failure> {
         let is_input = self.file == Path::new(STANDARD_STREAM);
         let place = if is_input { Path::new("/dev/stdin") } else { self.file.as_path() };
         let (file, bar) = StoredBackup::new(place, self.config.as_deref()).open("checking")?;
         let (mut file, mut check, name) =
             (BufReader::new(file), ImportCheck::new(kinds), self.file.display());
         let (mut good, mut bad, mut spooled) = (0_u64, 0_u64, io::Result::Ok(()));
+        let mut spools = [ImportSpool::default(), ImportSpool::default()];
         let mut visit = |number: u64, line: Result<&str, String>| {
             let reason = match line.and_then(|line| check.line(line)) {
                 Ok(Some(line)) if line.text.len() > LINE_BYTES_MAX => {
@@ -96,7 +97,8 @@ impl ImportCommand {
                 Ok(Some(line)) => {
                     good += 1;
                     if spooled.is_ok() && bad == 0 && !self.check {
-                        spooled = spool(&mut spools[usize::from(line.is_row)], number, &line);
+                        let part = usize::from(line.is_row);
+                        spooled = spools[part].push(number, &line, &mut files[part]);
                     }
                     return;
                 }
@@ -119,7 +121,10 @@ impl ImportCommand {
         let unfit =
             |reason: String| Failure::new(format!("{name}:{}; nothing is imported", printable(&reason)));
         read.map_err(|reason| unfit(format!("{}: {reason}", source.number)))?;
-        spooled.map_err(spool_failure)?;
+        spooled
+            .and(spools[0].flush(&mut files[0]))
+            .and(spools[1].flush(&mut files[1]))
+            .map_err(spool_failure)?;
         let warning = check.overwrite_warning;
         let left_out = check.finish().map_err(|reason| unfit(format!(" {reason}")))?.join(", ");
         if bad > 0 {

@@ -2,14 +2,13 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter, Seek, Write};
+use std::io::{self, BufRead, BufReader, Seek};
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use synod::services::entities::CheckedLine;
 use ureq::Agent;
 
 use crate::cli::backup::bar;
@@ -45,11 +44,6 @@ struct BatchSender<'a> {
     failures: AtomicUsize,
 }
 
-/// Its number, entity and JSON, between tabs. None of them has a raw tab.
-pub(super) fn spool(out: &mut BufWriter<File>, number: u64, line: &CheckedLine) -> io::Result<()> {
-    writeln!(out, "{number}\t{:?}\t{}", line.entity, line.text)
-}
-
 pub(super) fn spool_failure(error: io::Error) -> Failure {
     Failure::at(&std::env::temp_dir(), "keep the checked lines there (TMPDIR)", error)
 }
@@ -62,7 +56,7 @@ impl<'a> ImportUpload<'a> {
     }
 
     /// An entity that refuses its state gets none of its rows, which would mix with its own.
-    pub(super) fn send_all(&mut self, states: BufWriter<File>, rows: BufWriter<File>) -> Result<(), Failure> {
+    pub(super) fn send_all(&mut self, states: File, rows: File) -> Result<(), Failure> {
         // A node that refuses the token closes the connection, and a long request would never read why.
         self.sender.post("").map_err(Failure::new)?;
         let refusing = self.send(states, "importing states", &BTreeSet::new())?;
@@ -72,11 +66,10 @@ impl<'a> ImportUpload<'a> {
     /// Gives the entities that have refused a line.
     fn send(
         &mut self,
-        spool: BufWriter<File>,
+        mut file: File,
         verb: &'static str,
         skipped: &BTreeSet<String>,
     ) -> Result<BTreeSet<String>, Failure> {
-        let mut file = spool.into_inner().map_err(|error| spool_failure(error.into_error()))?;
         let bar = bar(file.stream_position().ok(), verb);
         file.rewind().map_err(spool_failure)?;
         let (mut lines, mut refusing) = (BufReader::new(file).lines(), BTreeSet::new());

@@ -111,6 +111,8 @@ pub use import::calls::{ImportMode, ImportReport};
 pub use import::check::{CheckedLine, ImportCheck};
 #[doc(hidden)]
 pub use import::columns::ImportColumns;
+#[doc(hidden)]
+pub use import::spool::ImportSpool;
 pub use indexes::loading::{LoadedEntry, LoadedPage};
 pub use indexes::page::{IndexCount, IndexCursor, IndexEntry, IndexPage};
 pub use indexes::query::IndexQuery;

@@ -11,3 +11,4 @@ mod line;
 pub(crate) mod patch;
 mod patch_call;
 pub(crate) mod put;
+pub(super) mod spool;
