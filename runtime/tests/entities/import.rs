@@ -276,6 +276,20 @@ fn an_import_spares_other_contents_and_erased_ids_and_is_closed_to_clients() {
     });
 }
 
+#[test]
+fn an_export_stops_reading_after_a_failed_write() {
+    run(0, async |world, node| {
+        let lines = String::from_iter((0..20).map(|id| guest(&id.to_string(), "", 7)));
+        assert_eq!(import(&world, &lines, ImportMode::Keep).await.written, 20);
+        let backup = back_up(&node, ClusterBackupOptions::default()).await.unwrap();
+        let (mut unread, mut room, all) = (&backup[..], [0_u8; 30], ExportFilter::default());
+        let result =
+            kinds().export_backup("default", (&mut unread, Path::new("file")), &all, &mut &mut room[..]);
+        assert_eq!(result.unwrap_err().kind(), std::io::ErrorKind::WriteZero);
+        assert!(!unread.is_empty());
+    });
+}
+
 /// A copy of the private message of an import.
 #[derive(Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "Vec<PutOutcome>")]

@@ -147,7 +147,15 @@ pub(crate) fn gather(
 
 /// A value with named fields. With a form, [`json_of`](crate::services::entities::json_of) makes that JSON of it.
 pub(crate) fn encode_named(value: &dyn Encodable, json: Option<JsonForm>) -> Option<Bytes> {
-    let mut out = BytesMut::new();
+    encode_named_in(BytesMut::new(), value, json)
+}
+
+/// The same in a given buffer.
+pub(crate) fn encode_named_in(
+    mut out: BytesMut,
+    value: &dyn Encodable,
+    json: Option<JsonForm>,
+) -> Option<Bytes> {
     let sink = ValueSink::Buffer(&mut out);
     let mut writer = ValueWriter { sink, room: usize::MAX, find: |_| None, exceeded: false, json };
     value.write_value(Form::Named, &mut writer).ok()?;

@@ -2,21 +2,24 @@
 
 use std::any::Any;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::wire::encoding::codec::{Encodable, encode_body, encode_named};
+use crate::wire::encoding::codec::{Encodable, encode_body, encode_named_in};
 use crate::wire::encoding::json_reading::JsonReading;
 use crate::wire::encoding::probe::Rewriter;
-use crate::wire::encoding::scan::{check_nesting, has_hollow};
-use crate::wire::encoding::unknown_fields::unknown_name;
+use crate::wire::encoding::scan::{check, check_nesting, has_hollow};
+use crate::wire::encoding::unknown_fields::{is_alike, unknown_name};
 use crate::wire::encoding::value_error::Error;
 use crate::wire::encoding::value_reader::ValueReader;
 use crate::wire::form::JsonForm;
 use crate::wire::json::codec::{MEMORY_BYTES_MAX, path_to, reader_of};
-use crate::wire::json::untyped::json_of;
+use crate::wire::json::untyped::{append_json, json_of};
+
+/// Most values are encoded without growing a buffer of this size.
+const BUFFER_BYTES: usize = 256;
 
 /// A value of a program's type.
 pub(crate) trait ProgramValue: Encodable + Any {}
@@ -39,8 +42,15 @@ impl StoredJson {
 
     /// Also gives whether the value has a `Some` of nothing, which JSON cannot tell from `None`.
     pub(crate) fn write(value: &dyn ProgramValue) -> Option<(Value, bool)> {
-        let readable = encode_named(value, Some(JsonForm::Strict))?;
+        let readable = readable(value)?;
         Some((json_of(&readable).ok()?, has_hollow(&readable)))
+    }
+
+    /// The same as text at the end of `out`, which may have a part of it after a failure.
+    pub(crate) fn append(value: &dyn ProgramValue, out: &mut Vec<u8>) -> Option<bool> {
+        let readable = readable(value)?;
+        let has_hollow = check(&readable).ok()?;
+        append_json(&readable, out).map(|()| has_hollow)
     }
 
     /// The encoded value. It refuses a field that the type ignores, unless that is `removed`. An error begins with `name` and the path.
@@ -48,7 +58,13 @@ impl StoredJson {
         let packed = encode_body(json);
         let value = self.read_packed(&packed).map_err(|error| format!("{name}{error}"))?;
         let unwritten = || format!("{name}: its type cannot write it");
-        let (written, _) = Self::write(&*value).ok_or_else(unwritten)?;
+        let readable = readable(&*value).ok_or_else(unwritten)?;
+        let encoded =
+            encode_named_in(BytesMut::with_capacity(readable.len()), &*value, None).ok_or_else(unwritten);
+        if is_alike(&packed, &readable) {
+            return encoded;
+        }
+        let written = json_of(&readable).map_err(|_| unwritten())?;
         if json.is_null() && written.is_object() {
             return Err(format!("{name}: it is null, and its type needs an object"));
         }
@@ -58,7 +74,7 @@ impl StoredJson {
         {
             return Err(format!("{name}: its type has no field or variant {unknown:?}"));
         }
-        encode_named(&*value, None).ok_or_else(unwritten)
+        encoded
     }
 
     pub(crate) fn decoded(self, encoded: &[u8]) -> Option<Box<dyn ProgramValue>> {
@@ -84,5 +100,38 @@ impl StoredJson {
             &error
         };
         Err(format!("{path}: {reason:.300}"))
+    }
+}
+
+fn readable(value: &dyn ProgramValue) -> Option<Bytes> {
+    encode_named_in(BytesMut::with_capacity(BUFFER_BYTES), value, Some(JsonForm::Strict))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn the_text_of_a_value_is_that_of_its_tree() {
+        let values: [&dyn ProgramValue; 6] = [
+            &((), true, -1_i8, u64::MAX, i64::MIN, u128::MAX, "\"\n\u{1}é"),
+            &(0.1_f32, 1e300_f64, f64::NAN, Bytes::from_static(b"\xFF")),
+            &[Some(None), None, Some(Some(Duration::new(1, 2)))],
+            &(BTreeMap::from([(9, 1), (10, 2)]), BTreeMap::from([((1, 2), 3)])),
+            &[
+                BTreeMap::from([("k".repeat(300), 1)]),
+                BTreeMap::from([("\"".to_owned(), 1)]),
+                BTreeMap::new(),
+            ],
+            &Vec::<u32>::new(),
+        ];
+        for value in values {
+            let ((tree, has_hollow), mut text) = (StoredJson::write(value).unwrap(), Vec::new());
+            assert_eq!(StoredJson::append(value, &mut text), Some(has_hollow));
+            assert_eq!(String::from_utf8(text).unwrap(), tree.to_string());
+        }
     }
 }

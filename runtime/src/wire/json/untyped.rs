@@ -2,6 +2,7 @@
 //!
 //! Bytes become hexadecimal text, a key that is a number becomes text, and a map with compound or null keys becomes a list of pairs.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
@@ -9,6 +10,9 @@ use serde_json::{Number, Value};
 
 use crate::wire::encoding::codec::decode;
 use crate::wire::encoding::codec_error::DecodeError;
+use crate::wire::encoding::probe::{entries, text};
+use crate::wire::encoding::scan::parts;
+use crate::wire::encoding::tokens::{Scalar, Token, Tokens};
 
 /// The JSON form of an encoded value.
 ///
@@ -16,6 +20,48 @@ use crate::wire::encoding::codec_error::DecodeError;
 /// The bytes are no value.
 pub fn json_of(encoded: &[u8]) -> Result<Value, DecodeError> {
     decode(encoded, usize::MAX).map(|AnyJson(value)| value)
+}
+
+/// Appends the text of [`json_of`], and builds a tree only for rare parts. The nesting has to be checked.
+pub(super) fn append_json(encoded: &[u8], out: &mut Vec<u8>) -> Option<()> {
+    match Tokens::new(encoded).take()? {
+        Token::Scalar(Scalar::F32(_) | Scalar::F64(_)) | Token::Bytes(_) | Token::Extension | Token::Some => {
+        }
+        Token::Scalar(scalar) => return serde_json::to_writer(out, &scalar).ok(),
+        Token::Text(text) => return serde_json::to_writer(out, text).ok(),
+        Token::Array(_) => {
+            out.push(b'[');
+            for (at, part) in parts(encoded).enumerate() {
+                out.extend((at > 0).then_some(b','));
+                append_json(part, out)?;
+            }
+            out.push(b']');
+            return Some(());
+        }
+        Token::Map(_) => {
+            if let Some(fields) = sorted_fields(encoded) {
+                out.push(b'{');
+                for (at, (name, part)) in fields.into_iter().enumerate() {
+                    out.extend((at > 0).then_some(b','));
+                    serde_json::to_writer(&mut *out, name).ok()?;
+                    out.push(b':');
+                    append_json(part, out)?;
+                }
+                out.push(b'}');
+                return Some(());
+            }
+        }
+    }
+    serde_json::to_writer(out, &json_of(encoded).ok()?).ok()
+}
+
+/// `None` unless all keys are short texts.
+fn sorted_fields(map: &[u8]) -> Option<BTreeMap<&str, &[u8]>> {
+    let mut fields = BTreeMap::new();
+    for (key, part) in entries(map) {
+        fields.insert(text(key)?, part);
+    }
+    Some(fields)
 }
 
 /// The `f64` with the same shortest digits, such as 0.1, if it gives this `f32` again.

@@ -1,5 +1,6 @@
 //! Writes the states, rows and histories of a backup as lines of JSON, by the program's types. It counts all else that entities have stored.
 
+use std::cell::OnceCell;
 use std::io::{self, Read, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -61,8 +62,24 @@ struct JsonExport<'a> {
     kinds: &'a Kinds,
     filter: &'a ExportFilter,
     out: &'a mut dyn Write,
-    written: io::Result<()>,
+    line: Vec<u8>,
+    write_error: &'a OnceCell<io::Error>,
     report: ExportReport,
+}
+
+/// A backup that fails once the output has, which ends the walk.
+struct ExportSource<'a> {
+    backup: &'a mut dyn Read,
+    write_error: &'a OnceCell<io::Error>,
+}
+
+impl Read for ExportSource<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.write_error.get().is_some() {
+            return Err(io::ErrorKind::Other.into());
+        }
+        self.backup.read(buffer)
+    }
 }
 
 impl ExportFilter {
@@ -97,12 +114,19 @@ impl Kinds {
             return Err(io::Error::other(format!("{UNKNOWN_KIND} {kind:?}")));
         }
         writeln!(out, r#"{{"export":"begin"}}"#)?;
-        let mut export =
-            JsonExport { kinds: self, filter, out, written: Ok(()), report: ExportReport::default() };
-        walk_backup((backup, path), &PoolName::new(pool), &mut |item| export.visit(item))
-            .map_err(io::Error::other)?;
-        let JsonExport { out, written, report, .. } = export;
-        written?;
+        let (write_error, report) = (OnceCell::new(), ExportReport::default());
+        let source: &mut dyn Read = &mut ExportSource { backup, write_error: &write_error };
+        let mut export = JsonExport {
+            kinds: self,
+            filter,
+            out: &mut *out,
+            line: Vec::new(),
+            write_error: &write_error,
+            report,
+        };
+        let walked = walk_backup((source, path), &PoolName::new(pool), &mut |item| export.visit(item));
+        let report = export.report;
+        write_error.into_inner().map_or(walked.map_err(io::Error::other), Err)?;
         writeln!(out, r#"{{"export":"end","left_out":{}}}"#, Value::Object(report.left_out.clone()))?;
         out.flush().map(|()| report)
     }
@@ -110,7 +134,7 @@ impl Kinds {
 
 impl JsonExport<'_> {
     fn visit(&mut self, item: BackupItem<'_>) {
-        if self.written.is_err() {
+        if self.write_error.get().is_some() {
             return;
         }
         match item {
@@ -244,15 +268,26 @@ impl JsonExport<'_> {
         value: &dyn ProgramValue,
         unknown: Option<&str>,
     ) -> Result<(), String> {
-        let (json, has_hollow) = StoredJson::write(value).ok_or("its type writes no JSON")?;
+        let line = &mut self.line;
+        line.clear();
+        for text in [r#"{"kind":""#, kind_of(entity), r#"","id":"#] {
+            line.extend_from_slice(text.as_bytes());
+        }
+        serde_json::to_writer(&mut *line, id_of(entity)).map_err(|error| error.to_string())?;
+        for text in [",", fields, ":"] {
+            line.extend_from_slice(text.as_bytes());
+        }
+        let has_hollow = StoredJson::append(value, line).ok_or("its type writes no JSON")?;
+        line.extend_from_slice(b"}\n");
         if has_hollow {
             self.leave_out("differences between Some(None) and None");
         }
         if unknown.is_some() {
             self.leave_out("stored fields that this program lacks");
         }
-        let (kind, id) = (kind_of(entity), Value::from(id_of(entity)));
-        self.written = writeln!(self.out, r#"{{"kind":"{kind}","id":{id},{fields}:{json}}}"#);
+        if let Err(error) = self.out.write_all(&self.line) {
+            self.write_error.get_or_init(|| error);
+        }
         Ok(())
     }
 

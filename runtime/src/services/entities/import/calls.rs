@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use synod_macros::boxed;
 use synod_protocols::Outcome;
 
@@ -11,6 +11,7 @@ use crate::boxed_join::join_all;
 use crate::error::{AskError, Cause};
 use crate::services::entities::import::line::{entity_of_line, parse_line};
 use crate::services::entities::messages::import::{LineOutcome, PutLines};
+use crate::services::entities::name::checked_name;
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::unique_values::imported::put_with_claims;
@@ -49,6 +50,14 @@ struct LinePage<'a> {
     lines: Vec<&'a str>,
     /// The bytes that further rows may have.
     room: usize,
+}
+
+/// The fields that route a line, if they are texts without escapes.
+#[derive(Deserialize)]
+struct LineHead<'a> {
+    kind: &'a str,
+    id: &'a str,
+    collection: Option<&'a str>,
 }
 
 impl Entities {
@@ -117,7 +126,12 @@ impl LinePage<'_> {
 fn pages_of<'a>(lines: &'a str, report: &mut ImportReport) -> Vec<LinePage<'a>> {
     let mut pages = Vec::<LinePage<'a>>::new();
     for (at, text) in lines.lines().enumerate() {
-        let head = parse_line(text).and_then(|it| Ok((entity_of_line(&it)?, it.get("collection").is_some())));
+        let head = match serde_json::from_str::<LineHead<'_>>(text) {
+            Ok(head) => checked_name(head.kind, head.id).map(|entity| (entity, head.collection.is_some())),
+            Err(_) => {
+                parse_line(text).and_then(|it| Ok((entity_of_line(&it)?, it.get("collection").is_some())))
+            }
+        };
         match (head, pages.last_mut()) {
             (Err(reason), _) => report.refused.push((at, reason)),
             (Ok((entity, true)), Some(page))

@@ -81,7 +81,7 @@ impl<'a> ImportCheck<'a> {
         Ok(Some(CheckedLine {
             entity,
             is_row: matches!(target, LineTarget::Row(..)),
-            text: line.to_string(),
+            text: serde_json::to_string(&line).map_err(|error| error.to_string())?,
         }))
     }
 
