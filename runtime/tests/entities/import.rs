@@ -270,7 +270,7 @@ fn an_import_spares_other_contents_and_erased_ids_and_is_closed_to_clients() {
         let wanted = [
             r#"{"export":"begin"}"#,
             r#"{"kind":"guest","id":"ann","state":{"age":31,"is_vip":false,"mail":"","tags":null}}"#,
-            r#"{"export":"end","left_out":{"erasures":1,"sends and reminders":1}}"#,
+            r#"{"export":"end","left_out":{"erasures":1,"reminders":1}}"#,
         ];
         assert_eq!(Vec::from_iter(file.lines()), wanted);
     });
@@ -408,8 +408,10 @@ fn the_type_of_its_field_decides_what_a_cell_means() {
         states.line(&[Some("01"), Some("007"), Some(" 007"), Some("t"), None, None]).unwrap(),
         r#"{"id":"01","kind":"guest","state":{"age":7,"is_vip":true,"mail":"007","tags":null}}"#
     );
-    let grouped = states.line(&[Some("1"), None, Some("1.000"), None, Some("[]"), None]).unwrap();
-    assert!(checked(&grouped).unwrap_err().starts_with("state.age"));
+    for age in ["1.000", "1,000", "12.0"] {
+        let error = states.line(&[Some("1"), None, Some(age), None, Some("[]"), None]).unwrap_err();
+        assert!(error.starts_with("state.age: it takes an integer") && error.contains(age), "{error}");
+    }
     assert_eq!(states.line(&[Some("1")]).unwrap_err(), "it has 1 cells, and the header has 6");
     assert!(columns(None, &["id", "agee"]).is_err_and(|error| error.contains("\"agee\"")));
     assert_eq!(states.check_complete(), Ok(()));

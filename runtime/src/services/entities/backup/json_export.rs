@@ -155,9 +155,10 @@ impl JsonExport<'_> {
                 }
             }
             BackupItem::Workflow(name, _) => self.leave_out_of(name.entity(), "open workflows"),
-            BackupItem::Message(message)
+            BackupItem::Message(message) | BackupItem::Reminder(message)
                 if [number_of(EXPIRE), HISTORY_EXPIRY].contains(&message.message) => {}
-            BackupItem::Message(message) => self.leave_out_of(&message.to, "sends and reminders"),
+            BackupItem::Message(message) => self.leave_out_of(&message.to, "sends"),
+            BackupItem::Reminder(message) => self.leave_out_of(&message.to, "reminders"),
             BackupItem::Intent => self.leave_out("parts of open transactions"),
             BackupItem::Other(name) => {
                 if let Some(entity) = name.strip_prefix(TOMBSTONES) {

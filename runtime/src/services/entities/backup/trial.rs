@@ -55,7 +55,7 @@ impl Kinds {
             BackupItem::Workflow(name, record) => trial.attempt(name.entity(), "workflows", &mut || {
                 replay(self, &name, WorkflowHistory::read(&record).ok_or("a later release wrote a workflow")?)
             }),
-            BackupItem::Message(message) => try_message(self, message, &mut trial),
+            BackupItem::Message(it) | BackupItem::Reminder(it) => try_message(self, it, &mut trial),
             BackupItem::Event(..) | BackupItem::Intent | BackupItem::Other(_) => {}
         })?;
         Ok(trial)

@@ -32,8 +32,10 @@ pub(crate) enum BackupItem<'a> {
     Entity(&'a str, EntityRecord),
     /// The history of one that has not ended.
     Workflow(WorkflowName, EntityRecord),
-    /// A send or reminder. Those of all pools come, because a sender keeps them.
+    /// A send. Those of all pools come, because a sender keeps them.
     Message(&'a OutboxMessage),
+    /// The same for a reminder.
+    Reminder(&'a OutboxMessage),
     /// A shard's part of an undecided transaction.
     Intent,
     /// The name of a further record.
@@ -63,7 +65,7 @@ pub(crate) fn walk_backup(
         } else if PoolName::is_backup_part(&part) {
             let is_own = part == pool.backup_part();
             walk_shard(&mut archive, &mut |item| {
-                if is_own || matches!(item, BackupItem::Message(_)) {
+                if is_own || matches!(item, BackupItem::Message(_) | BackupItem::Reminder(_)) {
                     visit(item);
                 }
             })
@@ -112,7 +114,7 @@ fn walk_shard(section: &mut dyn Read, visit: &mut dyn FnMut(BackupItem<'_>)) -> 
                 visit(BackupItem::Workflow(WorkflowName::of_record(row.name), row.record()?));
             }
             JournalEntry::Record(row) if row.name.starts_with(FAR_REMINDERS) => {
-                visit(BackupItem::Message(&FarReminder::of(&row.record()?)?.posted));
+                visit(BackupItem::Reminder(&FarReminder::of(&row.record()?)?.posted));
             }
             JournalEntry::Record(row) if is_counter(row.name) => visit(BackupItem::Other(row.name)),
             JournalEntry::Record(row) => visit(BackupItem::Entity(row.name, row.record()?)),
@@ -120,8 +122,7 @@ fn walk_shard(section: &mut dyn Read, visit: &mut dyn FnMut(BackupItem<'_>)) -> 
         Ok(())
     })?;
     let sent = outbox.after(0).filter(|(number, _)| outbox.is_cancelled(*number) != Some(true));
-    for message in sent.map(|it| it.1).chain(outbox.reminders().map(|it| it.1)) {
-        visit(BackupItem::Message(message));
-    }
+    sent.for_each(|it| visit(BackupItem::Message(it.1)));
+    outbox.reminders().for_each(|it| visit(BackupItem::Reminder(it.1)));
     Ok(())
 }

@@ -113,9 +113,14 @@ impl ImportColumns {
                 ColumnRole::Id => line["id"] = text.into(),
                 ColumnRole::KeyPart => key.push(cells[*at].map_or(Value::Null, Value::from)),
                 ColumnRole::Field(name, node) => {
+                    check_integer(node, text)
+                        .map_err(|reason| format!("{}.{name}: {reason}", self.content))?;
                     fields.extend(value_of(node, cells[*at]).map(|value| (name.clone(), value)));
                 }
-                ColumnRole::Whole(node) => whole = Some(value_of(node, cells[*at]).unwrap_or_default()),
+                ColumnRole::Whole(node) => {
+                    check_integer(node, text).map_err(|reason| format!("{}: {reason}", self.content))?;
+                    whole = Some(value_of(node, cells[*at]).unwrap_or_default());
+                }
                 ColumnRole::Unnamed if text.trim().is_empty() => {}
                 ColumnRole::Unnamed => return Err(format!("column {} has a value and no name", at + 1)),
             }
@@ -139,6 +144,17 @@ fn field_of(schema: &SchemaNode, column: &str) -> Option<ColumnRole> {
         let name = part.name.split('|').find(|name| name.eq_ignore_ascii_case(column))?;
         Some(ColumnRole::Field(name.to_owned(), part.clone()))
     })
+}
+
+/// Even zeros after a point are refused, because `1.000` may mean a thousand.
+fn check_integer(node: &SchemaNode, text: &str) -> Result<(), String> {
+    match (node.base(), node.parts.first()) {
+        ("option" | "newtype", Some(inner)) => check_integer(inner, text),
+        _ if node.integer().is_some() && !node.is_custom() && text.contains(['.', ',']) => {
+            Err(format!("it takes an integer, so save {text:?} without decimals or groups of digits"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// `None` leaves the field to its default. A cell that does not fit stays a text, which its type then refuses.
