@@ -1,4 +1,4 @@
-"""Backups to MinIO: the commands, broken transfers, encryption and the schedule. `synod` and `minio` have to be on the PATH."""
+"""Backups to MinIO: the commands, broken transfers, encryption, exports and the schedule. `synod`, `shop` and `minio` have to be on the PATH."""
 
 import json
 import os
@@ -6,14 +6,14 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from s3_store import KEY_ID, SECRET, Proxy, Store
-from sandbox import Sandbox, request, sandbox
+from sandbox import HOST, Sandbox, request, sandbox, serve
 
 # Two parts of an upload.
 VALUES = [os.urandom(1_000_000) for _ in range(9)]
 COMPLETION = "POST .*uploadId"
 
 
-def start(box: Sandbox, name: str, more: str = "") -> str:
+def start(box: Sandbox, name: str, more: str = "", program: str = "synod node") -> str:
     """Starts a node, and returns the address of its HTTP."""
     host = box.host(name)
     if not (box.folder / f"ca/{name}.pem").exists():
@@ -22,7 +22,7 @@ def start(box: Sandbox, name: str, more: str = "") -> str:
         f"cluster = 'shop'\nnode = '{name}'\ndirectory = '{name}'\nlisten = {{ quic = '{host}:7400', http = '{host}:8080' }}\n"
         f"tls = {{ authority = 'ca/ca.pem', certificate = 'ca/{name}.pem', key = 'ca/{name}-key.pem' }}\n{more}"
     )
-    box.start(name, f"synod node --config {name}.toml".split())
+    box.start(name, f"{program} --config {name}.toml".split())
     box.until(f"a ready node {name}", lambda: request(f"{host}:8080", "GET /readyz")[0] == 200)
     return f"{host}:8080"
 
@@ -102,6 +102,35 @@ def commands(box: Sandbox, store: Store) -> None:
         box.kill("a")
 
 
+def exports(box: Sandbox, store: Store) -> None:
+    """The connections to the bucket and to the node both break."""
+    node = start(box, "d", program=f"shop --set listen.app={box.host('d')}:3000")
+
+    class Relay(Proxy):
+        target, faults = node, {"import": ["answer lost", "cut", ""], "backup/all": ["cut"] * 2, "write=": ["answer lost"]}
+
+    at = f"--json --addr {HOST}:{serve(Relay)}"
+    store.ask("PUT", "stock.csv", body=b"id,pieces\n" + b"".join(b"%d,7\n" % it for it in range(50)))
+    box.run(f"shop import s3://backups/stock.csv --kind stock {at}")
+    patch = f'shop patch stock 0 {{"pieces":9}} {at}'
+    box.run(f"{patch} --write {json.loads(box.run(patch))['version']}")
+    Proxy.faults = {COMPLETION: ["answer lost"]}
+    box.run(f"shop export s3://backups/lines {at}")
+    assert not any(Relay.faults.values()) and not any(Proxy.faults.values())
+    lines = store.ask("GET", "lines")[1].decode().splitlines()
+    assert sorted(json.loads(it)["state"]["pieces"] for it in lines[1:-1]) == [7] * 49 + [9]
+    assert json.loads(box.run(f"shop import s3://backups/lines {at}"))["unchanged"] == 50
+    box.run(f"shop backup s3://backups/shop --all {at}")
+    box.kill("d")
+    export = "shop export --backup s3://backups/shop"
+    assert sorted(box.run(f"{export} -").splitlines()) == sorted(lines)
+    box.refuses(f"{export} s3://backups/lines", "it is there already")
+    Proxy.faults = {COMPLETION: ["403"] * 3}
+    box.refuses(f"{export} s3://backups/refused", "Injected")
+    Proxy.faults = {}
+    assert store.keys("refused") == store.keys("refused", "uploads=") == []
+
+
 def schedule(box: Sandbox, store: Store) -> None:
     section = f"""[backup]
         directory = 's3://backups/kept'
@@ -168,6 +197,7 @@ def main() -> None:
         box.run("synod ca init --dir ca --cluster shop")
         box.env = plain | store.env | {"SYNOD_BACKUP_S3__PART_MIB": "8"}
         commands(box, store)
+        exports(box, store)
         print("the commands passed", flush=True)
         box.env = plain
         schedule(box, store)

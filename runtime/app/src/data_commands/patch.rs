@@ -2,6 +2,7 @@
 
 use std::io::{Cursor, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
@@ -19,6 +20,9 @@ use crate::cli::table::printable;
 const LINES_BYTES_MAX: usize = 2 << 20;
 /// How long each node may take.
 const TIMEOUT: Duration = Duration::from_secs(20);
+/// How often each node is asked, and the pause after a failure.
+const ATTEMPTS: usize = 4;
+const PAUSE: Duration = Duration::from_millis(200);
 
 /// Changes the state or a row of an entity, or puts the entity back from a backup. Without --write, it only shows the difference.
 #[derive(Args, Debug)]
@@ -69,6 +73,9 @@ impl PatchCommand {
         let report = self.post(&format!("{kind}/{}", self.id), mode, &lines)?;
         match (form, report["version"].as_str()) {
             (Form::Programs, _) => print_json(&report),
+            (Form::People, _) if report["differs"] == false && self.write.is_some() => {
+                print("Nothing differs: it is already written.\n")
+            }
             (Form::People, _) if report["differs"] == false => print("Nothing differs.\n"),
             (Form::People, None) => print("Written.\n"),
             (Form::People, Some(version)) => {
@@ -128,11 +135,12 @@ impl PatchCommand {
         Ok(text.split_inclusive('\n').filter(|line| line.starts_with("{\"kind\"")).collect())
     }
 
-    /// Another node may get a write again, because its version then no longer holds.
+    /// A write can be repeated, because its version then no longer holds.
     fn post(&self, entity: &str, mode: &str, lines: &str) -> Result<Value, Failure> {
         let agent = self.connection.agent_with_timeout(self.connection.timeout.unwrap_or(TIMEOUT))?;
-        let mut errors = Vec::new();
-        for node in &self.connection.addr.0 {
+        let (nodes, mut errors) = (&self.connection.addr.0, Vec::new());
+        for attempt in 0..ATTEMPTS * nodes.len() {
+            let node = &nodes[attempt % nodes.len()];
             let request =
                 agent.post(node.url("/admin/entities/patch")).query("entity", entity).query("mode", mode);
             let sent = request.query_pairs(self.write.as_deref().map(|it| ("write", it))).send(lines);
@@ -150,7 +158,13 @@ impl PatchCommand {
                 }
                 Err(error) => errors.push(format!("{node}: {error}")),
             }
+            thread::sleep(PAUSE);
         }
-        Err(Failure::new(printable(&errors.join("; ")) + "; a dry run shows whether it is written"))
+        let end = if self.write.is_some() {
+            "; a dry run shows whether it is written"
+        } else {
+            "; nothing is written"
+        };
+        Err(Failure::new(printable(&errors[errors.len() - nodes.len()..].join("; ")) + end))
     }
 }

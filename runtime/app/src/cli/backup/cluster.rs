@@ -20,12 +20,14 @@ use crate::cli::output::warn;
 
 /// The longest time that a node grants for one part.
 const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
+/// How often a backup that broke off begins again, if there are fewer addresses.
+const RESTARTS_MIN: usize = 4;
 const BUFFER_BYTES: usize = 256 << 10;
 const UPGRADE: &str = "it has no route /backup/all: upgrade the node, or give the address of its listen.http";
 
 /// Asks the nodes in turn until one has given a whole backup. Gives its length too.
 ///
-/// It fails when more backups broke off than there are addresses, or no node began one for `--timeout`.
+/// It fails when too many backups broke off, or no node began one for `--timeout`.
 pub(super) fn take(
     connection: &Connection,
     skip: &[String],
@@ -56,7 +58,8 @@ pub(super) fn take(
             }
             (deadline, broken) = (Instant::now() + time_limit, broken + 1);
         }
-        if broken > addresses.len() || (asked >= addresses.len() && !has_begun && Instant::now() >= deadline)
+        if broken > addresses.len().max(RESTARTS_MIN)
+            || (asked >= addresses.len() && !has_begun && Instant::now() >= deadline)
         {
             return Err(Failure::new(format!("no node gave a backup, the last attempt was at {reason}")));
         }
