@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use synod::Node;
 use synod::actor::UntypedRef;
+use synod::node::TrialCopy;
 use synod::services::entities::GatewayAccess;
 use synod_discovery::calls::{CallOptions, ClientError, Dependency, ServiceClient};
 use tokio::time::Instant;
@@ -49,6 +50,15 @@ pub(crate) struct RouteCall<'a> {
 impl TargetClients {
     /// The client that chooses among the target's instances.
     pub(crate) fn balanced(&self, node: &Node, to: &WeightedTarget) -> Result<&ServiceClient, ProxyError> {
+        // The lookup of a service allocates, so it is done only until the client exists.
+        if self.balanced.get().is_none()
+            && matches!(&to.target, RouteTarget::Http(http) if http.service.is_none())
+            && node.service::<TrialCopy>().is_some()
+        {
+            let message =
+                "a copy for trying calls no fixed address: register an instance, and route to its service";
+            return Err(ProxyError::new(StatusCode::BAD_GATEWAY, "trial_copy", message));
+        }
         made_once(&self.balanced, || match to.target {
             RouteTarget::Actor(_) => {
                 ServiceClient::of_actors(node, &to.callee, to.policy.clone().scope(&to.scope))

@@ -1,8 +1,10 @@
 //! Retries, timeouts and breakers, and a change of routes and a killed instance under load.
 
 use std::cell::Cell;
+use std::sync::Arc;
 
 use futures_util::future::join_all;
+use synod::node::TrialCopy;
 use synod_testkit::eventually;
 use tokio::io::AsyncWriteExt;
 
@@ -240,5 +242,20 @@ fn an_instance_that_answers_500_is_ejected_and_a_busy_one_keeps_its_key() {
             gateway.send("GET /a", &["x-one: 500"]).await;
         }
         assert_eq!(gateway.metric(r#"synod_call_ejected_instances{callee="api"}"#), Some(1));
+    });
+}
+
+#[test]
+fn a_copy_for_trying_calls_no_fixed_address() {
+    run(async |gateway| {
+        let origin = gateway.origin("api", "one").await;
+        gateway.node.add_service(Arc::<TrialCopy>::default());
+        let fixed = format!("to = {{ addresses = ['{}'] }}", origin.address);
+        gateway.apply(&(route("fixed", &fixed) + &route("own", ""))).await;
+        for _ in 0..2 {
+            assert_eq!(gateway.post("/fixed", &[], "order").await.json["cause"], "trial_copy");
+        }
+        assert_eq!(origin.requests(), 0);
+        assert_eq!(gateway.post("/own", &[], "order").await.json["origin"], "one");
     });
 }
