@@ -120,6 +120,9 @@ def exports(box: Sandbox, store: Store) -> None:
     lines = store.ask("GET", "lines")[1].decode().splitlines()
     assert sorted(json.loads(it)["state"]["pieces"] for it in lines[1:-1]) == [7] * 49 + [9]
     assert json.loads(box.run(f"shop import s3://backups/lines {at}"))["unchanged"] == 50
+    box.run(f"synod writes close --addr {node}")
+    status, _, headers = request(node, "PUT /kv/late", b"1")
+    assert (status, headers.get("retry-after")) == (503, "1")
     box.run(f"shop backup s3://backups/shop --all {at}")
     box.kill("d")
     export = "shop export --backup s3://backups/shop"

@@ -180,6 +180,9 @@ async fn admit(
     let (response, refusal) = CallRules::default().around(pin!(methods::dispatch(request, next))).await;
     let mut response = response?;
     keep_private(&mut response);
+    if response.status() == StatusCode::SERVICE_UNAVAILABLE {
+        HttpError::add_retry_after_if_closed(node, response.headers_mut());
+    }
     let has_failed = response.status().is_server_error() || response.status() == StatusCode::BAD_REQUEST;
     if refusal.is_some_and(|it| it.error().cause == Cause::Denied) && has_failed {
         let message = "the route writes, and the token may only read";

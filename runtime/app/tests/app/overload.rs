@@ -185,3 +185,16 @@ fn during_a_failover_requests_wait_and_none_is_refused() {
         assert!(join(clients.offer("add", 4_000, 7 * SECOND), back).await.0);
     });
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_cluster_that_is_closed_for_writes_says_when_to_retry() {
+    run(app, Duration::ZERO, async |cluster, clients| {
+        let members = cluster.node("n1").await.cluster().unwrap();
+        members.close_for_writes().await.unwrap();
+        let answer = clients.client.get("/add/0").await.unwrap();
+        assert_eq!((answer.status(), answer.header("retry-after")), (503, Some("1")), "{}", answer.text());
+        assert_eq!(clients.client.get("/health/0").await.unwrap().header("retry-after"), None);
+        members.open_for_writes().await.unwrap();
+    });
+}

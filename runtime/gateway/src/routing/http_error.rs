@@ -3,9 +3,10 @@
 use std::fmt;
 
 use actix_web::http::StatusCode;
-use actix_web::http::header::{HeaderValue, RETRY_AFTER};
+use actix_web::http::header::{HeaderMap, HeaderValue, RETRY_AFTER};
 use actix_web::{HttpResponse, ResponseError};
 use serde_json::json;
+use synod::Node;
 use synod::error::{AskError, Cause, Outcome, outcome_text};
 use synod::services::ServiceError;
 use synod::services::kv::KvError;
@@ -62,6 +63,14 @@ impl HttpError {
         let mut response = HttpResponse::from_error(Self::from(Fault::Overloaded));
         response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
         response
+    }
+
+    /// Completes the headers of a 503 while the cluster is closed for writes.
+    #[doc(hidden)]
+    pub fn add_retry_after_if_closed(node: &Node, headers: &mut HeaderMap) {
+        if node.system().is_closed_for_writes() && !headers.contains_key(RETRY_AFTER) {
+            headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        }
     }
 
     /// Whether the request may have had an effect.

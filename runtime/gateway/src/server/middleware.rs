@@ -15,6 +15,7 @@ use synod::telemetry::TraceSpan;
 
 use crate::auth::authenticator::Caller;
 use crate::fault::Fault;
+use crate::routing::HttpError;
 use crate::server::connections::OpenRequest;
 use crate::server::request_span::{end_request_span, request_span};
 use crate::state::gateway_state::GatewayState;
@@ -46,6 +47,12 @@ pub(crate) async fn complete(
         && matches!(Caller::of(answer.request()), Ok(Caller::Known(_)))
     {
         answer.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static(INSUFFICIENT_SCOPE));
+    }
+    if answer.status() == StatusCode::SERVICE_UNAVAILABLE {
+        let node = answer.request().app_data::<Data<GatewayState>>().and_then(|state| state.first.node());
+        if let Some(node) = node {
+            HttpError::add_retry_after_if_closed(&node, answer.headers_mut());
+        }
     }
     Ok(answer.map_body(|_, body| Sent { size: body.size(), body: (!is_head).then_some(body), _busy: busy }))
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::body::Body as _;
-use hyper::header::{ALLOW, HeaderValue, ORIGIN};
+use hyper::header::{ALLOW, HeaderValue, ORIGIN, RETRY_AFTER};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use synod::Node;
@@ -240,6 +240,12 @@ impl Handler for RouteHandler {
         };
         let cause = result.as_ref().err().map(|error| error.cause);
         let mut response = result.unwrap_or_else(error_response);
+        if cause.is_some()
+            && response.status() == StatusCode::SERVICE_UNAVAILABLE
+            && self.node.system().is_closed_for_writes()
+        {
+            response.headers_mut().entry(RETRY_AFTER).or_insert(HeaderValue::from_static("1"));
+        }
         caching::set_headers(route, routed.target, routed.response_values.take(), &mut response);
         routed.renew_cookie(&mut response, cause);
         if let Some(cors) = &route.cors {
