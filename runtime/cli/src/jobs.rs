@@ -1,4 +1,4 @@
-//! The notes of `synod status` on jobs.
+//! The notes of `synod status` on jobs and histories.
 
 use std::collections::BTreeMap;
 
@@ -6,11 +6,25 @@ use serde_json::Value;
 
 /// Sentences from the `services` of all nodes.
 pub(crate) fn notes_of_nodes(services: Vec<&BTreeMap<String, Value>>) -> Vec<String> {
+    let mut all = history_notes(&services);
     if services.iter().any(|it| it.contains_key("trial_copy")) {
         let note = "this is a copy for trying: reminders, jobs, projections and calls of workflows are off";
-        return vec![note.to_owned()];
+        all.push(note.to_owned());
+    } else {
+        all.extend(services.iter().filter_map(|it| it.get("jobs")).flat_map(notes));
     }
-    services.iter().filter_map(|it| it.get("jobs")).flat_map(notes).collect()
+    all
+}
+
+/// The count shows a rollout in which some hosts keep no history.
+fn history_notes(services: &[&BTreeMap<String, Value>]) -> Vec<String> {
+    let mut counts = BTreeMap::<String, usize>::new();
+    for (kind, history) in services.iter().filter_map(|it| it.get("histories")?.as_object()).flatten() {
+        let period =
+            history["kept_ms"].as_u64().map_or_else(|| "ever".to_owned(), |ms| format!("{} s", ms / 1_000));
+        *counts.entry(format!("the kind {kind} keeps its history for {period}")).or_default() += 1;
+    }
+    counts.iter().map(|(note, count)| format!("{note}, on {count} of {} nodes", services.len())).collect()
 }
 
 /// Sentences from the `services.jobs` of a node.
@@ -32,6 +46,14 @@ fn notes(status: &Value) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_history_has_one_note_for_all_its_hosts() {
+        let status = serde_json::json!({ "account": { "kept_ms": null } });
+        let (new, old) = (super::BTreeMap::from([("histories".to_owned(), status)]), super::BTreeMap::new());
+        let notes = super::notes_of_nodes(vec![&new, &old, &new]);
+        assert_eq!(notes, ["the kind account keeps its history for ever, on 2 of 3 nodes"]);
+    }
+
     #[test]
     fn a_running_job_has_a_note() {
         let status = serde_json::json!({ "order.jobs/tax": { "done": 3, "total": 9, "failed": 1 } });

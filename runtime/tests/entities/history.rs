@@ -252,6 +252,8 @@ fn a_history_has_what_took_effect_until_its_entity_is_erased() {
 fn old_events_expire_and_leave_a_base() {
     run(0, bank().with_history_for("savings", Duration::from_secs(10)), async |world| {
         deposit(world, "ada", 1, 35).await;
+        let statuses = world.node(NAMES[0]).statuses().await;
+        assert_eq!(statuses["histories"], json!({ "savings": { "kept_ms": 10_000 } }));
         sleep(Duration::from_secs(15)).await;
         deposit(world, "ada", 2, 1).await;
         assert_eq!(events(world, "ada").await.len(), 36);

@@ -25,6 +25,7 @@ use crate::services::entities::control::reconfiguration::reconfigure;
 use crate::services::entities::control::stored_problems::StoredProblems;
 use crate::services::entities::control::table_upkeep::TableUpkeep;
 use crate::services::entities::feeds::registry::Projections;
+use crate::services::entities::history::status::HostedHistories;
 use crate::services::entities::hosting::metrics::HostMetrics;
 use crate::services::entities::hosting::region::HostContext;
 use crate::services::entities::indexes::host::IndexHost;
@@ -146,6 +147,7 @@ impl Node {
         let kinds = kinds.with_settings(UniqueIds::new(self.env().seed, name)).with_settings(shares);
         let kinds = host_jobs(self, &pools, ClaimBackfills::add(self, kinds));
         Projections::host(self, &kinds);
+        HostedHistories::add(self, &kinds.settings);
         HostedDeclarations::add(&pools, &kinds);
         resources.quarantine.watch_kinds(&kinds);
         let host = self.host_context(&resources, kinds, options, placements.clone());

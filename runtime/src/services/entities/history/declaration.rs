@@ -15,7 +15,7 @@ pub(crate) const BASE_WARNING: &str = "a written state becomes a base of its his
 /// The host's settings have a list of these.
 #[derive(Clone)]
 pub(crate) struct DeclaredHistory {
-    kind: String,
+    pub(super) kind: String,
     /// `None` keeps it for ever.
     pub(super) kept_ms: Option<u64>,
     /// The number and the id of each message, and whether it takes the caller.

@@ -7,3 +7,4 @@ pub(crate) mod declaration;
 pub(crate) mod layout;
 pub(crate) mod recording;
 pub(crate) mod requests;
+pub(crate) mod status;
