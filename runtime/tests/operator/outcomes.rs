@@ -47,6 +47,13 @@ fn no_seed_has_lights_that_differ_from_what_users_get() {
     assert!(failed.is_empty(), "the seeds {failed:?} failed: SYNOD_SEEDS={} repeats the first", failed[0]);
 }
 
+/// Flapping links separate one voter of a shard from the other two, which are fenced.
+#[test]
+#[ignore = "slow"]
+fn transactions_go_on_beside_a_shard_with_a_fenced_majority() {
+    assert!(passes(859));
+}
+
 /// Prints the timeline of a seed that fails: the faults, the failed requests and the logs of all nodes.
 fn passes(seed: u64) -> bool {
     let log = Log::default();

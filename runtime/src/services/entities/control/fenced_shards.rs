@@ -1,6 +1,6 @@
 //! Decides whether a flapping link separates this node from a shard whose majority is fenced. It does no I/O.
 //!
-//! The fenced replicas hand such a shard over while the link works, and win it back at each break. So one good probe proves nothing.
+//! The fenced replicas may hand such a shard over while the link works, and win it back at each break. So one good probe proves nothing.
 
 use std::time::Duration;
 

@@ -93,14 +93,16 @@ async fn hand_over(
     paces: &mut BTreeMap<u32, HandoverTiming>,
 ) -> bool {
     let (now, linked, mut attempts) = (Instant::now(), replicas.node.system().members(), Vec::new());
-    let unfit = replicas.host.placements.unfit();
+    let (unfit, chosen) = (replicas.host.placements.unfit(), hosts_beside_fences(replicas, placement));
     // A member that was down has lost its fence, and gets it again while it waits for admission.
     let admitted = replicas.host.placements.reachable().ok();
     for led in led {
         let (place, Some(pace)) = (&placement.shards[led.shard as usize], paces.get_mut(&led.shard)) else {
             continue;
         };
-        let Some(to) = place.voters().next().filter(|to| led.may_hand_to(*to) && !unfit.contains(to)) else {
+        let preferred = place.voters().next().filter(|to| !unfit.contains(to));
+        let wanted = chosen.get(led.shard as usize).copied().flatten().or(preferred);
+        let Some(to) = wanted.filter(|to| led.may_hand_to(*to)) else {
             continue;
         };
         if now > pace.tried + RESET_AFTER {
@@ -114,6 +116,23 @@ async fn hand_over(
         }
     }
     !join_all(attempts).await.is_empty()
+}
+
+/// The host of each shard while a fenced node has to lead one of them. Otherwise it is empty.
+fn hosts_beside_fences(replicas: &LocalReplicas, placement: &Placement) -> Vec<Option<NodeId>> {
+    let row = replicas.host.placements.cluster.as_ref().map(|cluster| cluster.local.fencing.row());
+    let Some(row) = row.filter(|row| !row.links.is_empty()) else { return Vec::new() };
+    let voters = |place: &ShardPlace| place.moving.is_none().then(|| place.voters().collect::<Vec<_>>());
+    let mut fenced = Vec::new();
+    for leader in placement.shards.iter().filter_map(|place| row.fenced_leader(&voters(place)?)) {
+        if !fenced.contains(&leader) {
+            fenced.push(leader);
+        }
+    }
+    if fenced.is_empty() {
+        return Vec::new();
+    }
+    placement.shards.iter().map(|place| row.leader_beside(&fenced, &voters(place)?)).collect()
 }
 
 /// Gives shards the voters that the placement names, and reports the moves that have ended.

@@ -23,6 +23,9 @@ pub(crate) struct FenceRow {
     /// The unfenced members whose links are worse than those of another one.
     #[serde(default)]
     pub(crate) disadvantaged: BTreeSet<NodeId>,
+    /// The broken links in order, each with its lesser end first. Empty unless several members are fenced.
+    #[serde(default)]
+    pub(crate) links: Vec<(NodeId, NodeId)>,
 }
 
 /// The row as of an index of the first map.

@@ -73,11 +73,17 @@ async fn decide(local: &LocalView) -> Result<BTreeSet<NodeId>, KvError> {
     let ids = |names: &[PeerName]| names.iter().map(node_id).collect();
     let mut links = BrokenLinks::new(node_id(local.system.name()), ids(&core.voters), &ids(&core.witnesses));
     for report in reports {
-        report.broken_links.intersection(&present).for_each(|peer| links.add(report.node, *peer));
+        for peer in report.broken_links.intersection(&present) {
+            links.add(report.node, *peer);
+            row.add_link(report.node, *peer);
+        }
         row.bad_disks.extend(report.has_bad_disk.then_some(report.node));
     }
     row.fenced = links.fences(&before.row.fenced);
     row.disadvantaged = links.disadvantaged(&present, &row.fenced);
+    if row.fenced.len() < 2 {
+        row.links.clear();
+    }
     if row != before.row {
         row.write(&local.map, written).await?;
     }
@@ -92,10 +98,27 @@ async fn obey(local: &LocalView, replicas: &Replicas) {
         tracing::warn!(%node, peers, "this node is fenced because of broken links, and hands over its duties");
         // It can still win an election, and leads on if no other member can.
         while local.is_fenced() {
-            let (led, unfit) = (replicas.led(), local.fencing.unfit());
-            let _late = timeout(HANDOVER_INTERVAL, replicas.hand_over_avoiding(&led, &unfit)).await;
+            let handover = async {
+                let (led, unfit) = (movable(local, replicas).await, local.fencing.unfit());
+                replicas.hand_over_avoiding(&led, &unfit).await;
+            };
+            let _late = timeout(HANDOVER_INTERVAL, handover).await;
             sleep(HANDOVER_INTERVAL).await;
         }
         tracing::info!(%node, "this node is no longer fenced");
     }
+}
+
+/// The groups that this node leads, without those that only a fenced voter can lead.
+async fn movable(local: &LocalView, replicas: &Replicas) -> Vec<String> {
+    let (row, mut movable) = (local.fencing.row(), Vec::new());
+    if row.links.is_empty() {
+        return replicas.led();
+    }
+    for service in replicas.led() {
+        if replicas.sole_voters(&service).await.is_none_or(|voters| row.fenced_leader(&voters).is_none()) {
+            movable.push(service);
+        }
+    }
+    movable
 }

@@ -24,6 +24,14 @@ impl Replicas {
         led.map(|(service, _)| service.to_string()).collect()
     }
 
+    /// The voters of a service that has no other members.
+    pub(crate) async fn sole_voters(&self, service: &str) -> Option<Vec<NodeId>> {
+        let replica = self.replica(service)?;
+        let status = replica.status().await.ok()?;
+        (status.membership.members().len() == status.voters.len())
+            .then(|| status.voters.iter().copied().collect())
+    }
+
     /// Hands these services to linked voters. One that has only `avoided` ones stays here.
     pub(crate) async fn hand_over_avoiding(&self, services: &[String], avoided: &BTreeSet<NodeId>) {
         let linked: Vec<NodeId> =
