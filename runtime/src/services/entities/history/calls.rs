@@ -78,7 +78,9 @@ pub enum HistoryError {
     #[error("{0}")]
     Invalid(String),
     /// The program of the entity's host keeps no history of this kind.
-    #[error("the host keeps no history of {0:?}: check the spelling, or call Kinds::with_history")]
+    #[error(
+        "the host keeps no history of {0:?}: check the spelling, or deploy Kinds::with_history on all hosts"
+    )]
     NoHistory(String),
     /// This program cannot read an event, or cannot make the state from the history.
     #[error("{0}")]
