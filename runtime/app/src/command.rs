@@ -64,7 +64,8 @@ enum Offline {
     /// Makes one surviving node the only voter, after most voters were lost for good.
     ///
     /// Stop the node first, and copy its directory if you may want to go back. The command shows what the node has and what may be
-    /// lost, and asks before it changes anything. For --shards, use the command `synod`.
+    /// lost, and asks before it changes anything. Only the command `synod` recovers shards.
+    #[command(mut_arg("shards", |it| it.hide(true)), mut_arg("empty", |it| it.hide(true)))]
     Recover {
         #[command(flatten)]
         options: RecoverCommand,
@@ -175,6 +176,9 @@ mod tests {
         assert!(accepts("a patch k 1 --row c -1 -5 --write v") && accepts("a patch k 1 --row c 1 --remove"));
         assert!(!accepts("a patch k 1") && !accepts("a patch k 1 {} --backup f"));
         assert!(accepts("a recover --shards --addr 127.0.0.1:1"));
+        let help =
+            Arguments::command().find_subcommand_mut("recover").unwrap().render_long_help().to_string();
+        assert!(help.contains("--lost") && !help.contains("--shards"), "{help}");
         assert!(accepts("a --split --port 1") && accepts("a --config f --service s"));
         assert!(
             !accepts("a --split --nodes 1") && !accepts("a --config f --split") && !accepts("a --service s")

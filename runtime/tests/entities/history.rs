@@ -22,18 +22,18 @@ use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Savings {
-    cents: u64,
+    cents: u128,
 }
 
 #[entity("savings", strict)]
 impl Savings {
     fn apply(&mut self, cents: u64) {
-        self.cents += cents;
+        self.cents += u128::from(cents);
     }
 
     pub(super) fn deposit(savings: &mut Live<Self>, cents: u64, times: u64) -> u64 {
         (0..times).for_each(|_| savings.persist(cents));
-        savings.cents
+        savings.cents as u64
     }
 
     pub(super) fn donate(savings: &mut Live<Self>, #[caller] caller: Principal) -> String {
@@ -54,29 +54,29 @@ impl Savings {
 
     #[index]
     pub(super) fn by_cents(&self) -> u64 {
-        self.cents
+        self.cents as u64
     }
 }
 
 #[derive(Default, Serialize, Deserialize)]
 struct FaultySavings {
-    cents: u64,
+    cents: u128,
 }
 
 #[entity("savings", strict)]
 impl FaultySavings {
     fn apply(&mut self, cents: u64) {
-        self.cents += 100 * cents;
+        self.cents += 100 * u128::from(cents);
     }
 
     pub(super) fn deposit(savings: &mut Live<Self>, cents: u64, times: u64) -> u64 {
         (0..times).for_each(|_| savings.persist(cents));
-        savings.cents
+        savings.cents as u64
     }
 
     #[index]
     pub(super) fn by_cents(&self) -> u64 {
-        self.cents
+        self.cents as u64
     }
 }
 
@@ -87,7 +87,7 @@ struct Deposits {
 
 impl From<Savings> for Deposits {
     fn from(old: Savings) -> Self {
-        Self { mills: 10 * old.cents }
+        Self { mills: 10 * old.cents as u64 }
     }
 }
 
@@ -114,7 +114,7 @@ impl Projection for LastState {
     async fn apply(&self, batch: FeedBatch<Savings>) -> Result<(), Box<dyn Error>> {
         for item in batch.items.into_iter().filter(|it| it.id == "ada") {
             if let FeedChange::State(state) = item.change {
-                *self.0.lock() = (item.number, state.cents);
+                *self.0.lock() = (item.number, state.cents as u64);
             }
         }
         Ok(())

@@ -151,8 +151,13 @@ impl PatchCommand {
                         return Ok(answer);
                     }
                     let reason = answer["error"].as_str().unwrap_or("the node gave no report");
-                    if status < 500 && errors.is_empty() && !is_for_another_node(text.as_bytes()) {
-                        return Err(Failure::new(printable(&format!("{entity} is not patched: {reason}"))));
+                    if status < 500 && !is_for_another_node(text.as_bytes()) {
+                        let outcome = if attempt > 0 && self.write.is_some() {
+                            "may be patched by an earlier attempt, and the last one was refused"
+                        } else {
+                            "is not patched"
+                        };
+                        return Err(Failure::new(printable(&format!("{entity} {outcome}: {reason}"))));
                     }
                     errors.push(format!("{node}: {reason}"));
                 }

@@ -1,5 +1,6 @@
 //! A shard's part in reading a history, rebuilding a state from it, and removing old events. The entity need not be able to wake.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
@@ -21,9 +22,10 @@ use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::RowOrder;
 use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
+use crate::services::entities::stored_schema::declared::DeclaredKind;
 use crate::services::entities::turn_failure::Failed;
-use crate::wire::decode;
 use crate::wire::json::untyped::json_of;
+use crate::wire::{StoredJson, decode, encode_body};
 
 /// A page ends at so many rows, or bytes of them.
 const PAGE_MAX: (usize, usize) = (1_000, 256 << 10);
@@ -200,7 +202,13 @@ impl HistoryTurn<'_> {
             index_turn(self.indexes, rows.entity, rebuilt.as_any(), Some(rows.source), &mut changes)?;
             self.changes.extend(changes.into_iter().skip(usize::from(!differs)));
         }
-        let shown = |it: Bytes| if differs && it.len() <= SHOWN_BYTES_MAX { it } else { Bytes::new() };
+        let shown = |it: Bytes| {
+            if differs && it.len() <= SHOWN_BYTES_MAX {
+                self.readable(&it).unwrap_or(it)
+            } else {
+                Bytes::new()
+            }
+        };
         Ok(HistoryReply::Rebuilt {
             base,
             last: self.number,
@@ -208,6 +216,15 @@ impl HistoryTurn<'_> {
             before: shown(before),
             after: shown(after),
         })
+    }
+
+    /// A state as an export shows it. The stored form has bytes for a `u128` or a `Uuid`.
+    fn readable(&self, state: &[u8]) -> Option<Bytes> {
+        let json =
+            DeclaredKind::find(&self.kinds.settings, kind_of(self.rows.entity))?.present_version().1.json;
+        let (value, _) =
+            catch_unwind(AssertUnwindSafe(|| StoredJson::write(&*json.decoded(state)?))).ok()??;
+        Some(encode_body(&value)).filter(|it| it.len() <= SHOWN_BYTES_MAX)
     }
 }
 
