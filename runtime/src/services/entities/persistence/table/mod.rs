@@ -12,5 +12,6 @@ pub(crate) mod record_table;
 mod run_scan;
 pub(crate) mod runs;
 pub(crate) mod slot;
+mod slot_name;
 pub(crate) mod table_file;
 pub(crate) mod view;

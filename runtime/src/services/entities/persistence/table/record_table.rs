@@ -228,7 +228,7 @@ impl RecordTable {
             let unknown = bucket.iter().filter(|(_, slot)| slot.in_file == InFile::Unknown);
             let reads = unknown.filter_map(|(name, _)| {
                 let file = Some(self.view.file_with(name)?.clone());
-                Some((name.clone(), UnreadRecord { file, rest: None, now: self.view.now }))
+                Some((Box::from(&**name), UnreadRecord { file, rest: None, now: self.view.now }))
             });
             let before = found.len();
             found.extend(reads.take(most - before));
@@ -323,7 +323,7 @@ impl RecordTable {
 
     pub(super) fn change(&mut self, name: &str, change: impl FnOnce(&mut TableSlot)) {
         let (number, generation) = (bucket_of(name), self.ended + 1);
-        let slot = match Arc::make_mut(&mut self.view.buckets[number]).get_mut(name) {
+        let slot = match Arc::make_mut(&mut self.view.buckets[number]).get_mut(name.as_bytes()) {
             Some(slot) => {
                 self.usage.add(name, slot, self.merged, -1);
                 slot
@@ -351,7 +351,7 @@ impl RecordTable {
 
     /// Changes a slot, but not what it says.
     fn update(&mut self, name: &str, update: impl FnOnce(&mut TableSlot)) {
-        if let Some(slot) = Arc::make_mut(&mut self.view.buckets[bucket_of(name)]).get_mut(name) {
+        if let Some(slot) = Arc::make_mut(&mut self.view.buckets[bucket_of(name)]).get_mut(name.as_bytes()) {
             self.usage.add(name, slot, self.merged, -1);
             update(slot);
             self.usage.add(name, slot, self.merged, 1);
@@ -365,7 +365,7 @@ impl RecordTable {
     }
 
     fn drop_slot(&mut self, name: &str) {
-        if let Some(slot) = Arc::make_mut(&mut self.view.buckets[bucket_of(name)]).remove(name) {
+        if let Some(slot) = Arc::make_mut(&mut self.view.buckets[bucket_of(name)]).remove(name.as_bytes()) {
             self.usage.add(name, &slot, self.merged, -1);
         }
     }
@@ -375,7 +375,7 @@ impl RecordTable {
         let slots = || self.buckets.iter().map(|bucket| bucket.len()).sum::<usize>();
         if self.queue.len() > 64 && self.queue.len() > 2 * slots() {
             let queued = self.buckets.iter().flat_map(|bucket| bucket.iter()).filter(|(_, it)| it.is_queued);
-            self.queue = queued.map(|(name, _)| name.clone()).collect();
+            self.queue = queued.map(|(name, _)| Box::from(&**name)).collect();
         }
     }
 }

@@ -14,13 +14,14 @@ use crate::services::entities::persistence::table::format::{
 use crate::services::entities::persistence::table::lookup::{RecordLookup, UnreadRecord, joined};
 use crate::services::entities::persistence::table::runs::{RecordSearch, TableRuns};
 use crate::services::entities::persistence::table::slot::{InFile, TableSlot};
+use crate::services::entities::persistence::table::slot_name::SlotName;
 use crate::services::entities::persistence::table::table_file::TableFile;
 use crate::storage::SnapshotFile;
 
 #[derive(Clone)]
 pub(crate) struct TableView {
     /// A write to a bucket copies it while a clone exists.
-    pub(super) buckets: Vec<Arc<BTreeMap<Box<str>, TableSlot>>>,
+    pub(super) buckets: Vec<Arc<BTreeMap<SlotName, TableSlot>>>,
     pub(super) file: Option<Arc<TableRuns>>,
     /// Whether the slots have all records, so that the file is not read.
     pub(super) is_complete: bool,
@@ -198,7 +199,7 @@ impl TableView {
     }
 
     pub(super) fn slot(&self, name: &str) -> Option<&TableSlot> {
-        self.buckets[bucket_of(name)].get(name)
+        self.buckets[bucket_of(name)].get(name.as_bytes())
     }
 
     /// The runs, if they may have a record for a name without a slot.
@@ -225,7 +226,7 @@ impl TableView {
         last: Option<&'a str>,
     ) -> impl Iterator<Item = (&'a str, &'a TableSlot)> {
         let from = last.filter(|last| *last >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
-        let slots = self.buckets[bucket].range::<str, _>((from, Bound::Unbounded));
+        let slots = self.buckets[bucket].range::<[u8], _>((from.map(str::as_bytes), Bound::Unbounded));
         slots.map(|(name, slot)| (&**name, slot)).take_while(move |(name, _)| name.starts_with(prefix))
     }
 

@@ -1,0 +1,83 @@
+//! The key of a slot. A search compares about twenty keys, and would miss the processor's cache for each one behind a pointer.
+
+use std::borrow::Borrow;
+use std::cmp::Ordering;
+use std::ops::Deref;
+
+/// Maximum length of a name that needs no allocation.
+const INLINE_BYTES_MAX: usize = 22;
+
+/// The name of a record. It sorts as its text, and a map finds it by the bytes of that.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum SlotName {
+    /// The length, and the bytes followed by zeros.
+    Inline(u8, [u8; INLINE_BYTES_MAX]),
+    Boxed(Box<str>),
+}
+
+impl SlotName {
+    #[inline]
+    fn as_slice(&self) -> &[u8] {
+        match self {
+            Self::Inline(length, bytes) => &bytes[..usize::from(*length)],
+            Self::Boxed(name) => name.as_bytes(),
+        }
+    }
+}
+
+impl From<&str> for SlotName {
+    fn from(name: &str) -> Self {
+        let mut bytes = [0; INLINE_BYTES_MAX];
+        let Some(used) = bytes.get_mut(..name.len()) else { return Self::Boxed(name.into()) };
+        used.copy_from_slice(name.as_bytes());
+        Self::Inline(name.len() as u8, bytes)
+    }
+}
+
+impl Deref for SlotName {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        match self {
+            Self::Inline(..) => std::str::from_utf8(self.as_slice()).expect("it was made of a text"),
+            Self::Boxed(name) => name,
+        }
+    }
+}
+
+impl Borrow<[u8]> for SlotName {
+    #[inline]
+    fn borrow(&self) -> &[u8] {
+        self.as_slice()
+    }
+}
+
+impl Ord for SlotName {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.as_slice().cmp(other.as_slice())
+    }
+}
+
+impl PartialOrd for SlotName {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_and_long_names_sort_as_their_texts() {
+        let texts = ["\0", "a", "é"].map(|it| [0, 1, 11, 12, 22, 23].map(|count| it.repeat(count))).concat();
+        for text in &texts {
+            let name = SlotName::from(text.as_str());
+            assert_eq!(&*name, text);
+            for other in &texts {
+                assert_eq!(name.cmp(&other.as_str().into()), text.cmp(other));
+            }
+        }
+    }
+}
