@@ -8,16 +8,19 @@ use std::sync::Arc;
 
 use serde::ser::{SerializeMap, SerializeSeq};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use synod_protocols::small_code::CollectMap;
 
-/// Maximum number of entries in a chunk.
-const CHUNK_MAX: usize = 256;
+/// A chunk with so many entries is split.
+const CHUNK_MAX: usize = 128;
+
+/// The number of a chunk, and an index in it.
+type ChunkPosition = (usize, usize);
 
 /// The map.
 #[derive(Clone, Debug)]
 pub(super) struct SharedMap<K, V> {
-    /// In the order of their keys. None is empty.
-    chunks: Vec<Arc<BTreeMap<K, V>>>,
+    /// In the order of their keys. None is empty. Each comparison of keys may miss the processor's cache, and a
+    /// binary search needs half as many as a `BTreeMap`.
+    chunks: Vec<Arc<Vec<(K, V)>>>,
 }
 
 /// The set.
@@ -26,63 +29,79 @@ pub(super) struct SharedSet<K>(SharedMap<K, ()>);
 
 impl<K, V> SharedMap<K, V> {
     pub(super) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
-        self.chunks.iter().flat_map(|chunk| chunk.iter())
+        self.between((0, 0), (self.chunks.len(), 0))
     }
 
     pub(super) fn len(&self) -> usize {
         self.chunks.iter().map(|chunk| chunk.len()).sum()
     }
+
+    fn between(&self, from: ChunkPosition, to: ChunkPosition) -> impl DoubleEndedIterator<Item = (&K, &V)> {
+        let entries = move |number: usize| {
+            let chunk = &self.chunks[number];
+            let start = if number == from.0 { from.1 } else { 0 };
+            &chunk[start..if number == to.0 { to.1 } else { chunk.len() }]
+        };
+        (from.0..self.chunks.len().min(to.0 + 1)).flat_map(entries).map(parts_of)
+    }
 }
 
 impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     pub(super) fn get(&self, key: &K) -> Option<&V> {
-        self.chunks.get(self.chunk_of(key))?.get(key)
+        let (chunk, found) = self.search(key);
+        found.ok().map(|at| &self.chunks[chunk][at].1)
     }
 
     /// The entries from this key on.
     pub(super) fn starting_at<'a>(&'a self, key: &K) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V> {
-        let mut chunks = self.chunks[self.chunk_of(key)..].iter();
-        let first = chunks.next().map(|chunk| chunk.range(key..));
-        first.into_iter().flatten().chain(chunks.flat_map(|chunk| chunk.iter()))
+        self.between(self.position_of(key), (self.chunks.len(), 0))
     }
 
     /// The entries from `start` up to `end`, without `end`.
     pub(super) fn range<'a>(
         &'a self,
-        start: &'a K,
-        end: &'a K,
-    ) -> impl DoubleEndedIterator<Item = (&'a K, &'a V)> {
-        self.chunks[self.chunks_of(start, end)].iter().flat_map(move |chunk| chunk.range(start..end))
+        start: &K,
+        end: &K,
+    ) -> impl DoubleEndedIterator<Item = (&'a K, &'a V)> + use<'a, K, V> {
+        let from = self.position_of(start);
+        self.between(from, self.position_of(end).max(from))
     }
 
     pub(super) fn last_up_to(&self, key: &K) -> Option<(&K, &V)> {
-        self.chunks.get(self.chunk_of(key))?.range(..=key).next_back()
+        let (chunk, found) = self.search(key);
+        let at = found.map_or_else(|next| next.checked_sub(1), Some)?;
+        Some(parts_of(&self.chunks[chunk][at]))
     }
 
     /// Removes the entries of [`SharedMap::range`].
     pub(super) fn remove_range(&mut self, start: &K, end: &K) {
-        let chunks = self.chunks_of(start, end);
-        if chunks.len() > 2 {
-            self.chunks.drain(chunks.start + 1..chunks.end - 1);
-        }
-        for key in Vec::from_iter(self.range(start, end).map(|(key, _)| key.clone())) {
-            self.remove(&key);
+        let (from, to) = (self.position_of(start), self.position_of(end));
+        if from.0 < to.0 {
+            self.take(to.0, 0..to.1);
+            self.chunks.drain(from.0 + 1..to.0);
+            self.take(from.0, from.1..self.chunks[from.0].len());
+        } else if from < to {
+            self.take(from.0, from.1..to.1);
         }
     }
 
-    pub(super) fn insert(&mut self, key: K, value: V) {
+    /// Gives the value that it replaces.
+    pub(super) fn insert(&mut self, key: K, value: V) -> Option<V> {
+        let (number, found) = self.search(&key);
         if self.chunks.is_empty() {
-            self.chunks.push(Arc::new(std::iter::once((key, value)).collect_map()));
-            return;
+            self.chunks.push(Arc::default());
         }
-        let at = self.chunk_of(&key);
-        let chunk = Arc::make_mut(&mut self.chunks[at]);
-        chunk.insert(key, value);
-        if chunk.len() > CHUNK_MAX {
-            let middle = chunk.keys().nth(CHUNK_MAX / 2).expect("the chunk is full").clone();
-            let upper = chunk.split_off(&middle);
-            self.chunks.insert(at + 1, Arc::new(upper));
+        let chunk = Arc::make_mut(&mut self.chunks[number]);
+        match found {
+            Ok(at) => return Some(std::mem::replace(&mut chunk[at].1, value)),
+            Err(at) => chunk.insert(at, (key, value)),
         }
+        if chunk.len() == CHUNK_MAX {
+            let upper = chunk.split_off(CHUNK_MAX / 2);
+            chunk.shrink_to_fit();
+            self.chunks.insert(number + 1, Arc::new(upper));
+        }
+        None
     }
 
     pub(super) fn remove(&mut self, key: &K) -> Option<V> {
@@ -90,41 +109,38 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     }
 
     pub(super) fn remove_entry(&mut self, key: &K) -> Option<(K, V)> {
-        let at = self.chunk_of(key);
-        self.chunks.get(at).filter(|chunk| chunk.contains_key(key))?;
-        self.take(at, |chunk| chunk.remove_entry(key))
+        let (chunk, found) = self.search(key);
+        let at = found.ok()?;
+        self.take(chunk, at..at + 1)
     }
 
-    fn chunks_of(&self, start: &K, end: &K) -> Range<usize> {
-        if start >= end || self.chunks.is_empty() {
-            0..0
-        } else {
-            self.chunk_of(start)..self.chunk_of(end) + 1
-        }
+    /// The only chunk that can have the key, and the result of a binary search in it. Zeros if there are no chunks.
+    fn search(&self, key: &K) -> (usize, Result<usize, usize>) {
+        let Some(later) = self.chunks.get(1..) else { return (0, Err(0)) };
+        let chunk = later.partition_point(|chunk| chunk[0].0 <= *key);
+        (chunk, self.chunks[chunk].binary_search_by(|entry| entry.0.cmp(key)))
     }
 
-    /// The only chunk that can have the key. Zero if there are none.
-    fn chunk_of(&self, key: &K) -> usize {
-        let begun =
-            self.chunks.partition_point(|chunk| chunk.keys().next().is_some_and(|first| first <= key));
-        begun.saturating_sub(1)
+    /// Where the key is or would be.
+    fn position_of(&self, key: &K) -> ChunkPosition {
+        let (chunk, Ok(at) | Err(at)) = self.search(key);
+        (chunk, at)
     }
 
-    fn take(
-        &mut self,
-        at: usize,
-        take: impl FnOnce(&mut BTreeMap<K, V>) -> Option<(K, V)>,
-    ) -> Option<(K, V)> {
-        let chunk = Arc::make_mut(self.chunks.get_mut(at)?);
-        let entry = take(chunk);
+    /// Removes these entries of a chunk, and gives the first.
+    fn take(&mut self, number: usize, entries: Range<usize>) -> Option<(K, V)> {
+        let chunk = Arc::make_mut(self.chunks.get_mut(number).filter(|_| !entries.is_empty())?);
+        let first = chunk.drain(entries).next();
         if chunk.is_empty() {
-            self.chunks.remove(at);
+            self.chunks.remove(number);
+        } else if chunk.capacity() > 4 * chunk.len().max(4) {
+            chunk.shrink_to(2 * chunk.len());
         }
-        entry
+        first
     }
 
     fn of_sorted(mut entries: impl Iterator<Item = (K, V)>) -> Self {
-        let next = || Some(entries.by_ref().take(CHUNK_MAX).collect::<BTreeMap<K, V>>());
+        let next = || Some(entries.by_ref().take(CHUNK_MAX / 2).collect::<Vec<_>>());
         Self {
             chunks: std::iter::from_fn(next).take_while(|chunk| !chunk.is_empty()).map(Arc::new).collect(),
         }
@@ -149,7 +165,7 @@ impl<K: Ord + Clone> SharedSet<K> {
     }
 
     pub(super) fn pop_first(&mut self) -> Option<K> {
-        self.0.take(0, BTreeMap::pop_first).map(|(key, ())| key)
+        self.0.take(0, 0..1).map(|(key, ())| key)
     }
 }
 
@@ -198,6 +214,10 @@ impl<'de, K: Deserialize<'de> + Ord + Clone> Deserialize<'de> for SharedSet<K> {
     }
 }
 
+const fn parts_of<K, V>((key, value): &(K, V)) -> (&K, &V) {
+    (key, value)
+}
+
 #[cfg(test)]
 mod tests {
     use synod_protocols::prng::Prng;
@@ -243,9 +263,26 @@ mod tests {
     }
 
     #[test]
+    fn ranges_are_those_of_the_standard_library() {
+        let (mut shared, mut plain, mut rng) = (SharedMap::default(), BTreeMap::new(), Prng::new(2));
+        for round in 0..300 {
+            let (start, end) = (rng.next_u64() % 1_000, rng.next_u64() % 1_000);
+            assert!(shared.range(&start, &end).rev().eq(plain.range(start..end.max(start)).rev()));
+            assert_eq!(shared.last_up_to(&start), plain.range(..=start).next_back());
+            shared.remove_range(&start, &end);
+            plain.retain(|key, _| !(start..end).contains(key));
+            assert!(shared.iter().eq(&plain));
+            for _ in 0..round {
+                let key = rng.next_u64() % 1_000;
+                assert_eq!(shared.insert(key, round), plain.insert(key, round));
+            }
+        }
+    }
+
+    #[test]
     fn a_write_after_a_copy_copies_one_chunk() {
         let mut map = SharedMap::default();
-        (0..10_000).for_each(|key| map.insert(key, ()));
+        (0..10_000).for_each(|key| _ = map.insert(key, ()));
         let copy = map.clone();
         map.remove(&5_000);
         map.remove(&10_000);

@@ -33,11 +33,13 @@ impl RowLayer {
     }
 
     pub(super) fn put(&mut self, key: Bytes, value: Bytes) {
+        let key_bytes = key.len();
         self.bytes += size_of_entry((&key, &value));
-        let replaced = self.rows.get(&key).map_or(0, |old| size_of_entry((&key, old)));
-        self.bytes -= replaced;
-        self.row_bytes = self.row_bytes + key.len() + value.len() - replaced.saturating_sub(ENTRY_BYTES);
-        self.rows.insert(key, value);
+        self.row_bytes += key_bytes + value.len();
+        if let Some(old) = self.rows.insert(key, value) {
+            self.bytes -= ENTRY_BYTES + key_bytes + old.len();
+            self.row_bytes -= key_bytes + old.len();
+        }
     }
 
     /// Removes its own rows, and hides older ones.
