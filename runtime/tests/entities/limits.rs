@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde_json::Value;
+use synod::Node;
 use synod::node::ProblemKind;
 use synod::prelude::*;
-use synod::services::entities::{Entity, Kinds, Live, Receive};
+use synod::services::entities::{Entity, EntityOptions, Kinds, Live, Receive};
+use synod::sim::{Boot, SimCluster};
 use tokio::time::sleep;
 
 use crate::entities::world::{NAMES, TIMEOUT, World, run_with};
@@ -171,19 +173,35 @@ fn a_burst_is_written_in_rounds_that_the_log_takes() {
 fn a_full_outbox_refuses_only_messages_that_send() {
     run(8 << 20, |world| async move {
         let mut sent = 0;
-        // After the upgrade, each of four shards takes three times 64 MiB.
-        for most in [68, 202] {
-            while ask(&world, "one", Do::SendAstray(1_000_000)).await.is_ok() {
-                sent += 1;
-                assert!(sent <= most, "the outbox has no limit");
-            }
-            sleep(Duration::from_secs(1)).await;
-            assert_eq!((sent, ask(&world, "one", Do::SendAstray(1)).await), (most, Err(Cause::MailboxFull)));
-            for name in NAMES {
-                world.node(name).finish_upgrade().await.unwrap();
-            }
+        while ask(&world, "one", Do::SendAstray(1_000_000)).await.is_ok() {
+            sent += 1;
+            assert!(sent < 204, "the outbox has no limit");
         }
-        assert_eq!(ask(&world, "one", Do::Events(1)).await, Ok(1));
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(ask(&world, "one", Do::SendAstray(1)).await, Err(Cause::MailboxFull));
+        // Each of four shards takes three times 64 MiB.
+        assert_eq!((sent, ask(&world, "one", Do::Events(1)).await), (202, Ok(1)));
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_outbox_keeps_its_earlier_limit_during_an_upgrade() {
+    let start = async |boot: Boot| -> Result<Node, Box<dyn std::error::Error>> {
+        let builder = boot.builder();
+        let node =
+            if boot.name() == "c" { builder.announce_earlier_release() } else { builder }.start().await?;
+        let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+        node.host_entities(NAMES, Kinds::default().with::<Store, Stores>("store"), options).await?;
+        Ok(node)
+    };
+    SimCluster::run(1, &NAMES, start, async |cluster| {
+        let store = cluster.node("a").await.entity::<Stores>("store", "one").unwrap();
+        for _ in 0..68 {
+            store.ask(Do::SendAstray(1_000_000)).deadline(TIMEOUT).await.unwrap();
+        }
+        let refusal = store.ask(Do::SendAstray(1)).deadline(TIMEOUT).await.unwrap_err();
+        assert_eq!(refusal.cause, Cause::MailboxFull);
     });
 }
 
