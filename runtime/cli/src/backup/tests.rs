@@ -163,6 +163,6 @@ fn a_full_backup_that_breaks_off_begins_again_and_ends_with_the_cause() {
         let (place, addresses) = (Place::new(), format!("{},{}", failing.address, dying.address));
         let refusal = run(&[place.file().to_str().unwrap(), "--all", "--addr", &addresses]).unwrap_err();
         assert!(refusal.ends_with("cannot back up service/stock") && place.names().is_empty(), "{refusal}");
-        assert_eq!((failing.asked().len(), dying.asked().len()), (2, 1));
+        assert_eq!((failing.asked().len(), dying.asked().len()), (3, 2));
     });
 }
