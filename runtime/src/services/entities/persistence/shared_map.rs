@@ -133,8 +133,8 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         let first = chunk.drain(entries).next();
         if chunk.is_empty() {
             self.chunks.remove(number);
-        } else if chunk.capacity() > 4 * chunk.len().max(4) {
-            chunk.shrink_to(2 * chunk.len());
+        } else if chunk.capacity() > 2 * chunk.len() + 4 {
+            chunk.shrink_to(chunk.len() + chunk.len() / 2);
         }
         first
     }
