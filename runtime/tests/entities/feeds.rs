@@ -301,6 +301,11 @@ fn offsets_from_before_a_restore_get_a_reset_whether_they_are_ahead_or_reused() 
 #[ignore = "slow"]
 fn projections_begin_again_with_higher_tokens_after_a_division() {
     run_cluster(&NAMES, 5, |world| async move {
+        // Any restore exceeds the tokens of a new cluster, so this one was restored before.
+        world.rest().await;
+        let file = back_up(&world.node("writer"), ClusterBackupOptions::default()).await.unwrap();
+        let world = world.restore(&NAMES, &NAMES, &file, &RestoreOptions::default()).await;
+        world.rest().await;
         world.restart(with_feed(64)).await;
         world.rest().await;
         let ids = Vec::from_iter((0..SHARDS).flat_map(|shard| ids_in(shard, 3)));

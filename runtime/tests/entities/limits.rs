@@ -12,7 +12,7 @@ use synod::services::entities::{Entity, EntityOptions, Kinds, Live, Receive};
 use synod::sim::{Boot, SimCluster};
 use tokio::time::sleep;
 
-use crate::entities::world::{NAMES, TIMEOUT, World, run_with};
+use crate::entities::world::{NAMES, TIMEOUT, World, run_sharded, run_with};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Store {
@@ -166,6 +166,23 @@ fn a_burst_is_written_in_rounds_that_the_log_takes() {
         world.restart(None).await;
         assert_eq!(ask(&world, &id, Do::Pop).await, Ok(301));
     });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_small_pool_lets_as_many_messages_wait_as_twelve_shards() {
+    // The last case reaches twice 32 MiB.
+    for (shards, bytes, most) in [(1, 0, 12 * 4_096), (12, 0, 4_096), (6, 100_000, 671)] {
+        run_sharded(shards, 1, |world| async move {
+            world.restart(Some(Kinds::default().with::<Store, Stores>("store"))).await;
+            assert_eq!(ask(&world, "one", Do::Pop).await, Ok(1));
+            let store = world.entity::<Stores>("writer", "store", "one");
+            // Without an await, no message leaves the queue.
+            let tell = || store.try_tell(Do::Sink("x".repeat(bytes))).map_err(|error| error.cause);
+            let accepted = (0..most).take_while(|_| tell().is_ok()).count();
+            assert_eq!((accepted, tell()), (most, Err(Cause::MailboxFull)), "{shards} shards");
+        });
+    }
 }
 
 #[test]

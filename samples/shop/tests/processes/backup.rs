@@ -154,6 +154,8 @@ fn a_restore_divides_the_shards_of_an_unchanged_program() {
     }
     drop(shop);
     fs::rename(site.path("east"), site.path("east.old")).unwrap();
+    let old_data = || ["east.old", "whole"].map(|name| contents(&site, name));
+    let before = old_data();
     only_the_old_directory_shows_a_later_opening(&site);
     let restore = "restore whole --config east.toml --shards";
     for (shards, cause) in
@@ -163,12 +165,22 @@ fn a_restore_divides_the_shards_of_an_unchanged_program() {
     }
     site.refuses("restore early --config east.toml --shards 24", "synod writes close");
     kill_while_dividing(&site, &format!("{restore} 24"));
+    assert!(old_data() == before, "a refused or killed division changed the old data");
     site.json(&format!("{restore} 24"));
+    assert!(old_data() == before, "the division changed the old data");
     let shop = site.start("east", &[]);
     assert!((0..100).all(|id| shop.ok(&format!("GET /payment/find_user/{id}"))["credit"] == 7));
     let report = site.json(&format!("backup divided --all --addr {}", shop.addresses()));
     let pool = parts(&report).iter().position(|name| *name == "entities/default").unwrap();
     assert_eq!(report["parts"][pool]["sections"], 24);
+}
+
+/// The path and bytes of a file, or of each file below a folder.
+fn contents(site: &Site, path: &str) -> Vec<(String, Vec<u8>)> {
+    if !site.path(path).is_dir() {
+        return vec![(path.to_owned(), fs::read(site.path(path)).unwrap())];
+    }
+    site.names(path).iter().flat_map(|name| contents(site, &format!("{path}/{name}"))).collect()
 }
 
 fn only_the_old_directory_shows_a_later_opening(site: &Site) {
@@ -182,8 +194,10 @@ fn only_the_old_directory_shows_a_later_opening(site: &Site) {
     site.refuses(outdated, "east.old shows that the cluster was opened");
     assert!(!warns(&format!("{outdated} --accept-loss")));
     assert!(!warns("restore whole --config east.toml --shards 24"));
-    fs::remove_dir_all(site.path("east.old")).unwrap();
+    fs::create_dir(site.path("elsewhere")).unwrap();
+    fs::rename(site.path("east.old"), site.path("elsewhere/east.old")).unwrap();
     assert!(warns(outdated));
+    fs::rename(site.path("elsewhere/east.old"), site.path("east.old")).unwrap();
 }
 
 /// Kills a restore of `east` that has unpacked the backup and begun some new shards.

@@ -24,7 +24,7 @@ fn complaint(site: &Site, command: &str) -> String {
 #[ignore = "slow"]
 fn the_data_goes_out_and_comes_back_equal_in_other_shards() {
     let mut site = Site::new();
-    site.shards = 1;
+    site.shards = None;
     let shop = site.start("east", &[]);
     let at = format!("--addr {}", shop.addresses());
     shop.ok("POST /stock/batch_init/20/10/1");
@@ -34,10 +34,13 @@ fn the_data_goes_out_and_comes_back_equal_in_other_shards() {
     let orders = shop.ok("GET /orders/list/0")["orders"].clone();
     assert_eq!(site.json(&format!("export first.jsonl {at}"))["states"], 2550);
     site.refuses(&format!("export first.jsonl {at}"), "this command replaces nothing");
+    let backup = site.json(&format!("backup first.backup --all {at}"));
+    let pool = backup["parts"].as_array().unwrap().iter().find(|it| it["name"] == "entities/default");
+    assert_eq!(pool.unwrap()["sections"], 1, "a new shop has one shard");
     drop(shop);
 
     fs::remove_dir_all(site.path("east")).unwrap();
-    site.shards = 12;
+    site.shards = Some(12);
     let mut shop = site.start("east", &[]);
     let import = format!("import first.jsonl --only-states {at}");
     assert_eq!(site.json(&import)["written"], 2550);

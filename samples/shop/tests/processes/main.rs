@@ -48,17 +48,20 @@ impl Shop {
 
     fn start_nodes(count: u16, arguments: &[&str]) -> Self {
         let ports = Ports::reserve();
-        let mut shop =
-            Self::spawn(&[&["--json", "--port", &ports.port(0).to_string()], arguments].concat(), SHARDS);
+        let mut shop = Self::spawn(
+            &[&["--json", "--port", &ports.port(0).to_string()], arguments].concat(),
+            Some(SHARDS),
+        );
         shop.ports = Some(ports);
         shop.nodes = (0..count).map(|_| shop.wait_for("started")).collect();
         shop.wait_for("ready");
         shop
     }
 
-    fn spawn(arguments: &[&str], shards: u32) -> Self {
+    fn spawn(arguments: &[&str], shards: Option<u32>) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_shop"));
-        if !arguments.contains(&"--split") {
+        command.env_remove("SHOP_SHARDS");
+        if let Some(shards) = shards.filter(|_| !arguments.contains(&"--split")) {
             command.env("SHOP_SHARDS", shards.to_string());
         }
         let program = Process::spawn(command.envs(RAFT_TIMING).arg("--exit-with-stdin").args(arguments));

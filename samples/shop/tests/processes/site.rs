@@ -14,7 +14,7 @@ use crate::{SHARDS, Shop};
 /// A folder with the files of the voter `east`, and of `west`, which joins it.
 pub struct Site {
     /// `SHOP_SHARDS` of the nodes that start from now on.
-    pub shards: u32,
+    pub shards: Option<u32>,
     root: TempDir,
     addresses: Value,
     _ports: Ports,
@@ -40,7 +40,7 @@ impl Site {
             fs::write(root.path().join(format!("{name}.toml")), text).unwrap();
             addresses[name] = json!({ "http": http, "app": app });
         }
-        Self { shards: SHARDS, root, addresses, _ports: ports }
+        Self { shards: Some(SHARDS), root, addresses, _ports: ports }
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
