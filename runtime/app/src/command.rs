@@ -175,6 +175,8 @@ mod tests {
         assert!(accepts("a --copy-of b --dir d") && !accepts("a --copy-of b --config f"));
         assert!(accepts("a patch k 1 --row c -1 -5 --write v") && accepts("a patch k 1 --row c 1 --remove"));
         assert!(!accepts("a patch k 1") && !accepts("a patch k 1 {} --backup f"));
+        let divide = "a restore b --config f --shards 2 --stayed-closed";
+        assert!(accepts(divide) && !accepts(&format!("{divide} --newest")));
         assert!(accepts("a recover --shards --addr 127.0.0.1:1"));
         let help =
             Arguments::command().find_subcommand_mut("recover").unwrap().render_long_help().to_string();

@@ -147,11 +147,13 @@ impl NodeConfig {
     ) -> Result<Restored, RestingFault> {
         let joins = !self.join.is_empty() && self.founders.voters.is_empty();
         let voters = if joins { Vec::new() } else { self.restored_voters() };
-        let (mut rings, mut is_unchecked) = (Vec::new(), false);
-        let (place, accepts_loss) = (self.directory.as_path(), options.accepts_loss);
+        let (mut rings, place) = (Vec::new(), self.directory.as_path());
         let mut check = |identity: &ClusterIdentity| -> Result<(), String> {
-            is_unchecked = !accepts_loss && !stayed_closed(place, identity)?;
-            Ok(())
+            // An old directory that shows a later opening overrules the operator.
+            if options.accepts_loss || stayed_closed(place, identity)? || options.stayed_closed {
+                return Ok(());
+            }
+            Err("no old directory beside it shows that this backup has the last writes: give --stayed-closed if `synod writes open` has not run since this backup".to_owned())
         };
         let fill = async |store: &Store| {
             let restored =
@@ -161,7 +163,6 @@ impl NodeConfig {
         };
         let mut restored = self.restore_by(fill).await?;
         restored.ring_stores = rings;
-        restored.is_closure_unchecked = is_unchecked;
         Ok(restored)
     }
 

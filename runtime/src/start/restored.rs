@@ -24,7 +24,6 @@ pub struct Restored {
     /// Once it is whole: no other restore clears it away.
     pub(super) claim: Option<RealDisk>,
     pub(super) ring_stores: Vec<(String, usize)>,
-    pub(super) is_closure_unchecked: bool,
 }
 
 impl Restored {
@@ -49,14 +48,7 @@ impl Restored {
             fs::remove_dir_all(&left).map_err(refused("remove", &left))?;
             drop(claim);
         }
-        Ok(Self {
-            place: place.to_owned(),
-            draft,
-            is_new,
-            claim: None,
-            ring_stores: Vec::new(),
-            is_closure_unchecked: false,
-        })
+        Ok(Self { place: place.to_owned(), draft, is_new, claim: None, ring_stores: Vec::new() })
     }
 
     /// The name and N of each store with a ring. Empty for a node without a vote.
@@ -64,13 +56,6 @@ impl Restored {
     #[must_use]
     pub fn ring_stores(&self) -> &[(String, usize)] {
         &self.ring_stores
-    }
-
-    /// Whether a division found no old directory to show that the old cluster stayed closed.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_closure_unchecked(&self) -> bool {
-        self.is_closure_unchecked
     }
 
     /// Puts the directory in its place, durably.

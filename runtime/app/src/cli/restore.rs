@@ -56,6 +56,9 @@ pub struct RestoreCommand {
     /// for each pool, and give the same on all machines.
     #[arg(long, value_name = "[POOL=]N", value_parser = pool_and_shards)]
     shards: Vec<(String, u32)>,
+    /// Confirm that `synod writes open` has not run since this backup. A division needs it if no old directory lies beside a new one.
+    #[arg(long, requires = "shards", conflicts_with = "newest")]
+    stayed_closed: bool,
     /// Divide a backup that was taken without `synod writes close`, and lose later writes. Or restore that of a
     /// copy for trying, which drops reminders.
     #[arg(long)]
@@ -117,17 +120,10 @@ impl RestoreCommand {
             restored.push(made.map_err(|fault| Failure::new(fault.to_string()))?);
         }
         let rings = restored.iter().map(|it| it.ring_stores().to_vec()).find(|it| !it.is_empty());
-        let mut is_unchecked = true;
         for directory in restored {
-            is_unchecked &= directory.is_closure_unchecked();
             directory.keep().map_err(|fault| Failure::new(fault.to_string()))?;
         }
         tell(form, &self.file, &description, &options, &nodes)?;
-        if is_unchecked {
-            warn(
-                "no old directory lies beside the new ones: make sure that `synod writes open` did not run after this backup, or later writes are lost",
-            );
-        }
         warn_of_gaps(&description);
         warn_of_small_rings(&rings.unwrap_or_default(), &nodes);
         Ok(())
@@ -163,7 +159,7 @@ impl RestoreCommand {
         }
         let mut options = RestoreOptions::default();
         (options.floor, options.skip) = (self.floor, skip.iter().cloned().collect());
-        options.accepts_loss = self.accept_loss;
+        (options.accepts_loss, options.stayed_closed) = (self.accept_loss, self.stayed_closed);
         for (pool, shards) in &self.shards {
             if options.shards.insert(pool.clone(), *shards).is_some() {
                 return Err(Failure::new(format!("--shards: the pool {pool:?} is given twice")));

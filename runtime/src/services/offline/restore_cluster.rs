@@ -50,6 +50,8 @@ pub struct RestoreOptions {
     pub shards: BTreeMap<String, u32>,
     /// Whether to divide shards although the old cluster may have acknowledged writes after the backup, and to restore that of a copy for trying.
     pub accepts_loss: bool,
+    /// Confirms that the old cluster was not opened after its final backup. A division needs it where no old directory shows that.
+    pub stayed_closed: bool,
     /// Gets the percentage of that division, and 100 at its end.
     #[doc(hidden)]
     pub progress: Option<fn(u64)>,

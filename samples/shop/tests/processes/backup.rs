@@ -184,19 +184,21 @@ fn contents(site: &Site, path: &str) -> Vec<(String, Vec<u8>)> {
 }
 
 fn only_the_old_directory_shows_a_later_opening(site: &Site) {
-    let warns = |line: &str| {
-        let output = site.run(line, Stdio::null());
-        assert!(output.status.success(), "{output:?}");
+    let restores = |line: &str| {
+        site.json(line);
         fs::remove_dir_all(site.path("east")).unwrap();
-        String::from_utf8_lossy(&output.stderr).contains("no old directory")
     };
-    let outdated = "restore outdated --config east.toml --shards 24";
-    site.refuses(outdated, "east.old shows that the cluster was opened");
-    assert!(!warns(&format!("{outdated} --accept-loss")));
-    assert!(!warns("restore whole --config east.toml --shards 24"));
+    let [early, outdated, whole] =
+        ["early", "outdated", "whole"].map(|name| format!("restore {name} --config east.toml --shards 24"));
+    site.refuses(&outdated, "east.old shows that the cluster was opened");
+    site.refuses(&format!("{outdated} --stayed-closed"), "east.old shows that the cluster was opened");
+    restores(&format!("{outdated} --accept-loss"));
+    restores(&whole);
     fs::create_dir(site.path("elsewhere")).unwrap();
     fs::rename(site.path("east.old"), site.path("elsewhere/east.old")).unwrap();
-    assert!(warns(outdated));
+    site.refuses(&outdated, "no old directory");
+    site.refuses(&format!("{early} --stayed-closed"), "synod writes close");
+    restores(&format!("{whole} --stayed-closed"));
     fs::rename(site.path("elsewhere/east.old"), site.path("east.old")).unwrap();
 }
 
