@@ -35,11 +35,12 @@ struct Arguments {
     service: Option<String>,
     #[command(flatten)]
     node: NodeOptions,
-    #[command(flatten)]
-    development: DevelopmentOptions,
     /// Print JSON, for programs.
     #[arg(long, global = true)]
     json: bool,
+    // Its heading also applies to all later fields.
+    #[command(flatten)]
+    development: DevelopmentOptions,
 }
 
 #[derive(Subcommand, Debug)]
@@ -160,6 +161,12 @@ fn service_named(services: Vec<Microservice>, name: &str) -> Result<App, Failure
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_help_of_a_subcommand_has_no_heading_for_development() {
+        let help = Arguments::try_parse_from(["a", "export", "--help"]).unwrap_err().to_string();
+        assert!(help.contains("--json") && !help.contains("Development"), "{help}");
+    }
 
     #[test]
     fn options_of_development_and_of_production_exclude_each_other() {
