@@ -23,6 +23,8 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// How often each node is asked, and the pause after a failure.
 const ATTEMPTS: usize = 4;
 const PAUSE: Duration = Duration::from_millis(200);
+/// No entity has this version. A write with it changes nothing, and succeeds only if the values are stored already.
+const NO_VERSION: &str = "none";
 
 /// Changes the state or a row of an entity, or puts the entity back from a backup. Without --write, it only shows the difference.
 #[derive(Args, Debug)]
@@ -135,33 +137,49 @@ impl PatchCommand {
         Ok(text.split_inclusive('\n').filter(|line| line.starts_with("{\"kind\"")).collect())
     }
 
-    /// A write can be repeated, because its version then no longer holds.
+    /// A merge into a state can be repeated, because it counts as an event. Any other write is only checked once it may have run,
+    /// because a handler that undoes it makes its version valid again.
     fn post(&self, entity: &str, mode: &str, lines: &str) -> Result<Value, Failure> {
         let agent = self.connection.agent_with_timeout(self.connection.timeout.unwrap_or(TIMEOUT))?;
-        let (nodes, mut errors) = (&self.connection.addr.0, Vec::new());
+        let (nodes, mut errors) = (&self.connection.addr.0, Vec::<String>::new());
+        let is_repeatable = mode == "merge" && self.row.is_empty();
+        let (mut version, mut may_be_written) = (self.write.as_deref(), false);
         for attempt in 0..ATTEMPTS * nodes.len() {
             let node = &nodes[attempt % nodes.len()];
             let request =
                 agent.post(node.url("/admin/entities/patch")).query("entity", entity).query("mode", mode);
-            let sent = request.query_pairs(self.write.as_deref().map(|it| ("write", it))).send(lines);
-            match sent.and_then(|mut it| Ok((it.status().as_u16(), it.body_mut().read_to_string()?))) {
-                Ok((status, text)) => {
-                    let answer: Value = serde_json::from_str(&text).unwrap_or_default();
-                    if answer["differs"].is_boolean() {
-                        return Ok(answer);
+            let sent = request.query_pairs(version.map(|it| ("write", it))).send(lines);
+            let may_have_run =
+                match sent.and_then(|mut it| Ok((it.status().as_u16(), it.body_mut().read_to_string()?))) {
+                    Ok((status, text)) => {
+                        let answer: Value = serde_json::from_str(&text).unwrap_or_default();
+                        if answer["differs"].is_boolean() {
+                            return Ok(answer);
+                        }
+                        let reason = answer["error"].as_str().unwrap_or("the node gave no report");
+                        if status < 500 && !is_for_another_node(text.as_bytes()) {
+                            let outcome = if may_be_written {
+                                let earlier = errors.join("; ");
+                                let is_check = status == 409 && !is_repeatable;
+                                let reason =
+                                    if is_check { "it differs now, so repeat the dry run" } else { reason };
+                                format!("may be patched by an earlier attempt ({earlier}): {reason}")
+                            } else {
+                                format!("is not patched: {reason}")
+                            };
+                            return Err(Failure::new(printable(&format!("{entity} {outcome}"))));
+                        }
+                        errors.push(format!("{node}: {reason}"));
+                        answer["outcome"] != "not_executed"
                     }
-                    let reason = answer["error"].as_str().unwrap_or("the node gave no report");
-                    if status < 500 && !is_for_another_node(text.as_bytes()) {
-                        let outcome = if attempt > 0 && self.write.is_some() {
-                            "may be patched by an earlier attempt, and the last one was refused"
-                        } else {
-                            "is not patched"
-                        };
-                        return Err(Failure::new(printable(&format!("{entity} {outcome}: {reason}"))));
+                    Err(error) => {
+                        errors.push(format!("{node}: {error}"));
+                        may_have_arrived(&error)
                     }
-                    errors.push(format!("{node}: {reason}"));
-                }
-                Err(error) => errors.push(format!("{node}: {error}")),
+                };
+            may_be_written |= may_have_run && version.is_some();
+            if may_be_written && !is_repeatable {
+                version = Some(NO_VERSION);
             }
             thread::sleep(PAUSE);
         }
@@ -171,5 +189,13 @@ impl PatchCommand {
             "; nothing is written"
         };
         Err(Failure::new(printable(&errors[errors.len() - nodes.len()..].join("; ")) + end))
+    }
+}
+
+fn may_have_arrived(error: &ureq::Error) -> bool {
+    match error {
+        ureq::Error::Io(error) => error.kind() != ErrorKind::ConnectionRefused,
+        ureq::Error::HostNotFound | ureq::Error::Timeout(ureq::Timeout::Connect) => false,
+        _ => true,
     }
 }

@@ -46,10 +46,18 @@ fn a_patch_fails_if_the_entity_has_changed() {
         let fresh = compare(&world, Merge, &age).await;
         world.restart(None).await;
         world.rest().await;
+        let check = json!({ "version": "none" });
+        assert!(patch(&world, Merge, &age, &check).await.is_err());
         for differs in [true, false] {
             assert_eq!(patch(&world, Merge, &age, &fresh).await.unwrap()["differs"], differs);
         }
         assert_eq!(guests.index(GuestByAge).await.unwrap().entries[0].key, 40);
+        assert_eq!(patch(&world, Merge, &age, &check).await.unwrap()["differs"], false);
+        apply(&world, Merge, &fields(json!({ "age": 31 }))).await.unwrap();
+        assert!(
+            patch(&world, Merge, &age, &fresh).await.unwrap_err().contains("has changed"),
+            "it was undone"
+        );
         for (mode, line, cause) in [
             (Merge, fields(json!({ "agee": 1 })), "agee"),
             (Merge, fields(json!({ "age": 300 })), "state.age"),

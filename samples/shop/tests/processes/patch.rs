@@ -1,6 +1,9 @@
 //! `shop patch`.
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
 use std::process::Stdio;
+use std::thread;
 
 use synod_app::prelude::json;
 
@@ -27,4 +30,42 @@ fn an_item_is_patched_and_put_back_from_a_backup() {
     let output = site.run(&write(&format!("patch stock 1 --backup monday {at}")), Stdio::null());
     assert!(String::from_utf8_lossy(&output.stderr).contains("other entities are not undone"));
     assert_eq!(shop.ok("GET /stock/find/1"), json!({ "stock": 10, "price": 1 }));
+}
+
+#[test]
+fn a_write_that_may_have_run_is_repeated_only_if_it_counts_as_an_event() {
+    let site = Site::new();
+    for (change, outcome, version, cause) in [
+        ("{}", "unknown", "7-a", "busy): it has changed"),
+        ("{} --row c k", "unknown", "none", "may be patched by an earlier attempt"),
+        ("{} --replace", "unknown", "none", "it differs now"),
+        ("{} --row c k", "not_executed", "7-a", "is not patched: it has changed"),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let node = thread::spawn(move || {
+            [
+                answer(&listener, 503, "busy", outcome),
+                answer(&listener, 409, "it has changed", "not_executed"),
+            ]
+        });
+        site.refuses(&format!("patch stock 1 {change} --write 7-a --addr {address}"), cause);
+        let [first, second] = node.join().unwrap();
+        assert!(
+            first.contains("write=7-a ") && second.contains(&format!("write={version} ")),
+            "{first}{second}"
+        );
+    }
+}
+
+/// Answers one request with an error, and gives its first line.
+fn answer(listener: &TcpListener, status: u16, error: &str, outcome: &str) -> String {
+    let (mut stream, mut line) = (BufReader::new(listener.accept().unwrap().0), String::new());
+    stream.read_line(&mut line).unwrap();
+    let body = json!({ "error": error, "outcome": outcome }).to_string();
+    let head = format!("HTTP/1.1 {status} Failed\r\nConnection: close\r\nContent-Length: {}", body.len());
+    write!(stream.get_mut(), "{head}\r\n\r\n{body}").unwrap();
+    // Closing with unread bytes would reset the connection.
+    std::io::copy(&mut stream, &mut std::io::sink()).unwrap();
+    line
 }
