@@ -105,6 +105,23 @@ impl Deposits {
     }
 }
 
+#[derive(Default, Serialize, Deserialize)]
+struct Treasury {
+    cents: u128,
+}
+
+#[entity("treasury", strict)]
+impl Treasury {
+    fn apply(&mut self, cents: u128) {
+        self.cents = cents;
+    }
+
+    pub(super) fn fill(treasury: &mut Live<Self>) {
+        treasury.persist(99);
+        treasury.persist(u128::MAX);
+    }
+}
+
 /// The number and the cents of the last state of "ada" in the feed.
 struct LastState(Arc<Mutex<(u64, u64)>>);
 
@@ -245,6 +262,17 @@ fn a_history_has_what_took_effect_until_its_entity_is_erased() {
         assert!(kept[0].time_ms < kept[1].time_ms);
         world.entities().erase("savings", &ada, TIMEOUT).await.unwrap();
         assert!(events(world, &ada).await.is_empty());
+    });
+}
+
+#[test]
+fn a_history_shows_wide_integers_as_an_export_does() {
+    run(0, Kinds::default().entity::<Treasury>().with_history("treasury"), async |world| {
+        let ada = world.node("writer").entities_of::<Treasury>().unwrap().get("ada");
+        ada.fill().deadline(TIMEOUT).await.unwrap();
+        let page = world.entities().history("treasury", "ada", 0, TIMEOUT).await.unwrap();
+        let shown: Vec<Value> = page.events.iter().map(RecordedEvent::to_json).collect();
+        assert_eq!(shown, [json!(99), json!(u128::MAX.to_string())]);
     });
 }
 

@@ -42,6 +42,7 @@ pub struct RecordedEvent {
     /// The [id](crate::services::entities::Principal::id) of its caller, if that signed in at the API gateway or the method takes `#[caller]`.
     pub caller: Option<String>,
     stored: Bytes,
+    readable: Bytes,
 }
 
 /// Whether a rebuild stores its result.
@@ -99,10 +100,10 @@ impl RecordedEvent {
         event_of::<E>(&self.stored).map_err(HistoryError::Refused)
     }
 
-    /// The event as it is stored, in the form of `synod entities show`.
+    /// The event as an export shows it. One that its host cannot read, or of over 64 KiB, has the form of `synod entities show`.
     #[must_use]
     pub fn to_json(&self) -> Value {
-        json_of(untagged(&self.stored).1).unwrap_or_default()
+        json_of(&self.readable).or_else(|_| json_of(untagged(&self.stored).1)).unwrap_or_default()
     }
 }
 
@@ -122,13 +123,13 @@ impl Entities {
         let reply = self.ask_about_history(kind, id, HistoryRequest::Read { after }, limit).await?;
         let HistoryReply::Rows(rows, has_more) = reply else { return Err(malformed()) };
         let mut page = HistoryPage { events: Vec::new(), next: None };
-        for (key, value) in &rows {
-            let (number, sort) = number_and_sort(key);
+        for (key, value, readable) in rows {
+            let (number, sort) = number_and_sort(&key);
             page.next = has_more.then_some(number);
             if sort == EVENT {
                 let StoredEvent { time_ms, message, caller, event } =
-                    decode::<StoredEvent>(value, usize::MAX).map_err(|_| malformed())?;
-                page.events.push(RecordedEvent { number, time_ms, message, caller, stored: event });
+                    decode::<StoredEvent>(&value, usize::MAX).map_err(|_| malformed())?;
+                page.events.push(RecordedEvent { number, time_ms, message, caller, stored: event, readable });
             }
         }
         Ok(page)

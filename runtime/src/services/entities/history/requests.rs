@@ -55,7 +55,12 @@ impl HistoryTurn<'_> {
         match request {
             HistoryRequest::Read { after } => {
                 let page = self.page_after(&self.rows.key(after, BASE))?;
-                Ok(HistoryReply::Rows(page.rows, page.is_full))
+                let mut rows = Vec::new();
+                for (key, value) in page.rows {
+                    let readable = self.readable_event(&key, &value).unwrap_or_default();
+                    rows.push((key, value, readable));
+                }
+                Ok(HistoryReply::Rows(rows, page.is_full))
             }
             HistoryRequest::Rebuild { from, writes } => {
                 let reply = self.rebuild(from.unwrap_or_default())?;
@@ -224,6 +229,19 @@ impl HistoryTurn<'_> {
             DeclaredKind::find(&self.kinds.settings, kind_of(self.rows.entity))?.present_version().1.json;
         let (value, _) =
             catch_unwind(AssertUnwindSafe(|| StoredJson::write(&*json.decoded(state)?))).ok()??;
+        Some(encode_body(&value)).filter(|it| it.len() <= SHOWN_BYTES_MAX)
+    }
+
+    /// The same for the event in a row.
+    fn readable_event(&self, key: &[u8], row: &[u8]) -> Option<Bytes> {
+        if number_and_sort(key).1 == BASE {
+            return None;
+        }
+        let kind = DeclaredKind::find(&self.kinds.settings, kind_of(self.rows.entity))?;
+        let (read, stored) =
+            (kind.present_version().1.read_event, decode::<StoredEvent>(row, usize::MAX).ok()?);
+        let (value, _) =
+            catch_unwind(AssertUnwindSafe(|| StoredJson::write(&*read(&stored.event)?))).ok()??;
         Some(encode_body(&value)).filter(|it| it.len() <= SHOWN_BYTES_MAX)
     }
 }

@@ -28,8 +28,8 @@ pub(crate) enum HistoryRequest {
 
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]
 pub(crate) enum HistoryReply {
-    /// Keys and values, and whether more may follow.
-    Rows(Vec<(Bytes, Bytes)>, bool),
+    /// The key, value and readable event of each row, and whether more may follow. An event is empty if the host cannot show it.
+    Rows(Vec<(Bytes, Bytes, Bytes)>, bool),
     Partial(RebuildCursor),
     /// A state is empty if it is too large to show, or cannot be read.
     Rebuilt {
