@@ -2,9 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::process::Stdio;
+use std::net::TcpListener;
+use std::process::{Command, Stdio};
+use std::thread;
+use std::time::Duration;
 
 use synod_app::prelude::json;
+use synod_testkit::{Process, Signal, until};
 
 use crate::site::Site;
 
@@ -62,6 +66,59 @@ fn the_data_goes_out_and_comes_back_equal_in_other_shards() {
 
     assert_eq!(shop.request("http", 0, "PUT /admin/writes/closure").1["closed"], true);
     site.refuses(&import, "closed for writes until `synod writes open`; nothing is imported");
+}
+
+/// Sends signal 9 to a command once the condition holds, unless it has ended. Its `TMPDIR` is `tmp`.
+fn kill_when(site: &Site, line: &str, mut is_due: impl FnMut() -> bool) {
+    fs::create_dir_all(site.path("tmp")).unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_shop"));
+    command.args(line.split(' ')).current_dir(site.path(".")).env("TMPDIR", site.path("tmp"));
+    let mut process = Process::spawn(&mut command);
+    while process.status().is_none() {
+        if is_due() {
+            return process.signal(Signal::KILL);
+        }
+        thread::sleep(Duration::from_millis(1));
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_killed_import_and_a_killed_export_are_repeated() {
+    let site = Site::new();
+    let shop = site.start("east", &[]);
+    let user = |id| format!(r#"{{"kind":"user","id":"{id}","state":{{"credit":{id},"exists":true}}}}"#);
+    fs::write(site.path("in"), Vec::from_iter((0..12_000).map(user)).join("\n")).unwrap();
+    let [import, export] = ["import in", "export out"].map(|it| format!("{it} --addr {}", shop.addresses()));
+
+    kill_when(&site, &import, || shop.program.stderr.so_far().contains(" written, "));
+    let report = site.json(&import);
+    let [written, unchanged] = ["written", "unchanged"].map(|it| report[it].as_u64().unwrap());
+    assert!(written > 0 && unchanged > 0 && written + unchanged == 12_000, "{report}");
+
+    let is_begun =
+        |name: &String| name.ends_with(".part") && fs::metadata(site.path(name)).is_ok_and(|it| it.len() > 0);
+    until("an export is interrupted", || {
+        let _absent = fs::remove_file(site.path("out"));
+        kill_when(&site, &export, || site.names(".").iter().any(is_begun));
+        site.names(".").iter().any(is_begun).then_some(())
+    });
+    assert!(!site.path("out").exists() && site.names("tmp").is_empty());
+    assert_eq!(site.json(&export)["states"], 12_000);
+    assert!(lines(&site, "in") == lines(&site, "out"), "the export differs from the imported file");
+}
+
+#[test]
+fn an_export_that_is_killed_during_its_backup_leaves_no_copy_of_it() {
+    let (site, node) = (Site::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+    node.set_nonblocking(true).unwrap();
+    let mut request = None;
+    kill_when(&site, &format!("export out --addr {}", node.local_addr().unwrap()), || {
+        request = node.accept().ok();
+        request.is_some()
+    });
+    assert!(request.is_some() && !site.path("out").exists());
+    assert_eq!(site.names("tmp"), Vec::<String>::new());
 }
 
 #[test]

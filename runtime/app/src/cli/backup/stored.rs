@@ -36,8 +36,10 @@ impl<'a> StoredBackup<'a> {
             |error: io::Error| Failure::at(&std::env::temp_dir(), "keep a backup there (TMPDIR)", error);
         let folder = tempfile::tempdir().map_err(unkept)?;
         let mut destination = Destination::file(&folder.path().join("backup"))?;
-        cluster::take(connection, &[], &mut destination)?;
         let downloaded = OnceCell::from(File::open(&destination.name).map_err(unkept)?);
+        // The file loses its name before it gets data, so a kill leaves none behind.
+        drop(folder);
+        cluster::take(connection, &[], &mut destination)?;
         Ok(Self { place: PathBuf::from("the cluster's backup"), config: None, downloaded })
     }
 
