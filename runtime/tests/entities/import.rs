@@ -41,6 +41,51 @@ struct Sample {
     by_number: BTreeMap<i16, bool>,
     by_pair: BTreeMap<(u8, char), ()>,
     figures: Vec<Figure>,
+    hidden: Vec<Hidden>,
+}
+
+/// Serde reads these parts without their types.
+#[derive(Debug, Serialize, Deserialize)]
+struct Hidden {
+    #[serde(flatten)]
+    flat: Details,
+    internal: Vec<Internal>,
+    adjacent: Vec<Adjacent>,
+    untagged: Vec<Untagged>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Details {
+    count: u64,
+    share: f32,
+    note: Option<String>,
+    blob: Bytes,
+    by_size: BTreeMap<i16, u8>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(tag = "type")]
+enum Internal {
+    Empty,
+    Whole(Details),
+    Drawn { figure: Figure },
+}
+
+/// An export sorts the content before the tag.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(tag = "tag", content = "content")]
+enum Adjacent {
+    Empty,
+    Whole(Details),
+    Pair(i64, String),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+enum Untagged {
+    Number(i64),
+    Text(String),
+    Whole(Details),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -55,16 +100,35 @@ fn generated(seed: u64) -> Sample {
     let (one, other, at) = (rng.next_u64(), rng.next_u64(), seed as usize % 6);
     let wide = (u128::from(one) * u128::from(other)) >> (20 * at);
     let float = [f64::NAN, f64::NEG_INFINITY, -0.0, 1.0, 0.1, f64::MAX][at];
+    let text = ["", "0x61", "NaN", "007", "a/\"b\"\n\0", "Łódź 😀"][at];
     Sample {
         integers: (one, other as i64, wide, -((wide / 2) as i128)),
         floats: (f32::from_bits(one as u32), f64::from_bits(other), float),
-        text: ["", "0x61", "NaN", "007", "a/\"b\"\n\0", "Łódź 😀"][at].to_owned(),
+        text: text.to_owned(),
         bytes: Bytes::copy_from_slice(&one.to_le_bytes()[..at]),
         address: (at > 1).then(|| IpAddr::from((one as u32).to_le_bytes())),
         time: Duration::from_nanos(other),
         by_number: (0..at).map(|it| (1 - it as i16, it > 2)).collect(),
         by_pair: (0..at).map(|it| ((it as u8, 'é'), ())).collect(),
         figures: vec![Figure::Point, Figure::Line(1, one as u8), Figure::Circle { radius: None }],
+        hidden: vec![hidden(one, at, text)],
+    }
+}
+
+fn hidden(bits: u64, at: usize, text: &str) -> Hidden {
+    let flat = Details {
+        count: bits,
+        share: f32::from(bits as u16) / 10.0,
+        note: (at > 0).then(|| text.to_owned()),
+        blob: Bytes::copy_from_slice(&bits.to_le_bytes()[..at]),
+        by_size: (2..at).map(|it| (3 - it as i16, bits as u8)).collect(),
+    };
+    let (number, figure) = (bits as i64, Figure::Line(1, bits as u8));
+    Hidden {
+        internal: vec![Internal::Empty, Internal::Whole(flat.clone()), Internal::Drawn { figure }],
+        adjacent: vec![Adjacent::Empty, Adjacent::Whole(flat.clone()), Adjacent::Pair(number, text.into())],
+        untagged: vec![Untagged::Number(number), Untagged::Text(text.into()), Untagged::Whole(flat.clone())],
+        flat,
     }
 }
 
@@ -84,6 +148,20 @@ impl Sample {
         let row = generated(seed + 100);
         let row = SAMPLES.get(sample, (row.text, row.integers.3));
         format!("{:?} {row:?}", **sample)
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct PlacedSample(Sample);
+
+#[entity("sample@tenant", strict)]
+impl PlacedSample {
+    fn apply(&mut self, (): ()) {}
+
+    pub(super) fn show(sample: &mut Live<Self>, seed: u64) -> String {
+        let row = generated(seed + 100);
+        let row = SAMPLES.get(sample, (row.text, row.integers.3));
+        format!("{:?} {row:?}", sample.0)
     }
 }
 
@@ -142,7 +220,12 @@ impl Projection for Ages {
 }
 
 fn kinds() -> Kinds {
-    Kinds::default().entity::<Sample>().entity::<Guest>().with_feed("guest").open_to_gateway("sample")
+    Kinds::default()
+        .entity::<Sample>()
+        .entity::<PlacedSample>()
+        .entity::<Guest>()
+        .with_feed("guest")
+        .open_to_gateway("sample")
 }
 
 fn run(seed: u64, test: impl AsyncFnOnce(World, Node)) {
@@ -215,6 +298,45 @@ fn generated_values_come_back_equal_in_other_shards() {
         let (second, _) = export(&world, ExportFilter::default()).await;
         assert_eq!(BTreeSet::from_iter(first.lines()), BTreeSet::from_iter(second.lines()));
     });
+}
+
+#[test]
+#[ignore = "slow"]
+fn generated_values_get_a_placement_key_although_their_import_is_interrupted() {
+    run(2, async |world, node| {
+        let (old, new) = (node.entities_of::<Sample>().unwrap(), node.entities_of::<PlacedSample>().unwrap());
+        for seed in 0..24_u64 {
+            old.get(seed.to_string()).fill(seed).deadline(TIMEOUT).await.unwrap();
+        }
+        let (first, _) = export(&world, ExportFilter::default()).await;
+        let moved = first.replace(r#"{"kind":"sample","id":""#, r#"{"kind":"sample@tenant","id":"acme:"#);
+        let file = checked(&moved).unwrap();
+        // Three batches of states, and then three of rows.
+        let lines = Vec::from_iter(file.split_inclusive('\n'));
+        for (batch, delay_ms) in lines.chunks(8).zip([0, 2, 5, 0, 2, 5]) {
+            interrupt(&world, &batch.concat(), delay_ms).await;
+            let report = import(&world, &batch.concat(), ImportMode::Keep).await;
+            assert!(report.unchanged > 0 && report.written + report.unchanged == 8, "{report:?}");
+        }
+        for seed in 0..24_u64 {
+            let shown = new.get(format!("acme:{seed}")).show(seed).deadline(TIMEOUT).await.unwrap();
+            assert_eq!(shown, format!("{:?} {:?}", generated(seed), Some(generated(seed + 100))));
+        }
+        let (second, _) = export(&world, ExportFilter::default()).await;
+        assert_eq!(
+            BTreeSet::from_iter(first.lines().chain(moved.lines())),
+            BTreeSet::from_iter(second.lines())
+        );
+    });
+}
+
+/// Stores the first line, and restarts the host so long after sending all.
+async fn interrupt(world: &World, lines: &str, delay_ms: u64) {
+    assert_eq!(import(world, lines.lines().next().unwrap(), ImportMode::Keep).await.written, 1);
+    let ended = timeout(Duration::from_millis(delay_ms), import(world, lines, ImportMode::Keep)).await;
+    assert!(ended.is_err() || delay_ms > 0);
+    world.restart(None).await;
+    world.rest().await;
 }
 
 #[test]
@@ -359,9 +481,12 @@ fn an_interrupted_import_goes_on() {
             };
             let importing = Box::pin(import(&world, &states, ImportMode::Keep));
             drop(futures_util::future::select(importing, Box::pin(has_begun)).await);
-            for (lines, count) in [(&states, 40), (&rows, 600), (&rows, 600)] {
+            for (lines, count, is_cut) in [(&states, 40, false), (&rows, 600, true), (&rows, 600, false)] {
                 world.restart(None).await;
                 world.rest().await;
+                if is_cut {
+                    interrupt(&world, lines, seed).await;
+                }
                 let report = import(&world, lines, ImportMode::Keep).await;
                 assert_eq!(report.written + report.unchanged, count, "{report:?}");
             }

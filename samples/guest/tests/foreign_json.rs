@@ -4,7 +4,8 @@ use bytes::BytesMut;
 use futures_util::StreamExt;
 use synod::actor::{CallEffect, CallRules};
 use synod::address::stable_hash;
-use synod::services::entities::json_of;
+use synod::services::backup::ClusterBackupOptions;
+use synod::services::entities::{ExportFilter, ImportMode, json_of};
 use synod::wire::{FieldError, Form, JsonForm, encode};
 use synod_app::prelude::*;
 use synod_testkit::{TIMEOUT, eventually, soon};
@@ -41,6 +42,35 @@ impl Archive {
     pub(crate) fn by_id(&self) -> Uuid {
         self.0
     }
+}
+
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+struct Vault(Vec<(Foreign, Stamp)>);
+
+#[derive(PartialEq, Serialize, Deserialize)]
+#[serde(tag = "type")]
+enum Stamp {
+    Signed { by: Uuid, on: chrono::NaiveDate },
+}
+
+#[entity("vault", strict)]
+impl Vault {
+    fn apply(&mut self, count: u8) {
+        *self = filled(count);
+    }
+
+    pub(crate) fn fill(vault: &mut Live<Self>, count: u8) {
+        vault.persist(count);
+    }
+
+    pub(crate) fn holds(&self, count: u8) -> bool {
+        *self == filled(count)
+    }
+}
+
+fn filled(count: u8) -> Vault {
+    let stamp = |it: Foreign| Stamp::Signed { by: it.id, on: it.of_chrono.1 };
+    Vault((0..count).map(|seed| (drawn(seed), stamp(drawn(seed)))).collect())
 }
 
 fn drawn(seed: u8) -> Foreign {
@@ -98,11 +128,34 @@ async fn come_back(node: &Node, form: JsonForm, seed: u8) {
     .await;
 }
 
+async fn come_back_from_an_export(node: &Node) {
+    let vaults = node.entities_of::<Vault>().unwrap();
+    vaults.get("old").fill(16_u8).deadline(TIMEOUT).await.unwrap();
+    let mut backup = node.backup_all(ClusterBackupOptions::default()).await.unwrap();
+    let (mut file, mut out) = (Vec::<u8>::new(), Vec::<u8>::new());
+    while let Some(piece) = backup.next().await.unwrap() {
+        file.extend_from_slice(&piece);
+    }
+    let (kinds, filter) = (Kinds::default().entity::<Vault>(), ExportFilter::of_entity("vault", "old"));
+    kinds
+        .export_backup("default", (&mut &file[..], std::path::Path::new("file")), &filter, &mut out)
+        .unwrap();
+    let line =
+        str::from_utf8(&out).unwrap().lines().nth(1).unwrap().replace(r#""id":"old""#, r#""id":"new""#);
+    assert!(line.contains(&drawn(0).id.to_string()), "{line}");
+    for counts in [(1, 0), (0, 1)] {
+        let report = node.entities().unwrap().import_lines(&line, ImportMode::Keep, TIMEOUT).await.unwrap();
+        assert_eq!((report.written, report.unchanged), counts, "{report:?}");
+    }
+    assert!(vaults.get("new").holds(16_u8).deadline(TIMEOUT).await.unwrap());
+}
+
 #[tokio::test]
-async fn foreign_values_come_back_by_call_live_read_and_index_key() {
+async fn foreign_values_come_back_by_call_live_read_index_key_and_import() {
     let app = || {
         App::new("demo")
             .entity::<Archive>()
+            .entity::<Vault>()
             .entity_options(EntityOptions { shards: 1, ..EntityOptions::default() })
     };
     let node = App::start_temporary(app).await.unwrap();
@@ -111,5 +164,6 @@ async fn foreign_values_come_back_by_call_live_read_and_index_key() {
             Box::pin(come_back(&node, form, seed)).await;
         }
     }
+    Box::pin(come_back_from_an_export(&node)).await;
     node.shutdown(TIMEOUT).await;
 }

@@ -9,8 +9,9 @@ use serde_json::Value;
 
 use crate::wire::encoding::codec::{Encodable, encode_body, encode_named_in};
 use crate::wire::encoding::json_reading::JsonReading;
-use crate::wire::encoding::probe::Rewriter;
-use crate::wire::encoding::scan::{check, check_nesting, has_hollow};
+use crate::wire::encoding::probe::{Edit, Rewriter, edited, entries, is_map, text};
+use crate::wire::encoding::scan::{check, check_nesting, has_hollow, parts};
+use crate::wire::encoding::tokens::Scalar;
 use crate::wire::encoding::unknown_fields::{is_alike, unknown_name};
 use crate::wire::encoding::value_error::Error;
 use crate::wire::encoding::value_reader::ValueReader;
@@ -56,7 +57,12 @@ impl StoredJson {
     /// The encoded value. It refuses a field that the type ignores, unless that is `removed`. An error begins with `name` and the path.
     pub(crate) fn read(self, name: &str, json: &Value, removed: &[&str]) -> Result<Bytes, String> {
         let packed = encode_body(json);
-        let value = self.read_packed(&packed).map_err(|error| format!("{name}{error}"))?;
+        let value = match self.read_packed(&packed) {
+            Ok(value) => value,
+            Err(error) => {
+                self.read_with_scalar_keys(&packed, json).ok_or_else(|| format!("{name}{error}"))?
+            }
+        };
         let unwritten = || format!("{name}: its type cannot write it");
         let readable = readable(&*value).ok_or_else(unwritten)?;
         let encoded =
@@ -100,6 +106,29 @@ impl StoredJson {
             &error
         };
         Err(format!("{path}: {reason:.300}"))
+    }
+
+    /// Inside `flatten`, `tag` and `untagged`, serde takes no text for an integer key. The guess counts only if it gives the same JSON.
+    fn read_with_scalar_keys(self, packed: &[u8], json: &Value) -> Option<Box<dyn ProgramValue>> {
+        check_nesting(packed).ok()?;
+        let mut edits = Vec::new();
+        collect_scalar_keys(packed, &mut edits);
+        let value = self.read_packed(&edited(packed, edits)).ok()?;
+        let is_same = Self::write(&*value)?.0 == *json;
+        is_same.then_some(value)
+    }
+}
+
+fn collect_scalar_keys(value: &[u8], edits: &mut Vec<Edit>) {
+    if is_map(value) {
+        for (key, _) in entries(value) {
+            if let Some(scalar) = text(key).and_then(Scalar::of_json_key) {
+                edits.push((key.as_ptr().addr(), Some(encode_body(&scalar))));
+            }
+        }
+    }
+    for part in parts(value) {
+        collect_scalar_keys(part, edits);
     }
 }
 
