@@ -47,8 +47,11 @@ struct Arguments {
 enum Offline {
     Backup(BackupCommand),
     Restore(RestoreCommand),
+    #[command(mut_arg("timeout", |it| it.help("Stop retrying the backup after this many seconds. Default 60")))]
     Export(ExportCommand),
+    #[command(mut_arg("timeout", |it| it.help("Stop retrying a batch after this many seconds. Default 60")))]
     Import(ImportCommand),
+    #[command(mut_arg("timeout", |it| it.help("Maximum time of one attempt, in seconds. Default 20")))]
     Patch(PatchCommand),
     /// Compares this program's stored types with those of a running cluster or a backup, and prints each difference with its class.
     ///
@@ -163,9 +166,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_help_of_a_subcommand_has_no_heading_for_development() {
-        let help = Arguments::try_parse_from(["a", "export", "--help"]).unwrap_err().to_string();
-        assert!(help.contains("--json") && !help.contains("Development"), "{help}");
+    fn the_help_of_a_subcommand_has_its_own_timeout_and_no_heading_for_development() {
+        for (name, default) in [("export", "Default 60"), ("import", "Default 60"), ("patch", "Default 20")] {
+            let help = Arguments::try_parse_from(["a", name, "--help"]).unwrap_err().to_string();
+            assert!(help.contains("--json") && !help.contains("Development"), "{help}");
+            assert!(help.contains(default) && !help.contains("Default 10"), "{help}");
+        }
     }
 
     #[test]
