@@ -1,8 +1,64 @@
 //! `synod entities` against three nodes that host entities.
 
 use serde_json::Value;
+use synod_app::prelude::*;
+use synod_testkit::{Process, child_arguments, test_as_child};
 
 use super::{Cluster, until};
+
+#[derive(Default, Serialize, Deserialize)]
+struct Price(u64);
+
+#[synod::entity("price", clients)]
+impl Price {
+    fn apply(&mut self, cents: u64) {
+        self.0 = cents * std::env::var("PRICE_FACTOR").unwrap().parse::<u64>().unwrap();
+    }
+
+    /// So many events make the host save the state.
+    pub(crate) fn fix(price: &mut Live<Self>, cents: u64) -> u64 {
+        (0..100).for_each(|_| price.persist(cents));
+        price.0
+    }
+}
+
+#[test]
+#[ignore = "another test runs it as a process"]
+fn host() {
+    let Some(arguments) = child_arguments() else { return };
+    let app = App::new("test").entity_options(EntityOptions { shards: 2, ..EntityOptions::default() });
+    let app = app.pool("prices").entity::<Price>().kinds(|kinds| kinds.with_history("price"));
+    crate::child_node::run(app, &arguments);
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_operator_rebuilds_a_whole_kind_after_a_bug_in_apply() {
+    let mut cluster = Cluster::start("");
+    cluster.put(&[0, 1, 2], "founded");
+    let config = cluster.root.path().join("node-1.toml");
+    let text = std::fs::read_to_string(&config).unwrap();
+    std::fs::write(&config, text + "[pool]\nfounders = ['node-1']").unwrap();
+    let deploy = |cluster: &mut Cluster, factor: &str| {
+        cluster.kill(0);
+        let mut host = test_as_child("cluster::entities::host", &[config.to_str().unwrap()]);
+        cluster.running[0] = Some(Process::spawn(host.envs(crate::RAFT_TIMING).env("PRICE_FACTOR", factor)));
+        until("the pool serves", || cluster.run_at(2, "entities ids price").0.then_some(()));
+    };
+    deploy(&mut cluster, "100");
+    for cents in 0..6 {
+        let (path, body) =
+            (format!("/entities/price/{cents}/price.Fix"), json!({ "cents": cents }).to_string());
+        until("it answers", || cluster.request(0, "POST", &path, &body).filter(|(status, _)| *status == 200));
+    }
+    deploy(&mut cluster, "1");
+    let script = [
+        ("entities rebuild price", true, "5: 500 -> 5"),
+        ("entities rebuild price --write", true, "5 of 6 entities changed."),
+        ("entities rebuild price", true, "0 of 6 entities would change"),
+    ];
+    cluster.check(2, &script);
+}
 
 #[test]
 #[ignore = "slow"]

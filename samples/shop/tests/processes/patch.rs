@@ -1,7 +1,9 @@
 //! `shop patch`.
 
+use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 use std::thread;
 
@@ -13,8 +15,13 @@ use crate::site::Site;
 #[ignore = "slow"]
 fn an_item_is_patched_and_put_back_from_a_backup() {
     let site = Site::new();
-    let shop = site.start("east", &[]);
-    let at = format!("--addr {}", shop.addresses());
+    let hash = "a748edc7d32bc6f3b23df481330276d48c76507d638adae5e5fb764591bc412f";
+    let client = format!("[[client]]\nname = 'ada'\ntoken_sha256 = '{hash}'\nadminister = true");
+    fs::write(site.path("tokens.toml"), client).unwrap();
+    fs::write(site.path("token"), "ada-".repeat(10)).unwrap();
+    fs::set_permissions(site.path("token"), Permissions::from_mode(0o600)).unwrap();
+    let mut shop = site.start("east", &[&format!("http.tokens={}", site.path("tokens.toml").display())]);
+    let at = format!("--token-file token --addr {}", shop.addresses());
     let write = |patch: &str| format!("{patch} --write {}", site.json(patch)["version"].as_str().unwrap());
     shop.ok("POST /stock/batch_init/20/10/1");
     site.json(&format!("backup monday --all {at}"));
@@ -25,6 +32,11 @@ fn an_item_is_patched_and_put_back_from_a_backup() {
     site.refuses(&stale, "it has changed");
     site.json(&write(&patch));
     assert_eq!(shop.ok("GET /stock/find/1"), json!({ "stock": 15, "price": 7 }));
+    for stage in ["refused", "written"] {
+        let line = shop.program.stderr.line_with(&format!("stage={stage:?}"));
+        assert!(line.contains(r#"client="ada""#) && line.contains("patch?entity=stock%2F1"), "{line}");
+        assert!(!line.contains("ada-") && !line.contains("price"), "{line}");
+    }
 
     site.refuses(&format!("patch stock 20 --backup monday {at}"), "no such id");
     let output = site.run(&write(&format!("patch stock 1 --backup monday {at}")), Stdio::null());
