@@ -33,7 +33,8 @@ def main() -> int:
         return 0
     TARGET.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="mutants-", dir=TARGET) as folder:
-        build = Build(Path(folder), mutants, "dev" if options.names or options.changed or options.draw else "sweep")
+        is_short = options.names or options.changed or options.draw or options.check
+        build = Build(Path(folder), mutants, "dev" if is_short else "sweep")
         if options.check:
             build.check()
             return 0
