@@ -283,7 +283,10 @@ async fn a_stream_is_sent_again_only_if_the_instance_has_not_processed_it() {
         read_data(&mut instance).await;
         write_frame(&mut instance, kind, if kind == GOAWAY { 0 } else { 3 }, payload).await;
         if !is_repeated {
-            instance.0.shutdown().await.unwrap();
+            // After a reset, the connection stays open. Its end would give a repeated stream the same error.
+            if kind == GOAWAY {
+                instance.0.shutdown().await.unwrap();
+            }
             let answer = soon(second).await.unwrap().collect().await.unwrap().to_bytes();
             assert_has(str::from_utf8(&answer).unwrap(), &["\"unknown\""]);
             continue;
