@@ -36,7 +36,6 @@ async fn restore(world: &World, file: &[u8]) {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_restore_begins_a_new_incarnation_with_everything_that_was_acknowledged() {
     run(1, async |world| {
         found(&world, 0, &FOUNDERS).await;

@@ -79,7 +79,6 @@ async fn impersonate(
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_false_reply_does_not_count_twice_under_another_name_or_key() {
     for claims_key in ["n1", "n2"] {
         run(1, async |world| {
@@ -123,7 +122,6 @@ fn a_forged_handover_does_not_lead_a_client_to_other_members() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn forged_receipts_let_no_key_vote_and_a_forged_claim_stops_none() {
     run(3, async |world| {
         world.start_unused(&["n1", "n2"]).await;

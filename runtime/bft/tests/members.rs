@@ -52,7 +52,6 @@ fn a_member_on_an_empty_disk_votes_only_with_a_new_key() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_member_that_was_down_at_the_founding_learns_the_claims_of_the_others() {
     run(2, async |world| {
         world.start_unused(&FOUNDERS[..3]).await;
@@ -72,7 +71,6 @@ fn a_member_that_was_down_at_the_founding_learns_the_claims_of_the_others() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_key_does_not_vote_again_while_its_only_honest_witness_is_absent() {
     run(5, async |world| {
         world.start_unused(&FOUNDERS[..3]).await;
@@ -110,7 +108,6 @@ fn a_member_whose_log_was_replaced_needs_no_witness_to_stop() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn an_approval_can_be_withdrawn_and_is_refused_if_the_group_would_stop() {
     run(6, async |world| {
         world.start_all(&FOUNDERS).await;

@@ -57,7 +57,6 @@ fn failure<T: std::fmt::Debug>(result: Result<T, BftError>) -> (BftCause, Outcom
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_tag_takes_effect_once_for_each_key_also_at_a_member_that_got_a_snapshot() {
     run(1, async |world| {
         world.start_unused(&FOUNDERS[..3]).await;

@@ -58,7 +58,6 @@ fn every_level_reads_writes_and_deletes_at_a_node_without_a_vote() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn bad_requests_and_definitions_are_refused() {
     run(2, &THREE, async |cluster| {
         let a = cluster.node("a").await;

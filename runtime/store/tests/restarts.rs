@@ -84,7 +84,6 @@ fn nodes_without_a_vote_serve_after_a_restart_without_any_voter() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_dropped_store_is_deleted_also_at_a_node_that_was_away() {
     run(3, &THREE, async |cluster| {
         let (a, levels) = (cluster.node("a").await, [Level::Strong, Level::Quorum, Level::Causal]);

@@ -8,7 +8,6 @@ use synod::services::entities::{IdempotencyError, WorkflowOptions};
 use crate::entities::workflows::job::{Mishap, kinds, seconds, with_jobs};
 
 #[test]
-#[ignore = "slow"]
 fn a_key_is_good_for_one_message_until_it_expires() {
     with_jobs(async |site| {
         let kinds = kinds(&site.outside, WorkflowOptions::default()).with_keys_kept(Duration::from_secs(60));

@@ -301,7 +301,6 @@ struct AskKinds;
 interface!(NewRegion = "synod.entities" { AskKinds });
 
 #[test]
-#[ignore = "slow"]
 fn a_client_of_the_cluster_inspects_nothing() {
     run_cluster(&NAMES, 1, |world| async move {
         let entities = world.client(SHARDS).await.entities().unwrap();

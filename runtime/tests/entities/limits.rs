@@ -169,7 +169,6 @@ fn a_burst_is_written_in_rounds_that_the_log_takes() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_small_pool_lets_as_many_messages_wait_as_twelve_shards() {
     // The last case reaches twice 32 MiB.
     for (shards, bytes, most) in [(1, 0, 12 * 4_096), (12, 0, 4_096), (6, 100_000, 671)] {

@@ -124,7 +124,6 @@ fn a_pool_works_and_its_sends_wait_while_all_hosts_of_another_are_down() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_send_waits_for_its_pool_also_under_an_owner_with_an_old_directory() {
     let (bank, shop) = (Pool { shards: 1, ..BANK }, Pool { founders: &["d"], shards: 1, ..SHOP });
     run(2, &[bank, Pool { kinds: &["cart"], ..shop }], |site| async move {
@@ -211,7 +210,6 @@ fn a_restore_skips_all_pools_or_none() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_kind_never_starts_in_a_second_pool() {
     let (default, shop) = (on(&["a"], DEFAULT), on(&["d"], SHOP));
     run(4, &[default], |site| async move {
@@ -245,7 +243,6 @@ fn a_kind_never_starts_in_a_second_pool() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_new_pool_waits_for_its_founders_and_for_the_capability_of_every_member() {
     let (bank, shop) = (on(&["a"], BANK), on(&["d", "e"], SHOP));
     run(5, &[bank], |site| async move {

@@ -120,7 +120,6 @@ async fn small_backup(simulation: &Simulation) -> Vec<u8> {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_backup_has_the_writes_and_deletions_that_the_asked_node_missed() {
     simulate(1, &NAMES, |simulation| async move {
         let old = OLD.start(&simulation, OLD.voters).await;

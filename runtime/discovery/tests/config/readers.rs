@@ -35,7 +35,6 @@ fn a_change_reaches_every_node_within_a_tenth_of_a_second() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_version_that_the_program_cannot_read_leaves_the_last_good_one_in_force() {
     run(2, &["a", "b", "c", "joiner", "idle"], async |shops, _| {
         let shop = shops.node("a").await;

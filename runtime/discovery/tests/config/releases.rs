@@ -90,7 +90,6 @@ fn widening_takes_no_node_out_although_the_members_have_changed() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_node_that_joins_a_zone_begins_with_the_version_of_that_zone() {
     run(6, &["a", "b", "c", "joiner", "newcomer"], async |shops, seen| {
         let shop = shops.node("a").await;

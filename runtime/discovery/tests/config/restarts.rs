@@ -106,7 +106,6 @@ fn a_node_on_a_new_disk_finds_the_last_good_version_in_the_history() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_damaged_or_foreign_file_is_ignored_and_the_node_is_not_ready_without_the_document() {
     let mut of_another_cluster = Vec::new();
     run(4, &VOTERS, async |shops, _| {

@@ -86,7 +86,6 @@ fn writers_that_race_get_different_numbers_and_one_meets_a_condition() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn the_history_survives_a_writer_that_stops_at_any_moment() {
     run(4, &ALL, async |shops, _| {
         let (writer, reader) = (shops.node("joiner").await, shops.node("a").await);

@@ -60,7 +60,6 @@ fn a_rollout_adds_a_replicated_service() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn empty_registers_hold_a_rollout_while_a_member_is_down() {
     run(1, &THREE, async |cluster| {
         until_up(&cluster.node("a").await, THREE.len()).await;
@@ -98,7 +97,6 @@ fn a_host_that_lost_its_shards_holds_a_rollout_also_after_a_restart() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn lost_registers_hold_a_rollout_while_the_other_members_do_not_run_them() {
     run(1, &FOUR, async |cluster| {
         let add = async |name| cluster.node(name).await.registers("limits", &FOUR[1..]).await.unwrap();

@@ -30,7 +30,6 @@ pub(super) fn remaining(world: &World, host: &str) -> u64 {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_build_takes_in_the_writes_and_deletions_that_happen_meanwhile() {
     with_items(2, kinds::<Unindexed>(), async |world| {
         let ids = fill_one_shard(&world, 900).await;

@@ -66,7 +66,6 @@ fn values_prefixes_and_ranges_come_sorted_in_pages_also_from_sleeping_entities_o
 }
 
 #[test]
-#[ignore = "slow"]
 fn only_stored_entities_have_entries_also_after_a_restore() {
     with_items(2, kinds::<Item>(), async |world| {
         fill(&world, (0..20).map(|it| (it, it.to_string()))).await;
@@ -106,7 +105,6 @@ fn entries_follow_their_shards_to_new_hosts_and_empty_disks() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_client_queries_only_an_open_kind_and_nobody_gets_a_page_without_all_shards() {
     with_items(0, kinds::<Item>(), async |world| {
         set(&world, "one", &[]).await;

@@ -100,7 +100,6 @@ fn a_caller_or_a_cursor_of_another_version_gets_no_page() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_query_waits_for_the_end_of_a_short_build() {
     with_one_host(kinds::<Unindexed>(), async |world| {
         let last = fill_one_shard(&world, 600).await.pop().unwrap();

@@ -16,7 +16,6 @@ trait Nowhere {
 }
 
 #[test]
-#[ignore = "slow"]
 fn an_error_or_a_panic_aborts_all_and_fails_no_other_transaction() {
     for seed in [1, 2] {
         run(seed, |bank| async move {

@@ -182,7 +182,6 @@ fn a_sleeping_workflow_holds_no_function_and_outlives_its_entity() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_client_starts_and_cancels_but_neither_resumes_nor_kills() {
     with_jobs_in_cluster(async |site| {
         let client = site.world.client(SHARDS).await;

@@ -105,7 +105,6 @@ fn every_node_warns_of_an_articulation_point_until_a_link_is_back() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_one_way_path_is_no_link_and_the_deaf_end_reports_it_first() {
     run("abc", "", async |cluster| {
         cut_paths(cluster, "ac");
