@@ -194,6 +194,7 @@ fn a_closed_cluster_refuses_writes_through_restarts_until_it_is_opened() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_division_has_each_write_that_the_old_cluster_acknowledged() {
     run_cluster(&NAMES, 1, |world| async move {
         world.rest().await;

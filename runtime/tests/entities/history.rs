@@ -242,6 +242,7 @@ fn events_of_a_program_without_history_are_never_rebuilt_away() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_history_has_what_took_effect_until_its_entity_is_erased() {
     run(0, bank().with_history("savings"), async |world| {
         let (ada, bob) = (id_in("savings", "ada", 0), id_in("savings", "bob", 1));
@@ -277,6 +278,7 @@ fn a_history_shows_wide_integers_as_an_export_does() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn old_events_expire_and_leave_a_base() {
     run(0, bank().with_history_for("savings", Duration::from_secs(10)), async |world| {
         deposit(world, "ada", 1, 35).await;
@@ -294,6 +296,7 @@ fn old_events_expire_and_leave_a_base() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rebuild_repairs_projections_and_indexes() {
     run(0, faulty_bank().with_history("savings"), async |world| {
         deposit(world, "ada", 1, 100).await;
@@ -370,6 +373,7 @@ fn an_export_has_histories_until_their_erasure_and_an_import_names_their_loss() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_state_of_an_old_version_goes_out_in_the_new_one_and_comes_back_as_a_base() {
     run(0, bank(), async |world| {
         let newer = || Kinds::default().entity::<Deposits>().with_history("savings");

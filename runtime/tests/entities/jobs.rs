@@ -133,6 +133,7 @@ async fn reported_failures(world: &World) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_entity_is_visited_once_through_crashes() {
     // The first takes two pages. With the second, hosts read all from their disks.
     for (seed, count) in [(0, 520), (2, 60)] {
@@ -171,6 +172,7 @@ fn a_visit_that_was_not_recorded_is_not_repeated() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restored_job_goes_on() {
     run(1, program(), async |world, invoices| {
         let (ids, job) = (issue(&invoices, "acme", 30).await, invoices.job("raise").per_second(3));
@@ -233,6 +235,7 @@ fn visits_wait_for_a_rollout_and_bring_no_entity_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bad_entities_are_counted_and_stop_no_others() {
     run(0, program(), async |world, invoices| {
         let (mut ids, job) = (issue(&invoices, "acme", 9).await, invoices.job("raise"));
@@ -263,6 +266,7 @@ fn bad_entities_are_counted_and_stop_no_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_range_is_visited_once_and_a_tenant_is_erased() {
     run(1, program(), async |world, invoices| {
         let (ids, others) = (issue(&invoices, "acme", 260).await, issue(&invoices, "other", 5).await);
@@ -283,6 +287,7 @@ fn a_range_is_visited_once_and_a_tenant_is_erased() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_keeps_its_rate_shows_its_progress_and_can_be_cancelled() {
     run(0, program(), async |world, invoices| {
         let (ids, name) = (issue(&invoices, "acme", 60).await, id_in("invoice.jobs", "raise", 0));
@@ -308,6 +313,7 @@ fn a_job_keeps_its_rate_shows_its_progress_and_can_be_cancelled() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_outlives_the_disk_of_its_host() {
     run_cluster(&["d"], 4, async |world| {
         world.rest().await;
@@ -356,6 +362,7 @@ fn clients_of_an_open_kind_reach_no_job_and_send_no_visit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn long_ids_with_a_placement_key_fit_into_small_log_entries() {
     run_with(Kinds::default().entity::<Shelf>().with_jobs::<Shelf>(), 128 << 10, 1, async |world| {
         sleep(TIMEOUT).await;

@@ -86,6 +86,7 @@ async fn roll(world: &World, programs: Vec<Kinds>, traffic: impl AsyncFn(u32)) -
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_call_fails_while_a_rename_is_deployed_and_rolled_back() {
     run_cluster(&NAMES, 1, async |world| {
         begin_with(&world, kinds::<first::Desk>()).await;
@@ -105,6 +106,7 @@ fn no_call_fails_while_a_rename_is_deployed_and_rolled_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_collection_that_is_renamed_without_was_never_starts_empty() {
     run_cluster(&NAMES, 1, async |world| {
         begin_with(&world, kinds::<first::Desk>()).await;

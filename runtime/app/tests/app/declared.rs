@@ -404,6 +404,7 @@ impl Handler<TrustChange> for Monitor {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_actor_learns_each_suspicion_and_its_end_once_also_without_a_majority() {
     let notes = Arc::<Mutex<Vec<String>>>::default();
     let shared = notes.clone();

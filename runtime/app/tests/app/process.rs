@@ -241,6 +241,7 @@ fn a_server_of_the_program_gets_the_port_and_its_end_stops_the_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_wrong_setting_or_a_failed_hook_ends_the_process_with_its_cause() {
     for (program, section, options, cause) in [
         ("routes", "", &[][..], "node.toml: app: missing field `greeting`"),

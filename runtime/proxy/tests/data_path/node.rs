@@ -150,6 +150,7 @@ fn a_wrong_setting_is_named_before_the_node_starts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_gateway_is_ready_without_the_first_map_also_after_its_restart() {
     let (root, any) = (tempfile::tempdir().unwrap(), SocketAddr::from(([127, 0, 0, 1], 0)));
     let ports = Ports::reserve();

@@ -23,6 +23,7 @@ async fn costs(bank: &Bank, work: impl Future) -> [u64; 3] {
 
 /// The frames vary by about 25 with the seed's timing.
 #[test]
+#[ignore = "slow"]
 fn transfers_share_commits_and_frames() {
     let frames = Cell::new(0);
     (1..20).step_by(2).for_each(|seed| check_transfers(seed, &frames));

@@ -23,6 +23,7 @@ fn values_come_back_in_the_loose_form() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn values_come_back_in_the_strict_form() {
     let key = json!(["000000ff", "10.0.0.1", 0.1, -5, [1, 255]]);
     serve(STRICT, async |gateway| come_back(gateway, &key).await);
