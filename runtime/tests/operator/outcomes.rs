@@ -54,6 +54,24 @@ fn transactions_go_on_beside_a_shard_with_a_fenced_majority() {
     assert!(passes(859));
 }
 
+#[test]
+#[ignore = "slow"]
+fn transactions_go_on_while_a_shard_with_a_fenced_majority_waits_to_move() {
+    assert!(passes(60_000_163));
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_fenced_voter_that_reaches_the_other_hosts_leads() {
+    assert!(passes(60_000_179));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_node_closes_for_breaks_that_only_the_fenced_host_notices() {
+    assert!(passes(60_000_243));
+}
+
 /// Prints the timeline of a seed that fails: the faults, the failed requests and the logs of all nodes.
 fn passes(seed: u64) -> bool {
     let log = Log::default();

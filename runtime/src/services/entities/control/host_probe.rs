@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
-use synod_protocols::LogIndex;
 use synod_protocols::shard::ShardPlace;
 use synod_protocols::vec_map::VecMap;
+use synod_protocols::{LogIndex, NodeId};
 use synod_transport::PeerName;
 use tokio::time::{Instant, sleep};
 
@@ -185,12 +185,16 @@ async fn find_severed(
     before: Option<(u32, Instant)>,
     round: usize,
 ) -> Option<(u32, Instant)> {
+    let (now, own) = (Instant::now(), node_id(system.name()));
     // Otherwise one host with a bad network would close all other nodes.
-    let Some(cluster) = placements.cluster.as_ref().filter(|it| it.local.is_disadvantaged()) else {
+    let Some(cluster) = placements.cluster.as_ref().filter(|_| has_better_peer(own, placements)) else {
         *fenced_shards = FencedShards::default();
         return None;
     };
-    let (broken, placement) = (cluster.broken_links(), placements.known().1);
+    let (mut broken, placement) = (cluster.broken_links(), placements.known().1);
+    // Of short breaks in one direction, only the other end may know.
+    let row = cluster.local.fencing.row();
+    broken.extend(cluster.fenced().into_iter().filter(|peer| !row.has_link(own, node_id(peer))));
     let mut exposed = Vec::new();
     for (shard, place) in (0_u32..).zip(&placement.shards) {
         if broken.iter().any(|peer| place.on(node_id(peer)).is_some()) {
@@ -198,7 +202,6 @@ async fn find_severed(
         }
     }
     let ids = |names: &[PeerName]| names.iter().map(node_id).collect::<Vec<_>>();
-    let (now, own) = (Instant::now(), node_id(system.name()));
     fenced_shards.update(now, &exposed, own, &ids(&broken), &ids(&cluster.fenced()));
     let next = (fenced_shards.next_probe(&exposed, round)?, now);
     let (shard, since) = before.filter(|(shard, _)| exposed.iter().any(|it| it.0 == *shard)).unwrap_or(next);
@@ -207,6 +210,23 @@ async fn find_severed(
     }
     fenced_shards.record_outage(now, shard, since);
     Some((shard, since))
+}
+
+/// Whether callers may fare better at another member. That never holds for all members.
+fn has_better_peer(own: NodeId, placements: &PlacementStore) -> bool {
+    let Some(cluster) = &placements.cluster else { return false };
+    if cluster.local.is_disadvantaged() {
+        return true;
+    }
+    let row = cluster.local.fencing.row();
+    // One pool decides between members with equally many broken links. Two pools could close them all.
+    if row.links.is_empty() || !placements.pool.is_default() {
+        return false;
+    }
+    let (view, placement) = (cluster.view(), placements.known().1);
+    let present = view.present().map(|(name, _)| node_id(name));
+    let hosts: Vec<_> = present.filter(|it| placement.hosts.contains_key(it)).collect();
+    row.misses_fenced_leader(own, &hosts, &placement.shards)
 }
 
 async fn has_host(

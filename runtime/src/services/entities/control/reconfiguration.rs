@@ -122,9 +122,8 @@ async fn hand_over(
 fn hosts_beside_fences(replicas: &LocalReplicas, placement: &Placement) -> Vec<Option<NodeId>> {
     let row = replicas.host.placements.cluster.as_ref().map(|cluster| cluster.local.fencing.row());
     let Some(row) = row.filter(|row| !row.links.is_empty()) else { return Vec::new() };
-    let voters = |place: &ShardPlace| place.moving.is_none().then(|| place.voters().collect::<Vec<_>>());
-    let mut fenced = Vec::new();
-    for leader in placement.shards.iter().filter_map(|place| row.fenced_leader(&voters(place)?)) {
+    let (leaders, mut fenced) = (row.fenced_leaders(&placement.shards), Vec::new());
+    for &leader in leaders.iter().flatten() {
         if !fenced.contains(&leader) {
             fenced.push(leader);
         }
@@ -132,7 +131,11 @@ fn hosts_beside_fences(replicas: &LocalReplicas, placement: &Placement) -> Vec<O
     if fenced.is_empty() {
         return Vec::new();
     }
-    placement.shards.iter().map(|place| row.leader_beside(&fenced, &voters(place)?)).collect()
+    let host = |(place, leader): (&ShardPlace, Option<NodeId>)| {
+        let voters: Vec<_> = place.voters().collect();
+        leader.filter(|_| place.moving.is_none()).or_else(|| row.leader_beside(&fenced, &voters))
+    };
+    placement.shards.iter().zip(leaders).map(host).collect()
 }
 
 /// Gives shards the voters that the placement names, and reports the moves that have ended.

@@ -116,7 +116,8 @@ async fn movable(local: &LocalView, replicas: &Replicas) -> Vec<String> {
         return replicas.led();
     }
     for service in replicas.led() {
-        if replicas.sole_voters(&service).await.is_none_or(|voters| row.fenced_leader(&voters).is_none()) {
+        let voters = replicas.sole_voters(&service).await;
+        if voters.is_none_or(|voters| row.fenced_leader(&voters, &BTreeSet::new()).is_none()) {
             movable.push(service);
         }
     }
