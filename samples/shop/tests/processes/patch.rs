@@ -2,7 +2,7 @@
 
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 use std::thread;
@@ -68,6 +68,51 @@ fn a_write_that_may_have_run_is_repeated_only_if_it_counts_as_an_event() {
             "{first}{second}"
         );
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_patch_whose_answer_is_lost_is_written_once() {
+    let site = Site::new();
+    let shop = site.start("east", &[]);
+    shop.ok("POST /stock/batch_init/4/10/1");
+    let (node, merge, replace) = (shop.addresses(), r#"{"pieces":7}"#, r#"{"pieces":7,"price":1} --replace"#);
+    for (id, change, is_undone) in
+        [(0, merge, false), (1, merge, true), (2, replace, false), (3, replace, true)]
+    {
+        let patch = format!("patch stock {id} {change}");
+        let dry_run = site.json(&format!("{patch} --addr {node}"));
+        let relay = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (version, first) = (dry_run["version"].as_str().unwrap(), relay.local_addr().unwrap());
+        let write = format!("{patch} --write {version} --addr {first},{node}");
+        let pieces = || shop.ok(&format!("GET /stock/find/{id}"))["stock"].clone();
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                if is_undone {
+                    site.refuses(&write, "may be patched by an earlier attempt");
+                } else {
+                    assert_eq!(site.json(&write)["differs"], false);
+                }
+            });
+            let command = forward_without_answer(relay, &node);
+            assert_eq!(pieces(), 7);
+            if is_undone {
+                shop.ok(&format!("POST /stock/add/{id}/3"));
+            }
+            command.shutdown(Shutdown::Both).unwrap();
+        });
+        assert_eq!(pieces(), if is_undone { 10 } else { 7 }, "{patch}");
+    }
+}
+
+/// Passes one request on, and gives its connection once the node has answered with a success.
+fn forward_without_answer(relay: TcpListener, node: &str) -> TcpStream {
+    let (client, node) = (relay.accept().unwrap().0, TcpStream::connect(node).unwrap());
+    let (mut from, mut to) = (client.try_clone().unwrap(), node.try_clone().unwrap());
+    thread::spawn(move || std::io::copy(&mut from, &mut to));
+    let status = BufReader::new(node).lines().next().unwrap().unwrap();
+    assert!(status.contains(" 200 "), "{status}");
+    client
 }
 
 /// Answers one request with an error, and gives its first line.
