@@ -1,5 +1,6 @@
 //! Data leaves a backup as lines of JSON, and enters a cluster through the turns of its entities.
 
+mod exactness;
 mod patch;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -224,6 +225,7 @@ fn kinds() -> Kinds {
         .entity::<Sample>()
         .entity::<PlacedSample>()
         .entity::<Guest>()
+        .entity::<exactness::Sensor>()
         .with_feed("guest")
         .open_to_gateway("sample")
 }

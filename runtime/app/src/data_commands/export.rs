@@ -59,6 +59,9 @@ impl ExportCommand {
                 .left_out
                 .iter()
                 .for_each(|(what, count)| warn(&format!("the export lacks {what}: {count}")));
+            for entity in &report.inexact {
+                note(format!("{}: an import would refuse or change one of its values", printable(entity)));
+            }
             report.failures.iter().for_each(|it| note(printable(it)));
         }
         if report.failures.is_empty() {

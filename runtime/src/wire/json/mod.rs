@@ -5,6 +5,7 @@
 pub(crate) mod answer;
 mod buffered;
 pub(crate) mod codec;
+mod guesses;
 mod hidden_bytes;
 pub(crate) mod signal;
 pub(crate) mod stored;

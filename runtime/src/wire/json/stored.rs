@@ -1,6 +1,7 @@
 //! [`StoredJson`]: the strict JSON of a state or row. Such a type has no `Wire`, and so no schema for a `JsonCodec`.
 
 use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::{Bytes, BytesMut};
 use serde::Serialize;
@@ -9,15 +10,17 @@ use serde_json::Value;
 
 use crate::wire::encoding::codec::{Encodable, encode_body, encode_named_in};
 use crate::wire::encoding::json_reading::JsonReading;
-use crate::wire::encoding::probe::{Edit, Rewriter, edited, entries, is_map, text};
+use crate::wire::encoding::order::unordered_hash;
+use crate::wire::encoding::probe::Rewriter;
 use crate::wire::encoding::scan::{check, check_nesting, has_hollow, parts};
-use crate::wire::encoding::tokens::Scalar;
+use crate::wire::encoding::tokens::{Scalar, Token, Tokens};
 use crate::wire::encoding::unknown_fields::{is_alike, unknown_name};
 use crate::wire::encoding::value_error::Error;
 use crate::wire::encoding::value_reader::ValueReader;
 use crate::wire::form::JsonForm;
 use crate::wire::json::codec::{MEMORY_BYTES_MAX, path_to, reader_of};
-use crate::wire::json::untyped::{append_json, json_of};
+use crate::wire::json::guesses::guessed_forms;
+use crate::wire::json::untyped::{append_json, json_of, sorted_fields};
 
 /// Most values are encoded without growing a buffer of this size.
 const BUFFER_BYTES: usize = 256;
@@ -59,9 +62,7 @@ impl StoredJson {
         let packed = encode_body(json);
         let value = match self.read_packed(&packed) {
             Ok(value) => value,
-            Err(error) => {
-                self.read_with_scalar_keys(&packed, json).ok_or_else(|| format!("{name}{error}"))?
-            }
+            Err(error) => self.read_guessed(&packed).ok_or_else(|| format!("{name}{error}"))?,
         };
         let unwritten = || format!("{name}: its type cannot write it");
         let readable = readable(&*value).ok_or_else(unwritten)?;
@@ -81,6 +82,26 @@ impl StoredJson {
             return Err(format!("{name}: its type has no field or variant {unknown:?}"));
         }
         encoded
+    }
+
+    /// Whether `read` takes the JSON of a value, and gives the same value in at most `bytes_max`.
+    ///
+    /// `write` reports a `Some` of nothing, so that only has to be read.
+    pub(crate) fn is_exact(self, value: &dyn ProgramValue, bytes_max: usize) -> bool {
+        let compare = || {
+            let readable = readable(value)?;
+            let has_hollow = check(&readable).ok()?;
+            let encoded = encode_named_in(BytesMut::with_capacity(BUFFER_BYTES), value, None)?;
+            if encoded.len() > bytes_max {
+                return Some(false);
+            }
+            if readable == encoded && is_plain(&encoded) {
+                return Some(true);
+            }
+            let back = self.read("", &json_of(&readable).ok()?, &[]).ok()?;
+            Some(has_hollow || back == encoded || unordered_hash(&back) == unordered_hash(&encoded))
+        };
+        matches!(catch_unwind(AssertUnwindSafe(compare)), Ok(Some(true)))
     }
 
     pub(crate) fn decoded(self, encoded: &[u8]) -> Option<Box<dyn ProgramValue>> {
@@ -108,27 +129,28 @@ impl StoredJson {
         Err(format!("{path}: {reason:.300}"))
     }
 
-    /// Inside `flatten`, `tag` and `untagged`, serde takes no text for an integer key. The guess counts only if it gives the same JSON.
-    fn read_with_scalar_keys(self, packed: &[u8], json: &Value) -> Option<Box<dyn ProgramValue>> {
+    /// A guess counts only if it gives the same JSON.
+    fn read_guessed(self, packed: &[u8]) -> Option<Box<dyn ProgramValue>> {
         check_nesting(packed).ok()?;
-        let mut edits = Vec::new();
-        collect_scalar_keys(packed, &mut edits);
-        let value = self.read_packed(&edited(packed, edits)).ok()?;
-        let is_same = Self::write(&*value)?.0 == *json;
-        is_same.then_some(value)
+        guessed_forms(packed).iter().find_map(|form| {
+            let value = self.read_packed(form).ok()?;
+            let written = Self::write(&*value)?.0;
+            // Hashed sets and maps have another order each time.
+            (unordered_hash(&encode_body(&written)) == unordered_hash(packed)).then_some(value)
+        })
     }
 }
 
-fn collect_scalar_keys(value: &[u8], edits: &mut Vec<Edit>) {
-    if is_map(value) {
-        for (key, _) in entries(value) {
-            if let Some(scalar) = text(key).and_then(Scalar::of_json_key) {
-                edits.push((key.as_ptr().addr(), Some(encode_body(&scalar))));
-            }
-        }
-    }
-    for part in parts(value) {
-        collect_scalar_keys(part, edits);
+/// Whether JSON has each of its tokens.
+fn is_plain(value: &[u8]) -> bool {
+    match Tokens::new(value).take() {
+        Some(Token::Scalar(Scalar::F32(number))) => number.is_finite(),
+        Some(Token::Scalar(Scalar::F64(number))) => number.is_finite(),
+        Some(Token::Scalar(_) | Token::Text(_)) => true,
+        Some(Token::Array(_)) => parts(value).all(is_plain),
+        Some(Token::Map(length)) => sorted_fields(value)
+            .is_some_and(|it| it.len() == length as usize && it.into_values().all(is_plain)),
+        Some(Token::Bytes(_) | Token::Extension | Token::Some) | None => false,
     }
 }
 
@@ -138,10 +160,109 @@ fn readable(value: &dyn ProgramValue) -> Option<Bytes> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
+    use std::collections::{BTreeMap, HashMap, HashSet};
     use std::time::Duration;
 
+    use serde::Deserialize;
+
     use super::*;
+
+    #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+    struct Parts {
+        float: f64,
+        by_number: BTreeMap<i8, f32>,
+        by_pair: BTreeMap<(u8, u8), f64>,
+        text: String,
+    }
+
+    #[derive(Debug, Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Internal {
+        Whole(Parts),
+        Hashed { set: HashSet<u8>, by_pair: HashMap<(u8, u8), u8> },
+    }
+
+    #[derive(Debug, Serialize, Deserialize)]
+    #[serde(tag = "tag", content = "content")]
+    enum Adjacent {
+        Wide(u128, Parts),
+    }
+
+    #[derive(Debug, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Untagged {
+        Float(f64),
+        List(Vec<u16>),
+        ByText(BTreeMap<String, u8>),
+        ByNumber(BTreeMap<u8, u8>),
+        Text(String),
+        Bytes(Bytes),
+    }
+
+    #[derive(Debug, Serialize, Deserialize)]
+    struct Buffered {
+        #[serde(flatten)]
+        flat: Parts,
+        internal: Option<Internal>,
+        adjacent: Option<Adjacent>,
+        untagged: Option<Untagged>,
+    }
+
+    /// Each of the lowest seven bits adds a part, and the rest chooses the untagged one.
+    fn buffered(bits: usize) -> Buffered {
+        let has = |bit: usize| (bits >> bit) & 1 == 1;
+        let float = if has(0) { [-f64::NAN, f64::INFINITY, f64::NEG_INFINITY][bits % 3] } else { 0.1 };
+        let parts = Parts {
+            float,
+            by_number: has(1).then_some((-1, float as f32)).into_iter().collect(),
+            by_pair: has(2).then_some(((1, 2), float)).into_iter().collect(),
+            text: if has(6) { "NaN" } else { "7" }.to_owned(),
+        };
+        let untagged = [
+            None,
+            Some(Untagged::Float(float)),
+            Some(Untagged::List(vec![255])),
+            Some(Untagged::ByText([("1".to_owned(), 2)].into())),
+            Some(Untagged::ByNumber([(1, 2)].into())),
+            Some(Untagged::Text("inf".to_owned())),
+            Some(Untagged::Bytes(Bytes::from_static(&[255]))),
+        ];
+        Buffered {
+            flat: if has(3) { parts.clone() } else { Parts::default() },
+            internal: has(4).then(|| Internal::Whole(parts.clone())),
+            adjacent: has(5).then_some(Adjacent::Wide(u128::MAX, parts)),
+            untagged: untagged.into_iter().nth(bits >> 7).unwrap(),
+        }
+    }
+
+    #[test]
+    fn a_buffered_value_comes_back_or_is_reported() {
+        let (json, mut changed, mut refused) = (StoredJson::of::<Buffered>(), 0, 0);
+        for bits in 0..7 << 7 {
+            let value = buffered(bits);
+            let read = json.read("state", &StoredJson::write(&value).unwrap().0, &[]);
+            let back = read.map(|it| crate::wire::decode::<Buffered>(&it, usize::MAX).unwrap());
+            let is_same = format!("{back:?}") == format!("Ok({value:?})");
+            assert_eq!(json.is_exact(&value, usize::MAX), is_same, "{value:?} became {back:?}");
+            assert!(is_same || bits >= 1 << 6, "{value:?} is unambiguous, but became {back:?}");
+            changed += usize::from(back.is_ok() && !is_same);
+            refused += usize::from(back.is_err());
+        }
+        assert!(changed > 0 && refused > 0);
+    }
+
+    #[test]
+    fn the_order_of_a_hash_table_does_not_count() {
+        let value =
+            Internal::Hashed { set: (0..30).collect(), by_pair: (0..30).map(|it| ((it, 1), 2)).collect() };
+        assert!(StoredJson::of::<Internal>().is_exact(&value, usize::MAX));
+    }
+
+    #[test]
+    fn a_long_value_and_a_repeated_key_do_not_come_back() {
+        assert_eq!([3, 4].map(|limit| StoredJson::of::<String>().is_exact(&"abc", limit)), [false, true]);
+        assert!(is_plain(b"\x82\xA1a\x01\xA1b\x02") && !is_plain(b"\x82\xA1a\x01\xA1a\x02"));
+    }
 
     #[test]
     fn the_text_of_a_value_is_that_of_its_tree() {

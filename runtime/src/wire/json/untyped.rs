@@ -56,7 +56,7 @@ pub(super) fn append_json(encoded: &[u8], out: &mut Vec<u8>) -> Option<()> {
 }
 
 /// `None` unless all keys are short texts.
-fn sorted_fields(map: &[u8]) -> Option<BTreeMap<&str, &[u8]>> {
+pub(super) fn sorted_fields(map: &[u8]) -> Option<BTreeMap<&str, &[u8]>> {
     let mut fields = BTreeMap::new();
     for (key, part) in entries(map) {
         fields.insert(text(key)?, part);

@@ -14,8 +14,9 @@ use crate::actor::number_of;
 use crate::services::entities::backup::walk::{BackupItem, BackupRow, walk_backup};
 use crate::services::entities::collections::conversion::converted_row;
 use crate::services::entities::collections::stored_form::{row_key, split_row_key};
-use crate::services::entities::entity::EntityTurn;
+use crate::services::entities::entity::{EVENT_BYTES_MAX, EntityTurn};
 use crate::services::entities::history::layout::StoredEvent;
+use crate::services::entities::keys::encoding::KeyOrder;
 use crate::services::entities::keys::json::key_to_json;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
@@ -56,6 +57,8 @@ pub struct ExportReport {
     pub left_out: Map<String, Value>,
     /// The first items that the program cannot read, each with the reason.
     pub failures: Vec<String>,
+    /// The first entities with a state or row that an import would refuse, or read as another value.
+    pub inexact: Vec<String>,
 }
 
 struct JsonExport<'a> {
@@ -203,9 +206,11 @@ impl JsonExport<'_> {
     fn state(&mut self, name: &str, record: &EntityRecord) -> Result<(), String> {
         let entity = self.kinds.find(kind_of(name)).ok_or(UNKNOWN_KIND)?.wake(Some(record))?;
         let kind = DeclaredKind::find(&self.kinds.settings, kind_of(name)).ok_or(UNKNOWN_KIND)?;
-        let state = entity.encoded().and_then(|it| kind.present_version().1.json.decoded(&it));
-        let state = state.ok_or("its state does not read back")?;
+        let json = kind.present_version().1.json;
+        let state =
+            entity.encoded().and_then(|it| json.decoded(&it)).ok_or("its state does not read back")?;
         self.write(name, r#""state""#, &*state, entity.unknown())?;
+        self.check_exact(name, json, &*state);
         self.report.states += 1;
         Ok(())
     }
@@ -223,18 +228,29 @@ impl JsonExport<'_> {
                 collection = step.target.name;
             }
         }
-        let key = split_row_key(&row.0).unwrap_or_default().1;
-        let reads = kind.definitions_of(collection).map(|it| (it.read)(key, &row.1, kind.removed_names()));
-        let (value, unknown) = match reads.reduce(Result::or) {
+        let stored_key = split_row_key(&row.0).unwrap_or_default().1;
+        let reads = kind
+            .definitions_of(collection)
+            .map(|it| (it.read)(stored_key, &row.1, kind.removed_names()).map(|read| (it.json, read)));
+        let (json, (value, unknown)) = match reads.reduce(Result::or) {
             Some(read) => read.map_err(|reason| format!("the collection {collection:?}: {reason}"))?,
             None if kind.has_removed(collection) => return Ok(()),
             None => {
                 return Err(format!("name the collection {collection:?} in `collections(…)` of #[entity]"));
             }
         };
-        let key = key_to_json(key).map_err(|error| error.to_string())?;
+        let key = key_to_json(stored_key).map_err(|error| error.to_string())?;
         let fields = format!(r#""collection":"{collection}","key":{key},"value""#);
         self.write(entity, &fields, &*value, unknown.as_deref())?;
+        // An import takes the first type of the collection that reads the line.
+        let imported = kind.definitions_of(collection).nth(1).and_then(|_| {
+            let written = StoredJson::write(&*value)?.0;
+            kind.definitions_of(collection).find(|it| {
+                (it.normal_key)(stored_key, KeyOrder::Unchecked).is_ok()
+                    && it.json.read("", &written, kind.removed_names()).is_ok()
+            })
+        });
+        self.check_exact(entity, imported.map_or(json, |it| it.json), &*value);
         self.report.rows += 1;
         Ok(())
     }
@@ -290,6 +306,17 @@ impl JsonExport<'_> {
             self.write_error.get_or_init(|| error);
         }
         Ok(())
+    }
+
+    fn check_exact(&mut self, entity: &str, json: StoredJson, value: &dyn ProgramValue) {
+        if json.is_exact(value, EVENT_BYTES_MAX) {
+            return;
+        }
+        self.leave_out("exact forms of values");
+        let named = &mut self.report.inexact;
+        if named.len() < EXAMPLES_MAX && !named.iter().any(|it| it == entity) {
+            named.push(entity.to_owned());
+        }
     }
 
     fn has(&self, entity: &str) -> bool {

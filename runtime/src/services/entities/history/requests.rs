@@ -24,8 +24,7 @@ use crate::services::entities::persistence::rows::keys::RowOrder;
 use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
 use crate::services::entities::stored_schema::declared::DeclaredKind;
 use crate::services::entities::turn_failure::Failed;
-use crate::wire::json::untyped::json_of;
-use crate::wire::{StoredJson, decode, encode_body};
+use crate::wire::{StoredJson, decode, encode_body, in_order_of};
 
 /// A page ends at so many rows, or bytes of them.
 const PAGE_MAX: (usize, usize) = (1_000, 256 << 10);
@@ -164,9 +163,7 @@ impl HistoryTurn<'_> {
         let before = present.as_ref().and_then(|it| it.encoded()).map(BytesMut::freeze).unwrap_or_default();
         let after = rebuilt.encoded().map(BytesMut::freeze).unwrap_or_default();
         // Equal maps may differ in their order.
-        let differs = self.number > 0
-            && before != after
-            && !matches!((json_of(&before), json_of(&after)), (Ok(old), Ok(new)) if old == new);
+        let differs = self.number > 0 && before != after && before != in_order_of(&after, &before);
         if differs {
             if let Some(name) = present.as_ref().and_then(|it| it.unknown()) {
                 return Ok(HistoryReply::Refused(unknown_field(name)));

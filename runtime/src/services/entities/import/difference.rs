@@ -1,9 +1,11 @@
 //! Merges the JSON of a patch with a present value, and describes the difference for people.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use serde_json::Value;
 
-use crate::wire::{ProgramValue, StoredJson, encode_named};
+use crate::wire::{ProgramValue, StoredJson, encode_named, entries, is_map, text, unordered_hash};
 
 /// Maximum number of shown differences.
 const SHOWN_MAX: usize = 100;
@@ -27,11 +29,15 @@ pub(super) struct ShownChanges {
 
 impl PresentValue {
     /// Takes the value if it can be read, with a stored field that it lacks.
-    pub(super) fn new(read: Option<(Box<dyn ProgramValue>, Option<String>)>) -> Self {
-        let readable = read.and_then(|(value, unknown)| {
+    pub(super) fn new(read: Option<(StoredJson, Box<dyn ProgramValue>, Option<String>)>) -> Self {
+        let readable = read.and_then(|(codec, value, unknown)| {
             let (json, has_hollow) = StoredJson::write(&*value)?;
             let loss = unknown.map(|name| format!("the stored field or variant {name:?}"));
             let loss = loss.or_else(|| has_hollow.then(|| "a Some(None)".to_owned()));
+            let loss = loss.or_else(|| {
+                (!codec.is_exact(&*value, usize::MAX))
+                    .then(|| "a value without an exact JSON form".to_owned())
+            });
             Some(Self { json, encoded: encode_named(&*value, None)?, loss })
         });
         readable.unwrap_or_else(|| Self {
@@ -49,6 +55,26 @@ impl PresentValue {
         if let (Some(given), Some(present)) = (given.as_object_mut(), self.json.as_object()) {
             for (name, value) in present {
                 given.entry(name.as_str()).or_insert_with(|| value.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses a new value in which a field changes although its JSON does not, because no dry run would show that.
+    pub(super) fn check_visible(&self, encoded: &[u8], json: &Value) -> Result<(), String> {
+        if !is_map(&self.encoded) || !is_map(encoded) {
+            return Ok(());
+        }
+        let mut present = BTreeMap::new();
+        present.extend(entries(&self.encoded));
+        for (key, new) in entries(encoded) {
+            if let Some((name, old)) = text(key).zip(present.get(key))
+                && unordered_hash(old) != unordered_hash(new)
+                && self.json.get(name).is_some_and(|it| *it == json[name])
+            {
+                return Err(format!(
+                    "the patch would lose the exact form of {name:?}, which only --replace gives up"
+                ));
             }
         }
         Ok(())

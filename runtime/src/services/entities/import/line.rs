@@ -16,7 +16,7 @@ use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::state_version::{StateVersion, VersionTypes};
 use crate::services::entities::stored_schema::declared::{CollectionDefinition, DeclaredKind};
 use crate::services::entities::strict::is_strict;
-use crate::wire::{ProgramValue, Rewriter, StoredJson, is_alike, widen_header};
+use crate::wire::{ProgramValue, StoredJson, in_order_of, is_alike, widen_header};
 
 /// Where the value of a line goes.
 pub(super) enum LineTarget<'a> {
@@ -28,9 +28,9 @@ pub(super) enum LineTarget<'a> {
 pub(super) struct LineValue {
     /// As it reads back from `encoded`.
     pub(super) typed: Box<dyn ProgramValue>,
-    encoded: Bytes,
+    pub(super) encoded: Bytes,
     version: u8,
-    rewriter: Rewriter,
+    json: StoredJson,
 }
 
 impl LineValue {
@@ -42,7 +42,12 @@ impl LineValue {
 
     /// Whether the type has written `encoded` for the same value. Fingerprints alone take `None` for an empty list.
     pub(super) fn equals(&self, encoded: &[u8]) -> bool {
-        is_alike(&self.encoded, encoded) && is_same_value(&self.encoded, encoded, self.rewriter)
+        is_alike(&self.encoded, encoded) && is_same_value(&self.encoded, encoded, self.json.rewriter)
+    }
+
+    /// JSON has sorted its maps, but a type such as `IndexMap` keeps an order.
+    pub(super) fn ordered_like(self, present: &[u8]) -> Result<Self, String> {
+        Self::new("value", self.json, in_order_of(&self.encoded, present), self.version.into())
     }
 
     fn new(name: &str, json: StoredJson, encoded: Bytes, version: usize) -> Result<Self, String> {
@@ -50,7 +55,7 @@ impl LineValue {
             return Err(format!("{name}: it takes {} bytes, and the maximum is 1 MiB", encoded.len()));
         }
         let typed = json.decoded(&encoded).ok_or_else(|| format!("{name}: it does not read back"))?;
-        Ok(Self { typed, encoded, version: version as u8, rewriter: json.rewriter })
+        Ok(Self { typed, encoded, version: version as u8, json })
     }
 }
 

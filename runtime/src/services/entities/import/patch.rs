@@ -117,9 +117,15 @@ impl<'a> PatchPlan<'a> {
                 let field = if key.is_empty() { "state" } else { "value" };
                 line.get_mut(field).map_or(Ok(()), |given| before.complete(given))?;
             }
-            let (target, value) = read_line(settings, &turn.name, &line)?;
+            let (target, mut value) = read_line(settings, &turn.name, &line)?;
+            if let Some(before) = &before {
+                value = value.ordered_like(&before.encoded)?;
+            }
             if !before.as_ref().is_some_and(|it| value.equals(&it.encoded)) {
                 let (after, _) = StoredJson::write(&*value.typed).unwrap_or_default();
+                if let Some(before) = before.as_ref().filter(|_| mode == PatchMode::Merge) {
+                    before.check_visible(&value.encoded, &after)?;
+                }
                 plan.shown.compare(&label_of(&key), before.as_ref().map(|it| &it.json), Some(&after));
                 if let Some(loss) = before.and_then(|it| it.loss) {
                     plan.shown.add(format!("{}: loses {loss}", label_of(&key)));
@@ -190,7 +196,8 @@ fn present_values(
 ) -> Result<(PresentValues, u32), String> {
     let (mut values, mut checksum) = (PresentValues::new(), 0);
     if let Some((state, unknown)) = stored {
-        let value = PresentValue::new(kind.present_version().1.json.decoded(&state).map(|it| (it, unknown)));
+        let json = kind.present_version().1.json;
+        let value = PresentValue::new(json.decoded(&state).map(|it| (json, it, unknown)));
         checksum = crc32c::crc32c(sorted_text(&value.json).as_bytes());
         values.insert(Bytes::new(), value);
     }
@@ -207,8 +214,10 @@ fn present_values(
     for (key, stored) in found.rows {
         checksum = crc32c::crc32c_append(crc32c::crc32c_append(checksum, &key), &stored);
         let (name, inner) = split_row_key(&key).unwrap_or_default();
-        let read =
-            kind.definitions_of(name).find_map(|it| (it.read)(inner, &stored, kind.removed_names()).ok());
+        let read = kind.definitions_of(name).find_map(|it| {
+            let (value, unknown) = (it.read)(inner, &stored, kind.removed_names()).ok()?;
+            Some((it.json, value, unknown))
+        });
         values.insert(key, PresentValue::new(read));
     }
     Ok((values, checksum))
