@@ -1,5 +1,6 @@
 //! Two values of a type may have the same JSON. No export, patch or rebuild takes one for the other silently.
 
+use std::collections::HashSet;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -66,6 +67,7 @@ pub(super) struct Sensor {
     last: Option<Reading>,
     seen: OrderedKeys,
     limit: Option<Limit>,
+    shared: Option<(Reading, HashSet<u8>)>,
 }
 
 #[entity("sensor", strict)]
@@ -154,11 +156,13 @@ fn a_patch_changes_no_field_that_it_does_not_name() {
 fn a_new_float_turns_no_text_into_one() {
     run(0, async |world, _| {
         let line = |state| json!({ "kind": "sensor", "id": "s", "state": state }).to_string();
-        let stored = line(json!({ "room": 1, "last": "inf", "seen": {} }));
-        assert_eq!(import(&world, &stored, ImportMode::Keep).await.written, 1);
-        let change = line(json!({ "limit": { "type": "Upper", "at": "inf" } }));
-        let answer = world.entities().patch("sensor/s", &change, PatchMode::Merge, None, TIMEOUT).await;
-        assert!(answer.unwrap().unwrap_err().contains("exact form of \"last\""));
+        for (field, value) in [("last", json!("inf")), ("shared", json!(["inf", Vec::from_iter(0..30)]))] {
+            let stored = line(json!({ "room": 1, field: value, "seen": {} }));
+            assert_eq!(import(&world, &stored, ImportMode::Overwrite).await.written, 1);
+            let change = line(json!({ "limit": { "type": "Upper", "at": "inf" } }));
+            let answer = world.entities().patch("sensor/s", &change, PatchMode::Merge, None, TIMEOUT).await;
+            assert!(answer.unwrap().unwrap_err().contains(&format!("exact form of {field:?}")));
+        }
     });
 }
 

@@ -70,7 +70,7 @@ impl PresentValue {
         for (key, new) in entries(encoded) {
             if let Some((name, old)) = text(key).zip(present.get(key))
                 && unordered_hash(old) != unordered_hash(new)
-                && self.json.get(name).is_some_and(|it| *it == json[name])
+                && self.json.get(name).is_some_and(|it| sorted_text(it) == sorted_text(&json[name]))
             {
                 return Err(format!(
                     "the patch would lose the exact form of {name:?}, which only --replace gives up"
