@@ -25,7 +25,7 @@ pub(crate) use encoding::decoder::Decoder;
 pub(crate) use encoding::gather::{FIELD_BYTES_MIN, Gathered};
 pub(crate) use encoding::json_reading::{from_hex, whole_number};
 pub(crate) use encoding::kept_fields::with_unknown_fields;
-pub(crate) use encoding::order::{in_order_of, unordered_hash};
+pub(crate) use encoding::map_order::{in_order_of, unordered_hash};
 pub(crate) use encoding::probe::{Edit, Rewriter, Rewritten, edited, entries, is_map, rename, text};
 pub(crate) use encoding::renamed_fields::{check_decoded, check_names, check_names_within, without_renamed};
 pub use encoding::scan::DEPTH_LIMIT;

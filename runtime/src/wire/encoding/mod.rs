@@ -10,7 +10,7 @@ pub(crate) mod gather;
 pub(crate) mod hollow;
 pub(crate) mod json_reading;
 pub(crate) mod kept_fields;
-pub(crate) mod order;
+pub(crate) mod map_order;
 pub(crate) mod probe;
 pub(crate) mod renamed_fields;
 pub(crate) mod scan;

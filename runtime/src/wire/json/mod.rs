@@ -5,8 +5,8 @@
 pub(crate) mod answer;
 mod buffered;
 pub(crate) mod codec;
-mod guesses;
 mod hidden_bytes;
 pub(crate) mod signal;
 pub(crate) mod stored;
+mod type_guessing;
 pub(crate) mod untyped;

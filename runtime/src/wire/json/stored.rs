@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::wire::encoding::codec::{Encodable, encode_body, encode_named_in};
 use crate::wire::encoding::json_reading::JsonReading;
-use crate::wire::encoding::order::unordered_hash;
+use crate::wire::encoding::map_order::unordered_hash;
 use crate::wire::encoding::probe::Rewriter;
 use crate::wire::encoding::scan::{check, check_nesting, has_hollow, parts};
 use crate::wire::encoding::tokens::{Scalar, Token, Tokens};
@@ -19,7 +19,7 @@ use crate::wire::encoding::value_error::Error;
 use crate::wire::encoding::value_reader::ValueReader;
 use crate::wire::form::JsonForm;
 use crate::wire::json::codec::{MEMORY_BYTES_MAX, path_to, reader_of};
-use crate::wire::json::guesses::guessed_forms;
+use crate::wire::json::type_guessing::guessed_forms;
 use crate::wire::json::untyped::{append_json, json_of, sorted_fields};
 
 /// Most values are encoded without growing a buffer of this size.
@@ -86,7 +86,7 @@ impl StoredJson {
 
     /// Whether `read` takes the JSON of a value, and gives the same value in at most `bytes_max`.
     ///
-    /// `write` reports a `Some` of nothing, so that only has to be read.
+    /// A value with a `Some(None)` only has to be readable, because `write` reports that loss.
     pub(crate) fn is_exact(self, value: &dyn ProgramValue, bytes_max: usize) -> bool {
         let compare = || {
             let readable = readable(value)?;
@@ -141,7 +141,7 @@ impl StoredJson {
     }
 }
 
-/// Whether JSON has each of its tokens.
+/// Whether JSON can hold an encoded value without any conversion.
 fn is_plain(value: &[u8]) -> bool {
     match Tokens::new(value).take() {
         Some(Token::Scalar(Scalar::F32(number))) => number.is_finite(),

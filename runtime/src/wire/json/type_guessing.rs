@@ -1,4 +1,4 @@
-//! The stored forms for which JSON may stand inside `flatten`, `tag` and `untagged`, where serde hides the types.
+//! Guesses the types of JSON values inside `flatten`, `tag` and `untagged`, where serde hides them.
 
 use bytes::Bytes;
 

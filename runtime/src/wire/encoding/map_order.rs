@@ -33,7 +33,7 @@ pub(crate) fn in_order_of(new: &[u8], old: &[u8]) -> Bytes {
     if out.len() == new.len() { out.into() } else { Bytes::copy_from_slice(new) }
 }
 
-/// It ignores the order of elements and entries, and the bits of a NaN.
+/// A hash that ignores the order of elements and entries, and the bits of a NaN.
 pub(crate) fn unordered_hash(value: &[u8]) -> u64 {
     let mut hasher = DefaultHasher::new();
     match Tokens::new(value).take() {
