@@ -1,6 +1,6 @@
 //! [`StoredJson`]: the strict JSON of a state or row. Such a type has no `Wire`, and so no schema for a `JsonCodec`.
 
-use std::any::Any;
+use std::any::{Any, TypeId};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::{Bytes, BytesMut};
@@ -35,13 +35,15 @@ type ReadProgramValue = fn(&mut ValueReader<'_>) -> Result<Box<dyn ProgramValue>
 /// Its methods run the program's serde, which may panic.
 #[derive(Clone, Copy)]
 pub(crate) struct StoredJson {
+    type_id: TypeId,
     decode: ReadProgramValue,
     pub(crate) rewriter: Rewriter,
 }
 
 impl StoredJson {
     pub(crate) fn of<T: Serialize + DeserializeOwned + 'static>() -> Self {
-        Self { decode: |reader| Ok(Box::new(T::deserialize(reader)?)), rewriter: Rewriter::of::<T>() }
+        let decode: ReadProgramValue = |reader| Ok(Box::new(T::deserialize(reader)?));
+        Self { type_id: TypeId::of::<T>(), decode, rewriter: Rewriter::of::<T>() }
     }
 
     /// Also gives whether the value has a `Some` of nothing, which JSON cannot tell from `None`.
@@ -76,7 +78,9 @@ impl StoredJson {
             return Err(format!("{name}: it is null, and its type needs an object"));
         }
         let rewrite = |packed: &[u8]| Some(encode_body(&Self::write(&*self.read_packed(packed).ok()?)?.0));
+        // The search is slow, and a hash set has another order each time.
         if written != *json
+            && unordered_hash(&encode_body(&written)) != unordered_hash(&packed)
             && let Some(unknown) = unknown_name(&packed, removed, &encode_body(&written), rewrite)
         {
             return Err(format!("{name}: its type has no field or variant {unknown:?}"));
@@ -95,7 +99,7 @@ impl StoredJson {
             if encoded.len() > bytes_max {
                 return Some(false);
             }
-            if readable == encoded && is_plain(&encoded) {
+            if (value as &dyn Any).type_id() == self.type_id && readable == encoded && is_plain(&encoded) {
                 return Some(true);
             }
             let back = self.read("", &json_of(&readable).ok()?, &[]).ok()?;
@@ -161,6 +165,8 @@ fn readable(value: &dyn ProgramValue) -> Option<Bytes> {
 #[cfg(test)]
 mod tests {
     use std::collections::{BTreeMap, HashMap, HashSet};
+    use std::net::IpAddr;
+    use std::sync::atomic::{AtomicUsize, Ordering};
     use std::time::Duration;
 
     use serde::Deserialize;
@@ -256,6 +262,34 @@ mod tests {
         let value =
             Internal::Hashed { set: (0..30).collect(), by_pair: (0..30).map(|it| ((it, 1), 2)).collect() };
         assert!(StoredJson::of::<Internal>().is_exact(&value, usize::MAX));
+    }
+
+    #[test]
+    fn a_value_with_a_hash_set_is_read_once() {
+        static READS: AtomicUsize = AtomicUsize::new(0);
+
+        #[derive(Serialize, Deserialize)]
+        #[serde(from = "u8")]
+        struct Counted(u8);
+
+        impl From<u8> for Counted {
+            fn from(number: u8) -> Self {
+                READS.fetch_add(1, Ordering::Relaxed);
+                Self(number)
+            }
+        }
+
+        type Tagged = (Counted, HashSet<String>, HashMap<u8, u8>);
+        let value: Tagged = (Counted(1), (0..64).map(|it| format!("tag {it}")).collect(), [(1, 2)].into());
+        assert!(StoredJson::of::<Tagged>().is_exact(&value, usize::MAX));
+        assert_eq!(READS.load(Ordering::Relaxed), 1);
+    }
+
+    #[test]
+    fn a_text_that_another_type_takes_does_not_come_back() {
+        let text = "192.0.2.1".to_owned();
+        let types = [StoredJson::of::<String>(), StoredJson::of::<IpAddr>()];
+        assert_eq!(types.map(|it| it.is_exact(&text, usize::MAX)), [true, false]);
     }
 
     #[test]
