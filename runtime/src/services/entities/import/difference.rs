@@ -61,19 +61,33 @@ impl PresentValue {
     }
 
     /// Refuses a new value in which a field changes although its JSON does not, because no dry run would show that.
-    pub(super) fn check_visible(&self, encoded: &[u8], json: &Value) -> Result<(), String> {
-        if !is_map(&self.encoded) || !is_map(encoded) {
+    ///
+    /// `given` is the completed JSON of the patch, and `after` is that of the new value.
+    pub(super) fn check_visible(&self, encoded: &[u8], given: &Value, after: &Value) -> Result<(), String> {
+        let Some(fields) = self.json.as_object().filter(|_| is_map(&self.encoded) && is_map(encoded)) else {
             return Ok(());
-        }
+        };
+        // In a field that the patch leaves alone, another order comes from a hash set.
+        let is_shown = |name: &str, old: &Value| {
+            *old != after[name] && (*old != given[name] || sorted_text(old) != sorted_text(&after[name]))
+        };
+        let mut shown = fields.iter().filter(|(name, old)| after.get(name).is_some() && is_shown(name, old));
         let mut present = BTreeMap::new();
         present.extend(entries(&self.encoded));
         for (key, new) in entries(encoded) {
-            if let Some((name, old)) = text(key).zip(present.get(key))
-                && unordered_hash(old) != unordered_hash(new)
-                && self.json.get(name).is_some_and(|it| sorted_text(it) == sorted_text(&json[name]))
-            {
+            if present.get(key).is_none_or(|old| unordered_hash(old) == unordered_hash(new)) {
+                continue;
+            }
+            let unseen = match text(key) {
+                Some(name) => {
+                    fields.get(name).filter(|old| !is_shown(name, old)).map(|_| format!("{name:?}"))
+                }
+                // JSON has another form of such keys, so they are only counted.
+                None => shown.next().is_none().then(|| "an entry".to_owned()),
+            };
+            if let Some(part) = unseen {
                 return Err(format!(
-                    "the patch would lose the exact form of {name:?}, which only --replace gives up"
+                    "the patch would lose the exact form of {part}, which only --replace gives up"
                 ));
             }
         }
@@ -127,4 +141,40 @@ pub(super) fn sorted_text(value: &Value) -> String {
 
 fn cut(text: &str) -> String {
     format!("{text:.200}{}", if text.chars().count() > 200 { "…" } else { "" })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::de::DeserializeOwned;
+    use serde::{Deserialize, Serialize};
+
+    use super::*;
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Reading {
+        Number(f64),
+        Text(String),
+    }
+
+    fn check<T: Serialize + DeserializeOwned + 'static>(old: T, new: &T) -> Result<(), String> {
+        let present = PresentValue::new(Some((StoredJson::of::<T>(), Box::new(old), None)));
+        let (json, _) = StoredJson::write(new).unwrap();
+        present.check_visible(&encode_named(new, None).unwrap(), &json, &json)
+    }
+
+    #[test]
+    fn bytes_may_get_another_order() {
+        let masks = |bytes: [u8; 2]| BTreeMap::from([("mask".to_owned(), Bytes::copy_from_slice(&bytes))]);
+        assert_eq!(check(masks([0, 1]), &masks([1, 0])), Ok(()));
+    }
+
+    #[test]
+    fn an_unseen_change_under_an_integer_key_is_refused() {
+        let readings = |first, second| BTreeMap::from([(1_u8, first), (2, Reading::Number(second))]);
+        let text = || Reading::Text("inf".to_owned());
+        assert_eq!(check(readings(text(), 1.0), &readings(text(), 2.0)), Ok(()));
+        let refusal = check(readings(text(), 1.0), &readings(Reading::Number(f64::INFINITY), 2.0));
+        assert!(refusal.unwrap_err().contains("exact form of an entry"));
+    }
 }

@@ -109,12 +109,11 @@ impl<'a> PatchPlan<'a> {
         }
         let mut plan = Self { version: format!("{}-{checksum:08x}", turn.event_number), ..Self::default() };
         for (key, mut line) in lines.into_iter().filter(|_| mode != PatchMode::Remove) {
-            let before = present.remove(&key);
+            let (before, field) = (present.remove(&key), if key.is_empty() { "state" } else { "value" });
             if mode == PatchMode::Merge {
                 let before = before
                     .as_ref()
                     .ok_or("nothing is stored there: check id and key, or create it with --replace")?;
-                let field = if key.is_empty() { "state" } else { "value" };
                 line.get_mut(field).map_or(Ok(()), |given| before.complete(given))?;
             }
             let (target, mut value) = read_line(settings, &turn.name, &line)?;
@@ -124,7 +123,7 @@ impl<'a> PatchPlan<'a> {
             if !before.as_ref().is_some_and(|it| value.equals(&it.encoded)) {
                 let (after, _) = StoredJson::write(&*value.typed).unwrap_or_default();
                 if let Some(before) = before.as_ref().filter(|_| mode == PatchMode::Merge) {
-                    before.check_visible(&value.encoded, &after)?;
+                    before.check_visible(&value.encoded, &line[field], &after)?;
                 }
                 plan.shown.compare(&label_of(&key), before.as_ref().map(|it| &it.json), Some(&after));
                 if let Some(loss) = before.and_then(|it| it.loss) {
