@@ -21,6 +21,8 @@ const PEERS: Collection<u8, IpAddr> = Collection::new("peers");
 #[serde(untagged)]
 enum Reading {
     Number(f64),
+    /// It reads back as a `Number`.
+    Negative(f32),
     Text(String),
 }
 
@@ -73,13 +75,18 @@ pub(super) struct Sensor {
 #[entity("sensor", strict)]
 impl Sensor {
     fn apply(&mut self, number: f64) {
-        self.last = Some(Reading::Number(number));
+        self.last =
+            Some(if number < 0.0 { Reading::Negative(number as f32) } else { Reading::Number(number) });
         self.seen.0.extend(number.is_finite().then(|| number.to_string()));
     }
 
     pub(super) fn measure(sensor: &mut Live<Self>, number: f64) {
         sensor.persist(number);
         READINGS.put(sensor, 1, Reading::Number(number));
+    }
+
+    pub(super) fn freeze(sensor: &mut Live<Self>, times: u8) {
+        (1..=times).for_each(|degrees| sensor.persist(-f64::from(degrees)));
     }
 
     pub(super) fn connect(sensor: &mut Live<Self>) {
@@ -197,5 +204,15 @@ fn a_rebuild_finds_a_difference_that_json_lacks() {
         assert_eq!(sensor.has_number().deadline(TIMEOUT).await, Ok(false));
         assert!(world.entities().rebuild("sensor", "s", RebuildMode::Write, TIMEOUT).await.unwrap().differs);
         assert_eq!(sensor.has_number().await, Ok(true));
+    });
+}
+
+#[test]
+fn a_rebuild_takes_a_state_for_equal_that_reads_back_as_the_saved_one() {
+    run(0, async |world, node| {
+        world.restart(Some(kinds().with_history("sensor"))).await;
+        world.rest().await;
+        node.entities_of::<Sensor>().unwrap().get("s").freeze(100).deadline(TIMEOUT).await.unwrap();
+        assert!(!world.entities().rebuild("sensor", "s", RebuildMode::Write, TIMEOUT).await.unwrap().differs);
     });
 }

@@ -163,7 +163,10 @@ impl HistoryTurn<'_> {
         let before = present.as_ref().and_then(|it| it.encoded()).map(BytesMut::freeze).unwrap_or_default();
         let after = rebuilt.encoded().map(BytesMut::freeze).unwrap_or_default();
         // Equal maps may differ in their order.
-        let differs = self.number > 0 && before != after && before != in_order_of(&after, &before);
+        let is_same = |new: &[u8]| before == new || before == in_order_of(new, &before);
+        // A saved state may read back in another form, as an untagged `f32` does.
+        let read_back = || self.wake(&EntityRecord::of_state(&state)).ok()?.encoded();
+        let differs = self.number > 0 && !is_same(&after) && !read_back().is_some_and(|it| is_same(&it));
         if differs {
             if let Some(name) = present.as_ref().and_then(|it| it.unknown()) {
                 return Ok(HistoryReply::Refused(unknown_field(name)));
