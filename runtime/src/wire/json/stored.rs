@@ -78,9 +78,7 @@ impl StoredJson {
             return Err(format!("{name}: it is null, and its type needs an object"));
         }
         let rewrite = |packed: &[u8]| Some(encode_body(&Self::write(&*self.read_packed(packed).ok()?)?.0));
-        // The search is slow, and a hash set has another order each time.
         if written != *json
-            && unordered_hash(&encode_body(&written)) != unordered_hash(&packed)
             && let Some(unknown) = unknown_name(&packed, removed, &encode_body(&written), rewrite)
         {
             return Err(format!("{name}: its type has no field or variant {unknown:?}"));
@@ -166,7 +164,6 @@ fn readable(value: &dyn ProgramValue) -> Option<Bytes> {
 mod tests {
     use std::collections::{BTreeMap, HashMap, HashSet};
     use std::net::IpAddr;
-    use std::sync::atomic::{AtomicUsize, Ordering};
     use std::time::Duration;
 
     use serde::Deserialize;
@@ -262,27 +259,6 @@ mod tests {
         let value =
             Internal::Hashed { set: (0..30).collect(), by_pair: (0..30).map(|it| ((it, 1), 2)).collect() };
         assert!(StoredJson::of::<Internal>().is_exact(&value, usize::MAX));
-    }
-
-    #[test]
-    fn a_value_with_a_hash_set_is_read_once() {
-        static READS: AtomicUsize = AtomicUsize::new(0);
-
-        #[derive(Serialize, Deserialize)]
-        #[serde(from = "u8")]
-        struct Counted(u8);
-
-        impl From<u8> for Counted {
-            fn from(number: u8) -> Self {
-                READS.fetch_add(1, Ordering::Relaxed);
-                Self(number)
-            }
-        }
-
-        type Tagged = (Counted, HashSet<String>, HashMap<u8, u8>);
-        let value: Tagged = (Counted(1), (0..64).map(|it| format!("tag {it}")).collect(), [(1, 2)].into());
-        assert!(StoredJson::of::<Tagged>().is_exact(&value, usize::MAX));
-        assert_eq!(READS.load(Ordering::Relaxed), 1);
     }
 
     #[test]
