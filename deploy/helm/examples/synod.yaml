@@ -5,7 +5,7 @@ cluster: shop
 https: true
 networkPolicy: false
 node:
-  image: synod:0.3.0
+  image: synod:0.4.0
   args: [node]
   app: false
   expose: [operator]
