@@ -67,12 +67,16 @@ pub struct App {
     pub(crate) server: Option<Server>,
     pub(crate) configure: Box<dyn FnOnce(NodeBuilder) -> NodeBuilder>,
     pub(crate) has_gateway: bool,
+    /// Whether the program has called [`App::shards`].
+    pub(crate) has_chosen_shards: bool,
     /// The first call that contradicts another one.
     pub(crate) mistake: Option<&'static str>,
 }
 
 const TWO_SERVERS: &str =
     "listen.app has one server: call App::serve once and add no routes, or add routes only";
+const TWO_SHARD_COUNTS: &str =
+    "App::entity_options has another number of shards than App::shards: set it only with App::shards";
 
 impl App {
     /// A program that adds nothing to a node yet. `name` appears in messages, and names the cluster during development.
@@ -90,6 +94,7 @@ impl App {
             server: None,
             configure: Box::new(|builder| builder),
             has_gateway: false,
+            has_chosen_shards: false,
             mistake: None,
         }
     }
@@ -122,8 +127,25 @@ impl App {
         self
     }
 
-    /// Sets the number of shards, and how many entities stay in memory.
-    pub fn entity_options(mut self, options: EntityOptions) -> Self {
+    /// Sets the number of shards of a new cluster or pool. Each shard is one Raft group. Default 256.
+    ///
+    /// Start with 1: a small cluster writes faster and starts sooner with few shards. An existing cluster keeps its number,
+    /// which `restore --shards` can multiply, but nothing can reduce.
+    pub fn shards(mut self, shards: u32) -> Self {
+        self.program.options.shards = shards;
+        self.has_chosen_shards = true;
+        self
+    }
+
+    /// Sets how many entities stay in memory, and how shards are spread. A number from [`shards`](App::shards) stays in force.
+    pub fn entity_options(mut self, mut options: EntityOptions) -> Self {
+        if self.has_chosen_shards {
+            let chosen = self.program.options.shards;
+            if ![chosen, EntityOptions::default().shards].contains(&options.shards) {
+                self.mistake = Some(TWO_SHARD_COUNTS);
+            }
+            options.shards = chosen;
+        }
         self.program.options = options;
         self
     }
