@@ -1,13 +1,8 @@
-//! Checks a file's first line, its length and the length of its functions, and that `mod.rs` and `lib.rs` hold no logic.
+//! Checks a file's first line, and that `mod.rs` and `lib.rs` hold no logic.
 
 use quote::ToTokens;
-use syn::spanned::Spanned;
-use syn::visit::{self, Visit};
 
-use crate::workspace::{Member, Source, Violation, Workspace, is_for_tests};
-
-const FILE_LINES_MAX: usize = 400;
-const FUNCTION_LINES_MAX: usize = 70;
+use crate::workspace::{Member, Source, Violation, Workspace};
 
 /// Words with which a file's first comment may not begin.
 const QUESTION_WORDS: [&str; 8] = ["What", "How", "Who", "Whom", "Where", "When", "Which", "Whether"];
@@ -19,10 +14,6 @@ pub(crate) fn check(workspace: &Workspace, found: &mut Vec<Violation>) {
     for member in &workspace.members {
         for source in &member.sources {
             check_first_line(source, found);
-            if !source.is_test() {
-                check_length(source, found);
-                check_functions(source, found);
-            }
             if matches!(source.name(), "mod.rs" | "lib.rs") {
                 check_mod_file(source, &source.file.items, is_derives(member), found);
             }
@@ -39,73 +30,6 @@ fn check_first_line(source: &Source, found: &mut Vec<Violation>) {
     if QUESTION_WORDS.contains(&word) && !source.path.starts_with(RELEASED) {
         let what = format!("begin with a noun phrase or a verb, not with `{word}`");
         found.push(Violation::new(&source.path, 1, "first-line", what));
-    }
-}
-
-fn check_length(source: &Source, found: &mut Vec<Violation>) {
-    let lines = source.text.lines().count() - tests_at_the_end(&source.file);
-    if lines > FILE_LINES_MAX {
-        let what = format!("{lines} lines without tests, at most {FILE_LINES_MAX}");
-        found.push(Violation::new(&source.path, FILE_LINES_MAX + 1, "file-length", what));
-    }
-}
-
-/// How many lines the test module at the end of a file takes.
-fn tests_at_the_end(file: &syn::File) -> usize {
-    let Some(syn::Item::Mod(item)) = file.items.last() else { return 0 };
-    if item.content.is_none() || !is_for_tests(&item.attrs) {
-        return 0;
-    }
-    item.span().end().line + 1 - item.span().start().line
-}
-
-fn check_functions(source: &Source, found: &mut Vec<Violation>) {
-    let mut lengths = FunctionLengths { path: &source.path, found };
-    lengths.visit_file(&source.file);
-}
-
-struct FunctionLengths<'a> {
-    path: &'a str,
-    found: &'a mut Vec<Violation>,
-}
-
-impl FunctionLengths<'_> {
-    fn measure(&mut self, signature: &syn::Signature, body: &syn::Block) {
-        let start = signature.span().start().line;
-        let lines = body.span().end().line + 1 - start;
-        if lines > FUNCTION_LINES_MAX {
-            let what = format!("{} has {lines} lines, at most {FUNCTION_LINES_MAX}", signature.ident);
-            self.found.push(Violation::new(self.path, start, "function-length", what));
-        }
-    }
-}
-
-impl<'ast> Visit<'ast> for FunctionLengths<'_> {
-    fn visit_item_mod(&mut self, item: &'ast syn::ItemMod) {
-        if !is_for_tests(&item.attrs) {
-            visit::visit_item_mod(self, item);
-        }
-    }
-
-    fn visit_item_fn(&mut self, item: &'ast syn::ItemFn) {
-        if !is_for_tests(&item.attrs) {
-            self.measure(&item.sig, &item.block);
-            visit::visit_item_fn(self, item);
-        }
-    }
-
-    fn visit_impl_item_fn(&mut self, item: &'ast syn::ImplItemFn) {
-        if !is_for_tests(&item.attrs) {
-            self.measure(&item.sig, &item.block);
-            visit::visit_impl_item_fn(self, item);
-        }
-    }
-
-    fn visit_trait_item_fn(&mut self, item: &'ast syn::TraitItemFn) {
-        if let Some(body) = &item.default {
-            self.measure(&item.sig, body);
-        }
-        visit::visit_trait_item_fn(self, item);
     }
 }
 
@@ -188,44 +112,6 @@ mod tests {
         }
         assert_eq!(lines("b/tests.rs", "//! Who, and why.\n", "").len(), 1);
         assert!(lines("b.rs", "//! Whole nodes.\n//! What they do.\n", "").is_empty());
-    }
-
-    #[test]
-    fn a_file_is_measured_without_the_tests_at_its_end() {
-        let full = format!("//! B.\n{}", "const _: () = ();\n".repeat(399));
-        let tests = format!("#[cfg(test)]\nmod tests {{\n{}}}\n", "const _: () = ();\n".repeat(400));
-        assert!(lines("b.rs", &full, "").is_empty());
-        assert!(lines("b.rs", &format!("{full}{tests}"), "").is_empty());
-        let wanted = ["a/src/b.rs:401: file-length: 401 lines without tests, at most 400"];
-        assert_eq!(lines("b.rs", &format!("{full}\n"), ""), wanted);
-        assert_eq!(
-            lines("b.rs", &format!("{full}{tests}const _: () = ();\n"), "").len(),
-            1,
-            "not at the end"
-        );
-        assert!(lines("b/tests.rs", &format!("{full}\n"), "").is_empty());
-    }
-
-    #[test]
-    fn a_function_fits_on_a_screen_wherever_it_stands() {
-        let body = |lines: usize| format!("{{\n{}}}", "    ();\n".repeat(lines - 2));
-        let text = |lines| format!("//! B.\n/// Docs.\n#[inline]\nfn f() {}\n", body(lines));
-        assert!(lines("b.rs", &text(70), "").is_empty());
-        assert_eq!(
-            lines("b.rs", &text(71), ""),
-            ["a/src/b.rs:4: function-length: f has 71 lines, at most 70"]
-        );
-        for bad in [
-            "impl A { fn f() BODY }",
-            "trait A { fn f() BODY }",
-            "fn g() { fn f() BODY }",
-            "mod a { fn f() BODY }",
-        ] {
-            let text = format!("//! B.\n{}", bad.replace("BODY", &body(80)));
-            assert!(!lines("b.rs", &text, "").is_empty(), "{bad}");
-        }
-        let test = format!("//! B.\n#[cfg(test)]\nmod tests {{ fn f() {} }}", body(80));
-        assert!(lines("b.rs", &test, "").is_empty());
     }
 
     #[test]

@@ -15,7 +15,6 @@ mod minimum_versions;
 mod module_cycles;
 mod modules;
 mod mutants;
-mod page_size;
 mod protocol_imports;
 mod test_files;
 mod tokens;
@@ -38,7 +37,6 @@ fn violations(tree: &Tree) -> Vec<Violation> {
     file_contents::check(&workspace, &mut found);
     banned_names::check(&workspace, &mut found);
     links::check(tree, &mut found);
-    page_size::check(tree, &mut found);
     minimum_versions::check(tree, &mut found);
     mutants::check(tree, &mut found);
     mutants::check_tests(tree, &workspace, &mut found);
