@@ -1,5 +1,5 @@
 # Replaces the outdated pods of a release, and ends when all pods are current and ready. It can be killed at any point.
-# templates/rollout.yaml sets its variables. docs/operations/kubernetes-rollouts.md has the rules.
+# templates/rollout.yaml sets its variables. docs/operations/kubernetes.md has the rules.
 set -euf
 trap 'exit 143' TERM
 

@@ -39,7 +39,7 @@ node:
   # Replaces a pod against the answer of `may-stop`, if all others are ready. Always on with one or two voters or poolFounders.
   acceptOutage: false
 
-# The job that replaces pods: docs/operations/kubernetes-rollouts.md.
+# The job that replaces pods: docs/operations/kubernetes.md.
 rollout:
   # Needs sh, awk, curl and kubectl. Default: docker.io/alpine/kubectl:1.34.1.
   image: ""
