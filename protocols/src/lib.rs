@@ -15,7 +15,7 @@
 //! }
 //! ```
 //!
-//! No protocol imports another one. Shared code has its own module, such as [`quorum`]. `docs/guide/own-protocol.md` shows a whole protocol.
+//! No protocol imports another one. Shared code has its own module, such as [`quorum`]. The manual's page "Write a protocol" shows a whole protocol.
 //!
 //! `default-features = false` leaves out the feature `sim`: the simulator, the checkers and the experiments.
 

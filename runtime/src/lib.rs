@@ -85,24 +85,15 @@
 //!
 //! Internals that stay public for older programs are hidden from these pages.
 //!
-//! `default-features = false` leaves out the feature `sim`. Programs without simulation tests do not need it.
+//! # Cargo features
 //!
-//! # Manual
-//!
-//! The manual is in the folder `docs` of the repository. These links work in documentation built there.
-//!
-//! | page | |
+//! | feature | adds |
 //! |---|---|
-//! | [tutorial](../../../docs/start/first-entity.md) | build an application, step by step |
-//! | [guarantees](../../../docs/reference/guarantees.md) | what each part promises, and its limits |
-//! | [errors](../../../docs/reference/errors.md) | what an error means, and what to do |
-//! | [entities](../../../docs/guide/entities.md) | many small states that survive their nodes |
-//! | [workflows](../../../docs/guide/workflows.md) | steps that call the outside world, wait, and survive their host |
-//! | [actors](../../../docs/guide/actors.md) | state in memory that other nodes call |
-//! | [testing-applications](../../../docs/guide/testing-applications.md) | test one entity, or a cluster with faults |
-//! | [registers](../../../docs/guide/registers.md), [cache](../../../docs/guide/cache.md) | values without a leader, values in memory |
-//! | [own-protocol](../../../docs/guide/own-protocol.md) | write and simulate a protocol |
-//! | [operations](../../../docs/operations/operations.md) | run a cluster |
+//! | `sim` (default) | whole nodes in virtual time, for tests. `default-features = false` leaves it out, and shortens the build. |
+//! | `chrono`, `jiff`, `rust_decimal`, `time`, `uuid` | `Wire` for the types of that crate, so that they can be parameters and answers |
+//! | `bft`, `store` | the protocols of the crates `synod-bft` and `synod-store`, which turn these features on themselves |
+//!
+//! The manual, which comes with synod's source code, has a tutorial, the guarantees and limits, and the steps to operate a cluster.
 
 // Imports go in one direction: from `wire` at the bottom over `storage` and `cluster`, `driver` and `actor`, `inbound`, `node`, `services`
 // and `start` up to `sim`.

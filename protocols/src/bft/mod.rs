@@ -1,6 +1,6 @@
 //! Replication that tolerates f lying members among 3f + 1: Simplex with a stable leader.
 //!
-//! This folder's README has the rules, and why they are safe and live. Chan and Pass, "Simplex Consensus" (2023).
+//! The README beside this module's source has the rules, and why they are safe and live. Chan and Pass, "Simplex Consensus" (2023).
 
 mod agreement;
 mod block;

@@ -74,16 +74,16 @@ pub struct Config {
     pub check_quorum: bool,
     /// Whether a leader asks a follower to send its snapshot to whoever needs one, and sends its own only when that does not help.
     pub lend_snapshots: bool,
-    /// A node that reaches a quorum without a leader, but lacks entries that others have, fetches them before it campaigns
-    /// (`election/catch_up.rs`). Needs `pre_vote` and `check_quorum`; without them it does nothing.
+    /// A node that reaches a quorum without a leader, but lacks entries that others have, fetches them before it campaigns.
+    /// Needs `pre_vote` and `check_quorum`; without them it does nothing.
     pub catch_up: bool,
-    /// Read under a lease: a leader answers without a round while a quorum has promised to elect nobody else (`read/lease.rs`). Linearizable only
+    /// Read under a lease: a leader answers without a round while a quorum has promised to elect nobody else. Linearizable only
     /// as long as clocks keep to `clock_drift_ppm`. A leader uses the promises of voters that have it on too; a node that starts
     /// abstains from elections for an election timeout. Before it is turned off, or `election_timeout` made shorter, let a node be
     /// down for an election timeout.
     pub lease_reads: bool,
     /// How much this node is preferred as a leader: one with a higher priority asks whoever leads to hand over, once it knows that a
-    /// quorum would follow it (`election/priority.rs`). Zero, the default, for a node that never asks. Elections take no notice of it: the last
+    /// quorum would follow it. Zero, the default, for a node that never asks. Elections take no notice of it: the last
     /// node that can win leads, whatever its priority. Who shall never lead is a witness or a learner.
     pub priority: u32,
     /// By how many millionths every node's clock may run faster or slower than true time, where reads trust leases. Crystals stay within

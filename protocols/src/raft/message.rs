@@ -39,7 +39,7 @@ pub enum Message {
         /// The sender's disk.
         voice: Voice,
     },
-    /// A member that knows a committed configuration without whoever asks for a pre-vote, and none with it, says so (`membership/removal_notice.rs`).
+    /// A member that knows a committed configuration without whoever asks for a pre-vote, and none with it, says so.
     /// Owed: nothing.
     Dismissed {
         /// Where that configuration stands in the log.
@@ -225,7 +225,7 @@ pub enum Message {
         /// Consecutive entries after `previous`.
         entries: Entries,
     },
-    /// A follower that is preferred to its leader asks every other voter whether it follows the same one (`election/priority.rs`). Promises
+    /// A follower that is preferred to its leader asks every other voter whether it follows the same one. Promises
     /// nothing. Owed: [`Message::CanvassReply`], by whoever does.
     Canvass {
         /// The sender's term.

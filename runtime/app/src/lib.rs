@@ -1,7 +1,10 @@
-//! Runs a program as a whole synod node. [`App`] is the place to start.
+//! Builds a distributed service as one program, with its state, its logic and its HTTP routes. [`App`] is the place to start.
 //!
-//! Every node needs certificates, a configuration file, a way into its cluster, probes, backups and an orderly end. This crate has them,
-//! so a program adds only its entities, actors and routes.
+//! You write the entities, actors and routes. This crate adds what every node needs: a configuration file, certificates, membership
+//! in a cluster, health probes, metrics, backups and a graceful shutdown.
+//!
+//! This whole program keeps any number of named counters. Each is an *entity*: an object with an id, whose state is replicated on
+//! three nodes and survives the loss of one.
 //!
 //! ```
 //! # mod program {
@@ -30,13 +33,52 @@
 //! }
 //!
 //! fn main() -> std::process::ExitCode {
-//!     App::new("counters").entity::<Counter>().post("/add/{name}/{n}", add).run()
+//!     App::new("counters").shards(1).entity::<Counter>().post("/add/{name}/{n}", add).run()
 //! }
 //! # }
 //! ```
 //!
-//! The program depends on `synod-app`, and on `serde` with the feature `derive`. `cargo run` starts three nodes on the ports 8000 to 8002.
-//! With `--config FILE` it runs one node, for production. The manual's page is `docs/guide/app.md`.
+//! The program depends on `synod-app`, and on `serde` with the feature `derive`. `cargo run` starts three nodes on the ports 8000 to 8002,
+//! and `curl -X POST 127.0.0.1:8000/add/visits/1` calls one of them. In production, `--config FILE` runs a single node on each machine.
+//!
+//! # What a program can do
+//!
+//! | to | use |
+//! |---|---|
+//! | keep state that survives a node, with transactions, indexes and workflows | [`App::entity`], [`App::shards`], [`synod::services::entities`] |
+//! | keep state in memory, such as a connection or a worker | [`App::actor`], [`mod@synod::actor`] |
+//! | serve HTTP | [`App::get`], [`App::post`], [`App::routes`] |
+//! | serve a web page, and push changes to it | [`StaticFiles`], [`LiveEvents`] |
+//! | run work on only one node, or on a schedule | [`App::singleton`], [`App::schedule`] |
+//! | copy the events of entities into another database | [`App::projection`] |
+//! | read settings from the node's file, or change them without a restart | [`App::settings`], [`App::config`] |
+//! | deploy parts of the program as separate services | [`App::pool`], [`Microservice`] |
+//! | add a reusable part with its own settings and routes | [`App::feature`], [`Feature`] |
+//!
+//! # Modules
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`prelude`] | the one import that most programs need |
+//! | [`http`] | errors of HTTP handlers, and routes for operators |
+//! | [`synod`] | the runtime: nodes, actors, entities and the other services |
+//! | [`discovery`] | the service registry, calls with retries and circuit breakers, and live configuration |
+//! | [`dashboard`] | the dashboard that each node serves at `/ui` |
+//! | [`actix_web`], [`tracing`] | the versions of these crates that synod uses |
+//!
+//! # Cargo features
+//!
+//! All features are off by default.
+//!
+//! | feature | adds |
+//! |---|---|
+//! | `sim` | `App::start_simulated` and `SimClient`, which test the whole program in virtual time, with faults |
+//! | `otlp` | the export of traces to an OpenTelemetry collector |
+//! | `dns` | a DNS server for the service registry |
+//! | `redis-scripts` | `EVAL` on the Redis port. It needs a C++ compiler. |
+//! | `chrono`, `jiff`, `rust_decimal`, `time`, `uuid` | `Wire` for the types of that crate, so that they can be parameters and answers |
+//!
+//! The manual, which comes with synod's source code, has a tutorial and describes how to operate a cluster.
 
 mod actors;
 mod app;

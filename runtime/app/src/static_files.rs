@@ -12,7 +12,7 @@ use crate::app::App;
 use crate::http::{HttpError, HttpResult};
 use crate::startup::Step;
 
-/// The client for browsers, which `docs/guide/browser-client.md` describes.
+/// The client for browsers, which the manual's page "Call from a browser" describes.
 const CLIENT: (&str, &[u8]) = ("synod.js", include_bytes!("../browser/synod.js"));
 
 /// The files of [`App::files`]. [`embed_files!`](crate::embed_files) makes them from a folder.

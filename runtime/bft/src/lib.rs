@@ -13,7 +13,7 @@
 //! }
 //! ```
 //!
-//! The manual's page is `docs/guide/byzantine.md`.
+//! The manual's page is "Replicate among members that may lie".
 
 mod client;
 mod error;

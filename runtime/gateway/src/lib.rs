@@ -15,7 +15,7 @@
 //! }
 //! ```
 //!
-//! `docs/reference/http.md` describes routes, status codes and headers.
+//! The manual's page "HTTP API" describes routes, status codes and headers.
 
 mod auth;
 mod backend;

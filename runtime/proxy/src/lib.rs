@@ -1,8 +1,8 @@
 //! The API gateway of a synod cluster: routes to HTTP services, actors, entities and workflows.
 //!
 //! Clients need one address for many services. The gateway is a member of the cluster, so it follows the registry and new routes without
-//! a restart. It serves the port `proxy.listen`. The manual's page is `docs/guide/proxy.md`.
-//! The service mesh is made of the same parts: see [`Mesh`] and `docs/guide/mesh.md`.
+//! a restart. It serves the port `proxy.listen`. The manual's page is "Set up the API gateway".
+//! The service mesh is made of the same parts: see [`Mesh`] and the manual's page "Put a service into the mesh".
 //!
 //! ```
 //! use synod_app::App;

@@ -1,4 +1,4 @@
-//! A local cache: bounded, concurrent, with expiry and one load for all that ask. It needs no node; the page `docs/guide/cache.md` describes it.
+//! A local cache: bounded, concurrent, with expiry and one load for all that ask. It needs no node; the manual's page "Cache in one process" describes it.
 
 mod backed;
 mod builder;

@@ -1,7 +1,7 @@
 //! Services composed of protocols: thin typed handles over machines that a driver hosts.
 //!
 //! Each stands in a folder of its own, with its part of [`Node`](crate::Node), its errors, settings and metrics.
-//! It registers with [`Node::add_service`](crate::Node::add_service). `docs/internals/adding-a-feature.md` lists the steps for a new one.
+//! It registers with [`Node::add_service`](crate::Node::add_service). The manual's page "Add a feature to synod" lists the steps for a new one.
 
 mod actor_list;
 pub mod backup;

@@ -1,6 +1,6 @@
 //! The header before every frame between nodes: fixed fields by kind, optional ones only where a flag announces them.
 //!
-//! The layout stands in `docs/internals/wire.md` and is pinned by tests; what follows the header is the body's business. The reader trusts nothing and never panics.
+//! The layout stands in the manual's page "Wire format" and is pinned by tests; what follows the header is the body's business. The reader trusts nothing and never panics.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 

@@ -22,7 +22,7 @@
 //! }
 //! ```
 //!
-//! Create the store first, with [`Stores::create`] or `synod store create`. The manual's page is `docs/guide/stores.md`.
+//! Create the store first, with [`Stores::create`] or `synod store create`. The manual's page is "Use a store".
 
 mod backup;
 mod catalogue;

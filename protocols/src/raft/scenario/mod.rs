@@ -1,6 +1,6 @@
 //! Raft's part of the language of scenarios: its commands, its settings and its words.
 //!
-//! The scripts are in `protocols/tests/scenarios/raft`; how they are written stands in `docs/internals/scenarios.md`.
+//! The language of the scripts is described in the manual's page "Scenario scripts".
 
 mod dialect;
 mod formatting;

@@ -1,7 +1,7 @@
 //! Scenario scripts: a text of commands and the whole output expected of each, played on machines that are stepped by hand.
 //!
 //! Every message, every sync and every bit of time is the script's to give; nothing happens by chance. A protocol adds its own
-//! commands and its own words by a [`Dialect`]. The language is described in `docs/internals/scenarios.md`. After the
+//! commands and its own words by a [`Dialect`]. The language is described in the manual's page "Scenario scripts". After the
 //! data-driven tests of etcd-raft.
 
 mod background_work;

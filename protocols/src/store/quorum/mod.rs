@@ -1,7 +1,7 @@
 //! A store whose keys have N replicas on a ring, and whose requests wait for W or R of them.
 //!
 //! One machine serves one store at one node. It does not decide who is in the ring: a controller gives it each [`Layout`].
-//! This folder's README has the safety argument. DeCandia et al., "Dynamo" (SOSP 2007) §4.
+//! The README beside this module's source has the safety argument. DeCandia et al., "Dynamo" (SOSP 2007) §4.
 
 mod command;
 mod comparison;

@@ -18,7 +18,7 @@ use crate::live::read_failure::ReadFailure;
 use crate::methods::HeadAsGet;
 use crate::token_end::TokenEnd;
 
-/// A response that sends live reads as server-sent events, as `docs/guide/live-reads.md` describes.
+/// A response that sends live reads as server-sent events, as the manual's page "Show an entity live" describes.
 ///
 /// It resumes at `Last-Event-ID`. It ends with the token that the handler has taken, and when the node stops.
 #[must_use]

@@ -1,7 +1,7 @@
 //! The configuration centre: versioned JSON and TOML documents in the first map, which programs read as typed values that change live.
 //!
 //! [`ConfigCentre`] writes and reads documents on any member. [`LiveConfig`] is the value that a program uses.
-//! The page `docs/guide/config-centre.md` of the repository shows its use.
+//! The manual's page "Change settings live" shows its use.
 //!
 //! ```no_run
 //! use synod::prelude::*;

@@ -1,6 +1,6 @@
 //! The registry for clients of Consul and for Prometheus, as routes on the operator's port.
 //!
-//! It has no state of its own. Consul's key-value store, sessions and mesh are refused. `docs/reference/consul.md` lists the differences.
+//! It has no state of its own. Consul's key-value store, sessions and mesh are refused. The manual's page "Clients of Consul" lists the differences.
 
 mod agent;
 mod blocking;

@@ -1,4 +1,4 @@
-//! The routes `/services…` of the registry, on the operator's port. `docs/reference/http-services.md` describes them.
+//! The routes `/services…` of the registry, on the operator's port. The manual's page "HTTP: registry, settings and the API gateway" describes them.
 
 mod bodies;
 mod changes;

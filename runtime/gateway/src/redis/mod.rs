@@ -1,4 +1,4 @@
-//! The Redis protocol on the replicated maps and the caches, for Redis clients. `docs/reference/redis.md` says what works and what differs.
+//! The Redis protocol on the replicated maps and the caches, for Redis clients. The manual's page "Redis port" says what works and what differs.
 //!
 //! The `listener` accepts a `client`, whose requests `protocol` parses. The `commands` on keys are plain functions on a view of the `keyspace`.
 //! `storage` reads what they need and commits what they write. The `broker` carries the messages of `pubsub` between nodes.

@@ -1,21 +1,75 @@
-//! Entities: a million states with names, each in one place, which survive the nodes that host them.
+//! Entities: objects with an id, whose state is replicated and survives the node that runs them.
 //!
-//! Entities are spread over shards. A shard is a group that replicates a journal: what happened to its entities, and who owns it. The
-//! leader's region owns the shard, keeps entities in memory and handles their messages. Nodes send messages through a queue for each
-//! shard, so that they arrive in order wherever the shard is.
+//! Use an entity for each cart, account or order. It handles one message at a time, so it needs no locks, and any node can call it.
+//! A handler changes the state by storing an *event*. The caller gets its answer once a majority of the replicas has that event on disk.
 //!
-//! The placement stands in the first map (`routing`). On each host, `control` starts and erases replicas and changes their voters.
+//! ```
+//! use synod::prelude::*;
 //!
-//! A cluster may have several pools of shards, each with its own hosts and kinds. [`Pools`] takes a message to the pool of its kind.
+//! #[derive(Default, Serialize, Deserialize)]
+//! struct Cart {
+//!     articles: Vec<String>,
+//! }
 //!
-//! The modules form layers, and each imports only from its own and earlier ones:
+//! #[entity("cart", strict)]
+//! impl Cart {
+//!     // Only this method changes the state. It runs again when the entity is loaded from disk.
+//!     fn apply(&mut self, added: String) {
+//!         self.articles.push(added);
+//!     }
 //!
-//! 1. `persistence` stores a shard, and `entity` and `workflow_steps` are what a program's code calls.
-//! 2. `kinds` has a program's declarations, and `messages` what nodes send each other.
-//! 3. `routing` reaches a shard from any node, and `shard_turn` reaches it on its host.
-//! 4. The features use those two: `feeds`, `idempotency`, `transactions`, `indexes`, `history`, `jobs`, `workflows`, `live`, `admin`, `import` and `erasure`.
-//! 5. `hosting` calls the features, and `control` and `node` start it.
+//!     pub fn add(cart: &mut Live<Self>, article: String) -> u64 {
+//!         cart.persist(article);
+//!         cart.count()
+//!     }
+//!
+//!     pub fn count(&self) -> u64 {
+//!         self.articles.len() as u64
+//!     }
+//! }
+//!
+//! async fn fill(node: &Node) -> Result<u64, Box<dyn std::error::Error>> {
+//!     let cart = node.entities_of::<Cart>()?.get("ada"); // every id exists, and begins as `Default`
+//!     cart.add("apple").await?;
+//!     Ok(cart.count().await?)
+//! }
+//! ```
+//!
+//! With the crate `synod-app`, `App::new("shop").shards(1).entity::<Cart>()` hosts these carts. The attribute
+//! [`entity`](macro@crate::entity) describes the methods and options that an entity can have.
+//!
+//! # What you can do
+//!
+//! | to | use |
+//! |---|---|
+//! | store events, read the time, or delete the entity | [`Live`] |
+//! | message another entity, or set a reminder for later | [`Invocation::send`](crate::actor::Invocation::send), [`Invocation::remind`](crate::actor::Invocation::remind) |
+//! | make a call safe to repeat | [`Invocation::idempotent`](crate::actor::Invocation::idempotent) |
+//! | keep many rows in one entity | [`Collection`] |
+//! | change several entities together, or not at all | [`Transaction`] |
+//! | find entities by a value | [`EntityIndex`], [`IndexQuery`] |
+//! | keep a value unique, such as an e-mail address | [`Unique`] |
+//! | call other systems and wait, in steps that survive a crash | [`Workflow`] |
+//! | get an answer again whenever it changes | [`LiveRead`] |
+//! | copy events into another database | [`Projection`] |
+//! | visit all entities of a kind | [`EntityJob`] |
+//! | know which user calls | [`Principal`] |
+//! | test without a node | [`TestEntity`], [`TestWorkflow`], [`TestTransaction`] |
+//!
+//! # Where entities run
+//!
+//! Each entity belongs to a *shard*, which is a Raft group. The shard's leader runs its entities, and another replica takes over if that
+//! node fails. Idle entities leave memory, so the data can be larger than memory. [`EntityOptions`] has the settings.
+//!
+//! Services that are deployed apart each have a *pool* of shards on their own nodes. [`Pools`] takes a message to the right one.
 
+// The modules form layers, and each imports only from its own and earlier ones:
+//
+// 1. `persistence` stores a shard, and `entity` and `workflow_steps` are what a program's code calls.
+// 2. `kinds` has a program's declarations, and `messages` what nodes send each other.
+// 3. `routing` reaches a shard from any node, and `shard_turn` reaches it on its host.
+// 4. The features use those two: `feeds`, `idempotency`, `transactions`, `indexes`, `history`, `jobs`, `workflows`, `live`, `admin`, `import` and `erasure`.
+// 5. `hosting` calls the features, and `control` and `node` start it.
 mod admin;
 mod backup;
 mod caller_shares;

@@ -13,7 +13,7 @@ use crate::cli::failure::Failure;
 /// The 10,000 parts that S3 allows then hold 429 GiB.
 const PART_MIB: usize = 44;
 
-/// The keys, which `docs/operations/backup.md` describes. It has no `Debug`, because it holds a secret.
+/// The keys, which `docs/reference/backups.md` describes. It has no `Debug`, because it holds a secret.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct S3Settings {
