@@ -1,4 +1,4 @@
-//! A real node for tests of the HTTP API. The tests of discovery and of traces use it too.
+//! A real node for tests of the HTTP API. The tests of Redis, discovery and traces use it too.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The HTTP API and the Redis port of real nodes.
+//! The HTTP API of real nodes.
 
 mod added_routes;
 mod entity_admin;
@@ -6,6 +6,5 @@ mod feeds;
 mod indexes;
 mod node;
 mod owners;
-mod redis;
 mod renamed_kinds;
 mod workflows;

@@ -3,6 +3,10 @@
 mod channels;
 mod expiry;
 mod limits;
+#[expect(dead_code, reason = "these nodes have no HTTP API")]
+#[path = "../../../app/tests/app/real_node.rs"]
+mod real_node;
+#[cfg(feature = "scripts")]
 mod scripts;
 
 use std::path::Path;
