@@ -13,10 +13,14 @@ import tomllib
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
+from urllib.parse import quote
 
 from sandbox import HOST, TIMEOUT_SECONDS, Sandbox
 
 CONNECTIONS = threading.local()
+# The distance from a node's HTTP port to the port of the program's routes.
+APP_PORT_OFFSET = 10
+TIMEOUTS = ["--set=raft.election_timeout_ms=1500", "--set=raft.heartbeat_ms=250"]
 
 
 def unpack(box: Sandbox, archive: str, synod: str) -> Any:
@@ -109,6 +113,18 @@ def ask(port: int, path: str, method: str = "GET", body: str | None = None) -> A
     with contextlib.suppress(ValueError):
         return json.loads(text)
     return text
+
+
+def send(port: int, line: str) -> Any:
+    """Sends `METHOD PATH BODY`, and returns the answer or the status of a refusal."""
+    method, path, *body = line.split(" ", 2)
+    port += APP_PORT_OFFSET if path.startswith("/app/") else 0
+    end = time.monotonic() + TIMEOUT_SECONDS
+    while (answer := request(port, method, quote(path, safe="/?&="), *body))[0] >= 500:
+        is_repeatable = method != "POST" or ".Read&" in path or "not_executed" in answer[1]
+        assert is_repeatable and time.monotonic() < end, f"{line:.200} at port {port}: {answer}"
+        time.sleep(0.2)
+    return answer[0] if answer[0] >= 300 else json.loads(answer[1])
 
 
 def matches(found: Any, wanted: Any) -> bool:
