@@ -21,7 +21,7 @@ fn the_first_seeds_pass() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "step sweep_caches: chooses its seeds"]
 fn no_seed_reads_a_value_that_it_must_not() {
     let mut reached = BTreeMap::<&str, u64>::new();
     for seed in seeds_or(QUICK) {

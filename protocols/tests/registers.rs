@@ -25,7 +25,7 @@ fn the_first_seeds_pass() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "step sweep_registers: chooses its seeds"]
 fn no_seed_breaks_a_rule_and_every_fault_strikes() {
     let mut report = Report::default();
     for seed in seeds_or(QUICK) {

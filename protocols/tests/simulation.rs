@@ -76,7 +76,7 @@ fn the_first_seeds_pass() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "step sweep_raft: chooses its seeds"]
 fn no_seed_breaks_an_invariant_and_every_fault_strikes() {
     let options = options();
     let mut report = Report::default();

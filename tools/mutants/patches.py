@@ -1,7 +1,6 @@
 """Reads mutants from their patches, and divides them into groups."""
 
 import itertools
-import random
 import re
 import subprocess
 from dataclasses import dataclass
@@ -10,7 +9,6 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 FOLDERS = ("protocols/tests/mutants", "runtime/tests/mutants")
 GROUP_SIZE_MIN = 30
-CHANGED_MAX = 20
 
 
 class MutantError(Exception):
@@ -94,16 +92,18 @@ def group(mutants: list[Mutant], number: int) -> list[Mutant]:
     return groups[number % len(groups)]
 
 
-def changed(mutants: list[Mutant], commit: str, seed: int) -> list[Mutant]:
-    """Mutants whose file or patch differs from `commit`. Of too many, the seed selects neighbours, which share builds."""
-    files = subprocess.check_output(["git", "diff", "--name-only", commit], cwd=ROOT, encoding="utf-8").splitlines()
-    found = [it for it in mutants if it.file in files or str(it.patch.relative_to(ROOT)) in files]
-    # A sweep, or a search through a whole module, needs an optimised build.
-    short = [it for it in found if not any(test.is_long or test.prefix.endswith("::") for test in it.tests)]
-    first = random.Random(seed).randint(0, max(0, len(short) - CHANGED_MAX))
-    chosen = short[first : first + CHANGED_MAX]
-    print(f"trying {len(chosen)} of the {len(found)} mutants of changed files", flush=True)
-    return chosen
+def changed(mutants: list[Mutant], commit: str) -> list[Mutant]:
+    """Mutants whose file or patch in the working tree differs from `commit`."""
+    files = git_lines("diff", "--name-only", "--end-of-options", commit, "--")
+    files += git_lines("ls-files", "--others", "--exclude-standard")
+    return [it for it in mutants if it.file in files or str(it.patch.relative_to(ROOT)) in files]
+
+
+def git_lines(*arguments: str) -> list[str]:
+    result = subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, encoding="utf-8")
+    if result.returncode != 0:
+        raise MutantError(f"git cannot list the changed files: {result.stderr.strip()}")
+    return result.stdout.splitlines()
 
 
 def read(patch: Path, key: str) -> Mutant:

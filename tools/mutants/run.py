@@ -20,20 +20,21 @@ import time
 from pathlib import Path
 
 import patches
-import switches
 from build import TARGET, Binary, Build
-from patches import ROOT, Mutant, MutantError, Tests
+from patches import Mutant, MutantError, Tests
 from trials import Catch, find_catch, in_first_tier
 
 
 def main() -> int:
     options = parse_options()
     mutants = choose(options)
-    if not mutants:
+    print(f"{len(mutants)} mutants are chosen", file=sys.stderr)
+    if options.list or not mutants:
+        sys.stdout.write("".join(f"{it.name}\n" for it in mutants))
         return 0
     TARGET.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="mutants-", dir=TARGET) as folder:
-        is_short = options.names or options.changed or options.draw or options.check
+        is_short = options.check or (options.group is None and (options.names or options.changed or options.draw))
         build = Build(Path(folder), mutants, "dev" if is_short else "sweep")
         if options.check:
             build.check()
@@ -41,7 +42,7 @@ def main() -> int:
         tests = [test for it in mutants for test in it.tests]
         binaries = {}
         for target in sorted({it.target for it in tests}):
-            if options.names or options.group is not None:
+            if options.names or options.changed or options.group is not None:
                 # For a few mutants, optimising pays only for sweeps and model checks.
                 build.set_optimisation(1 if any(it.is_long and it.target == target for it in tests) else 0)
             binaries[target] = build.binary(target)
@@ -59,11 +60,12 @@ def main() -> int:
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     choice = parser.add_mutually_exclusive_group()
-    choice.add_argument("names", nargs="*", default=[], metavar="NAME", help="Patches, without `.patch`. Default all.")
+    choice.add_argument("names", nargs="*", default=[], metavar="NAME", help="Patches, without `.patch`. Without any choice, all.")
     choice.add_argument("--group", type=int, metavar="N", help="30 or more mutants. Consecutive N give all in turn.")
-    choice.add_argument("--changed", metavar="COMMIT", help=f"Up to {patches.CHANGED_MAX} mutants of files changed since.")
     choice.add_argument("--draw", type=int, metavar="N", help="N random mutants, against only tests that are not slow.")
-    parser.add_argument("--seed", type=int, default=0, help="For --changed and --draw.")
+    parser.add_argument("--seed", type=int, default=0, help="For --draw.")
+    parser.add_argument("--changed", metavar="COMMIT", help="The mutants of files changed since. Adds to another choice.")
+    parser.add_argument("--list", action="store_true", help="Only prints the names of the chosen mutants.")
     parser.add_argument("--check", action="store_true", help="Only checks that the mutants compile.")
     parser.add_argument("--record", action="store_true", help="Writes the catching test and seed into the patch.")
     model = "Runs the lines `model:`, which name model checks, instead of `by:`."
@@ -73,18 +75,16 @@ def parse_options() -> argparse.Namespace:
 
 def choose(options: argparse.Namespace) -> list[Mutant]:
     mutants = patches.read_all(options.key)
-    if options.group is not None:
-        # A patch that cannot be switched fails now, not only when its group is due.
-        for mutant in mutants:
-            switches.merge((ROOT / mutant.file).read_text(), [mutant])
-        return patches.group(mutants, options.group)
-    if options.changed:
-        return patches.changed(mutants, options.changed, options.seed)
-    if options.draw:
-        return random.Random(options.seed).sample(mutants, options.draw)
     if unknown := set(options.names) - {it.name for it in mutants}:
         raise MutantError(f"no such mutant: {', '.join(sorted(unknown))}")
-    return [it for it in mutants if not options.names or it.name in options.names]
+    chosen = [it for it in mutants if it.name in options.names]
+    if options.group is not None:
+        chosen = patches.group(mutants, options.group)
+    if options.draw:
+        chosen = random.Random(options.seed).sample(mutants, options.draw)
+    if options.changed is None:
+        return chosen or mutants
+    return chosen + [it for it in patches.changed(mutants, options.changed) if it not in chosen]
 
 
 def try_and_report(mutant: Mutant, binaries: dict[str, Binary], slow: set[Tests]) -> Catch | None:

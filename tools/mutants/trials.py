@@ -15,6 +15,7 @@ from patches import Mutant, MutantError, Tests
 from switches import VARIABLE
 
 SEEDS = re.compile(r"SYNOD_SEEDS=(\d+)\.\.(\d+)")
+SELECTED_BY_PREFIX = re.compile(r"(slow|step sweep_.*)?")
 QUICK_SECONDS = 2
 TIMEOUT_SECONDS = 300
 LONG_TIMEOUT_SECONDS = 1800
@@ -91,17 +92,17 @@ def words(text: str) -> set[str]:
 
 
 def select(binary: Binary, tests: Tests) -> list[Tests]:
-    """Each test by its full name. Only its full name selects a test that is ignored for another reason than "slow"."""
+    """Each test by its full name. Only its full name selects a test that is ignored, unless it is slow or a sweep."""
     if tests.prefix in reasons(binary):
         return [tests]
-    found = [name for name, why in reasons(binary).items() if why in ("", "slow") and name.startswith(tests.prefix)]
+    found = [name for name, why in reasons(binary).items() if SELECTED_BY_PREFIX.fullmatch(why) and name.startswith(tests.prefix)]
     if not found:
         raise MutantError(f"`{tests}` selects no test")
     return [replace(tests, prefix=name) for name in found]
 
 
 def in_first_tier(mutant: Mutant, binaries: dict[str, Binary]) -> Mutant:
-    """The mutant with the tests that `cargo test` runs in the top modules of its own tests."""
+    """The mutant with the quick tests in the top modules of its own tests."""
     modules = sorted({(it.target, it.prefix.partition("::")[0]) for it in mutant.tests})
     tests = (
         Tests(target, (), name)

@@ -62,7 +62,7 @@ struct Mix {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "step sweep_calls: chooses its seeds"]
 fn no_seed_fails_more_calls_than_round_robin() {
     let mut worse = Vec::new();
     for seed in seeds_or(0..30) {

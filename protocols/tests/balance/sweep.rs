@@ -35,7 +35,7 @@ impl Fault {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "step sweep_calls: chooses its seeds"]
 fn no_seed_calls_a_faulty_backend_after_three_seconds_or_leaves_a_well_one_out() {
     for seed in seeds_or(0..10) {
         for strategy in STRATEGIES {

@@ -227,7 +227,7 @@ fn the_first_seeds_pass() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "step sweep_bft: chooses its seeds"]
 fn no_seed_of_liars_breaks_safety_or_stalls_the_healed_group() {
     let (seeds, mut counters) = (seeds_or(0..20), BTreeMap::<_, u64>::new());
     let is_large = seeds.end - seeds.start >= 20;

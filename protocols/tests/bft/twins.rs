@@ -31,7 +31,7 @@ fn first_fork(twins: Twins) -> Option<u64> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "step sweep_bft: chooses its seeds"]
 fn no_seed_forks_or_stalls_four_members_with_one_twin() {
     let seeds = seeds_or(0..100);
     let is_large = seeds.end - seeds.start >= 100;

@@ -52,13 +52,13 @@ fn the_first_seeds_pass() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "step sweep_quorums: chooses its seeds"]
 fn quorum_is_regular_in_every_seed() {
     sweep(QuorumLevel::Quorum, &[]);
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "step sweep_quorums: chooses its seeds"]
 fn eventual_converges_in_every_seed_and_is_not_regular() {
     assert_ne!(sweep(QuorumLevel::Eventual, &["store: a hint was delivered"]), Some(0));
 }
