@@ -33,6 +33,6 @@ async fn visit(node: Data<Node>, name: String) -> HttpResult<String> {
 }
 
 fn main() -> std::process::ExitCode {
-    let app = App::new("hello").entity_options(EntityOptions { shards: 12, ..Default::default() });
+    let app = App::new("hello").shards(1);
     app.actor("greeter", || Greeter(0)).entity::<Guest>().post("/visit", visit).run()
 }

@@ -13,7 +13,7 @@ fn app() -> App {
     App::new("bank")
         .entity::<Account>()
         .kinds(|kinds| kinds.with_history("account"))
-        .entity_options(EntityOptions { shards: 1, ..Default::default() })
+        .shards(1)
         .get("/{id}", balance)
         .post("/{id}/deposits/{key}", deposit)
         .post("/lobbies/{at}", enter)

@@ -233,7 +233,7 @@ fn the_examples_of_the_manual_have_no_mistake() {
         include_str!("../../../../docs/guide/callers.md"),
         include_str!("../../../../docs/guide/proxy-login.md"),
         include_str!("../../../../docs/guide/openapi.md"),
-        include_str!("../../../../docs/guide/indexes.md"),
+        include_str!("../../../../docs/reference/entities.md"),
         include_str!("../../../../docs/reference/proxy-routes.md"),
     ];
     let blocks = pages.iter().flat_map(|page| page.split("```toml\n").skip(1));
