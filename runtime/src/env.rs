@@ -60,6 +60,17 @@ pub trait Clock: Send + Sync + 'static {
         self.now()
     }
 
+    /// The time by which the length of a handler is measured. Only in a simulation does it differ from [`Clock::now`]:
+    /// there it includes the work that the running handler has declared.
+    fn work_time(&self) -> Timestamp {
+        self.now()
+    }
+
+    /// [`Clock::work_time`], as exact as [`Clock::lately`].
+    fn work_time_lately(&self) -> Timestamp {
+        self.lately()
+    }
+
     /// Time since the Unix epoch, for logs, certificates and programs: no decision of a protocol rests on it.
     fn wall(&self) -> Duration;
 

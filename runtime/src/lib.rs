@@ -109,6 +109,8 @@ pub mod env;
 pub mod error;
 mod inbound;
 pub mod node;
+#[doc(hidden)]
+pub mod overload;
 pub mod prelude;
 #[doc(hidden)]
 pub mod retry;

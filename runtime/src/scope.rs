@@ -1,6 +1,6 @@
 //! The context of a synchronous call: the node, the frame and the refusals during a decode, the large byte field that is being written,
-//! the new actor during a restart, the spare one during a poll, the sampled span that the thread is in, the rules of its request,
-//! and its note for the watchdog.
+//! the new actor during a restart, the spare one during a poll, the sampled span that the thread is in, the rules and the mark of its request,
+//! its note for the watchdog, and the time that its handlers have used.
 //!
 //! The one thread-local of the workspace. It is set by a guard for the length of one call and restored when the guard goes,
 //! also on a panic.
@@ -9,13 +9,14 @@ use std::any::Any;
 use std::cell::RefCell;
 use std::mem;
 use std::num::NonZeroU64;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 thread_local! {
     static SCOPE: RefCell<CallScope> =
-        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, may_have_ignored: false, expectations: None, successor: None, spare: None, trace: None, work: None, rules: None }) };
+        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, may_have_ignored: false, expectations: None, successor: None, spare: None, trace: None, work: None, rules: None, request: None, turn: None }) };
 }
 
 struct CallScope {
@@ -29,6 +30,36 @@ struct CallScope {
     trace: Option<TraceIds>,
     work: Option<Box<dyn Any>>,
     rules: Option<Box<dyn Any + Send>>,
+    request: Option<AnyRequest>,
+    turn: Option<Rc<dyn Any>>,
+}
+
+/// The mark of an HTTP request.
+pub(crate) type AnyRequest = Arc<dyn Any + Send + Sync>;
+
+/// The mark of the request that this thread polls.
+#[inline]
+pub(crate) fn request() -> Option<AnyRequest> {
+    SCOPE.try_with(|scope| scope.try_borrow().ok()?.request.clone()).ok()?
+}
+
+/// Sets that mark, and gives the previous one.
+pub(crate) fn replace_request(request: Option<AnyRequest>) -> Option<AnyRequest> {
+    SCOPE.with_borrow_mut(|scope| mem::replace(&mut scope.request, request))
+}
+
+/// The thread's account of its handlers' time. A thread that is ending gets an empty one.
+#[inline]
+pub(crate) fn thread_turn<T: Any + Default>() -> Rc<T> {
+    let turn =
+        SCOPE.try_with(|scope| scope.borrow_mut().turn.get_or_insert_with(|| Rc::<T>::default()).clone());
+    turn.ok().and_then(|turn| turn.downcast().ok()).unwrap_or_default()
+}
+
+/// Sets that account, and gives the previous one. Each simulated process has its own.
+#[cfg(feature = "sim")]
+pub(crate) fn replace_thread_turn(turn: Option<Rc<dyn Any>>) -> Option<Rc<dyn Any>> {
+    SCOPE.with_borrow_mut(|scope| mem::replace(&mut scope.turn, turn))
 }
 
 /// Calls `access` with the place where this thread notes its work for the watchdog. `access` must not use the scope.

@@ -18,6 +18,7 @@ use socket2::{Domain, Socket, Type};
 use synod::actor::CallRules;
 use synod::error::Cause;
 use synod::node::Node;
+use synod::overload::RequestMark;
 use synod::telemetry::TraceSpan;
 use synod_gateway::{LoadShedder, ReloadingTls, end_request_span, request_span};
 use tokio::task::JoinHandle;
@@ -152,7 +153,7 @@ pub(crate) fn application(
         .configure(|app| settings.add_to_routes(app));
     let (app, metrics) = (routes.iter().fold(app, |app, routes| app.configure(&**routes)), Rc::new(metrics));
     let admission = Rc::new((shedder, node.clone()));
-    let app = app.wrap(from_fn(move |request, next| admit(admission.clone(), request, next)));
+    let app = app.wrap(from_fn(move |request, next| shed_load(admission.clone(), request, next)));
     let app = app.wrap_fn(move |request, next| metrics.clone().count(next.call(request)));
     app.wrap_fn(move |request, routes| {
         let span = request_span(&node, &request);
@@ -164,6 +165,20 @@ pub(crate) fn application(
             Ok(answer)
         }
     })
+}
+
+/// Tells the client when to try again if an overloaded shard has refused the request's first call.
+async fn shed_load(
+    admission: Rc<(Arc<LoadShedder>, Data<Node>)>,
+    request: ServiceRequest,
+    next: Next<BoxBody>,
+) -> Result<ServiceResponse, Error> {
+    let (response, is_refused) = RequestMark::around(pin!(admit(admission, request, next))).await;
+    let mut response = response?;
+    if is_refused && response.status().is_server_error() {
+        HttpError::add_retry_after(response.headers_mut());
+    }
+    Ok(response)
 }
 
 /// A refused request reaches neither a handler nor the program's middleware.

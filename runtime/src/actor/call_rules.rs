@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::actor::remote_message::RemoteMessage;
 use crate::actor::share_counter::CallerShare;
 use crate::error::{AskError, Cause};
+use crate::overload::RequestMark;
 use crate::scope::with_rules_slot;
 use crate::wire::{AnswerType, FieldError, JsonCodec, JsonForm, decode, encode_body};
 
@@ -127,6 +128,7 @@ impl CallRules {
     /// # Errors
     /// `Denied` in a request that may only read.
     pub fn check_write() -> Result<(), AskError> {
+        RequestMark::count_call();
         if Self::of_reader().is_some() { Err(CallRefusal::of_write().reported()) } else { Ok(()) }
     }
 

@@ -2,7 +2,7 @@
 
 use super::terminated::Reason;
 use crate::error::Cause;
-use crate::telemetry::{Counter, CounterFamily, Gauge, Metrics};
+use crate::telemetry::{Counter, CounterFamily, Gauge, Histogram, HistogramFamily, Metrics};
 
 /// What an actor system counts.
 pub(crate) struct ActorCounters {
@@ -21,7 +21,14 @@ pub(crate) struct ActorCounters {
     pub(crate) waiting: Gauge,
     /// Pairs of an actor and a link of which the actor's mailbox keeps account.
     pub(crate) accounts: Gauge,
+    /// This node's asks to entities, by pool.
+    pub(crate) entity_waits: HistogramFamily,
+    pub(crate) entity_calls: HistogramFamily,
+    pub(crate) entity_refusals: CounterFamily,
 }
+
+const CALL_BOUNDS_SECONDS: [f64; 13] =
+    [0.000_1, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
 
 /// The labels of `synod_frames_malformed`. Each is exported from the start, with zero.
 const FAULTS: [&str; 8] = ["truncated", "kind", "flags", "number", "datagram", "protocol", "bulk", "body"];
@@ -54,6 +61,20 @@ impl ActorCounters {
             ),
             waiting: metrics.gauge("synod_feed_messages", "Messages of peers that wait before actors"),
             accounts: metrics.gauge("synod_feed_accounts", "Links of which feeds of actors keep account"),
+            entity_waits: metrics.histograms(
+                "synod_entity_wait_seconds",
+                "Time that an ask to an entity waits in its sender's queue, for one ask in seven",
+                || Histogram::new(CALL_BOUNDS_SECONDS),
+            ),
+            entity_calls: metrics.histograms(
+                "synod_entity_call_seconds",
+                "Whole time until an entity's answer reaches the sender, for one ask in seven",
+                || Histogram::new(CALL_BOUNDS_SECONDS),
+            ),
+            entity_refusals: metrics.counters(
+                "synod_entity_overload_refusals",
+                "Asks that failed as not executed because their shard could not keep up",
+            ),
         };
         for fault in FAULTS {
             counters.hostile.get_or_create(&vec![("fault", fault.to_owned())]).inc_by(0);

@@ -36,6 +36,12 @@ pub trait Service: Any + Send + Sync {
         Box::pin(ready(()))
     }
 
+    /// Delivers the messages that the program has left with it. The program's actors have stopped, and the node still hosts its shards.
+    #[doc(hidden)]
+    fn deliver_accepted(&self) -> BoxFuture<'_, ()> {
+        Box::pin(ready(()))
+    }
+
     /// Gives its duties to other nodes, because this node is shutting down. Actors, links and the log still work.
     fn hand_over(&self) -> BoxFuture<'_, ()> {
         Box::pin(ready(()))

@@ -49,6 +49,8 @@ impl Node {
         tracing::info!(node = %self.name(), "shutting down: stopping the actors");
         hand_over(self.services(), |service| !service.outlasts_actors(), actor_grace).await;
         self.system().stop_program_actors(actor_grace).await;
+        let services = self.services();
+        let _late = timeout(actor_grace, join_all(services.iter().map(|it| it.deliver_accepted()))).await;
         if self.drivers().is_some() {
             // Their actors may need this node's vote to save.
             let _late = timeout(actor_grace, self.system().wait_for_stopping_peers()).await;

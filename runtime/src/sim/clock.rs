@@ -8,6 +8,7 @@ use synod_protocols::Timestamp;
 use tokio::time::Instant;
 
 use crate::env::Clock;
+use crate::overload::ThreadTurn;
 
 /// The first of January 2026, from which the wall clock of every simulation starts.
 const EPOCH: Duration = Duration::from_secs(1_767_225_600);
@@ -63,6 +64,15 @@ impl SimClock {
 impl Clock for SimClock {
     fn now(&self) -> Timestamp {
         Timestamp(u64::try_from((self.machine.reading() - self.origin).as_nanos()).unwrap_or(u64::MAX))
+    }
+
+    fn work_time(&self) -> Timestamp {
+        let debt = u64::try_from(ThreadTurn::current().debt.get().as_nanos()).unwrap_or(u64::MAX);
+        Timestamp(self.now().0.saturating_add(debt))
+    }
+
+    fn work_time_lately(&self) -> Timestamp {
+        self.work_time()
     }
 
     fn wall(&self) -> Duration {

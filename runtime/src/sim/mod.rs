@@ -26,6 +26,7 @@ pub use network_faults::Datagrams;
 #[doc(hidden)]
 pub use noise::{Deaf, gossip, noise, unreachable_term};
 pub use outcome::Outcome;
+pub use process::spend;
 #[doc(hidden)]
 pub use recovery::{recover, restore};
 pub use seeds::{for_each_seed, seeds};

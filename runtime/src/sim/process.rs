@@ -6,10 +6,30 @@ use std::cell::{Cell, RefCell};
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use tokio::task::{AbortHandle, LocalSet};
+use tokio::time::{Sleep, sleep};
+
+use crate::overload::ThreadTurn;
+use crate::scope::replace_thread_turn;
+
+/// Lets the running handler take `time` in a simulation, as if it computed for so long. On a real node it does nothing.
+///
+/// A simulated node has one thread, so all its actors, routes and timers wait. The time passes when the node has run
+/// the tasks that are ready, so the handler itself sees no change of the clock.
+///
+/// ```
+/// fn render_invoice() {
+///     #[cfg(test)]
+///     synod::sim::spend(std::time::Duration::from_millis(5));
+/// }
+/// ```
+pub fn spend(time: Duration) {
+    ThreadTurn::current().debt.update(|debt| debt.saturating_add(time));
+}
 
 /// A living process; dropping it kills it.
 pub(crate) struct Process {
@@ -23,10 +43,13 @@ struct Switch {
     waker: RefCell<Option<Waker>>,
 }
 
-/// Polls the local set unless the process is paused.
+/// Polls the local set unless the process is paused or busy.
 struct PausableTasks {
     local: LocalSet,
     switch: Rc<Switch>,
+    turn: Rc<ThreadTurn>,
+    /// Ends when the time of its handlers has passed.
+    busy: Option<Pin<Box<Sleep>>>,
 }
 
 impl Process {
@@ -36,7 +59,7 @@ impl Process {
         // Boxed, so that Tokio's code for a task is compiled once.
         local.spawn_local(main.boxed_local());
         let switch = Rc::new(Switch::default());
-        let body = PausableTasks { local, switch: switch.clone() };
+        let body = PausableTasks { local, switch: switch.clone(), turn: Rc::default(), busy: None };
         let abort = tokio::task::spawn_local(body).abort_handle();
         Self { switch, abort }
     }
@@ -85,6 +108,20 @@ impl Future for PausableTasks {
         if self.switch.paused.get() {
             return Poll::Pending;
         }
-        Pin::new(&mut self.local).poll(context)
+        if let Some(busy) = &mut self.busy {
+            ready!(busy.as_mut().poll(context));
+            self.busy = None;
+        }
+        let outer = replace_thread_turn(Some(self.turn.clone()));
+        let polled = Pin::new(&mut self.local).poll(context);
+        replace_thread_turn(outer);
+        // Tokio's timers count whole milliseconds, so the rest stays a debt.
+        let debt = self.turn.debt.get();
+        let due = Duration::new(debt.as_secs(), debt.subsec_millis() * 1_000_000);
+        if !due.is_zero() {
+            self.turn.debt.set(debt - due);
+            self.busy = Some(Box::pin(sleep(due)));
+        }
+        polled
     }
 }

@@ -120,3 +120,18 @@ fn an_entity_with_a_full_mailbox_delays_no_other_and_gets_its_messages_in_order(
         assert_eq!(slow.ask(Step(3_000)).deadline(TIMEOUT).await.unwrap().1, 3_000);
     });
 }
+
+#[test]
+fn an_ask_to_a_killed_host_ends_when_the_host_is_suspected_and_the_next_one_is_served() {
+    run_cluster(&NAMES, 4, |world| async move {
+        world.rest().await;
+        for name in ["a", "b"] {
+            host(&world, name, 100).await;
+        }
+        let id = step_all(&world, "c", 1).await.iter().position(|(node, _)| node == "b").unwrap();
+        let lost = session(&world, "c", id as u32);
+        world.kill("b");
+        assert_eq!(lost.ask(Step(2)).await, Err(AskError::unknown(Cause::Unreachable)));
+        assert_eq!(lost.ask(Step(1)).await, Ok(("a".to_owned(), 1)));
+    });
+}

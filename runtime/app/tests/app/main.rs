@@ -12,6 +12,8 @@ mod guest;
 mod jobs;
 #[cfg(feature = "sim")]
 mod live;
+#[cfg(feature = "sim")]
+mod open_load;
 mod other_systems;
 #[cfg(feature = "sim")]
 mod overload;

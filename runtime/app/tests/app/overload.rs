@@ -1,4 +1,4 @@
-//! Which loads a program refuses. Simulated work takes no time, so a slow cluster is one whose nodes are paused most of the time.
+//! Which loads the port of a program refuses. The cluster is slow because two of its nodes are paused most of the time.
 
 use std::cell::Cell;
 use std::time::Duration;

@@ -1,10 +1,9 @@
 //! Decides which requests run, wait or are refused. It takes the time as an argument.
-//!
-//! As in CoDel (Nichols and Jacobson, "Controlling Queue Delay"), a queue that drains is a burst, and one that stays is overload.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
+use synod::overload::{OverloadDetector, QueueTrend};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -13,16 +12,8 @@ const SLOTS: usize = 512;
 /// So many requests of each route run without a slot, so that a flooded route cannot starve a health check.
 const RESERVE_PER_ROUTE: usize = 8;
 const WAITING_MAX: usize = 32_768;
-/// The queue is judged once in this time.
-const WINDOW: Duration = Duration::from_secs(1);
-/// So many windows in a row begin or end an overload.
-const WINDOWS_TO_SWITCH: u32 = 3;
 /// A window with fewer arrivals is no sign of overload: answers come in batches, so a burst does not drain in each window.
 const ARRIVALS_MIN: usize = 64;
-/// A queue with a shorter wait is never an overload.
-const WAIT_TOLERATED: Duration = Duration::from_millis(500);
-/// Maximum wait during an overload. Without any, clients that retry at once would spend the processor on refusals.
-const WAIT_OVERLOADED: Duration = Duration::from_millis(200);
 
 /// The requests of one node. Each has a number of its own.
 #[derive(Default)]
@@ -33,9 +24,7 @@ pub(super) struct AdmissionQueue {
     reserves: HashMap<String, usize>,
     waiting: VecDeque<WaitingRequest>,
     window: Option<QueueWindow>,
-    is_overloaded: bool,
-    /// The windows in a row that contradict `is_overloaded`.
-    streak: u32,
+    detector: OverloadDetector,
 }
 
 struct WaitingRequest {
@@ -94,16 +83,16 @@ impl AdmissionQueue {
         let Some(mut window) = self.window.take() else { return };
         self.slots.retain(|_, since| now - *since < hold);
         self.fill_slots(now);
-        while self.is_overloaded && self.longest_wait(now) >= WAIT_OVERLOADED {
+        while self.is_overloaded() && self.longest_wait(now) >= OverloadDetector::WAIT_OVERLOADED {
             self.waiting.pop_front();
             window.has_refusals = true;
         }
-        if now - window.start < WINDOW {
+        if now - window.start < OverloadDetector::WINDOW {
             self.window = Some(window);
             return;
         }
         self.judge(&window, now);
-        if self.is_overloaded || window.arrivals + self.waiting.len() > 0 {
+        if self.is_overloaded() || window.arrivals + self.waiting.len() > 0 {
             self.window = Some(QueueWindow::new(now, self.waiting.len()));
         }
     }
@@ -118,7 +107,8 @@ impl AdmissionQueue {
     /// Admits all that wait, because no further tick comes.
     pub(super) fn stop_ticks(&mut self) {
         self.waiting.drain(..).for_each(|request| _ = request.admit.send(()));
-        (self.window, self.is_overloaded, self.streak) = (None, false, 0);
+        self.window = None;
+        self.detector = OverloadDetector::default();
     }
 
     pub(super) const fn needs_ticks(&self) -> bool {
@@ -126,7 +116,7 @@ impl AdmissionQueue {
     }
 
     pub(super) const fn is_overloaded(&self) -> bool {
-        self.is_overloaded
+        self.detector.is_overloaded()
     }
 
     pub(super) fn waiting(&self) -> usize {
@@ -149,18 +139,17 @@ impl AdmissionQueue {
 
     fn judge(&mut self, window: &QueueWindow, now: Instant) {
         let drained = window.length_at_start.saturating_sub(self.waiting.len());
-        let is_draining = drained * 4 > window.arrivals;
-        let is_standing = !is_draining && self.longest_wait(now) >= WAIT_TOLERATED;
-        self.streak = match self.is_overloaded {
-            true if !window.has_refusals => self.streak + 1,
-            false if is_standing => {
-                self.streak + u32::from(window.arrivals >= ARRIVALS_MIN && !window.has_failover)
-            }
-            _ => 0,
+        let trend = if window.has_refusals {
+            QueueTrend::Shedding
+        } else if drained * 4 > window.arrivals {
+            QueueTrend::Draining
+        } else if window.arrivals < ARRIVALS_MIN || window.has_failover {
+            QueueTrend::Unclear
+        } else {
+            // Also at a steady length: the port's limit of connections hides the clients that wait before it.
+            QueueTrend::Growing
         };
-        if self.streak == WINDOWS_TO_SWITCH {
-            (self.is_overloaded, self.streak) = (!self.is_overloaded, 0);
-        }
+        self.detector.judge(self.longest_wait(now), trend);
     }
 }
 

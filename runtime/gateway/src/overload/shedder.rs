@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use synod::Node;
 use synod::node::Service;
+use synod::overload::RequestMark;
 use synod::telemetry::{Counter, Gauge};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -87,8 +88,20 @@ impl LoadShedder {
         let mut ticket = AdmissionTicket { shedder: self.clone(), number, reserve: None };
         if let Some(admitted) = self.enter(node, &mut ticket, route) {
             admitted.await.inspect_err(|_| self.count_refusal()).ok()?;
+            if let Some(request) = RequestMark::current().filter(|_| self.queue.lock().is_overloaded()) {
+                request.note_overloaded_port();
+            }
         }
+        self.allow_refusal();
         Some(ticket)
+    }
+
+    /// Lets an overloaded shard refuse the first call of the current request, unless shedding is off.
+    #[doc(hidden)]
+    pub fn allow_refusal(&self) {
+        if let Some(request) = RequestMark::current().filter(|_| !self.is_disabled.load(Ordering::Relaxed)) {
+            request.allow_refusal();
+        }
     }
 
     pub(crate) fn count_refusal(&self) {

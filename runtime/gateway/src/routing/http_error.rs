@@ -61,15 +61,23 @@ impl HttpError {
     #[must_use]
     pub fn overload_response() -> HttpResponse {
         let mut response = HttpResponse::from_error(Self::from(Fault::Overloaded));
-        response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        Self::add_retry_after(response.headers_mut());
         response
+    }
+
+    /// Completes the headers of a request that was refused, and is safe to repeat.
+    #[doc(hidden)]
+    pub fn add_retry_after(headers: &mut HeaderMap) {
+        if !headers.contains_key(RETRY_AFTER) {
+            headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        }
     }
 
     /// Completes the headers of a 503 while the cluster is closed for writes.
     #[doc(hidden)]
     pub fn add_retry_after_if_closed(node: &Node, headers: &mut HeaderMap) {
-        if node.system().is_closed_for_writes() && !headers.contains_key(RETRY_AFTER) {
-            headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        if node.system().is_closed_for_writes() {
+            Self::add_retry_after(headers);
         }
     }
 

@@ -11,6 +11,7 @@ use actix_web::http::header::{
 use actix_web::http::{Method, StatusCode};
 use actix_web::middleware::Next;
 use actix_web::web::{Bytes, Data};
+use synod::overload::RequestMark;
 use synod::telemetry::TraceSpan;
 
 use crate::auth::authenticator::Caller;
@@ -36,7 +37,12 @@ pub(crate) async fn complete(
         Ok(()) => {
             let span = span_of(&request);
             let answering = pin!(async move { next.call(request).await });
-            let mut answer = TraceSpan::around(span.as_ref(), answering).await?.map_into_boxed_body();
+            let (answer, is_refused) =
+                TraceSpan::around(span.as_ref(), pin!(RequestMark::around(answering))).await;
+            let mut answer = answer?.map_into_boxed_body();
+            if is_refused && answer.status().is_server_error() {
+                HttpError::add_retry_after(answer.headers_mut());
+            }
             end_request_span(span, &mut answer);
             answer
         }

@@ -7,17 +7,17 @@ use std::time::Duration;
 
 use actix_web::ResponseError;
 use bytes::Bytes;
-use futures_util::TryFutureExt;
 use hyper::{Method, Response, StatusCode};
 use serde_json::json;
 use synod::actor::{CallEffect, CallRules, CallerShare};
 use synod::error::Outcome;
+use synod::overload::RequestMark;
 use synod::services::entities::{
     Entities, GatewayAccess, ID_BYTES_MAX, IdempotencyError, RawWorkflow, WorkflowError, WorkflowStatus,
     json_of,
 };
 use synod_discovery::calls::Failure;
-use synod_gateway::{HttpError, token_hash, workflow_status_json};
+use synod_gateway::{HttpError, LoadShedder, token_hash, workflow_status_json};
 use tokio::time::{Instant, timeout_at};
 
 use crate::document::route::ProxyRoute;
@@ -63,7 +63,7 @@ pub(crate) async fn ask(
     let effect = call.route.effect(variables);
     let request = &EntityRequest { call, effect, target, variables, id: &id, message, until };
     // In a box, because each layer of the policy holds a copy of the future.
-    let attempt = |_| Box::pin(request.send()).map_err(failure_of);
+    let attempt = |_| Box::pin(request.attempt());
     let error = match call.single()?.call(attempt).await {
         Ok(response) => return Ok(response),
         Err(mut failed) => failed.error.take().unwrap_or_else(|| errors::of_cause(&failed)),
@@ -72,6 +72,18 @@ pub(crate) async fn ask(
 }
 
 impl EntityRequest<'_> {
+    async fn attempt(&self) -> Result<Response<Body>, Failure<ProxyError>> {
+        let sending = pin!(async {
+            self.call.node.service::<LoadShedder>().inspect(|shedder| shedder.allow_refusal());
+            self.send().await
+        });
+        match RequestMark::around(sending).await {
+            // The shard serves the other requests, so a refusal must not open the route's breaker.
+            (Err(error), true) => Err(Failure::answer(error.with_retry_after(Some(Duration::from_secs(1))))),
+            (result, _) => result.map_err(failure_of),
+        }
+    }
+
     async fn send(&self) -> Result<Response<Body>, ProxyError> {
         let (call, EntityTarget { kind, message, .. }) = (self.call, self.target);
         let pool = &*pool_of(call, kind, self.until).await?;

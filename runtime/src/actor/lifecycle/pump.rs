@@ -1,6 +1,7 @@
 //! Moves messages from an actor's mailbox to its handlers: a future in the actor's own context, a bounded number a turn.
 //!
 //! Between two turns the actor's timers, futures and its actix mailbox are polled, so that a flood starves nothing.
+//! An actor of the program also stops when the handlers of its thread have used up their time, and then waits for the thread's next turn.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -10,12 +11,13 @@ use std::panic::resume_unwind;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{self, Poll, Waker};
+use std::task::{self, Poll, Waker, ready};
 
 use actix::fut::{ActorFuture, WrapFuture};
 use actix::{Actor, ActorContext, ActorState, AsyncContext, Context};
 use synod_protocols::Timestamp;
 use synod_transport::{FlushThread, Lane};
+use tokio::task::JoinHandle;
 
 use super::factory::Scope;
 use crate::actor::core::Core;
@@ -28,7 +30,9 @@ use crate::actor::mailbox::item::{LocalItem, MailboxItem, RemoteRun, Spent};
 use crate::actor::mailbox::queue::Mailbox;
 use crate::actor::sending::remote_request::alone;
 use crate::cluster::Session;
+use crate::env::{Clock, spawn_boxed};
 use crate::error::{AskError, Cause};
+use crate::overload::ThreadTurn;
 use crate::wire::{Decoder, Head, Load, SharedSlice, split_number};
 
 /// How many messages are handled before others get their turn.
@@ -62,6 +66,8 @@ struct PumpBuffers {
 pub(crate) struct Pump<A: Actor<Context = Context<A>>> {
     source: Rc<PumpSource>,
     kind: Arc<ActorType<A>>,
+    /// Ends when the thread has time for this actor again.
+    pause: Option<JoinHandle<()>>,
 }
 
 struct PumpTurn<'a, A: Remote> {
@@ -72,6 +78,8 @@ struct PumpTurn<'a, A: Remote> {
     last: Option<(AskId, AskEvent)>,
     left: usize,
     spent: Spent,
+    /// `None` for the node's own actors, which never wait for the program's.
+    thread: Option<Rc<ThreadTurn>>,
 }
 
 impl PumpSource {
@@ -104,6 +112,10 @@ impl PumpSource {
         A::OPEN_FUTURES_MAX < usize::MAX && self.open.len() >= A::OPEN_FUTURES_MAX.max(1)
     }
 
+    pub(crate) fn clock(&self) -> &dyn Clock {
+        &*self.core().settings.env.clock
+    }
+
     fn around(&self) -> DispatchContext<'_> {
         DispatchContext { core: self.core(), mailbox: self.mailbox(), open: &self.open }
     }
@@ -118,7 +130,7 @@ impl Drop for PumpSource {
 
 impl<A: Actor<Context = Context<A>>> Pump<A> {
     pub(crate) fn new(source: Rc<PumpSource>, kind: Arc<ActorType<A>>) -> Self {
-        Self { source, kind }
+        Self { source, kind, pause: None }
     }
 }
 
@@ -131,12 +143,15 @@ impl<A: Remote> ActorFuture<A> for Pump<A> {
         ctx: &mut Context<A>,
         task: &mut task::Context<'_>,
     ) -> Poll<()> {
-        let Self { source, kind } = self.get_mut();
+        let Self { source, kind, pause } = self.get_mut();
         let mailbox = &**source.mailbox();
         // It is running, so it has refused to stop if it was asked to.
         mailbox.signals.stay();
+        ready!(poll_pause(pause, task));
+        let thread = (!mailbox.offer.is_of_the_node()).then(ThreadTurn::current);
         let buffers = source.buffers.take();
-        let mut turn = PumpTurn { source, kind, buffers, last: None, left: TURN, spent: Spent::default() };
+        let mut turn =
+            PumpTurn { source, kind, buffers, last: None, left: TURN, spent: Spent::default(), thread };
         while !ctx.waiting() && turn.left > 0 {
             if mailbox.signals.take_stop() {
                 ctx.stop();
@@ -155,6 +170,10 @@ impl<A: Remote> ActorFuture<A> for Pump<A> {
                     continue;
                 }
                 source.listening.set(true);
+                break;
+            }
+            if !turn.has_time() {
+                begin_pause(pause, task);
                 break;
             }
             if let Err(panic) = turn.run(actor, ctx) {
@@ -185,7 +204,11 @@ impl<A: Remote> ActorFuture<A> for Pump<A> {
 
 impl<A: Remote> PumpTurn<'_, A> {
     fn goes_on(&self, ctx: &Context<A>) -> bool {
-        self.left > 0 && !ctx.waiting() && !self.source.is_saturated::<A>()
+        self.left > 0 && !ctx.waiting() && !self.source.is_saturated::<A>() && self.has_time()
+    }
+
+    fn has_time(&self) -> bool {
+        self.thread.as_ref().is_none_or(|thread| thread.allows_message(self.source.clock()))
     }
 
     /// Handles what was taken, until the turn is over or the actor waits. What is left stays for the next one.
@@ -273,6 +296,9 @@ impl<A: Remote> PumpTurn<'_, A> {
     }
 
     fn count(&mut self, bytes: usize) {
+        if let Some(thread) = &self.thread {
+            thread.begin_message(self.source.clock());
+        }
         self.left -= 1;
         self.spent.messages += 1;
         self.spent.bytes += bytes;
@@ -338,6 +364,25 @@ impl<A: Remote> Drop for PumpTurn<'_, A> {
         self.settle();
         self.source.buffers.set(self.buffers.take());
     }
+}
+
+#[cold]
+fn begin_pause(pause: &mut Option<JoinHandle<()>>, task: &mut task::Context<'_>) {
+    *pause = Some(spawn_boxed(ThreadTurn::current().next()));
+    if poll_pause(pause, task).is_ready() {
+        task.waker().wake_by_ref();
+    }
+}
+
+#[inline]
+fn poll_pause(pause: &mut Option<JoinHandle<()>>, task: &mut task::Context<'_>) -> Poll<()> {
+    if let Some(waiting) = pause {
+        // It fails only when the thread ends.
+        let _ended = ready!(Pin::new(waiting).poll(task));
+        *pause = None;
+        ThreadTurn::current().begin();
+    }
+    Poll::Ready(())
 }
 
 /// Whether the asker has given up before the message's turn came.

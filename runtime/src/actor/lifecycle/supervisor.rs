@@ -31,6 +31,7 @@ use crate::actor::mailbox::signals::Leaving;
 use crate::actor::restarts::{History, Restarts, When};
 use crate::actor::terminated::Reason;
 use crate::error::Cause;
+use crate::overload::ThreadTurn;
 use crate::scope::{replace_spare, with_successor};
 
 /// Makes the actor, at first and before each restart.
@@ -90,6 +91,7 @@ impl<A: Remote> Supervisor<A> {
             replace_spare(self.spare.take().map(|spare| spare as Box<dyn Any>));
         }
         let polled = catch_unwind(AssertUnwindSafe(|| Pin::new(&mut *actor).poll(task)));
+        ThreadTurn::current().end_messages(self.source.clock());
         if A::HAS_ASYNC_METHODS {
             self.spare = replace_spare(None).and_then(|spare| spare.downcast().ok());
         }

@@ -21,6 +21,7 @@ use crate::actor::mailbox::local_message::{LocalCall, known};
 use crate::actor::offer::is_of_the_node;
 use crate::actor::remote_message::RemoteMessage;
 use crate::error::{AskError, Cause};
+use crate::overload::RequestMark;
 
 const AGAIN: &str = "an ask was awaited again after its answer";
 
@@ -73,6 +74,10 @@ impl<M: RemoteMessage> Ask<M> {
         let failed = logged(&to, M::ID);
         let core = to.core().map_err(failed)?;
         let limit = self.deadline.unwrap_or(core.settings.limits.ask_timeout);
+        // The queue of a shard counts the calls to its entities.
+        if const { !is_of_the_node(M::ID) } && to.entity().is_none() {
+            RequestMark::count_call();
+        }
         let Some(local) = to.local(outgoing.key).map_err(failed)? else {
             self.stage = AskStage::Elsewhere(Box::pin(async move {
                 outgoing.ask(&to, limit).await.map_err(logged(&to, M::ID))

@@ -19,6 +19,8 @@ use crate::wire::{Decoder, Form, encode_erased};
 
 /// How long a sender waits before it looks for room again.
 const PAUSE: Duration = Duration::from_millis(5);
+/// A shard that makes progress extends the wait of a tell for room by up to this time. Otherwise its senders could pile up for ever.
+const ROOM_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum length of `kind/id`, with the mark of a transient entity. The host checks the id exactly.
 const NAME_BYTES_MAX: usize = 1 + 63 + 1 + 1024;
 
@@ -127,8 +129,9 @@ impl EntityTarget {
     }
 
     async fn submit(&self, mut envelope: EntityEnvelope) -> Result<(), AskError> {
+        let latest = envelope.until.checked_add(ROOM_TIMEOUT).unwrap_or(envelope.until);
         while let Err(refused) = self.router()?.accept(envelope) {
-            if Instant::now() >= refused.until {
+            if Instant::now() >= refused.until.min(latest) {
                 self.core()?.outcomes.entities.count_call(Some(Cause::MailboxFull));
                 return Err(AskError::not_executed(Cause::MailboxFull));
             }

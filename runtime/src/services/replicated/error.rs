@@ -11,6 +11,7 @@ use synod_protocols::{NodeId, Outcome};
 use crate::actor::{CallRules, LookupError};
 use crate::driver::CommandError;
 use crate::error::{AskError, Cause};
+use crate::overload::RequestMark;
 use crate::services::replicated::membership::no_successor::NoSuccessor;
 use crate::services::replicated::membership::unfit::Unfit;
 
@@ -104,6 +105,7 @@ impl ReplicaError {
 
     /// Fails for a write in a request that may only read.
     pub(crate) fn check_write(is_open_to_readers: &dyn Fn() -> bool) -> Result<(), Self> {
+        RequestMark::count_call();
         if CallRules::of_reader().is_none() || is_open_to_readers() {
             return Ok(());
         }

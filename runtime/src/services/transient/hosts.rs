@@ -58,7 +58,8 @@ impl Hosts {
     fn refresh(&mut self) {
         self.stale_at = Instant::now() + RING_LIFETIME;
         let mut kind_hosts = self.named.present().to_vec();
-        kind_hosts.retain(|host| self.system.is_in_reach(host));
+        kind_hosts
+            .retain(|host| self.system.is_in_reach(host) && !is_silent(&self.system, host.node().as_str()));
         // Some nodes do not reach a fenced host, and would run its entities a second time.
         let fenced =
             Node::around(&self.system).and_then(|it| Some(it.cluster().ok()?.fenced())).unwrap_or_default();
@@ -73,4 +74,10 @@ impl Hosts {
             self.kind_hosts = kind_hosts;
         }
     }
+}
+
+/// Whether the failure detector suspects a node.
+pub(super) fn is_silent(system: &ActorSystem, node: &str) -> bool {
+    let detector = Node::around(system).and_then(|it| it.failure_detector().ok());
+    detector.is_some_and(|detector| detector.is_silent_for(node, Duration::ZERO))
 }

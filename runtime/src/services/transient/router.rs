@@ -3,20 +3,22 @@
 use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::task::Poll;
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::poll_fn;
 use parking_lot::Mutex;
 use synod_protocols::vec_map::VecMap;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::actor::{ActorRef, ActorSystem, EntityEnvelope, EntityRouter, TRANSIENT};
 use crate::address::stable_hash;
 use crate::error::{AskError, Cause, outcome_of};
 use crate::node::{Node, Service};
+use crate::overload::RequestMark;
 use crate::retry::{Backoff, Retry};
-use crate::services::transient::hosts::{Hosts, KeyOwner, RING_LIFETIME};
+use crate::services::transient::hosts::{Hosts, KeyOwner, RING_LIFETIME, is_silent};
 use crate::services::transient::messages::{TransientApi, TransientCall, TransientReply, group_of};
 use crate::telemetry::TraceSpan;
 
@@ -28,6 +30,8 @@ const ENVELOPE_BYTES: usize = 512;
 const KINDS_MAX: usize = 1_024;
 /// A retry waits until the ring is read again. Jitter would reorder the retries.
 const BACKOFF: Backoff = Backoff::between(RING_LIFETIME, RING_LIFETIME).jitter(0);
+/// How often an unanswered ask checks that its host still runs.
+const HOST_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The ways to all kinds.
 pub(crate) struct TransientRouter {
@@ -74,6 +78,7 @@ impl Service for TransientRouter {
 
 impl EntityRouter for TransientRouter {
     fn accept(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
+        RequestMark::count_call();
         let (kind, mut routes) = (parts(&envelope).0, self.routes.lock());
         if routes.lookup(kind).is_none() && routes.len() < KINDS_MAX {
             routes.insert(kind.to_owned(), self.open(kind));
@@ -103,7 +108,8 @@ async fn send(
         // The last attempt has some time for its answer.
         let until = envelope.until.checked_sub(RING_LIFETIME).unwrap_or(envelope.until);
         let owner = KeyOwner { hosts: &hosts, id: parts(&envelope).1 };
-        let visited = Retry::new(until, BACKOFF.pauses(0)).run(owner, |host| attempt(host, &envelope)).await;
+        let visited =
+            Retry::new(until, BACKOFF.pauses(0)).run(owner, |host| attempt(&system, host, &envelope)).await;
         let answer = visited.and_then(|visited| match visited {
             TransientReply::Answered { answer } => Ok(answer),
             TransientReply::Failed { cause, outcome } => {
@@ -121,6 +127,7 @@ async fn send(
 }
 
 async fn attempt(
+    system: &ActorSystem,
     host: ActorRef<TransientApi>,
     envelope: &EntityEnvelope,
 ) -> Result<TransientReply, AskError> {
@@ -137,12 +144,24 @@ async fn attempt(
     };
     let sender = envelope.trace.as_deref().copied().map(TraceSpan::passing);
     match patience_ms {
-        Some(_) => TraceSpan::around(sender.as_ref(), host.ask(call).deadline(left)).await,
+        Some(_) => tokio::select! {
+            biased;
+            reply = TraceSpan::around(sender.as_ref(), host.ask(call).deadline(left)) => reply,
+            () = silence_of(system, host.node().as_str()) => Err(AskError::unknown(Cause::Unreachable)),
+        },
         None => {
             let telling = pin!(host.tell(call));
             TraceSpan::around(sender.as_ref(), telling).await?;
             Ok(TransientReply::Answered { answer: Default::default() })
         }
+    }
+}
+
+/// Completes when the failure detector suspects a node. The link to a killed node lasts much longer.
+async fn silence_of(system: &ActorSystem, node: &str) {
+    sleep(HOST_CHECK_INTERVAL).await;
+    while !is_silent(system, node) {
+        sleep(HOST_CHECK_INTERVAL).await;
     }
 }
 

@@ -8,6 +8,7 @@ use synod_protocols::shard::MessageId;
 use synod_protocols::shard::transaction::OutboxTraffic;
 
 use crate::error::{AskError, Cause};
+use crate::overload::ThreadTurn;
 use crate::services::entities::hosting::arrived_bundle::ArrivedBundle;
 use crate::services::entities::hosting::fetching::UnreadRecords;
 use crate::services::entities::hosting::receipts::is_keeping;
@@ -20,6 +21,7 @@ use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, placement_key,
 use crate::services::entities::routing::packing::{CallResult, EntityCall, put_answer};
 use crate::services::entities::routing::stream_order::{NO_PREDECESSOR, WINDOW_MAX};
 use crate::services::entities::shard_turn::CallOrigin;
+use crate::services::entities::time_slice::TimeSlice;
 use crate::telemetry::TraceSampler;
 
 /// How often the records of one bundle are read. Messages whose records are outdated even then are sent again.
@@ -109,6 +111,12 @@ impl Region {
         {
             return behind.push(bundle);
         }
+        // A sender has only one whole bundle under way, so the line is short. Frames that find no time go back instead.
+        let turn = ThreadTurn::current();
+        if predecessor.is_none() && turn.waiting() > 0 && bundle.calls().any(|call| may_cut(&call)) {
+            return self
+                .spawn(turn.next(), |region, ()| region.read_and_handle(bundle, Vec::new(), READS_MAX));
+        }
         self.read_and_handle(bundle, Vec::new(), READS_MAX);
     }
 
@@ -123,7 +131,8 @@ impl Region {
             let unread = self.unread_for(bundle.calls().chain(later.iter().flat_map(ArrivedBundle::calls)));
             if self.rows.needs_read() || self.needs_read(&unread) {
                 self.progress.behind_read.entry(sender, Vec::new);
-                return self.read_then(unread, move |it| it.read_and_handle(bundle, later, reads - 1));
+                return self
+                    .read_then_in_turn(unread, move |it| it.read_and_handle(bundle, later, reads - 1));
             }
         }
         std::iter::once(bundle).chain(later).for_each(|it| self.handle_all(&it));
@@ -163,7 +172,8 @@ impl Region {
         let (gathered, was_urgent) = (self.backlog.bytes, self.backlog.is_urgent);
         // A decision frees its locks and answers its caller before it is written.
         let mut may_wait = predecessor.is_some() && !self.locks.table.has_waiting();
-        for mut call in bundle.calls() {
+        let mut slice = TimeSlice::begin(&*self.host.system.env().clock);
+        for (place, mut call) in bundle.calls().enumerate() {
             may_wait &= traffic_of(call.message) == OutboxTraffic::Decision;
             let ticket = bundle.batch.ticket();
             highest = call.number.max(highest);
@@ -180,7 +190,13 @@ impl Region {
                 // The first copy of a message may arrive after another owner has handled the second one.
                 call.flags.is_again |= call.number <= handled;
                 let letter = CallOrigin { id: MessageId { sender, number: call.number }, first };
+                let entity = call.entity.clone();
+                // Each whole bundle makes progress.
+                let is_due = place == 0 && predecessor.is_none();
+                self.bundle.is_cut = !is_due && slice.is_over_for(&entity) && may_cut(&call);
                 bytes += self.receive(letter, ticket, call).held_bytes();
+                self.bundle.is_cut = false;
+                slice.count_call(&*self.host.system.env().clock, entity);
             }
         }
         if predecessor.is_some() {
@@ -207,4 +223,9 @@ impl Region {
             self.work_soon();
         }
     }
+}
+
+/// A decision is never cut, because it frees the locks for which other calls wait.
+fn may_cut(call: &EntityCall) -> bool {
+    call.flags.knows_cuts && traffic_of(call.message) != OutboxTraffic::Decision
 }

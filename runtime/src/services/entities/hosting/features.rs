@@ -20,6 +20,7 @@ use crate::services::entities::messages::workflows::{AwaitForClient, AwaitReply,
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::entities::time_slice::has_time_for_workflows;
 use crate::services::entities::workflows::executions::Executions;
 
 impl Region {
@@ -78,11 +79,14 @@ impl Region {
             let records = batch.iter().flat_map(|name| {
                 [name.record(SideRecord::Open), name.record(SideRecord::Ended), name.entity().to_owned()]
             });
-            self.read_then(self.unread(records), move |region| {
+            self.read_then_in_turn(self.unread(records), move |region| {
                 region.with_workflows(|workflows, turn| workflows.end_read(turn, batch));
                 region.advance_workflows();
                 region.work();
             });
+        }
+        if !has_time_for_workflows() && self.workflows.as_ref().is_some_and(|it| it.has_ready()) {
+            self.go_on_in_next_turn();
         }
         advanced
     }

@@ -1,9 +1,11 @@
 //! Reads the records and rows that messages and workflows need from the disk, before the region handles them.
 
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 use tokio::time::sleep;
 
+use crate::overload::ThreadTurn;
 use crate::services::entities::hosting::region::{PAUSE, Region};
 use crate::services::entities::hosting::row_waits::read_blocks;
 use crate::services::entities::name::EntityName;
@@ -103,12 +105,33 @@ impl Region {
     ///
     /// A record that cannot be read stays unread. Its messages come again, and after damage they reach the shard's next host.
     pub(crate) fn read_then(&mut self, unread: UnreadRecords, then: impl FnOnce(&mut Self) + 'static) {
+        self.read_and_resume(unread, None, Box::new(then));
+    }
+
+    /// The same, but on a busy thread `then` waits for a turn of its own. Otherwise it would find the time for handlers used up.
+    pub(super) fn read_then_in_turn(
+        &mut self,
+        unread: UnreadRecords,
+        then: impl FnOnce(&mut Self) + 'static,
+    ) {
+        self.read_and_resume(unread, Some(ThreadTurn::current()), Box::new(then));
+    }
+
+    fn read_and_resume(
+        &mut self,
+        unread: UnreadRecords,
+        turn: Option<Rc<ThreadTurn>>,
+        then: Box<dyn FnOnce(&mut Self)>,
+    ) {
         let (pages, rows) = (self.host.pages.clone(), self.rows.begin_reads());
         let reading = async move {
             let read = pages.on_reader(move || (read_all(unread), read_blocks(rows))).await;
             let ((read, has_failed), blocks) = read.unwrap_or(((Vec::new(), true), Vec::new()));
             if has_failed || blocks.iter().any(|(_, result)| result.is_err()) {
                 sleep(PAUSE).await;
+            }
+            if let Some(turn) = turn.filter(|turn| turn.waiting() > 0) {
+                turn.next().await;
             }
             (read, blocks)
         };

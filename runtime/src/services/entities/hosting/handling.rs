@@ -37,6 +37,8 @@ use crate::telemetry::{TraceContext, TraceSpan};
 
 /// Where a message goes. The first variant that applies counts.
 enum CallDispatch {
+    /// The time for its bundle is used up.
+    Cut,
     /// It must not overtake an earlier message to its entity that went back to its sender.
     BehindSentBack,
     /// It may need several entities, so the transactions decide whether it waits.
@@ -104,6 +106,7 @@ impl Region {
         let _entered = sender.as_ref().map(TraceSpan::enter);
         let message = SideMessage { origin: letter, entity: name, call: &call };
         match self.dispatch(message) {
+            CallDispatch::Cut => self.cut(letter.id, name),
             CallDispatch::BehindSentBack => self.send_back(letter.id, name),
             CallDispatch::Transaction if self.delays_transaction(message) => {
                 self.delay_write(letter.id, name, &call)
@@ -118,6 +121,7 @@ impl Region {
 
     fn dispatch(&self, SideMessage { origin, entity, call }: SideMessage<'_>) -> CallDispatch {
         match call.message {
+            _ if self.bundle.is_cut => CallDispatch::Cut,
             _ if self.bundle.sent_back.contains(entity) => CallDispatch::BehindSentBack,
             number if self.is_behind_inherited(origin.id.sender, entity, number) => CallDispatch::Locked,
             TRANSACT | TRANSACT_STEP | PREPARE | PREPARE_LAST | DECIDE => CallDispatch::Transaction,
@@ -135,7 +139,7 @@ impl Region {
 
     fn handle_in_entity(&mut self, message: SideMessage<'_>) -> CallOutcome {
         let SideMessage { origin: letter, entity: name, call } = message;
-        let began = self.host.system.core.now();
+        let began = self.host.system.env().clock.work_time();
         let changed = self.residents.find(name, began).map(|it| it.changed);
         let after = changed.unwrap_or_default();
         let handled = match self.validity(letter.id, after) {
@@ -150,7 +154,7 @@ impl Region {
                 Err(refusal @ Unhandled::Refused(_)) => Err(refusal),
             },
         };
-        let time = self.host.system.core.now().since(began);
+        let time = self.host.system.env().clock.work_time().since(began);
         self.metrics.count_message(kind_of(name), time, handled.as_ref().err().copied());
         let (answer, changed) = match handled {
             Ok(handled) => handled,
@@ -164,6 +168,13 @@ impl Region {
     pub(crate) fn send_back(&mut self, letter: MessageId, entity: &str) -> CallOutcome {
         self.bundle.sent_back.insert(entity.into());
         self.answer(letter, None, &CallResult::Elsewhere);
+        CallOutcome::SentBack
+    }
+
+    /// The same for a message for which the thread has no time now.
+    pub(super) fn cut(&mut self, letter: MessageId, entity: &str) -> CallOutcome {
+        self.bundle.sent_back.insert(entity.into());
+        self.answer(letter, None, &CallResult::Cut);
         CallOutcome::SentBack
     }
 

@@ -8,11 +8,13 @@ use actix::ResponseFuture;
 use synod_protocols::shard::transaction::{ChainRank, LockClaim};
 use tokio::time::sleep;
 
+use crate::overload::WorkTimer;
 use crate::services::entities::hosting::receipts::refused;
 use crate::services::entities::hosting::region::{HELD_BYTES_MAX, Region, RegionHandler};
 use crate::services::entities::messages::transactions::{AskIntents, DECIDE, ShardIntents};
 use crate::services::entities::routing::packing::CallResult;
 use crate::services::entities::shard_turn::{CallOutcome, Changed, SideMessage};
+use crate::services::entities::time_slice::has_time_for_lock_waiters;
 use crate::services::entities::transactions::handling::{LinkContext, Transactions};
 use crate::services::entities::transactions::inspection::list_intents;
 use crate::services::entities::transactions::link_turn::{EntityLocks, LinkTurn};
@@ -80,6 +82,7 @@ impl Region {
     }
 
     fn handle_waiting(&mut self) {
+        let mut timer = WorkTimer::start(&*self.host.system.env().clock);
         let mut bytes = 0;
         self.locks.wanted.clear();
         for waiter in self.locks.table.take_waiting() {
@@ -88,9 +91,13 @@ impl Region {
                 self.send_back(claim.message, addressed);
             } else if self.is_full() || self.locks.table.blocks(claim) || self.awaits_disk(&claim.entities) {
                 self.locks.table.wait(waiter);
+            } else if !has_time_for_lock_waiters() {
+                self.locks.table.wait(waiter);
+                self.go_on_in_next_turn();
             } else {
                 self.locks.resumed_since = Some(waiter.since);
                 bytes += self.handle_call(waiter.content.0, None, waiter.content.1).held_bytes();
+                timer.lap(&*self.host.system.env().clock);
             }
         }
         self.locks.resumed_since = None;

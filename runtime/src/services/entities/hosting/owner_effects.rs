@@ -7,6 +7,7 @@ use synod_protocols::shard::{Ended, Verdict, Want};
 use tokio::task::yield_now;
 use tokio::time::sleep;
 
+use crate::overload::ThreadTurn;
 use crate::services::entities::hosting::backlog::Backlog;
 use crate::services::entities::hosting::region::{HELD_BYTES_MAX, HeldReply, PAUSE, Region};
 use crate::services::entities::hosting::region_parts::{OpenReplies, RegionOutbox};
@@ -15,6 +16,7 @@ use crate::services::entities::name::EntityName;
 use crate::services::entities::persistence::change::{ShardCommand, ShardCommandResult};
 use crate::services::entities::persistence::packed_changes::pack_changes;
 use crate::services::entities::routing::packing::CallResult;
+use crate::services::entities::time_slice::TimeSlice;
 use crate::services::replicated::{
     Audience, LeaderRequest, Proof, ReplicaCause, ReplicaError, pack, reply_in,
 };
@@ -72,14 +74,22 @@ impl Region {
             .filter(|(name, it)| self.owner.is_settled(it.round) && !self.rows.reading.contains(*name))
             .map(|(name, _)| name.clone())
             .collect();
+        if ready.is_empty() {
+            return;
+        }
+        let mut slice = TimeSlice::for_resumed_calls(&*self.host.system.env().clock);
         for name in ready {
             for (letter, call) in self.parked.remove(&name).expect("it was there").calls {
                 let answered = *self.rows.answered.entry(letter.id.sender, || 0);
                 if self.is_full() || answered > HELD_BYTES_MAX {
                     self.send_back(letter.id, &name);
+                } else if call.flags.knows_cuts && slice.is_over_for(&call.entity) {
+                    self.cut(letter.id, &name);
                 } else {
+                    let entity = call.entity.clone();
                     let bytes = self.handle_call(letter, None, call).held_bytes();
                     self.rows.answered.insert(letter.id.sender, answered + bytes);
+                    slice.count_call(&*self.host.system.env().clock, entity);
                 }
             }
         }
@@ -127,6 +137,16 @@ impl Region {
             self.spawn(sleep(DECISION_WAIT), |region, ()| {
                 region.progress.has_work_timer = false;
                 region.work();
+            });
+        }
+    }
+
+    /// Goes on with workflows and waiting messages when the thread has time again.
+    pub(super) fn go_on_in_next_turn(&mut self) {
+        if !std::mem::replace(&mut self.progress.awaits_turn, true) {
+            self.spawn(ThreadTurn::current().next(), |region, ()| {
+                region.progress.awaits_turn = false;
+                region.go_on(Vec::new());
             });
         }
     }

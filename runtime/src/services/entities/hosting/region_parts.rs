@@ -25,6 +25,8 @@ pub(super) struct OwnerProgress {
     pub(super) is_work_due: bool,
     /// The same after a pause.
     pub(super) has_work_timer: bool,
+    /// Whether a task waits for the thread's next turn, to go on with workflows and waiting messages.
+    pub(super) awaits_turn: bool,
     /// How often a round was given to the log.
     pub(super) writes: u64,
     /// When a proof by the lease last told the group to stay awake.
@@ -58,6 +60,8 @@ pub(super) struct BundleState {
     pub(super) sent_back: BTreeSet<EntityName>,
     /// Whether the message that is being handled waits for a merge, and not for a read.
     pub(super) awaits_merge: bool,
+    /// Whether that message goes back for lack of time, unless an earlier copy of it was handled.
+    pub(super) is_cut: bool,
 }
 
 /// The messages to one entity that wait until a round is settled and its rows are read.

@@ -10,6 +10,7 @@ const TAG_ELSEWHERE: u8 = 2;
 const TAG_UNKNOWN: u8 = 3;
 const TAG_LOCKED: u8 = 4;
 const TAG_UNDECIDED: u8 = 5;
+const TAG_CUT: u8 = 6;
 /// In place of a receipt: this message is older than those that were dropped, and has not taken effect. An owner of release dea9174 gives it
 /// as the answer, so the sender keeps the message.
 pub(crate) const STILL_OPEN: CallResult = CallResult::Failure(AskError::not_executed(Cause::Unsupported));
@@ -29,6 +30,8 @@ pub(crate) enum CallResult {
     Locked,
     /// It has begun a transaction, which is not decided. Its sender asks again soon.
     Undecided,
+    /// It had no effect, because the host has used up the time for its bundle. No receipt has this answer.
+    Cut,
 }
 
 impl CallResult {
@@ -53,6 +56,7 @@ pub(crate) fn put_answer(out: &mut BytesMut, answered: &CallResult) {
         CallResult::Unknown => out.put_u8(TAG_UNKNOWN),
         CallResult::Locked => out.put_u8(TAG_LOCKED),
         CallResult::Undecided => out.put_u8(TAG_UNDECIDED),
+        CallResult::Cut => out.put_u8(TAG_CUT),
     }
 }
 
@@ -67,6 +71,7 @@ pub(crate) fn take_answer(answers: &mut Bytes) -> Option<CallResult> {
         TAG_UNKNOWN => Some(CallResult::Unknown),
         TAG_LOCKED => Some(CallResult::Locked),
         TAG_UNDECIDED => Some(CallResult::Undecided),
+        TAG_CUT => Some(CallResult::Cut),
         _ => {
             let cause = Cause::from_code(answers.try_get_u8().ok()?);
             Some(CallResult::Failure(AskError { cause, outcome: outcome_of(answers.try_get_u8().ok()?) }))

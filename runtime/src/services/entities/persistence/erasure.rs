@@ -124,6 +124,7 @@ pub(crate) const fn data_in(answered: &CallResult) -> Option<&Bytes> {
         | CallResult::Elsewhere
         | CallResult::Unknown
         | CallResult::Locked
+        | CallResult::Cut
         | CallResult::Undecided => None,
     }
 }

@@ -1,11 +1,16 @@
 //! The messages to one shard that are sent together, as their sender keeps them until they are answered.
 
+use std::sync::Arc;
+
 use bytes::BytesMut;
+use synod_protocols::shard::RECEIPTS_KEPT;
 use tokio::time::Instant;
 
 use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::error::{AskError, Cause, Outcome};
+use crate::overload::RequestMark;
 use crate::services::entities::messages::delivery::Retrying;
+use crate::services::entities::queue_load::OpenCallToken;
 use crate::services::entities::routing::packing::{CallFlags, call_bytes, put_call, put_traces};
 
 /// A message on its way.
@@ -19,6 +24,16 @@ pub(crate) struct Queued {
     pub(crate) is_deferred: bool,
     /// How often it could not be handled.
     pub(crate) failures: u32,
+    /// Whether the host had no time for its last copy.
+    pub(crate) was_cut: bool,
+    /// When it entered the queue.
+    pub(crate) since: Instant,
+    /// When it first left. Copies that were cut do not count.
+    pub(crate) sent: Option<Instant>,
+    /// The HTTP request whose first call it is.
+    pub(crate) request: Option<Arc<RequestMark>>,
+    /// The messages of an outbox have none.
+    pub(crate) token: Option<OpenCallToken>,
 }
 
 /// Messages that are sent together.
@@ -30,8 +45,42 @@ pub(crate) struct CallBundle {
 }
 
 impl Queued {
-    pub(crate) const fn new(envelope: EntityEnvelope, number: u64) -> Self {
-        Self { envelope, number, is_again: false, is_doubtful: false, is_deferred: false, failures: 0 }
+    pub(crate) const fn new(envelope: EntityEnvelope, number: u64, since: Instant) -> Self {
+        Self {
+            envelope,
+            number,
+            is_again: false,
+            is_doubtful: false,
+            is_deferred: false,
+            failures: 0,
+            was_cut: false,
+            since,
+            sent: None,
+            request: None,
+            token: None,
+        }
+    }
+
+    pub(crate) const fn is_ask(&self) -> bool {
+        self.envelope.answer.is_some()
+    }
+
+    /// Whether a caller waits for it, and can still be told that it had no effect.
+    pub(crate) const fn may_fail_early(&self) -> bool {
+        self.is_ask() && self.token.is_some() && !self.is_doubtful
+    }
+
+    /// The same message after the host had no time for it.
+    pub(crate) fn after_cut(self) -> Self {
+        Self { was_cut: true, sent: self.sent.filter(|_| self.is_doubtful), ..self }
+    }
+
+    /// Moves the deadline of a tell. A copy that may have taken effect is repeated only while the shard keeps its receipt.
+    pub(crate) fn extend_tell(&mut self, until: Instant) {
+        if !self.is_ask() {
+            let until = self.sent.map_or(until, |sent| until.min(sent + RECEIPTS_KEPT / 2));
+            self.envelope.until = self.envelope.until.max(until);
+        }
     }
 
     pub(crate) fn time_out(self, system: &ActorSystem) {
@@ -52,7 +101,8 @@ impl CallBundle {
             let is_silent = envelope.answer.is_none();
             let is_again = std::mem::replace(is_again, true);
             let (is_foreign, is_traced) = (envelope.is_foreign, envelope.trace.is_some());
-            let flags = CallFlags { is_again, is_silent, is_foreign, is_traced, knows_locks: true };
+            let flags =
+                CallFlags { is_again, is_silent, is_foreign, is_traced, knows_locks: true, knows_cuts: true };
             put_call(calls, (*number, flags), &envelope.entity, envelope.message, &envelope.body);
         }
         put_traces(calls, self.envelopes.iter().filter_map(|it| it.envelope.trace.as_deref().copied()));

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use crate::services::entities::name::EntityName;
 use crate::services::entities::routing::call_bundle::Queued;
+use crate::services::entities::routing::fair_order::renumber;
 
 /// The delay before they are sent again.
 pub(super) const DEFERRAL: Duration = Duration::from_millis(50);
@@ -40,24 +41,36 @@ impl DeferredCalls {
 
     /// Gives the new order of a queue: messages to other entities, and then these.
     ///
-    /// A shard keeps all receipts from a sender's oldest unanswered number on. So with `last`, the queue's last number, a message gets a new one,
-    /// unless a copy of it or of a later one to its entity may be under way.
+    /// With `last`, the queue's last number, these get new numbers.
     pub(super) fn release(mut self, waiting: VecDeque<Queued>, last: Option<&mut u64>) -> Vec<Queued> {
-        let (behind, mut all): (Vec<_>, Vec<_>) =
-            waiting.into_iter().partition(|it| self.has(&it.envelope.entity));
-        behind.into_iter().for_each(|queued| self.add(queued));
-        self.calls.sort_unstable_by_key(|queued| queued.number);
+        let mut all = self.take_followers(waiting);
         if let Some(last) = last {
-            *last += self.calls.len() as u64;
-            for (queued, number) in self.calls.iter_mut().rev().zip((0..=*last).rev()) {
-                if queued.is_doubtful {
-                    self.entities.remove(&queued.envelope.entity);
-                } else if self.entities.contains(&queued.envelope.entity) {
-                    queued.number = number;
-                }
-            }
+            renumber(&mut self.calls, last, &|queued| queued.is_doubtful);
         }
         all.append(&mut self.calls);
         all
+    }
+
+    /// The same for a backlog, through which these messages have waited once already.
+    pub(super) fn release_to_front(
+        mut self,
+        waiting: VecDeque<Queued>,
+        last: Option<&mut u64>,
+    ) -> Vec<Queued> {
+        let others = self.take_followers(waiting);
+        self.calls.extend(others);
+        if let Some(last) = last {
+            renumber(&mut self.calls, last, &|queued| queued.is_doubtful);
+        }
+        self.calls
+    }
+
+    /// Adds the waiting messages to the same entities, and returns the others.
+    fn take_followers(&mut self, waiting: VecDeque<Queued>) -> Vec<Queued> {
+        let (behind, others): (Vec<_>, Vec<_>) =
+            waiting.into_iter().partition(|it| self.has(&it.envelope.entity));
+        behind.into_iter().for_each(|queued| self.add(queued));
+        self.calls.sort_unstable_by_key(|queued| queued.number);
+        others
     }
 }

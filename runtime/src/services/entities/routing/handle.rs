@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::node::Service;
 use crate::services::entities::messages::live::WatchId;
+use crate::services::entities::queue_load::QueueLoad;
 use crate::services::entities::routing::locator::{KnownOwners, OwningThreads};
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::pool_sender::PoolSender;
@@ -18,6 +19,7 @@ pub struct Entities {
     /// For live reads, so that they wait for no write to another entity, and need no receipts.
     live: [OnceLock<PoolSender>; 2],
     placements: Arc<PlacementStore>,
+    load: Arc<QueueLoad>,
     owners: KnownOwners,
     threads: OwningThreads,
 }
@@ -39,13 +41,15 @@ impl Entities {
     }
 
     pub(crate) fn new(system: &ActorSystem, placements: Arc<PlacementStore>) -> Arc<Self> {
-        let sender = PoolSender::new(system, &placements, 0);
+        let load = QueueLoad::new(system, placements.pool.as_str());
+        let sender = PoolSender::new(system, &placements, &load, 0);
         Arc::new(Self {
             system: system.clone(),
             sender,
             chains: OnceLock::new(),
             live: Default::default(),
             placements,
+            load,
             owners: KnownOwners::default(),
             threads: OwningThreads::default(),
         })
@@ -53,6 +57,10 @@ impl Entities {
 
     pub(crate) const fn placements(&self) -> &Arc<PlacementStore> {
         &self.placements
+    }
+
+    pub(crate) fn queue_load(&self) -> &QueueLoad {
+        &self.load
     }
 
     pub(crate) const fn owners(&self) -> &KnownOwners {
@@ -69,13 +77,16 @@ impl Entities {
 
     /// As [`Entities::enqueue`], for a transaction across shards.
     pub(crate) fn enqueue_chain(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
-        self.chains.get_or_init(|| PoolSender::new(&self.system, &self.placements, 1)).enqueue(envelope)
+        self.chains
+            .get_or_init(|| PoolSender::new(&self.system, &self.placements, &self.load, 1))
+            .enqueue(envelope)
     }
 
     /// The queues for a live read. Heavy clients have their own, so that others do not wait behind them.
     pub(crate) fn live_sender(&self, watch: WatchId) -> &PoolSender {
         let lane = usize::from(watch.is_heavy());
-        self.live[lane].get_or_init(|| PoolSender::new(&self.system, &self.placements, 2 + lane as u64))
+        self.live[lane]
+            .get_or_init(|| PoolSender::new(&self.system, &self.placements, &self.load, 2 + lane as u64))
     }
 
     /// Queues an envelope for a shard of this pool, or gives it back because too many wait.

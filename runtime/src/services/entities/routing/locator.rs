@@ -74,6 +74,10 @@ impl ShardLocator {
         }
     }
 
+    pub(super) const fn shard(&self) -> u32 {
+        self.shard
+    }
+
     /// Begins with the known owner, if there is one.
     pub(crate) fn recall(self, owners: &KnownOwners) -> Self {
         match owners.lock().get(&self.shard).cloned() {

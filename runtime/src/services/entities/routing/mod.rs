@@ -3,6 +3,7 @@
 pub(crate) mod call_bundle;
 mod deferred_calls;
 pub(crate) mod directory;
+mod fair_order;
 pub(crate) mod handle;
 pub(crate) mod hosted_declarations;
 pub(crate) mod locator;
@@ -14,6 +15,7 @@ pub(crate) mod placement_store;
 pub(crate) mod pool_sender;
 pub(crate) mod pools;
 mod queue_answers;
+mod queue_backlog;
 mod queue_stream;
 pub(crate) mod routes;
 mod ruled_calls;

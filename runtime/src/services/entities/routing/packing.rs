@@ -61,6 +61,8 @@ pub(crate) struct CallFlags {
     pub(crate) is_traced: bool,
     /// Its sender reads [`CallResult::Locked`]. A client of release 0.2.0 does not.
     pub(crate) knows_locks: bool,
+    /// Its sender reads [`CallResult::Cut`]. Release 0.3.0 neither sets nor reads this mark.
+    pub(crate) knows_cuts: bool,
 }
 
 /// How many bytes a call takes.
@@ -77,7 +79,14 @@ pub(crate) fn put_call(
 ) {
     out.reserve(call_bytes(entity, body));
     out.put_u64(number);
-    let flags = [flags.is_again, flags.is_silent, flags.is_foreign, flags.is_traced, flags.knows_locks];
+    let flags = [
+        flags.is_again,
+        flags.is_silent,
+        flags.is_foreign,
+        flags.is_traced,
+        flags.knows_locks,
+        flags.knows_cuts,
+    ];
     out.put_u8((0..).zip(flags).map(|(bit, is_set)| u8::from(is_set) << bit).sum());
     out.put_u16(u16::try_from(entity.len()).expect("the length of a name is limited"));
     out.put_slice(entity.as_bytes());
@@ -100,9 +109,9 @@ pub(crate) fn put_traces(out: &mut BytesMut, traces: impl DoubleEndedIterator<It
 /// The next call; `None` when `calls` is empty or holds none.
 pub(crate) fn take_call(calls: &mut Bytes) -> Option<EntityCall> {
     let (number, flags) = (calls.try_get_u64().ok()?, calls.try_get_u8().ok()?);
-    let [is_again, is_silent, is_foreign, is_traced, knows_locks] =
-        [1, 2, 4, 8, 16].map(|bit: u8| flags & bit != 0);
-    let flags = CallFlags { is_again, is_silent, is_foreign, is_traced, knows_locks };
+    let [is_again, is_silent, is_foreign, is_traced, knows_locks, knows_cuts] =
+        [1, 2, 4, 8, 16, 32].map(|bit: u8| flags & bit != 0);
+    let flags = CallFlags { is_again, is_silent, is_foreign, is_traced, knows_locks, knows_cuts };
     let length = usize::from(calls.try_get_u16().ok()?);
     let entity = split(calls, length)?;
     let message = calls.try_get_u32().ok()?;
@@ -198,11 +207,12 @@ mod tests {
             CallResult::Failure(AskError::unknown(Cause::Timeout)),
             CallResult::Elsewhere,
             CallResult::Unknown,
+            CallResult::Cut,
         ];
         let mut out = BytesMut::new();
         answers.iter().for_each(|answer| put_answer(&mut out, answer));
         let mut packed = out.freeze();
-        assert_eq!([(); 4].map(|()| take_answer(&mut packed).unwrap()), answers);
+        assert_eq!([(); 5].map(|()| take_answer(&mut packed).unwrap()), answers);
         assert_eq!(take_answer(&mut packed), None);
     }
 

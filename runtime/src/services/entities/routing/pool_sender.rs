@@ -10,6 +10,7 @@ use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::address::node_id;
 use crate::services::entities::options::limit_factor;
 use crate::services::entities::placement_key::shard_of;
+use crate::services::entities::queue_load::QueueLoad;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::shard_queue::ShardQueue;
 use crate::services::entities::routing::shared_sender::{RoutedQueue, SharedSender};
@@ -21,6 +22,7 @@ pub(crate) struct PoolSender {
     sender: Arc<SharedSender>,
     shards: Box<[Arc<RoutedQueue>]>,
     placements: Arc<PlacementStore>,
+    load: Arc<QueueLoad>,
     lane: u64,
     /// Takes over if the cluster has another number of shards than the program said.
     successor: OnceLock<Box<Self>>,
@@ -28,17 +30,23 @@ pub(crate) struct PoolSender {
 
 impl PoolSender {
     /// Each set of queues of a node to one pool has its own `lane`.
-    pub(crate) fn new(system: &ActorSystem, placements: &Arc<PlacementStore>, lane: u64) -> Self {
+    pub(crate) fn new(
+        system: &ActorSystem,
+        placements: &Arc<PlacementStore>,
+        load: &Arc<QueueLoad>,
+        lane: u64,
+    ) -> Self {
         let seed = system.env().seed ^ node_id(system.name()).0;
         let queue = |shard: u32| {
             // The other names are for clients, and for senders whose receipts never expire.
             let name = Prng::fork(seed, lane << 32 | u64::from(shard)).next_u64() % MessageId::CLIENT;
-            RoutedQueue::new(ShardQueue::default(), name, placements.clone(), shard)
+            RoutedQueue::new(ShardQueue::new(load.clone()), name, placements.clone(), shard)
         };
         Self {
             sender: SharedSender::new(system),
             shards: (0..placements.shards()).map(queue).collect(),
             placements: placements.clone(),
+            load: load.clone(),
             lane,
             successor: OnceLock::new(),
         }
@@ -55,7 +63,7 @@ impl PoolSender {
         // Later nobody could tell whether it took effect.
         envelope.until = envelope.until.min(now + RECEIPTS_KEPT / 2);
         let (sender, routed) = self.route(&envelope.entity);
-        if routed.queue.push(envelope, limit_factor(self.placements.shards()))? {
+        if routed.queue.push(envelope, limit_factor(self.placements.shards()), now)? {
             sender.schedule(routed, now);
         }
         Ok(())
@@ -66,7 +74,8 @@ impl PoolSender {
         if shards as usize == self.shards.len() {
             return (&self.sender, &self.shards[shard_of(entity.as_bytes(), shards) as usize]);
         }
-        let replace = || Box::new(Self::new(self.sender.system(), &self.placements, self.lane + LANES));
+        let replace =
+            || Box::new(Self::new(self.sender.system(), &self.placements, &self.load, self.lane + LANES));
         self.successor.get_or_init(replace).route(entity)
     }
 }

@@ -19,6 +19,7 @@ use crate::actor::{ActorSystem, CallRules, EntityEnvelope, EntityRouter};
 use crate::boxed_join::join_all;
 use crate::error::AskError;
 use crate::node::{Node, Service};
+use crate::overload::RequestMark;
 use crate::services::entities::messages::placement::PoolListing;
 use crate::services::entities::name::{KindAlias, is_kind, kind_of};
 use crate::services::entities::pool::PoolName;
@@ -325,6 +326,10 @@ impl Pools {
         result
     }
 
+    fn open_tells(&self) -> usize {
+        self.known().iter().map(|pool| pool.queue_load().open_tells()).sum()
+    }
+
     fn stop(&self) {
         let tasks = self.tasks.lock().take();
         tasks.iter().flatten().for_each(AbortHandle::abort);
@@ -352,16 +357,28 @@ impl EntityRouter for Pools {
         if let Some(pool) = routes.find(kind_of(&envelope.entity)).filter(|it| routes.is_counted(it)) {
             return pool.enqueue(envelope);
         }
+        RequestMark::count_call();
         routes.hold(envelope).inspect(|()| self.wanted.notify_one())
     }
 }
 
 impl Service for Pools {
+    fn deliver_accepted(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            while self.open_tells() > 0 {
+                sleep(POLL_INTERVALS.0).await;
+            }
+        })
+    }
+
     fn outlasts_actors(&self) -> bool {
         true
     }
 
     fn hand_over(&self) -> BoxFuture<'_, ()> {
+        if let tells @ 1.. = self.open_tells() {
+            tracing::error!(node = %self.system.name(), tells, "shutting down: tells that still wait for their shards may be lost");
+        }
         self.stop();
         Box::pin(ready(()))
     }

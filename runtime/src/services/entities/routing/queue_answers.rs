@@ -57,7 +57,11 @@ impl ShardQueue {
 
     /// The same for one message.
     pub(super) fn settle(&self, system: &ActorSystem, queued: Queued, answer: CallResult) -> Option<Queued> {
+        if answer.is_final() {
+            self.sample_times(&queued);
+        }
         match answer {
+            CallResult::Cut => return Some(queued.after_cut()),
             CallResult::Success(answer) => system.finish_envelope(queued.envelope, Ok(answer)),
             CallResult::Failure(error) => self.fail(system, queued, error),
             CallResult::Elsewhere => return Some(queued),
@@ -68,8 +72,18 @@ impl ShardQueue {
         None
     }
 
+    fn sample_times(&self, queued: &Queued) {
+        if let Some((load, sent)) = self.load.as_ref().zip(queued.sent)
+            && queued.is_ask()
+            && load.takes_sample()
+        {
+            load.note_answer(sent - queued.since, queued.since.elapsed());
+        }
+    }
+
     /// Gives up shortly before the deadline, while the caller can still learn that the message had no effect.
-    fn defer(&self, system: &ActorSystem, queued: Queued) {
+    fn defer(&self, system: &ActorSystem, mut queued: Queued) {
+        queued.extend_tell(Instant::now() + system.core.settings.limits.ask_timeout);
         if !queued.is_doubtful && queued.envelope.until <= Instant::now() + 2 * DEFERRAL {
             return queued.time_out(system);
         }

@@ -145,7 +145,11 @@ mod tests {
     fn queue_with_two_frames() -> ShardQueue {
         let queue = ShardQueue::durable();
         for first in [1, 2] {
-            let bundle = CallBundle { envelopes: vec![Queued::new(ask(), first)], first, retrying: None };
+            let bundle = CallBundle {
+                envelopes: vec![Queued::new(ask(), first, Instant::now())],
+                first,
+                retrying: None,
+            };
             queue.put_frame(&mut BytesMut::new(), 0, 7, bundle);
         }
         queue

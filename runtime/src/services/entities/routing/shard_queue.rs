@@ -3,6 +3,7 @@
 //! A message is sent again until it is answered or its time is over. Whoever owns the shard by then knows whether it took effect.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -11,10 +12,14 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::error::Cause;
+use crate::overload::RequestMark;
 use crate::services::entities::messages::admin::FailedSend;
 use crate::services::entities::messages::delivery::Retrying;
+use crate::services::entities::name::EntityName;
+use crate::services::entities::queue_load::QueueLoad;
 use crate::services::entities::routing::call_bundle::{CallBundle, Queued};
 use crate::services::entities::routing::deferred_calls::DeferredCalls;
+use crate::services::entities::routing::fair_order::CallClass;
 use crate::services::entities::routing::packing::TRACED_MAX;
 use crate::services::entities::routing::stream_order::CallWindow;
 
@@ -43,26 +48,46 @@ pub(crate) struct ShardQueue {
     is_durable: bool,
     /// Since when its task has found no owner.
     pub(super) ownerless_since: Mutex<Option<Instant>>,
+    /// `None` if it is durable.
+    pub(super) load: Option<Arc<QueueLoad>>,
 }
 
 #[derive(Default)]
 pub(super) struct State {
-    waiting: VecDeque<Queued>,
+    pub(super) waiting: VecDeque<Queued>,
     /// How many of them have a sender who waits for the answer.
-    asks: usize,
+    pub(super) asks: usize,
+    ask_bytes: usize,
     pub(super) retrying: Vec<RetryEntry>,
     pub(super) deferred: DeferredCalls,
-    /// Whether a deferred message may stand behind later ones.
+    /// Whether a message may stand behind later ones.
     is_reordered: bool,
     bytes: usize,
     /// The number of the last message.
-    last: u64,
+    pub(super) last: u64,
     pub(super) sending: Sending,
     pub(super) is_closed: bool,
     /// It is empty while the queue has a task.
     pub(super) window: CallWindow<Queued>,
     /// Why a request with a frame of the window has failed.
     pub(super) failure: Option<Cause>,
+    pub(super) backlog: BacklogState,
+}
+
+/// What a queue remembers from one bundle to the next while its host cannot keep up.
+#[derive(Default)]
+pub(super) struct BacklogState {
+    /// The length of the next bundle. `None` unless the host has cut the last one.
+    pub(super) chosen: Option<usize>,
+    /// The class at the front of that bundle.
+    pub(super) first_class: CallClass,
+    /// Whether ordinary calls were cut when they last stood at the front.
+    pub(super) is_ordinary_behind: bool,
+    pub(super) hot_entities: Vec<EntityName>,
+    /// How long the slower ones of the last bundles took.
+    pub(super) bundle_time: Duration,
+    /// No tell expires before this time. Each answered bundle moves it.
+    pub(super) tells_until: Option<Instant>,
 }
 
 /// Who sends the next bundle of a queue.
@@ -89,6 +114,11 @@ pub(super) struct RetryEntry {
 }
 
 impl ShardQueue {
+    /// A queue for the callers of this node.
+    pub(crate) fn new(load: Arc<QueueLoad>) -> Self {
+        Self { load: Some(load), ..Self::default() }
+    }
+
     /// A queue whose messages have numbers that last, and are sent until they are handled.
     pub(crate) fn durable() -> Self {
         Self { is_durable: true, ..Self::default() }
@@ -99,22 +129,34 @@ impl ShardQueue {
     }
 
     /// Takes a message; says whether the caller has to start the sending.
-    pub(crate) fn push(&self, envelope: EntityEnvelope, limit_factor: usize) -> Result<bool, EntityEnvelope> {
+    ///
+    /// A tell that finds no room comes back with a later deadline while the shard makes progress, so its sender keeps waiting.
+    pub(crate) fn push(
+        &self,
+        envelope: EntityEnvelope,
+        limit_factor: usize,
+        now: Instant,
+    ) -> Result<bool, EntityEnvelope> {
         let state = self.state.lock();
-        // A locked entity leaves half of the room to others.
-        let (deferred, weight) = (&state.deferred, 1 + usize::from(state.deferred.has(&envelope.entity)));
-        let (count, bytes) = (state.waiting.len() + deferred.calls.len(), state.bytes + deferred.bytes);
-        if weight * count >= limit_factor * WAITING_MAX.0 || weight * bytes >= limit_factor * WAITING_MAX.1 {
-            return Err(envelope);
+        let mut queued = Queued::new(envelope, state.last + 1, now);
+        if !state.has_room_for(&queued, limit_factor) {
+            // It may still run, so no other call of its request may be refused.
+            RequestMark::count_call();
+            state.extend_tell(&mut queued);
+            return Err(queued.envelope);
         }
-        let number = state.last + 1;
-        let queued = Queued::new(envelope, number);
+        if queued.is_ask() {
+            queued.request = RequestMark::count_call();
+            queued.token = self.load.as_ref().map(|load| load.open_ask());
+        } else {
+            queued.token = self.load.as_ref().map(|load| load.open_tell());
+        }
         Ok(self.queue(state, queued))
     }
 
     /// The same for a message with a number of its own, which may have been sent before.
     pub(crate) fn push_numbered(&self, envelope: EntityEnvelope, number: u64) -> bool {
-        let queued = Queued { is_again: true, ..Queued::new(envelope, number) };
+        let queued = Queued { is_again: true, ..Queued::new(envelope, number, Instant::now()) };
         self.queue(self.state.lock(), queued)
     }
 
@@ -145,8 +187,8 @@ impl ShardQueue {
     /// Sends nothing more.
     pub(crate) fn close(&self) {
         let mut state = self.state.lock();
-        (state.is_closed, state.asks, state.bytes) = (true, 0, 0);
-        let envelopes = (std::mem::take(&mut state.waiting), std::mem::take(&mut state.retrying));
+        state.is_closed = true;
+        let envelopes = (state.take_waiting(), std::mem::take(&mut state.retrying));
         let deferred = std::mem::take(&mut state.deferred);
         drop(state);
         drop((envelopes, deferred));
@@ -214,6 +256,7 @@ impl ShardQueue {
         let state = self.state.lock();
         state.waiting.len() < SHARED_MAX.0
             && state.bytes < SHARED_MAX.1
+            && state.backlog.chosen.is_none()
             && !state.has_postponed()
             && state.window.has_room()
     }
@@ -257,26 +300,36 @@ impl ShardQueue {
             state.enter(due, VecDeque::push_front);
         }
         if state.deferred.due().is_some_and(|due| due <= now) {
-            let State { deferred, waiting, last, .. } = &mut *state;
-            let all =
-                std::mem::take(deferred).release(std::mem::take(waiting), (!self.is_durable).then_some(last));
-            (state.bytes, state.asks, state.is_reordered) = (0, 0, true);
+            let waiting = state.take_waiting();
+            let State { deferred, last, backlog, .. } = &mut *state;
+            let last = (!self.is_durable).then_some(last);
+            let all = match backlog.chosen {
+                None => std::mem::take(deferred).release(waiting, last),
+                Some(_) => std::mem::take(deferred).release_to_front(waiting, last),
+            };
             all.into_iter().for_each(|queued| state.enter(queued, VecDeque::push_back));
         }
+        let calls_max = state.backlog.chosen.unwrap_or(usize::MAX).min(BUNDLE_MAX.0);
         while let Some(next) = state.waiting.front() {
             let size = next.size();
-            if !envelopes.is_empty() && (envelopes.len() == BUNDLE_MAX.0 || bytes + size > BUNDLE_MAX.1) {
+            if !envelopes.is_empty() && (envelopes.len() == calls_max || bytes + size > BUNDLE_MAX.1) {
                 break;
             }
-            let next = state.waiting.pop_front().expect("there is one");
+            let mut next = state.waiting.pop_front().expect("there is one");
             state.bytes -= size;
-            state.asks -= usize::from(next.envelope.answer.is_some());
+            if next.is_ask() {
+                state.asks -= 1;
+                state.ask_bytes -= size;
+            }
+            state.extend_tell(&mut next);
             if next.envelope.until <= now {
                 late.push(next);
             } else if state.deferred.has(&next.envelope.entity) {
                 state.deferred.add(next);
             } else {
                 bytes += size;
+                next.sent.get_or_insert(now);
+                next.was_cut = false;
                 envelopes.push(next);
             }
         }
@@ -293,6 +346,13 @@ impl ShardQueue {
         };
         let first = first.unwrap_or_default();
         (CallBundle { envelopes, first, retrying }, late)
+    }
+
+    /// The owner has answered a bundle, so the tells that wait get their whole time again.
+    pub(super) fn note_progress(&self, system: &ActorSystem) {
+        let until = Instant::now() + system.core.settings.limits.ask_timeout;
+        let backlog = &mut self.state.lock().backlog;
+        backlog.tells_until = backlog.tells_until.max(Some(until));
     }
 
     /// Puts messages back in their place, before all others.
@@ -316,6 +376,37 @@ fn retrying_among<'a>(unanswered: impl Iterator<Item = &'a Queued> + Clone) -> O
 }
 
 impl State {
+    fn has_room_for(&self, queued: &Queued, limit_factor: usize) -> bool {
+        let entity = &queued.envelope.entity;
+        // In a backlog, asks and tells take no room from each other.
+        let (count, bytes) = match self.backlog.chosen {
+            None => (self.waiting.len(), self.bytes),
+            Some(_) if queued.is_ask() => (self.asks, self.ask_bytes),
+            Some(_) => (self.waiting.len() - self.asks, self.bytes - self.ask_bytes),
+        };
+        let count = count + self.deferred.calls.len();
+        let bytes = bytes + self.deferred.bytes;
+        // A locked or hot entity leaves half of the room to others.
+        let is_hot = queued.is_ask() && self.backlog.hot_entities.contains(entity);
+        let weight = 1 + usize::from(is_hot || self.deferred.has(entity));
+        weight * count < limit_factor * WAITING_MAX.0 && weight * bytes < limit_factor * WAITING_MAX.1
+    }
+
+    pub(super) fn extend_tell(&self, queued: &mut Queued) {
+        if let Some(until) = self.backlog.tells_until {
+            queued.extend_tell(until);
+        }
+    }
+
+    /// Takes all messages out, so that they can enter in another order.
+    pub(super) fn take_waiting(&mut self) -> VecDeque<Queued> {
+        self.bytes = 0;
+        self.asks = 0;
+        self.ask_bytes = 0;
+        self.is_reordered = true;
+        std::mem::take(&mut self.waiting)
+    }
+
     /// Whether frames are under way, and no further one is due. Tells gather meanwhile.
     fn awaits_answers(&self) -> bool {
         let is_due = self.asks > 0 && self.window.has_room();
@@ -328,12 +419,15 @@ impl State {
 
     /// Whether all messages are such that nobody waits for an answer, and they are few.
     fn may_linger(&self) -> bool {
-        self.asks == 0 && (1..LINGER_CALLS_MAX).contains(&self.waiting.len())
+        self.asks == 0 && self.backlog.chosen.is_none() && (1..LINGER_CALLS_MAX).contains(&self.waiting.len())
     }
 
-    fn enter(&mut self, queued: Queued, put: fn(&mut VecDeque<Queued>, Queued)) {
+    pub(super) fn enter(&mut self, queued: Queued, put: fn(&mut VecDeque<Queued>, Queued)) {
         self.bytes += queued.size();
-        self.asks += usize::from(queued.envelope.answer.is_some());
+        if queued.is_ask() {
+            self.asks += 1;
+            self.ask_bytes += queued.size();
+        }
         put(&mut self.waiting, queued);
     }
 }

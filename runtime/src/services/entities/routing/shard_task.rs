@@ -9,6 +9,7 @@ use crate::actor::ActorSystem;
 use crate::services::entities::messages::delivery::{Deliver, DeliverReply};
 use crate::services::entities::routing::call_bundle::CallBundle;
 use crate::services::entities::routing::locator::ShardLocator;
+use crate::services::entities::routing::queue_backlog::CutBundle;
 use crate::services::entities::routing::shard_queue::ShardQueue;
 
 /// How long a sender without messages keeps what it knows of an owner.
@@ -100,7 +101,8 @@ impl ShardQueue {
         let mut calls = BytesMut::new();
         bundle.pack(&mut calls);
         let (first, resting) = (bundle.first, bundle.retrying.take());
-        let limit = until.saturating_duration_since(Instant::now()).min(BUNDLE_TIMEOUT);
+        let began = Instant::now();
+        let limit = until.saturating_duration_since(began).min(BUNDLE_TIMEOUT);
         let asking = region.deliver(Deliver { sender, first, calls: calls.freeze(), resting }, limit);
         let probing = async {
             loop {
@@ -118,6 +120,7 @@ impl ShardQueue {
                 return BundleResult::Back(Some(host));
             }
         };
+        let open_asks = self.load.as_ref().map_or(0, |load| load.open_asks());
         let (sent, envelopes) = (bundle.envelopes.len(), bundle.envelopes);
         let (back, host, thread) = match delivered {
             Ok(DeliverReply::Here { answers, thread, streams }) => {
@@ -128,9 +131,21 @@ impl ShardQueue {
             Ok(DeliverReply::Elsewhere { host }) => (envelopes, host, None),
             Err(error) => (self.fail_all(system, envelopes, error), None, None),
         };
-        // An owner that took some and not all has much to do.
-        let (is_owner, thread) = (back.len() < sent, thread.filter(|_| back.is_empty()));
+        let handled = sent - back.len();
+        let is_cut = back.iter().any(|queued| queued.was_cut);
         self.put_back(back);
-        if is_owner { BundleResult::Handled(thread) } else { BundleResult::Back(host) }
+        if is_cut {
+            self.manage_backlog(
+                system,
+                &CutBundle { shard: locator.shard(), sent: began, handled, open_asks },
+            );
+        } else if handled > 0 {
+            self.end_backlog();
+        } else {
+            return BundleResult::Back(host);
+        }
+        self.note_progress(system);
+        // An owner that took some and not all has much to do.
+        BundleResult::Handled(thread.filter(|_| handled == sent))
     }
 }

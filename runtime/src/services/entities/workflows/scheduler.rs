@@ -8,6 +8,7 @@ use synod_protocols::Outcome;
 use synod_protocols::shard::OwnerEpoch;
 
 use crate::error::Cause;
+use crate::overload::WorkTimer;
 use crate::services::entities::kinds::registry::EntityWork;
 use crate::services::entities::persistence::change::size_of_all;
 use crate::services::entities::persistence::erasure::erases;
@@ -15,6 +16,7 @@ use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::quarantine::work::{PAUSE_REASON, UserWork};
 use crate::services::entities::shard_turn::{Changed, EntityReadiness, ShardTurn, WorkFailure, check_size};
 use crate::services::entities::stored_schema::declared::present_versions;
+use crate::services::entities::time_slice::has_time_for_workflows;
 use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
 use crate::services::entities::workflow_steps::error::CallError;
 use crate::services::entities::workflow_steps::history::WorkflowHistory;
@@ -57,7 +59,7 @@ impl Executions {
             self.queue(name);
         }
         let mut advanced = 0;
-        while turn.tenure().is_some() && turn.has_room() {
+        while turn.tenure().is_some() && turn.has_room() && has_time_for_workflows() {
             if advanced == BATCH_MAX {
                 self.ready.waker.wake();
                 break;
@@ -67,6 +69,10 @@ impl Executions {
             advanced += 1;
         }
         advanced
+    }
+
+    pub(crate) fn has_ready(&self) -> bool {
+        !self.ready.names.lock().is_empty()
     }
 
     /// Has the workflows advanced whose entities are no longer locked.
@@ -159,12 +165,15 @@ impl Executions {
     fn run_execution(&mut self, turn: &mut dyn ShardTurn, execution: &mut Execution) {
         let host = self.host.clone();
         let env = self.execution_env(turn, &host, execution.name.kind());
+        let clock = &*host.system.env().clock;
+        let mut timer = WorkTimer::start(clock);
         for _ in 0..BATCH_MAX {
             let name = &execution.name;
             let need = match turn.shard().quarantine.admit(name.entity(), UserWork::workflow(name.id())) {
                 Ok(_running) => execution.advance(&env),
                 Err(_) => return self.set_aside(turn, execution),
             };
+            timer.lap(clock);
             match need {
                 ExecutionNeed::Write => self.write_execution(turn, execution),
                 ExecutionNeed::Change(step) => match self.prepare_entity(turn, &execution.name) {
@@ -183,7 +192,8 @@ impl Executions {
             if self.is_erased(&execution.name) {
                 return;
             }
-            if !turn.has_room() {
+            timer.lap(clock);
+            if !turn.has_room() || !has_time_for_workflows() {
                 break;
             }
         }
@@ -271,8 +281,10 @@ impl Executions {
     /// Advances a batch while `turn` has its records.
     pub(crate) fn end_read(&mut self, turn: &mut dyn ShardTurn, batch: Vec<WorkflowName>) {
         self.is_reading = false;
-        for name in batch {
-            if turn.tenure().is_some() && turn.has_room() {
+        for (place, name) in batch.into_iter().enumerate() {
+            // The others are read again, so each read has to make progress.
+            let has_time = place == 0 || has_time_for_workflows();
+            if turn.tenure().is_some() && turn.has_room() && has_time {
                 self.advance_workflow(turn, &name);
             } else {
                 self.queue(name);

@@ -1,0 +1,9 @@
+//! The parts of overload control that actors, shards and HTTP ports share.
+
+mod detector;
+mod request_mark;
+mod thread_turn;
+
+pub use detector::{OverloadDetector, QueueTrend};
+pub use request_mark::RequestMark;
+pub(crate) use thread_turn::{ThreadTurn, WorkTimer};

@@ -1,0 +1,136 @@
+//! Shares a thread between the program's handlers and the node's own work, such as Raft's heartbeats.
+//!
+//! Tokio runs up to 61 tasks before it looks at timers, however long they take. A *turn* is the time between two such looks.
+//! Handlers count their time here. Once they have used up a turn, further work waits in line, and each later turn admits one waiter.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use synod_protocols::Timestamp;
+use tokio::sync::Mutex;
+use tokio::task::yield_now;
+
+use crate::env::{Clock, spawn_boxed};
+use crate::scope::thread_turn;
+
+/// After handlers have run for so long, the thread looks at its timers and links.
+const TURN: Duration = Duration::from_millis(10);
+/// An actor reads the clock after its 1st, 2nd, 4th and 8th message in a row, and then once for so many.
+const MESSAGES_PER_READING: u32 = 8;
+
+/// The account of one thread, or of one simulated process.
+#[derive(Default)]
+pub(crate) struct ThreadTurn {
+    used: Cell<Duration>,
+    /// Tokio's mutex is fair. Each waiter holds a reference.
+    line: Rc<Mutex<()>>,
+    /// The messages that the running actor has begun since its task was polled.
+    messages: Cell<u32>,
+    /// How many of them `used` includes, and until when.
+    measured_messages: Cell<u32>,
+    measured_until: Cell<Timestamp>,
+    /// Simulated work whose time has not passed yet.
+    #[cfg(feature = "sim")]
+    pub(crate) debt: Cell<Duration>,
+}
+
+/// Adds the time of some work to the thread's turn.
+pub(crate) struct WorkTimer {
+    pub(crate) turn: Rc<ThreadTurn>,
+    last: Timestamp,
+}
+
+impl ThreadTurn {
+    #[inline]
+    pub(crate) fn current() -> Rc<Self> {
+        thread_turn()
+    }
+
+    /// How long handlers have run in this turn. Up to [`TURN`] of it may stem from earlier ones.
+    pub(crate) fn used(&self) -> Duration {
+        self.used.get()
+    }
+
+    /// How many tasks wait for a turn.
+    pub(crate) fn waiting(&self) -> usize {
+        Rc::strong_count(&self.line) - 1
+    }
+
+    /// Completes at the start of a turn, after the tasks that have waited longer. Spawn it, because it holds up the line if it is not polled.
+    pub(crate) fn next(self: Rc<Self>) -> impl Future<Output = ()> {
+        let line = self.line.clone();
+        async move {
+            let _first = line.lock().await;
+            yield_now().await;
+            self.begin();
+        }
+    }
+
+    /// Gives the caller a whole turn. It has waited for [`ThreadTurn::next`].
+    pub(crate) fn begin(&self) {
+        self.used.set(Duration::ZERO);
+    }
+
+    /// Whether the running actor may handle a further message.
+    #[inline]
+    pub(crate) fn allows_message(self: &Rc<Self>, clock: &dyn Clock) -> bool {
+        let messages = self.messages.get();
+        if messages.is_power_of_two() || messages.is_multiple_of(MESSAGES_PER_READING) {
+            self.measure_messages(clock);
+        }
+        self.used.get() < TURN
+    }
+
+    #[inline]
+    pub(crate) fn begin_message(&self, clock: &dyn Clock) {
+        if self.messages.replace(self.messages.get().wrapping_add(1)) == 0 {
+            self.measured_until.set(clock.work_time_lately());
+        }
+    }
+
+    /// The running actor's task has nothing more to do.
+    #[inline]
+    pub(crate) fn end_messages(self: &Rc<Self>, clock: &dyn Clock) {
+        self.measure_messages(clock);
+        self.messages.set(0);
+        self.measured_messages.set(0);
+    }
+
+    #[inline]
+    fn measure_messages(self: &Rc<Self>, clock: &dyn Clock) {
+        if self.measured_messages.replace(self.messages.get()) != self.messages.get() {
+            let now = clock.work_time_lately();
+            let before = self.measured_until.replace(now);
+            if now > before {
+                self.charge(now.since(before));
+            }
+        }
+    }
+
+    fn charge(self: &Rc<Self>, time: Duration) {
+        self.used.update(|used| used + time);
+        if self.used.get() >= TURN && self.waiting() == 0 {
+            // Only a waiter notices when the next turn begins.
+            spawn_boxed(self.clone().next());
+        }
+    }
+}
+
+impl WorkTimer {
+    pub(crate) fn start(clock: &dyn Clock) -> Self {
+        Self { turn: ThreadTurn::current(), last: clock.work_time_lately() }
+    }
+
+    /// Counts the time since the previous lap, and returns it. A real clock advances in steps of some milliseconds.
+    pub(crate) fn lap(&mut self, clock: &dyn Clock) -> Duration {
+        let now = clock.work_time_lately();
+        if now <= self.last {
+            return Duration::ZERO;
+        }
+        let time = now.since(self.last);
+        self.last = now;
+        self.turn.charge(time);
+        time
+    }
+}

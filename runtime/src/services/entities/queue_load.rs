@@ -1,0 +1,215 @@
+//! The load on one node's queues to the shards of a pool: how long calls wait, and whether that is an overload.
+//!
+//! The queues are judged together. A bulk load keeps a fixed number of asks open, but they drift from one shard to another.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use synod_protocols::vec_map::VecMap;
+use tokio::time::Instant;
+
+use crate::actor::ActorSystem;
+use crate::overload::{OverloadDetector, QueueTrend};
+use crate::telemetry::{Counter, Histogram};
+
+/// A backlog is over if its host has cut no bundle for so long.
+const BACKLOG_LIFETIME: Duration = Duration::from_secs(3);
+/// The open asks grow if they exceed their earlier peak by more than one in so many.
+const GROWTH_DIVISOR: usize = 50;
+/// One ask in so many may expire without an overload, as those of a caller with a short deadline do.
+const EXPIRY_DIVISOR: u64 = 50;
+/// The times of one ask in so many are measured. It is a prime, so that no step of a repeated request is always the one.
+const ASKS_PER_SAMPLE: u64 = 7;
+
+pub(crate) struct QueueLoad {
+    pool: String,
+    /// Each unfinished call holds a reference to one of these.
+    open_asks: Arc<()>,
+    open_tells: Arc<()>,
+    answers: AtomicU64,
+    state: Mutex<State>,
+    wait_seconds: Histogram,
+    call_seconds: Histogram,
+    refusals: Counter,
+}
+
+/// Counts a call as open until it is dropped.
+pub(crate) struct OpenCallToken {
+    _counted: Arc<()>,
+}
+
+/// What a queue found after a bundle that its host had cut.
+#[derive(Default)]
+pub(crate) struct BacklogSample {
+    /// Those of the whole pool, before the bundle's answers were handed out.
+    pub(crate) open_asks: usize,
+    pub(crate) waiting: usize,
+    pub(crate) longest_wait: Duration,
+    pub(crate) longest_ask_wait: Duration,
+    pub(crate) handled: u64,
+    pub(crate) refused: u64,
+    /// Whether a call has waited long that came through an overloaded port.
+    pub(crate) has_overloaded_port: bool,
+}
+
+/// Running sums, and the present backlogs.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct QueueReport {
+    /// How many asks the two times include.
+    pub(crate) sampled: u64,
+    /// The time in this node's queues.
+    pub(crate) wait: Duration,
+    /// The whole time until the answer.
+    pub(crate) total: Duration,
+    pub(crate) refused: u64,
+    pub(crate) backlogs: Vec<ShardBacklog>,
+}
+
+/// The calls that wait for a shard whose host cannot keep up.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ShardBacklog {
+    pub(crate) shard: u32,
+    /// The wait of the oldest call.
+    pub(crate) wait: Duration,
+    pub(crate) waiting: usize,
+    /// False for a burst or a bulk load.
+    pub(crate) is_overloaded: bool,
+}
+
+#[derive(Default)]
+struct State {
+    sums: QueueReport,
+    detector: OverloadDetector,
+    window: Option<LoadWindow>,
+    /// The most open asks since the wait became long.
+    earlier_peak: usize,
+    /// By shard, each with the time of its last sample.
+    backlogs: VecMap<u32, (Instant, ShardBacklog)>,
+}
+
+struct LoadWindow {
+    start: Instant,
+    longest_wait: Duration,
+    peak: usize,
+    handled: u64,
+    refused: u64,
+}
+
+impl QueueLoad {
+    pub(crate) fn new(system: &ActorSystem, pool: &str) -> Arc<Self> {
+        let counters = &system.core.counters;
+        let labels = vec![("pool", pool.to_owned())];
+        Arc::new(Self {
+            pool: pool.to_owned(),
+            open_asks: Arc::default(),
+            open_tells: Arc::default(),
+            answers: AtomicU64::new(0),
+            state: Mutex::default(),
+            wait_seconds: counters.entity_waits.get_or_create_owned(&labels),
+            call_seconds: counters.entity_calls.get_or_create_owned(&labels),
+            refusals: counters.entity_refusals.get_or_create_owned(&labels),
+        })
+    }
+
+    pub(crate) fn open_ask(&self) -> OpenCallToken {
+        OpenCallToken { _counted: self.open_asks.clone() }
+    }
+
+    pub(crate) fn open_tell(&self) -> OpenCallToken {
+        OpenCallToken { _counted: self.open_tells.clone() }
+    }
+
+    pub(crate) fn open_tells(&self) -> usize {
+        Arc::strong_count(&self.open_tells) - 1
+    }
+
+    pub(crate) fn open_asks(&self) -> usize {
+        Arc::strong_count(&self.open_asks) - 1
+    }
+
+    /// Call it for each answered ask.
+    pub(crate) fn takes_sample(&self) -> bool {
+        self.answers.fetch_add(1, Ordering::Relaxed).is_multiple_of(ASKS_PER_SAMPLE)
+    }
+
+    /// Takes the times of an ask that was answered.
+    pub(crate) fn note_answer(&self, wait: Duration, total: Duration) {
+        self.wait_seconds.observe(wait.as_secs_f64());
+        self.call_seconds.observe(total.as_secs_f64());
+        let sums = &mut self.state.lock().sums;
+        sums.sampled += 1;
+        sums.wait += wait;
+        sums.total += total;
+    }
+
+    pub(crate) fn is_overloaded(&self, now: Instant) -> bool {
+        let mut state = self.state.lock();
+        state.advance(now);
+        state.detector.is_overloaded()
+    }
+
+    pub(crate) fn note_backlog(&self, shard: u32, sample: &BacklogSample, now: Instant) {
+        self.refusals.inc_by(sample.refused);
+        let mut state = self.state.lock();
+        if sample.has_overloaded_port {
+            state.detector = OverloadDetector::OVERLOADED;
+        }
+        let empty = LoadWindow { start: now, longest_wait: Duration::ZERO, peak: 0, handled: 0, refused: 0 };
+        let window = state.window.get_or_insert(empty);
+        window.longest_wait = window.longest_wait.max(sample.longest_ask_wait);
+        window.peak = window.peak.max(sample.open_asks);
+        window.handled += sample.handled;
+        window.refused += sample.refused;
+
+        let was_overloaded = state.backlogs.get(&shard).is_some_and(|(_, it)| it.is_overloaded);
+        let is_affected = was_overloaded || sample.longest_ask_wait >= OverloadDetector::WAIT_OVERLOADED;
+        let is_overloaded = state.detector.is_overloaded() && is_affected;
+        if is_overloaded && !state.backlogs.values().any(|(_, it)| it.is_overloaded) {
+            tracing::warn!(
+                pool = self.pool,
+                shard,
+                "a shard is overloaded: `synod top` shows its hottest entities"
+            );
+        }
+        let backlog =
+            ShardBacklog { shard, wait: sample.longest_wait, waiting: sample.waiting, is_overloaded };
+        state.backlogs.insert(shard, (now, backlog));
+    }
+
+    pub(crate) fn report(&self) -> QueueReport {
+        let mut state = self.state.lock();
+        state.advance(Instant::now());
+        let backlogs = state.backlogs.values().map(|(_, backlog)| *backlog).collect();
+        QueueReport { refused: self.refusals.get(), backlogs, ..state.sums.clone() }
+    }
+}
+
+impl State {
+    /// Judges the window if it has ended, and forgets the backlogs that are over.
+    fn advance(&mut self, now: Instant) {
+        if let Some(window) = self.window.take_if(|it| now >= it.start + OverloadDetector::WINDOW) {
+            self.judge(&window);
+        }
+        self.backlogs.retain(|_, (sampled, _)| now < *sampled + BACKLOG_LIFETIME);
+        if self.backlogs.is_empty() {
+            self.detector = OverloadDetector::default();
+            self.earlier_peak = 0;
+        }
+    }
+
+    fn judge(&mut self, window: &LoadWindow) {
+        let tolerated = if self.detector.is_overloaded() { 0 } else { window.handled / EXPIRY_DIVISOR };
+        let trend = if window.refused > tolerated {
+            QueueTrend::Shedding
+        } else if window.peak > self.earlier_peak + self.earlier_peak / GROWTH_DIVISOR {
+            QueueTrend::Growing
+        } else {
+            QueueTrend::Steady
+        };
+        self.detector.judge(window.longest_wait, trend);
+        let is_long = window.longest_wait >= OverloadDetector::WAIT_TOLERATED;
+        self.earlier_peak = if is_long { self.earlier_peak.max(window.peak) } else { window.peak };
+    }
+}

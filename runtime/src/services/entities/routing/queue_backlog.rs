@@ -1,0 +1,143 @@
+//! What a queue does when its host has cut a bundle: it fails the asks that cannot be served in time, and chooses the next bundle.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::actor::ActorSystem;
+use crate::error::{AskError, Cause};
+use crate::overload::OverloadDetector;
+use crate::services::entities::queue_load::BacklogSample;
+use crate::services::entities::routing::call_bundle::Queued;
+use crate::services::entities::routing::fair_order::{CallClass, ClassifiedCall, classify, order, renumber};
+use crate::services::entities::routing::shard_queue::{ShardQueue, State};
+
+/// How long a backlog of tells outlasts a shard that has stopped answering.
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(30);
+/// The next bundle offers twice the calls that the host has handled, and so many more.
+const SPARE_CALLS: usize = 16;
+/// An outbox whose numbers span more than this keeps its order. It cannot renumber, so each call that passes leaves a receipt.
+const ORDERED_MAX: u64 = 100_000;
+
+/// A bundle of which the host has returned calls for lack of time.
+pub(super) struct CutBundle {
+    pub(super) shard: u32,
+    pub(super) sent: Instant,
+    pub(super) handled: usize,
+    /// Those of the whole pool, before the bundle's answers were handed out.
+    pub(super) open_asks: usize,
+}
+
+/// Decides which waiting asks fail now.
+struct SheddingRule {
+    now: Instant,
+    bundle_time: Duration,
+    is_overloaded: bool,
+    is_ordinary_behind: bool,
+}
+
+impl ShardQueue {
+    /// Call it when the returned calls are back in the queue.
+    pub(super) fn manage_backlog(&self, system: &ActorSystem, cut: &CutBundle) {
+        let now = Instant::now();
+        let is_overloaded = self.load.as_ref().is_some_and(|load| load.is_overloaded(now));
+        let quota = 2 * cut.handled + SPARE_CALLS;
+        let mut state = self.state.lock();
+        state.backlog.tells_until = Some(now + BACKLOG_TIMEOUT);
+        if self.is_durable() && state.waiting.iter().any(|it| it.number + ORDERED_MAX < state.last) {
+            state.backlog.chosen = Some(quota);
+            return;
+        }
+        let mut calls = classify(state.take_waiting());
+        let backlog = &mut state.backlog;
+        // One quick bundle says little about the next one.
+        backlog.bundle_time = (now - cut.sent).max(backlog.bundle_time * 7 / 8);
+        if backlog.first_class == CallClass::Ordinary {
+            let is_left_over = |it: &ClassifiedCall| it.class == CallClass::Ordinary && it.queued.was_cut;
+            backlog.is_ordinary_behind = calls.iter().any(is_left_over);
+        }
+        let rule = SheddingRule {
+            now,
+            bundle_time: backlog.bundle_time,
+            is_overloaded,
+            is_ordinary_behind: backlog.is_ordinary_behind,
+        };
+        let mut sample = sample_of(&calls, cut, now);
+        let failed: Vec<_> =
+            calls.extract_if(.., |it| rule.refuses(it) || rule.expires(&it.queued)).collect();
+        self.reorder(&mut state, calls, quota);
+        drop(state);
+
+        for call in failed {
+            let cause = if rule.refuses(&call) { Cause::MailboxFull } else { Cause::Timeout };
+            // The end of a short deadline is no sign of overload.
+            sample.refused += u64::from(now - call.queued.since >= OverloadDetector::WAIT_OVERLOADED);
+            call.queued.request.iter().for_each(|request| request.note_refusal());
+            system.finish_envelope(call.queued.envelope, Err(AskError::not_executed(cause)));
+        }
+        self.load.iter().for_each(|load| load.note_backlog(cut.shard, &sample, now));
+    }
+
+    /// The host has had time for a whole bundle.
+    pub(super) fn end_backlog(&self) {
+        let backlog = &mut self.state.lock().backlog;
+        backlog.chosen = None;
+        backlog.hot_entities.clear();
+        backlog.is_ordinary_behind = false;
+    }
+
+    fn reorder(&self, state: &mut State, calls: Vec<ClassifiedCall>, quota: usize) {
+        let State { backlog, deferred, last, .. } = state;
+        backlog.hot_entities.clear();
+        for entity in
+            calls.iter().filter(|it| it.class == CallClass::Hot).map(|it| &it.queued.envelope.entity)
+        {
+            if !backlog.hot_entities.contains(entity) {
+                backlog.hot_entities.push(entity.clone());
+            }
+        }
+        let mut ordered = order(calls, backlog.first_class, quota);
+        backlog.first_class = ordered.first_class;
+        backlog.chosen = Some(ordered.chosen.max(SPARE_CALLS));
+        if !self.is_durable() {
+            // Deferred calls find their places again by their numbers.
+            renumber(&mut ordered.calls, last, &|it| it.is_doubtful || deferred.has(&it.envelope.entity));
+        }
+        state.waiting.reserve(ordered.calls.len());
+        ordered.calls.into_iter().for_each(|queued| state.enter(queued, VecDeque::push_back));
+    }
+}
+
+impl SheddingRule {
+    /// Calls that only wait behind hot entities or tells are not part of the excess.
+    fn refuses(&self, ClassifiedCall { queued, class, .. }: &ClassifiedCall) -> bool {
+        self.is_overloaded
+            && queued.may_fail_early()
+            && queued.request.as_ref().is_some_and(|request| request.is_refusable())
+            && self.now - queued.since >= OverloadDetector::WAIT_OVERLOADED
+            && (*class == CallClass::Hot || self.is_ordinary_behind)
+    }
+
+    /// Whether the answer would probably come too late. The caller's own timer would then report *unknown*.
+    fn expires(&self, queued: &Queued) -> bool {
+        let until = queued.envelope.until;
+        queued.may_fail_early() && until - self.now <= (2 * self.bundle_time).min((until - queued.since) / 2)
+    }
+}
+
+fn sample_of(calls: &[ClassifiedCall], cut: &CutBundle, now: Instant) -> BacklogSample {
+    let all = || calls.iter().map(|it| &it.queued);
+    let wait_since = |oldest: Option<Instant>| oldest.map_or(Duration::ZERO, |since| now - since);
+    let longest_ask_wait = wait_since(all().filter(|it| it.is_ask()).map(|it| it.since).min());
+    BacklogSample {
+        open_asks: cut.open_asks,
+        waiting: calls.len(),
+        longest_wait: wait_since(all().map(|it| it.since).min()),
+        longest_ask_wait,
+        handled: cut.handled as u64,
+        refused: 0,
+        has_overloaded_port: longest_ask_wait >= OverloadDetector::WAIT_TOLERATED
+            && all().filter_map(|it| it.request.as_ref()).any(|request| request.has_met_overload()),
+    }
+}
