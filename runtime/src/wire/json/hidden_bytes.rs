@@ -184,3 +184,81 @@ fn header(value: &[u8], count: usize) -> Vec<u8> {
     let marker = if is_map(value) { MAP_32 } else { ARRAY_32 };
     [&[marker][..], &((count / width_of(value)) as u32).to_be_bytes()[..]].concat()
 }
+
+/// These pin the words of serde and `bytes`. After a new wording, recognise both the old text and the new one.
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+
+    use serde::Deserialize;
+    use serde::de::DeserializeOwned;
+    use serde::de::value::{BytesDeserializer, F64Deserializer};
+
+    use super::*;
+
+    fn expected_by<T: DeserializeOwned>() -> String {
+        expectations_during(|| {
+            // Floats accept the first probe.
+            if T::deserialize(F64Deserializer::<Error>::new(VALUE_PROBE)).is_ok() {
+                drop(T::deserialize(BytesDeserializer::<Error>::new(BYTES_PROBE)));
+            }
+        })
+        .concat()
+    }
+
+    #[test]
+    fn the_wording_for_bytes_differs_from_that_for_text() {
+        assert_eq!(expected_by::<Bytes>(), BYTES);
+        assert_eq!(expected_by::<String>(), "a string");
+    }
+
+    #[test]
+    fn the_wording_for_each_type_without_text_is_listed() {
+        let found = BTreeSet::from([
+            expected_by::<bool>(),
+            expected_by::<BTreeMap<u8, u8>>(),
+            expected_by::<HashMap<u8, u8>>(),
+            expected_by::<Vec<u8>>(),
+            expected_by::<VecDeque<u8>>(),
+            expected_by::<BTreeSet<u8>>(),
+            expected_by::<HashSet<u8>>(),
+            expected_by::<()>(),
+            expected_by::<u8>(),
+            expected_by::<u16>(),
+            expected_by::<u32>(),
+            expected_by::<u64>(),
+            expected_by::<usize>(),
+            expected_by::<i8>(),
+            expected_by::<i16>(),
+            expected_by::<i32>(),
+            expected_by::<i64>(),
+            expected_by::<isize>(),
+            expected_by::<f32>(),
+            expected_by::<f64>(),
+        ]);
+        assert_eq!(found, BTreeSet::from(NO_TEXT.map(str::to_owned)));
+    }
+
+    #[test]
+    fn the_wording_for_each_form_of_struct_says_struct() {
+        #[derive(Deserialize)]
+        struct Named {}
+
+        #[derive(Deserialize)]
+        struct Pair((), ());
+
+        #[derive(Deserialize)]
+        struct Unit;
+
+        #[derive(Deserialize)]
+        #[serde(untagged)]
+        enum Untagged {
+            Variant {},
+        }
+
+        assert_eq!(expected_by::<Named>(), "struct Named");
+        assert_eq!(expected_by::<Pair>(), "tuple struct Pair");
+        assert_eq!(expected_by::<Unit>(), "unit struct Unit");
+        assert_eq!(expected_by::<Untagged>(), "struct variant Untagged::Variant");
+    }
+}

@@ -167,6 +167,7 @@ mod tests {
     use std::time::Duration;
 
     use serde::Deserialize;
+    use serde_json::json;
 
     use super::*;
 
@@ -252,6 +253,16 @@ mod tests {
             refused += usize::from(back.is_err());
         }
         assert!(changed > 0 && refused > 0);
+    }
+
+    /// `read_packed` recognises three errors by the words of serde and rmp-serde.
+    #[test]
+    fn the_wording_of_an_error_decides_its_path_and_reason() {
+        let parts = |json| StoredJson::of::<Parts>().read("state", &json, &[]).unwrap_err();
+        assert_eq!(parts(json!({ "text": "a" })), "state: missing field `float`");
+        assert_eq!(parts(json!({ "float": [] })), "state.float: its type does not take this value");
+        let unknown = StoredJson::of::<Internal>().read("state", &json!({ "type": "Half" }), &[]);
+        assert_eq!(unknown.unwrap_err(), "state.type: unknown variant `Half`, expected `Whole` or `Hashed`");
     }
 
     #[test]
