@@ -12,6 +12,7 @@ use synod_transport::{
 };
 use tokio::task::{LocalSet, spawn_local};
 
+mod expiry;
 mod names;
 
 use crate::recorder::{Heard, Node, Recorder};

@@ -180,9 +180,16 @@ impl Transport for QuicTransport {
     }
 
     fn renew(&self, identity: &Identity) -> Result<(), RenewError> {
+        let before = self.tls.current();
         self.tls.renew(identity)?;
         add(&self.counters.renewals, 1);
-        self.table.links().iter().for_each(|link| self.tls.review(link));
+        // With the same trust, a review would only cut off members whose certificates expired, and which renew them next.
+        let has_same_trust = self.tls.current().has_trust_of(&before);
+        for link in &self.table.links() {
+            if !has_same_trust || link.params.peer.role != Role::Member {
+                self.tls.review(link);
+            }
+        }
         Ok(())
     }
 

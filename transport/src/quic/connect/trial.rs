@@ -42,6 +42,10 @@ impl IdentityTrial {
     }
 
     pub(crate) async fn run(self, shared: Arc<QuicShared>) {
+        let present = shared.tls.current();
+        // Certificates that were issued together expire together, and one node has to renew first.
+        let ignores_expired_peers = self.tls.has_trust_of(&present) || present.has_expired();
+        let mut expired = 0;
         let mut peers = Vec::new();
         for link in shared.table.links().iter().filter(|link| link.params.peer.role == Role::Member) {
             peers.extend(link.connection().map(|it| (link.params.peer.name.clone(), it.remote_address())));
@@ -55,11 +59,19 @@ impl IdentityTrial {
             match result {
                 // A revocation ends a link on purpose.
                 Ok(Ok(()) | Err(TransportError::Revoked)) => accepted += 1,
+                Ok(Err(TransportError::Expired | TransportError::AuthorityExpired))
+                    if ignores_expired_peers =>
+                {
+                    expired += 1
+                }
+                // The new files no longer have the expired authority of the peer.
+                Ok(Err(TransportError::WrongAuthority)) if present.lacks_valid_authority() => expired += 1,
                 Ok(Err(TransportError::Unreachable(_))) | Err(_) => {}
                 Ok(Err(error)) => refusals.push(format!("it would end the link with {name} ({error})")),
             }
         }
-        let is_safe = peers.is_empty() || accepted >= refusals.len().max(1);
+        let has_answer = accepted + expired > 0;
+        let is_safe = peers.is_empty() || (has_answer && accepted >= refusals.len());
         let reason = refusals.into_iter().min().unwrap_or_else(|| "no member answers a handshake".to_owned());
         // The caller may have stopped waiting.
         let _ = self.done.send(if is_safe { Ok(()) } else { Err(RenewError::Unusable(reason)) });

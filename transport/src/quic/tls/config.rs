@@ -29,6 +29,7 @@ pub(crate) struct Tls {
     trust: Arc<Trust>,
     clock: Arc<dyn TimeProvider>,
     own: Arc<SingleCertAndKey>,
+    own_chain: Vec<CertificateDer<'static>>,
 }
 
 impl Tls {
@@ -45,7 +46,8 @@ impl Tls {
         let (trusted, revoked) = (identity.trusted.clone(), identity.revoked.clone());
         let cluster = identity.cluster().to_owned();
         let trust = Trust { provider, trusted, dialers, cluster, revoked };
-        let tls = Self { trust: Arc::new(trust), clock, own: Arc::new(SingleCertAndKey::from(own)) };
+        let own = Arc::new(SingleCertAndKey::from(own));
+        let tls = Self { trust: Arc::new(trust), clock, own, own_chain: identity.chain.clone() };
         // What fails for one handshake fails for all: better at the start.
         tls.for_dialer()?;
         tls.for_dial(None)?;
@@ -98,6 +100,23 @@ impl Tls {
         verifier.verify_client_cert(certificate, intermediates, now).map(drop).map_err(|error| {
             verifier.reason().unwrap_or_else(|| TransportError::BadCertificate(error.to_string()))
         })
+    }
+
+    /// Whether its own certificate, or the authority that issued it, has expired.
+    pub(crate) fn has_expired(&self) -> bool {
+        matches!(self.judge(&self.own_chain), Err(TransportError::Expired | TransportError::AuthorityExpired))
+    }
+
+    /// Whether all authorities that it trusts have expired, so that it accepts no peer.
+    pub(crate) fn lacks_valid_authority(&self) -> bool {
+        let valid = self.clock.current_time().and_then(|now| self.trust.trusted.living(now));
+        valid.is_some_and(|authorities| authorities.is_empty())
+    }
+
+    /// Whether both have the same authorities and revocations.
+    pub(crate) fn has_trust_of(&self, other: &Self) -> bool {
+        self.trust.trusted.certificates == other.trust.trusted.certificates
+            && self.trust.revoked == other.trust.revoked
     }
 
     /// What a dial asks for by server name indication.
