@@ -120,7 +120,7 @@ fn ask_everybody(connection: &Connection) -> Result<Vec<Answered>, Failure> {
     let agent = connection.agent()?;
     let mut answers = ask_all(&agent, &connection.addr.0);
     let others = unasked(&answers);
-    answers.extend(ask_all(&agent, &others));
+    answers.extend(ask_all(&connection.agent_for(&others)?, &others));
     Ok(answers)
 }
 
@@ -180,9 +180,12 @@ fn unasked(answers: &[Answered]) -> Vec<Endpoint> {
     let known = |peer: &str| answers.iter().flat_map(Answered::map).any(|status| status.node == peer);
     let told = answers.iter().filter_map(|answer| Some((&answer.address, answer.map()?)));
     let others: BTreeMap<&str, Endpoint> = told
-        .flat_map(|(teller, status)| status.links.iter().map(move |link| (teller, link)))
-        .filter(|(_, link)| !known(&link.peer))
-        .filter_map(|(teller, link)| Some((link.peer.as_str(), teller.beside(link.http.as_deref()?).ok()?)))
+        .flat_map(|(teller, status)| status.links.iter().map(move |link| (teller, status, link)))
+        .filter(|(_, _, link)| !known(&link.peer))
+        .filter_map(|(teller, status, link)| {
+            let endpoint = teller.beside(link.http.as_deref()?).ok()?;
+            Some((link.peer.as_str(), endpoint.of_member(&link.peer, &status.cluster)))
+        })
         .collect();
     let asked = |other: &Endpoint| answers.iter().any(|answer| answer.address.is_at(other));
     others.into_values().filter(|other| !asked(other)).collect()
@@ -452,7 +455,8 @@ mod tests {
     fn members_are_reached_as_the_node_is_that_told_of_them() {
         let mut teller = answered("node-1", None, &[("node-2", Some("127.0.0.1:8081"))]);
         teller.address = "https://127.0.0.1:8080".parse().unwrap();
-        assert_eq!(unasked(&[teller]), ["https://127.0.0.1:8081".parse().unwrap()]);
+        let others: Vec<String> = unasked(&[teller]).iter().map(Endpoint::base).collect();
+        assert_eq!(others, ["https://127.0.0.1:8081"]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use synod_gateway::{Members, Role, Status};
+use synod_gateway::{Link, Members, Role, Status};
 
 use crate::client::{Answer, Connection, Endpoint, Path, Request, attempt};
 use crate::failure::Failure;
@@ -63,9 +63,13 @@ pub(super) fn has_entries(connection: &Connection, until: Instant) -> Result<boo
 pub(super) fn linked(connection: &Connection, until: Instant) -> Result<Option<Connection>, Failure> {
     for endpoint in &connection.addr.0 {
         let Some(status) = status(connection, endpoint, until)? else { continue };
-        let told = status.links.iter().filter(|link| link.connected).filter_map(|link| link.http.as_deref());
+        let told = status.links.iter().filter(|link| link.connected);
+        let member = |link: &Link| {
+            let other = endpoint.beside(link.http.as_deref()?).ok()?;
+            Some(other.of_member(&link.peer, &status.cluster))
+        };
         let mut others = connection.clone();
-        others.addr.0 = told.filter_map(|http| endpoint.beside(http).ok()).collect();
+        others.addr.0 = told.filter_map(member).collect();
         if !others.addr.0.is_empty() {
             return Ok(Some(others));
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Serialize, Serializer};
-use synod::transport::{EndpointError, check_endpoint};
+use synod::transport::{EndpointError, PeerName, Role, Subject, check_endpoint};
 use ureq::Agent;
 use ureq::config::Config;
 
@@ -23,12 +23,14 @@ pub struct Endpoint {
     authority: String,
     /// The path of the group that is meant; empty for the first map.
     group: String,
+    /// The member that listens there, if another node has named it.
+    pub(super) member: Option<Subject>,
 }
 
 impl Endpoint {
     /// Plain HTTP at an address.
     pub fn plain(address: SocketAddr) -> Self {
-        Self { scheme: "http", authority: address.to_string(), group: String::new() }
+        Self { scheme: "http", authority: address.to_string(), group: String::new(), member: None }
     }
 
     /// Where another node of the same cluster listens, which is reached in the same way unless its address says how.
@@ -39,6 +41,13 @@ impl Endpoint {
         let other: Self = text.parse()?;
         let scheme = if text.contains("://") { other.scheme } else { self.scheme };
         Ok(Self { scheme, group: self.group.clone(), ..other })
+    }
+
+    /// Also accepts this member's certificate there, which need not have the address.
+    #[must_use]
+    pub fn of_member(self, node: &str, cluster: &str) -> Self {
+        let subject = |name| Subject { name, role: Role::Member, cluster: cluster.to_owned() };
+        Self { member: PeerName::new(node).map(subject), ..self }
     }
 
     /// Whether both are the same address, however it is spoken to.
@@ -87,7 +96,7 @@ impl FromStr for Endpoint {
         if let Err(EndpointError { fault, .. }) = check_endpoint(authority) {
             return Err(Failure::new(format!("{text:?} is no address, write host:port: {fault}")));
         }
-        Ok(Self { scheme, authority: authority.to_owned(), group: String::new() })
+        Ok(Self { scheme, authority: authority.to_owned(), group: String::new(), member: None })
     }
 }
 

@@ -1,6 +1,7 @@
 //! The addresses, certificates and token by which a command reaches running nodes.
 
 mod endpoint;
+mod member_connector;
 mod options;
 mod refusals;
 mod token;

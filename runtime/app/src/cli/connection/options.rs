@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use clap::Args;
@@ -10,8 +11,10 @@ use ureq::Agent;
 use ureq::config::{Config, ConfigBuilder};
 use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
 use ureq::typestate::AgentScope;
+use ureq::unversioned::resolver::DefaultResolver;
 
 use super::endpoint::Endpoint;
+use super::member_connector::MemberConnector;
 use super::token::Bearer;
 use crate::cli::duration::seconds;
 use crate::cli::failure::Failure;
@@ -23,17 +26,22 @@ const SILENCE: Duration = Duration::from_secs(60);
 /// How long a watch may be silent: a node that has missed two of its heartbeats, which come every ten seconds, hangs.
 const WATCH_SILENCE: Duration = Duration::from_secs(25);
 
+static DEFAULT_ADDRESSES: LazyLock<String> = LazyLock::new(|| {
+    let given = std::env::var("SYNOD_ADDR").ok().filter(|it| !it.is_empty());
+    given.unwrap_or_else(|| "127.0.0.1:8080".to_owned())
+});
+
 /// The options of every command that speaks to nodes.
 #[derive(Args, Clone, Debug)]
 pub struct Connection {
     /// HTTP addresses of nodes, separated by commas: host:port or https://host:port. A command that needs one node uses the
-    /// first that answers.
-    #[arg(long, global = true, default_value = "127.0.0.1:8080", value_name = "ADDRESS,…")]
+    /// first that answers. SYNOD_ADDR sets the default.
+    #[arg(long, global = true, default_value = DEFAULT_ADDRESSES.as_str(), value_name = "ADDRESS,…")]
     pub addr: Endpoints,
-    /// PEM file with the authorities for https addresses. Default: the public authorities.
+    /// PEM file with the authorities for https addresses. Default: the file in SYNOD_CA, or the public authorities.
     #[arg(long, global = true, value_name = "FILE")]
     pub ca: Option<PathBuf>,
-    /// File with the token, for nodes that require one. Instead, SYNOD_TOKEN may hold the token.
+    /// File with the token, for nodes that require one. Instead, SYNOD_TOKEN may hold the token, or SYNOD_TOKEN_FILE name the file.
     #[arg(long, global = true, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
     /// Stop retrying after this many seconds. Default 10; 60 for `member`, `backup`, `snapshot` and `kv import`; 120 for `nodes
@@ -81,6 +89,17 @@ impl Connection {
         self.build(Config::builder().timeout_per_call(Some(attempt)))
     }
 
+    /// As [`agent`](Self::agent), for members that the given nodes have named.
+    ///
+    /// # Errors
+    /// When the certificates cannot be read.
+    pub fn agent_for(&self, members: &[Endpoint]) -> Result<Agent, Failure> {
+        // The token goes only by the schemes that the user has given.
+        let is_given = |member: &&Endpoint| self.addr.0.iter().any(|it| it.scheme() == member.scheme());
+        let addr = Endpoints(members.iter().filter(is_given).cloned().collect());
+        Self { addr, ..self.clone() }.agent()
+    }
+
     /// Connections for requests that may each take so long.
     ///
     /// # Errors
@@ -120,8 +139,12 @@ impl Connection {
             Some(bearer) => config.middleware(bearer),
             None => config,
         };
-        let Some(path) = &self.ca else { return Ok(config.build().new_agent()) };
-        Ok(config.tls_config(trusting(path)?).build().new_agent())
+        let variable = std::env::var_os("SYNOD_CA").filter(|it| !it.is_empty()).map(PathBuf::from);
+        let Some(path) = self.ca.clone().or(variable) else { return Ok(config.build().new_agent()) };
+        let pem = read_certificates(&path)?;
+        let config = config.tls_config(trusting_pem(&pem, &path)?).build();
+        let connector = MemberConnector::new(self.addr.0.clone(), cluster_of(&pem));
+        Ok(Agent::with_parts(config, connector, DefaultResolver::default()))
     }
 }
 
@@ -148,8 +171,22 @@ fn quoted(word: &str) -> String {
 
 /// TLS that trusts only the authorities in this file.
 pub(crate) fn trusting(path: &Path) -> Result<TlsConfig, Failure> {
-    let pem = std::fs::read(path).map_err(|error| Failure::at(path, "read the certificates", error))?;
-    let roots = certificates(&pem).map_err(|error| Failure::at(path, "read the certificates", error))?;
+    trusting_pem(&read_certificates(path)?, path)
+}
+
+fn read_certificates(path: &Path) -> Result<Vec<u8>, Failure> {
+    std::fs::read(path).map_err(|error| Failure::at(path, "read the certificates", error))
+}
+
+/// The cluster for which all these authorities were made, if there is one.
+fn cluster_of(pem: &[u8]) -> Option<String> {
+    let authorities = synod::transport::Certificate::inspect(&String::from_utf8_lossy(pem), "--ca").ok()?;
+    let cluster = &authorities.first()?.authority_of;
+    cluster.clone().filter(|_| authorities.iter().all(|it| it.authority_of == *cluster))
+}
+
+fn trusting_pem(pem: &[u8], path: &Path) -> Result<TlsConfig, Failure> {
+    let roots = certificates(pem).map_err(|error| Failure::at(path, "read the certificates", error))?;
     Ok(TlsConfig::builder().root_certs(RootCerts::new_with_certs(&roots)).build())
 }
 

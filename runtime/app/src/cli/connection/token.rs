@@ -14,6 +14,7 @@ use crate::cli::output::warn;
 
 /// Where a token may stand besides a file.
 const VARIABLE: &str = "SYNOD_TOKEN";
+const FILE_VARIABLE: &str = "SYNOD_TOKEN_FILE";
 /// The permission bits that let group or others read a file.
 const OTHERS_READ: u32 = 0o044;
 
@@ -30,12 +31,12 @@ impl Bearer {
     /// # Errors
     /// When the file cannot be read, or what was given is no token.
     pub(super) fn find(file: Option<&Path>, schemes: Vec<&'static str>) -> Result<Option<Self>, Failure> {
-        let (text, origin) = match file {
-            Some(path) => (read(path)?, path.display().to_string()),
-            None => match std::env::var_os(VARIABLE).filter(|token| !token.is_empty()) {
-                Some(token) => (token.to_string_lossy().into_owned(), VARIABLE.to_owned()),
-                None => return Ok(None),
-            },
+        let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
+        let named = variable(FILE_VARIABLE);
+        let (text, origin) = match (file, variable(VARIABLE), named.as_deref().map(Path::new)) {
+            (Some(path), _, _) | (None, None, Some(path)) => (read(path)?, path.display().to_string()),
+            (None, Some(token), _) => (token.to_string_lossy().into_owned(), VARIABLE.to_owned()),
+            (None, None, None) => return Ok(None),
         };
         Self::new(&text, schemes).map(Some).ok_or_else(|| {
             Failure::new(format!("{origin}: it holds no token, which is one line without spaces"))
