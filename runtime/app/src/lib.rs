@@ -105,6 +105,7 @@ mod request_metrics;
 mod schema_check;
 mod self_registration;
 mod server;
+mod serving_probe;
 mod settings;
 #[cfg(feature = "sim")]
 mod sim;
@@ -123,6 +124,8 @@ pub use live::responder::LiveEvents;
 pub use microservice::Microservice;
 #[doc(inline)]
 pub use process::AppError;
+#[doc(hidden)]
+pub use serving_probe::ServingProbe;
 pub use settings::settings;
 #[cfg(feature = "sim")]
 pub use sim_client::{SimClient, SimResponse};

@@ -6,7 +6,7 @@ use toml::{Table, Value};
 
 use crate::app::App;
 use crate::cli::failure::Failure;
-use crate::cli::processes::Place;
+use crate::cli::processes::{LOCAL_HOSTS, Place};
 
 const APP_LISTEN_KEY: &str = "listen.app";
 const GATEWAY_LISTEN_KEY: &str = "proxy.listen";
@@ -78,7 +78,7 @@ impl Microservice {
             added += &format!("{key} = \"{port}\"\n");
         }
         let mut file = Table::new();
-        for text in [&*place.text(&[], |peer| peer.quic), &*added, self.settings] {
+        for text in [&*place.text(&[], |peer| peer.quic), &*added, LOCAL_HOSTS, self.settings] {
             let table = text.parse::<Table>().map_err(|error| {
                 Failure::new(format!("the settings of the service {}: {}", self.app.name, error.message()))
             })?;

@@ -27,6 +27,7 @@ use crate::cli::failure::Failure;
 use crate::http::HttpError;
 use crate::methods;
 use crate::request_metrics::RequestMetrics;
+use crate::serving_probe::ServingProbe;
 use crate::settings::Settings;
 use crate::startup::StepFuture;
 use crate::token_end::keep_private;
@@ -155,7 +156,11 @@ pub(crate) fn application(
     let admission = Rc::new((shedder, node.clone()));
     let app = app.wrap(from_fn(move |request, next| shed_load(admission.clone(), request, next)));
     let app = app.wrap_fn(move |request, next| metrics.clone().count(next.call(request)));
+    let probe = node.service::<ServingProbe>();
     app.wrap_fn(move |request, routes| {
+        if probe.as_ref().is_some_and(|it| it.matches(request.method().as_str(), request.path())) {
+            return ServingProbe::answer(node.clone(), request).left_future();
+        }
         let span = request_span(&node, &request);
         let answering = routes.call(request);
         async move {
@@ -164,6 +169,7 @@ pub(crate) fn application(
             end_request_span(span, &mut answer);
             Ok(answer)
         }
+        .right_future()
     })
 }
 

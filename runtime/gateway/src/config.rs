@@ -17,6 +17,8 @@ pub struct Config {
     pub(crate) credential: Option<Credential>,
     /// Names of hosts that may be this node, beside its addresses and those in its certificate.
     pub(crate) names: Vec<String>,
+    /// Whether every request needs one of these hosts, and not only administration.
+    pub(crate) checks_every_host: bool,
     pub(crate) body_limit: usize,
     pub(crate) backup: BackupAccess,
     /// Who may change the members.
@@ -77,6 +79,7 @@ impl Config {
             bind: (Ipv4Addr::LOCALHOST, port).into(),
             credential: None,
             names: Vec::new(),
+            checks_every_host: false,
             body_limit: VALUE_LIMIT,
             backup: BackupAccess::default(),
             members: BackupAccess::default(),
@@ -88,6 +91,13 @@ impl Config {
             workers: NonZeroUsize::MIN.saturating_add(1),
             connections_max: 512,
         }
+    }
+
+    /// Refuses each request whose `Host` is neither an address, nor a name of the node, nor one of these.
+    #[doc(hidden)]
+    pub fn restrict_hosts(&mut self, hosts: Vec<String>) {
+        self.names.extend(hosts);
+        self.checks_every_host = true;
     }
 
     /// The settings that a node's configuration gives.

@@ -59,6 +59,8 @@ pub use routes::backup_frames::BackupFrameReader;
 #[doc(hidden)]
 pub use routes::groups::{Founding, Group};
 #[doc(hidden)]
+pub use routes::health::is_serving;
+#[doc(hidden)]
 pub use routes::map::json::{Item, WatchEnd, WatchEvent};
 #[doc(hidden)]
 pub use routes::map::leases::Granted;

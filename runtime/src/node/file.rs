@@ -214,6 +214,8 @@ struct Members {
 struct Listen {
     quic: String,
     http: Option<String>,
+    #[serde(rename = "probe")]
+    _probe: Option<String>,
     redis: Option<String>,
     app: Option<String>,
     #[serde(rename = "app_certificate")]
@@ -234,6 +236,8 @@ struct Http {
     max_body_bytes: usize,
     connections_max: Option<usize>,
     peers: BTreeMap<String, String>,
+    #[serde(rename = "hosts")]
+    _hosts: OneOrMany,
     backup: String,
     members: String,
     tokens: Option<PathBuf>,
@@ -250,6 +254,7 @@ impl Default for Http {
             max_body_bytes: 1 << 20,
             connections_max: None,
             peers: BTreeMap::new(),
+            _hosts: OneOrMany::default(),
             backup: "loopback".into(),
             members: "loopback".into(),
             tokens: None,

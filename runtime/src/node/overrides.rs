@@ -12,13 +12,14 @@ use crate::node::key_type::KeyType;
 use crate::node::value_errors::ValueErrors;
 
 /// Every key there is, but for those that name peers.
-pub(super) const KEYS: [&str; 63] = [
+pub(super) const KEYS: [&str; 65] = [
     "cluster",
     "node",
     "directory",
     "damaged_log",
     "listen.quic",
     "listen.http",
+    "listen.probe",
     "listen.redis",
     "listen.app",
     "listen.app_certificate",
@@ -31,6 +32,7 @@ pub(super) const KEYS: [&str; 63] = [
     "http.max_body_bytes",
     "http.connections_max",
     "http.peers",
+    "http.hosts",
     "http.backup",
     "http.members",
     "http.tokens",

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use crate::cli::failure::Failure;
 use crate::process::file_limit;
+use crate::process::http_hosts;
 use crate::process::open_port::{HttpAdmission, OpenPort};
 use crate::process::options::NodeFile;
 use crate::self_registration::{ProgramName, SelfRegistration};
@@ -72,6 +73,9 @@ impl Listeners {
         }
         let files = file_limit::raise_limit();
         if let Some(http) = &mut http {
+            if let Some(hosts) = http_hosts::read(file)? {
+                http.restrict_hosts(hosts);
+            }
             Gateway::check(http).map_err(Failure::of)?;
             limit_connections(http, config.http.as_ref().and_then(|http| http.connections_max), files);
         }

@@ -2,6 +2,7 @@
 
 mod file_limit;
 mod guest;
+mod http_hosts;
 mod identity_reload;
 mod listeners;
 mod log_queue;

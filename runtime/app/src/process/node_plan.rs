@@ -13,6 +13,8 @@ use crate::cli::failure::Failure;
 use crate::process::listeners::Listeners;
 use crate::process::options::NodeFile;
 use crate::self_registration::ProgramName;
+use crate::server::Server;
+use crate::serving_probe::ServingProbe;
 use crate::settings::{Settings, Source};
 use crate::startup::{Program, Services, entry};
 use crate::trial_copy::{check_isolation, is_copy};
@@ -29,6 +31,7 @@ const LINGER: Duration = Duration::from_secs(2);
 pub(super) struct NodePlan {
     pub(super) config: NodeConfig,
     members: Members,
+    probe: Option<ServingProbe>,
     settings: Arc<dyn Settings>,
 }
 
@@ -40,13 +43,14 @@ impl NodePlan {
         }
         let config = file.config(&app.sections())?;
         let members = Members::read(file)?;
+        let probe = read_probe(app, file)?;
         let settings = app.read_settings(Source::File(&file.path, &file.set)).map_err(Failure::of)?;
         let (name, routes) = (ProgramName { name: app.name, version: app.version }, app.operator_routes());
         let listeners = Listeners::prepare(file, &config, name, app.server.take(), routes)?;
         // Relative to the file, it may be another one than expected.
         let directory = absolute(&config.directory).unwrap_or_else(|_| config.directory.clone());
         tracing::info!(node = %config.node, cluster = config.cluster, directory = %directory.display(), "starting");
-        Ok((Self { config, members, settings }, listeners))
+        Ok((Self { config, members, probe, settings }, listeners))
     }
 
     pub(super) fn builder(&self) -> Result<NodeBuilder, Failure> {
@@ -62,7 +66,10 @@ impl NodePlan {
         listeners: &mut Listeners,
         on_started: impl FnOnce(),
     ) -> Result<(), Failure> {
-        let Self { config, members, settings } = self;
+        let Self { config, members, probe, settings } = self;
+        if let Some(probe) = probe {
+            node.add_service(Arc::new(probe));
+        }
         if is_copy(&config.directory) {
             node.add_service(Arc::<TrialCopy>::default());
         }
@@ -93,6 +100,20 @@ pub(super) fn new_system() -> Result<SystemRunner, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(format!("cannot start the node: {error}")))?;
     Ok(System::with_tokio_rt(|| runtime))
+}
+
+#[derive(Deserialize)]
+struct ProbeSection {
+    probe: Option<String>,
+}
+
+fn read_probe(app: &App, file: &NodeFile) -> Result<Option<ServingProbe>, Failure> {
+    let Some(path) = file.section::<ProbeSection>("listen")?.probe else { return Ok(None) };
+    let refusal = |reason: &str| file.refusal(reason, "listen.probe");
+    if matches!(app.server, Some(Server::Own(_))) && !app.has_gateway {
+        return Err(refusal("does not apply to the server of App::serve, so probe /servingz of listen.http"));
+    }
+    ServingProbe::at(path).map(Some).ok_or_else(|| refusal("is no path such as \"/servingz\""))
 }
 
 /// The keys of `[members]` for which `NodeConfig` has no field.

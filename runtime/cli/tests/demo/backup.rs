@@ -54,7 +54,7 @@ fn import(demo: &Demo, file: &str) -> thread::JoinHandle<Output> {
 /// A put with an idempotency key; gives the head of the answer.
 fn put(demo: &Demo, key: &str, value: &str, idempotency: &str) -> String {
     let request = format!(
-        "PUT /kv/{key}?timeout_ms=60000 HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\
+        "PUT /kv/{key}?timeout_ms=60000 HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
          Idempotency-Key: {idempotency}\r\nContent-Length: {}\r\n\r\n{value}",
         value.len()
     );

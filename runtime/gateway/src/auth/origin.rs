@@ -37,8 +37,7 @@ pub(crate) fn check_host(request: &HttpRequest, names: &[String]) -> Result<(), 
     if address.is_ok() || covers("localhost", name) || names.iter().any(|known| covers(known, name)) {
         return Ok(());
     }
-    let words =
-        "this node does not know itself as {host}: ask its address or localhost, or name it in http.peers";
+    let words = "this node does not know itself as {host}: ask its address or localhost, or name it in http.hosts or http.peers";
     Err(Fault::Forbidden(words.replace("{host}", host)))
 }
 

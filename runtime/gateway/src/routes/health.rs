@@ -12,6 +12,7 @@ use actix_web::{HttpRequest, HttpResponse};
 use futures_util::future::join;
 use synod::node::{Node, Problem, Serving};
 use synod::services::kv::Consistency;
+use synod_macros::boxed;
 
 use crate::auth::authenticator::Caller;
 use crate::backend::status::{Role, Status, StatusReport, redact_statuses};
@@ -92,16 +93,30 @@ pub(crate) async fn servingz(request: HttpRequest, state: Data<GatewayState>) ->
     {
         readyz(request.clone(), state.clone()).await?;
     }
-    let serving = match state.first.node() {
-        Some(node) => node.serving().await.map_err(|problem| not_ready(&request, problem))?,
-        None => Serving::Neutral,
+    let needs_leader = match state.first.node() {
+        Some(node) => needs_leader_to_serve(&node).await.map_err(|problem| not_ready(&request, problem))?,
+        None => true,
     };
-    // With all links up, a missing or overloaded leader is a cause that all nodes share.
-    let cluster = state.first.node().and_then(|node| node.cluster().ok());
-    if serving == Serving::Neutral && !cluster.is_some_and(|it| it.reaches_all_members()) {
+    if needs_leader {
         reach_leader(&state, Deadline::new(state.config.timeout)).await?;
     }
     Ok(HttpResponse::Ok().json(serde_json::json!({ "serving": true })))
+}
+
+/// The answer of `/servingz` for a node that neither starts nor stops, for a probe on another port.
+#[boxed]
+pub async fn is_serving(node: &Node) -> bool {
+    let (Ok(needs_leader), Ok(cluster)) = (needs_leader_to_serve(node).await, node.cluster()) else {
+        return false;
+    };
+    !needs_leader || cluster.map().get_within(PROBE_TIMEOUT, "ready", Consistency::Linearizable).await.is_ok()
+}
+
+/// Whether the node serves only if it reaches the first map's leader. Fails if it does not serve in any case.
+async fn needs_leader_to_serve(node: &Node) -> Result<bool, Problem> {
+    let serving = node.serving().await?;
+    // With all links up, a missing or overloaded leader is a cause that all nodes share.
+    Ok(serving == Serving::Neutral && !node.cluster().is_ok_and(|it| it.reaches_all_members()))
 }
 
 /// A probe needs no token, and a reason may name a document or a store.

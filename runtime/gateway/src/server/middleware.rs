@@ -15,6 +15,7 @@ use synod::overload::RequestMark;
 use synod::telemetry::TraceSpan;
 
 use crate::auth::authenticator::Caller;
+use crate::auth::origin::check_host;
 use crate::fault::Fault;
 use crate::routing::HttpError;
 use crate::server::connections::OpenRequest;
@@ -66,6 +67,9 @@ pub(crate) async fn complete(
 /// Refuses strangers, and what would be carried out otherwise than it is meant.
 fn check(request: &ServiceRequest) -> Result<(), Fault> {
     let state = request.app_data::<Data<GatewayState>>().expect("the router adds it to every app");
+    if state.config.checks_every_host {
+        check_host(request.request(), &state.config.names)?;
+    }
     state.authenticator.admit(request, &state.paths.open)?;
     let headers = request.headers();
     if request.method() == Method::PUT && headers.contains_key(CONTENT_RANGE) {

@@ -8,12 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::body::Body as _;
-use hyper::header::{ALLOW, HeaderValue, ORIGIN, RETRY_AFTER};
+use hyper::header::{ALLOW, CACHE_CONTROL, HeaderValue, ORIGIN, RETRY_AFTER};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use synod::Node;
 use synod::protocols::prng::Prng;
 use synod::telemetry::TraceSpan;
+use synod_app::ServingProbe;
 use synod_app::live::EventRead;
 use synod_discovery::calls::CallOptions;
 use tokio::sync::watch;
@@ -50,6 +51,7 @@ pub(crate) struct RouteHandler {
     /// This thread's own count of references, so that threads write no shared one.
     table: RefCell<(watch::Receiver<Arc<LiveTable>>, Rc<SharedTable>)>,
     rng: RefCell<Prng>,
+    probe: Option<Arc<ServingProbe>>,
 }
 
 struct SharedTable(Arc<LiveTable>);
@@ -85,7 +87,17 @@ impl RouteHandler {
         let mut tables = routing.tables.subscribe();
         let table = Rc::new(SharedTable(tables.borrow_and_update().clone()));
         let rng = RefCell::new(Prng::fork(node.env().seed, worker));
-        Self { node, routing, upstream, table: RefCell::new((tables, table)), rng }
+        let probe = node.service::<ServingProbe>();
+        Self { node, routing, upstream, table: RefCell::new((tables, table)), rng, probe }
+    }
+
+    async fn answer_probe(&self) -> Response<Body> {
+        let mut response = Response::new(Body::default());
+        if !ServingProbe::passes(&self.node).await {
+            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+        }
+        response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        response
     }
 
     fn table(&self) -> Rc<SharedTable> {
@@ -209,6 +221,9 @@ impl RouteHandler {
 impl Handler for RouteHandler {
     async fn handle(&self, request: Request<Body>, facts: RequestFacts) -> Response<Body> {
         let (shared, (mut head, mut body)) = (self.table(), request.into_parts());
+        if self.probe.as_ref().is_some_and(|it| it.matches(head.method.as_str(), head.uri.path())) {
+            return self.answer_probe().await;
+        }
         let LiveTable { table, routes, unmatched, .. } = &*shared.0;
         table.identity_headers.remove_from(&mut head.headers);
         if let Some(direct) = facts.direct.filter(|_| table.uses_login) {
