@@ -127,11 +127,14 @@ impl App {
         self
     }
 
-    /// Sets the number of shards of a new cluster or pool. Each shard is one Raft group. Default 256.
+    /// Sets the number of shards of a new cluster or pool, 1 to 4,096. Each shard is one Raft group. Default 256.
     ///
     /// Start with 1: a small cluster writes faster and starts sooner with few shards. An existing cluster keeps its number,
     /// which `restore --shards` can multiply, but nothing can reduce.
     pub fn shards(mut self, shards: u32) -> Self {
+        if !(1..=4096).contains(&shards) {
+            self.mistake = Some("App::shards: the number has to be 1 to 4,096");
+        }
         self.program.options.shards = shards;
         self.has_chosen_shards = true;
         self

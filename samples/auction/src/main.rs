@@ -11,7 +11,7 @@ fn main() -> std::process::ExitCode {
     App::new("auction")
         .entity::<user::User>()
         .entity::<lot::Lot>()
-        .entity_options(EntityOptions { shards: 6, ..EntityOptions::default() })
+        .shards(6)
         .feature::<Login>()
         .files(synod_app::embed_files!("page"))
         .gateway(include_str!("../routes.toml"))

@@ -62,7 +62,7 @@ fn the_sum_of_money_stays_the_same_while_nodes_fail() {
 
 fn app() -> App {
     let app = App::new("auction").entity::<User>().entity::<Lot>();
-    app.entity_options(EntityOptions { shards: 3, ..EntityOptions::default() })
+    app.shards(3)
 }
 
 fn caller(name: &str) -> Principal {

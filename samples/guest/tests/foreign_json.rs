@@ -152,12 +152,7 @@ async fn come_back_from_an_export(node: &Node) {
 
 #[tokio::test]
 async fn foreign_values_come_back_by_call_live_read_index_key_and_import() {
-    let app = || {
-        App::new("demo")
-            .entity::<Archive>()
-            .entity::<Vault>()
-            .entity_options(EntityOptions { shards: 1, ..EntityOptions::default() })
-    };
+    let app = || App::new("demo").entity::<Archive>().entity::<Vault>().shards(1);
     let node = App::start_temporary(app).await.unwrap();
     for seed in 0..16 {
         for form in [JsonForm::Loose, JsonForm::Strict] {

@@ -31,7 +31,7 @@ fn main() -> std::process::ExitCode {
 
 fn app(shards: u32) -> App {
     let app = App::new("shop").version(env!("CARGO_PKG_VERSION")).settings::<Settings>();
-    orders(payment(stock(app))).entity_options(EntityOptions { shards, ..EntityOptions::default() })
+    orders(payment(stock(app))).shards(shards)
 }
 
 fn stock(app: App) -> App {

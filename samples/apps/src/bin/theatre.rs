@@ -52,7 +52,7 @@ fn main() -> std::process::ExitCode {
         .registers("seats") // Paxos
         .cache("prices", CacheOptions::default())
         .entity::<Guest>() // shards
-        .entity_options(EntityOptions { shards: 12, ..Default::default() })
+        .shards(12)
         .post("/seats/{seat}", book)
         .run()
 }

@@ -28,5 +28,5 @@ fn gateway() -> App {
 /// A service that registers itself under this name, and hosts its entities in shards of its own.
 fn pool(name: &'static str) -> App {
     let app = App::new(name).version(env!("CARGO_PKG_VERSION")).settings::<Settings>();
-    app.pool(name).entity_options(EntityOptions { shards: shards(6), ..EntityOptions::default() })
+    app.pool(name).shards(shards(6))
 }
