@@ -68,6 +68,10 @@ def check_values(box: Sandbox) -> None:
     objects = box.run("helm template shop deploy/helm -f -", values)
     for part in '"--newest","--floor","2199023255552"', '["2199023255553",', "storage: 10737418240", 'serviceAccountName: "own"':
         assert part in objects, part
+    claims = [it for it in objects.split("\n---") if "\nkind: PersistentVolumeClaim" in it]
+    assert claims and all("Prune=false" in it for it in claims), "Argo CD would delete restored volumes"
+    objects = box.run("helm template shop deploy/helm --set node.image=shop,ipv6=true")
+    assert '"[::]:8080"' in objects and "0.0.0.0" not in objects
     box.run(f"helm template {SHOP} --set voters.count=2 --is-upgrade")
     restart = f"helm template {SHOP} --set services.stock.restartedAt=1,node.restartedAt="
     before, after = (set(re.findall(r"synod/checksum: \S+", box.run(restart + it))) for it in "23")

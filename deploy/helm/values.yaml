@@ -3,6 +3,8 @@
 # The name in the certificates. Default: NAME.
 cluster: ""
 clusterDomain: cluster.local
+# Set it if pods have IPv6 addresses. Nodes then listen on [::], which also takes IPv4. Write [::] in node.config too.
+ipv6: false
 
 # Without services, there is one StatefulSet called NAME. Otherwise each entry is a StatefulSet, and overrides keys of `node`.
 # Pods are named after their service, so give such a release a namespace of its own.

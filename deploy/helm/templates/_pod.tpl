@@ -58,6 +58,7 @@ securityContext:
 {{- $values := .root.Values -}}
 {{- $name := .root.Release.Name -}}
 {{- $voters := $values.voters.service | default $name -}}
+{{- $any := ternary "[::]" "0.0.0.0" ($values.ipv6 | default false) -}}
 {{- /* A short name could resolve in a public top-level domain. */ -}}
 {{- $domain := printf ".%s-peers.$(POD_NAMESPACE).svc.%s:7400" $name $values.clusterDomain -}}
 - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
@@ -67,8 +68,8 @@ securityContext:
 - { name: TMPDIR, value: /var/lib/synod }
 - { name: SYNOD_JOIN, value: {{ include "synod.pods" (list $voters $values.voters.count $domain) }} }
 - { name: SYNOD_LISTEN_ADVERTISE, value: "$(SYNOD_NODE){{ $domain }}" }
-- { name: SYNOD_LISTEN_QUIC, value: "0.0.0.0:7400" }
-- { name: SYNOD_LISTEN_HTTP, value: "0.0.0.0:8080" }
+- { name: SYNOD_LISTEN_QUIC, value: "{{ $any }}:7400" }
+- { name: SYNOD_LISTEN_HTTP, value: "{{ $any }}:8080" }
 - { name: SYNOD_TLS_AUTHORITY, value: /etc/synod/{{ if $values.certManager.issuer }}own/ca.crt{{ else }}keys/ca.pem{{ end }} }
 - { name: SYNOD_TLS_CERTIFICATE, value: /etc/synod/own/tls.crt }
 - { name: SYNOD_TLS_KEY, value: /etc/synod/own/tls.key }
@@ -80,7 +81,7 @@ securityContext:
 - { name: SYNOD_HTTP_ALLOW_CLEAR_TEXT, value: "true" }
 {{- end }}
 {{- if .it.app }}
-- { name: SYNOD_LISTEN_APP, value: "0.0.0.0:8000" }
+- { name: SYNOD_LISTEN_APP, value: "{{ $any }}:8000" }
 - { name: SYNOD_REGISTRY_ADDRESS, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
 {{- end }}
 {{- if int .it.poolFounders }}

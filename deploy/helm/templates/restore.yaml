@@ -25,7 +25,12 @@ kind: PersistentVolumeClaim
 metadata:
   name: data-{{ $pod }}
   labels: {{ toJson $it.labels }}
-  annotations: { helm.sh/resource-policy: keep }
+  # The next step no longer renders the claim, and no tool may delete it then.
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   {{- include "synod.claim" $it | nindent 2 }}
 ---
@@ -65,4 +70,13 @@ spec:
         {{- include "synod.bucketVolume" $ | nindent 8 }}
 {{- end }}
 {{- end }}
+{{- end }}
+{{- if .Values.restore.from }}
+---
+# Argo CD has no `lookup`. It applies this later wave only after all jobs have succeeded, so its sync waits for them or fails.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-after-restore
+  annotations: { argocd.argoproj.io/sync-wave: "1" }
 {{- end }}
