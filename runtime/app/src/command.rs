@@ -16,6 +16,7 @@ use crate::cli::output::Form;
 use crate::cli::recover::RecoverCommand;
 use crate::cli::restore::RestoreCommand;
 use crate::data_commands::{ExportCommand, ImportCommand, PatchCommand};
+use crate::deployment::DeployCommand;
 use crate::development::DevelopmentOptions;
 use crate::microservice::Microservice;
 use crate::process::{NodeOptions, run_node};
@@ -45,6 +46,7 @@ struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Offline {
+    Deploy(DeployCommand),
     Backup(BackupCommand),
     Restore(RestoreCommand),
     #[command(mut_arg("timeout", |it| it.help("Stop retrying the backup after this many seconds. Default 60")))]
@@ -114,6 +116,14 @@ impl Arguments {
         let sections = apps.iter().flat_map(|app| app.sections()).chain(crate::process::sections());
         let sections = Vec::from_iter(sections.collect::<BTreeSet<_>>());
         match (self.offline, self.config) {
+            (Some(Offline::Deploy(command)), _) => {
+                let program = app.name;
+                let service = match &command.service {
+                    Some(name) => microservice_named(services, name)?,
+                    None => Microservice::new(app),
+                };
+                command.run(program, &service, form)
+            }
             (Some(Offline::Backup(backup)), _) => backup.skipping(sections).run(form),
             (Some(Offline::Restore(restore)), _) => restore.skipping(sections).run(form),
             (Some(Offline::Check { service, trial, connection }), _) => {
@@ -153,9 +163,13 @@ impl Arguments {
 }
 
 fn service_named(services: Vec<Microservice>, name: &str) -> Result<App, Failure> {
+    microservice_named(services, name).map(|service| service.app)
+}
+
+fn microservice_named(services: Vec<Microservice>, name: &str) -> Result<Microservice, Failure> {
     let names: Vec<&str> = services.iter().map(|service| service.app.name).collect();
     let known = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-    let found = services.into_iter().map(|service| service.app).find(|app| app.name == name);
+    let found = services.into_iter().find(|service| service.app.name == name);
     found.ok_or_else(|| {
         Failure::new(format!("--service: there is no service {name:?}; the program has {known}"))
     })

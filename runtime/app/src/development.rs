@@ -40,7 +40,7 @@ const GRACE: Duration = Duration::from_secs(15);
 /// Distance from the program's ports to the operator's. With the default port, `synod status` needs no `--addr`.
 const OPERATOR_OFFSET: u16 = 80;
 /// Distance from the program's ports to the gateway's, if it has both.
-const GATEWAY_OFFSET: u16 = 1000;
+pub(crate) const GATEWAY_OFFSET: u16 = 1000;
 /// Maximum number of voters in a cluster of services.
 const VOTERS: usize = 3;
 const TRIAL_SECRET: &str = "login.trial_secret";
@@ -371,7 +371,7 @@ impl Supervisor {
     }
 }
 
-fn check_name(name: &str, what: &str) -> Result<(), Failure> {
+pub(crate) fn check_name(name: &str, what: &str) -> Result<(), Failure> {
     let rule = "1 to 63 of a-z, 0-9 and inner hyphens";
     let refusal = || Failure::new(format!("App::new: {name:?} cannot name {what}: {rule}"));
     PeerName::new(name).map(drop).ok_or_else(refusal)

@@ -89,6 +89,7 @@ mod built_in;
 pub mod cli;
 mod command;
 mod data_commands;
+mod deployment;
 mod development;
 mod documents;
 mod feature;

@@ -8,12 +8,13 @@ use crate::app::App;
 use crate::cli::failure::Failure;
 use crate::cli::processes::{LOCAL_HOSTS, Place};
 
-const APP_LISTEN_KEY: &str = "listen.app";
-const GATEWAY_LISTEN_KEY: &str = "proxy.listen";
+pub(crate) const APP_LISTEN_KEY: &str = "listen.app";
+pub(crate) const GATEWAY_LISTEN_KEY: &str = "proxy.listen";
 
 /// An [`App`] that [`App::run_with_services`] adds to a program. `--config FILE --service NAME` runs one node of it.
 ///
 /// The methods describe only what `--split` starts for development. In production, each node's file says that.
+/// The command `deploy` uses only [`listen_key`](Microservice::listen_key).
 ///
 /// ```
 /// use synod_app::{App, Microservice};
@@ -26,7 +27,7 @@ const GATEWAY_LISTEN_KEY: &str = "proxy.listen";
 pub struct Microservice {
     pub(crate) app: App,
     pub(crate) nodes: u16,
-    listen_key: Option<&'static str>,
+    pub(crate) listen_key: Option<&'static str>,
     settings: &'static str,
 }
 
@@ -90,11 +91,11 @@ impl Microservice {
     }
 }
 
-fn list(items: impl Iterator<Item = String>) -> Value {
+pub(crate) fn list(items: impl Iterator<Item = String>) -> Value {
     Value::Array(items.map(Value::String).collect())
 }
 
-fn merge(into: &mut Table, from: Table) {
+pub(crate) fn merge(into: &mut Table, from: Table) {
     for (key, value) in from {
         match (into.get_mut(&key), value) {
             (Some(Value::Table(section)), Value::Table(keys)) => merge(section, keys),

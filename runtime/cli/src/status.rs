@@ -436,7 +436,7 @@ mod tests {
     fn members_are_asked_where_they_are_known_to_listen() {
         let links = [("node-2", Some("127.0.0.1:8081")), ("node-3", None)];
         let others = unasked(&[answered("node-1", Some("node-2"), &links)]);
-        assert_eq!(others, ["127.0.0.1:8081".parse().unwrap()]);
+        assert_eq!(others.iter().map(Endpoint::base).collect::<Vec<_>>(), ["127.0.0.1:8081"]);
         let all = [answered("node-1", None, &links), answered("node-2", None, &[])];
         assert!(unasked(&all).is_empty());
     }

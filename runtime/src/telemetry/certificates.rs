@@ -170,9 +170,10 @@ impl HeldCertificate {
             }
         };
         let (what, way) = match purpose {
-            Purpose::Node => {
-                ("the node's certificate", "issue another one with `synod ca issue`, and replace its files")
-            }
+            Purpose::Node => (
+                "the node's certificate",
+                "issue another one with `synod ca issue` or the program's `deploy --renew`, and replace its files",
+            ),
             Purpose::Authority if left < 0 => (
                 "an authority in tls.authority",
                 "peers with its certificates are refused; take it out once all have others",

@@ -1,4 +1,4 @@
-//! A cluster's certificate authority: makes itself once, then issues certificates for members and clients. Ed25519 throughout.
+//! A cluster's certificate authority: makes itself once, then issues certificates for members and clients. Keys are Ed25519, or P-256 for HTTPS.
 //!
 //! Not a service: whoever holds its key may issue. A certificate proves a name; who belongs to the cluster is membership's business.
 
@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, PKCS_ED25519, SerialNumber,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PKCS_ED25519, SerialNumber,
 };
 
 use super::certificate::{Certificate, read_chain};
@@ -88,6 +88,13 @@ impl Authority {
         Self::with_drawn(cluster, validity, KeyAndSerial::new()?)
     }
 
+    /// As [`Authority::create`], with a key on P-256. Browsers accept no Ed25519.
+    #[doc(hidden)]
+    pub fn create_for_https(cluster: &str, validity: Validity) -> Result<Self, IdentityError> {
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(issue)?;
+        Self::with_drawn(cluster, validity, KeyAndSerial::with_key(key)?)
+    }
+
     /// An authority whose key and serial number are these.
     pub(crate) fn with_drawn(
         cluster: &str,
@@ -98,7 +105,7 @@ impl Authority {
             return Err(IdentityError::Cluster(cluster.to_owned()));
         }
         let KeyAndSerial { key, serial } = drawn;
-        let mut params = parameters(&cluster_dns_name(cluster), validity, serial)?;
+        let mut params = parameters(vec![cluster_dns_name(cluster)], validity, serial)?;
         params.distinguished_name.push(DnType::CommonName, format!("synod authority of {cluster}"));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -169,6 +176,28 @@ impl Authority {
         self.issue_drawn(cluster, name, role, validity, KeyAndSerial::new()?)
     }
 
+    /// Issues a member's certificate that is also valid for `host`, an IP address or a DNS name.
+    /// It is for the key in `key_file`, or else for a new one on P-256.
+    #[doc(hidden)]
+    pub fn issue_for_https(
+        &self,
+        name: &PeerName,
+        host: &str,
+        validity: Validity,
+        key_file: Option<&Path>,
+    ) -> Result<Credential, IdentityError> {
+        let key = match key_file {
+            Some(file) => KeyPair::from_pem(&read_text(file)?).map_err(|error| IdentityError::Malformed {
+                origin: file.display().to_string(),
+                what: "key",
+                reason: error.to_string(),
+            })?,
+            None => KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(issue)?,
+        };
+        let subject = Subject { name: name.clone(), role: Role::Member, cluster: self.cluster.clone() };
+        self.sign(subject, Some(host), validity, KeyAndSerial::with_key(key)?)
+    }
+
     /// As [`Authority::issue_in`], with this key and serial number.
     pub(crate) fn issue_drawn(
         &self,
@@ -182,12 +211,24 @@ impl Authority {
             return Err(IdentityError::Cluster(cluster.to_owned()));
         }
         let subject = Subject { name: name.clone(), role, cluster: cluster.to_owned() };
+        self.sign(subject, None, validity, drawn)
+    }
+
+    fn sign(
+        &self,
+        subject: Subject,
+        host: Option<&str>,
+        validity: Validity,
+        drawn: KeyAndSerial,
+    ) -> Result<Credential, IdentityError> {
         let KeyAndSerial { key, serial } = drawn;
-        let mut params = parameters(&subject.dns_name(), validity, serial)?;
+        let mut names = vec![subject.dns_name()];
+        names.extend(host.map(str::to_owned));
+        let mut params = parameters(names, validity, serial)?;
         params.distinguished_name.push(DnType::CommonName, subject.dns_name());
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages = match role {
+        params.extended_key_usages = match subject.role {
             Role::Member => vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth],
             Role::Client => vec![ExtendedKeyUsagePurpose::ClientAuth],
         };
@@ -285,14 +326,14 @@ pub(crate) fn owns(
 }
 
 fn parameters(
-    dns_name: &str,
+    names: Vec<String>,
     validity: Validity,
     mut serial: [u8; 16],
 ) -> Result<CertificateParams, IdentityError> {
     if validity.not_after <= validity.not_before {
         return Err(IdentityError::Validity);
     }
-    let mut params = CertificateParams::new([dns_name.to_owned()]).map_err(issue)?;
+    let mut params = CertificateParams::new(names).map_err(issue)?;
     params.distinguished_name = rcgen::DistinguishedName::new();
     params.not_before = validity.not_before.into();
     params.not_after = validity.not_after.into();

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use synod_gateway::{Client, Clients, Rights, TOKEN_PREFIX, token_hash};
+use synod_app::cli::connection::new_token;
+use synod_gateway::{Client, Clients, Rights, token_hash};
 use synod_proxy::mesh_commands::check_service_name;
 
 use super::file::TokenFile;
@@ -160,12 +159,6 @@ impl Listed {
             Form::Programs => print_json(&serde_json::json!({ "name": self.name, "clients": left })),
         }
     }
-}
-
-fn new_token() -> Result<String, Failure> {
-    let mut secret = [0; 32];
-    getrandom::fill(&mut secret).map_err(|error| Failure::new(format!("no randomness: {error}")))?;
-    Ok(format!("{TOKEN_PREFIX}{}", URL_SAFE_NO_PAD.encode(secret)))
 }
 
 #[cfg(test)]

@@ -104,7 +104,7 @@ pub(crate) async fn servingz(request: HttpRequest, state: Data<GatewayState>) ->
 }
 
 /// The answer of `/servingz` for a node that neither starts nor stops, for a probe on another port.
-#[boxed]
+#[boxed(local)]
 pub async fn is_serving(node: &Node) -> bool {
     let (Ok(needs_leader), Ok(cluster)) = (needs_leader_to_serve(node).await, node.cluster()) else {
         return false;

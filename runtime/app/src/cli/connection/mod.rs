@@ -11,3 +11,4 @@ pub use endpoint::{Endpoint, local_agent};
 pub(crate) use options::trusting;
 pub use options::{Connection, Endpoints, GroupOption};
 pub use refusals::{Refusals, is_for_another_node};
+pub use token::new_token;

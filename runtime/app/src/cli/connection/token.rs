@@ -4,6 +4,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use synod_gateway::TOKEN_PREFIX;
 use ureq::http::header::{AUTHORIZATION, HeaderValue};
 use ureq::http::{Request, Response, Uri};
 use ureq::middleware::{Middleware, MiddlewareNext};
@@ -17,6 +20,16 @@ const VARIABLE: &str = "SYNOD_TOKEN";
 const FILE_VARIABLE: &str = "SYNOD_TOKEN_FILE";
 /// The permission bits that let group or others read a file.
 const OTHERS_READ: u32 = 0o044;
+
+/// Creates a random token.
+///
+/// # Errors
+/// When the system has no randomness.
+pub fn new_token() -> Result<String, Failure> {
+    let mut secret = [0; 32];
+    getrandom::fill(&mut secret).map_err(|error| Failure::new(format!("no randomness: {error}")))?;
+    Ok(format!("{TOKEN_PREFIX}{}", URL_SAFE_NO_PAD.encode(secret)))
+}
 
 /// Adds the token to requests.
 pub(super) struct Bearer {
