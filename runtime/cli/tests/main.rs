@@ -16,6 +16,7 @@ mod reference;
 mod repair;
 mod scenario;
 mod scripts;
+mod secured;
 mod stored_cluster;
 mod topology;
 mod visits;

@@ -35,7 +35,7 @@ use crate::contract::{CloseReason, Link, Receiver, RenewError, Transport};
 use crate::error::StartError;
 use crate::identity::Identity;
 use crate::metrics::{Counters, Metrics, add};
-use crate::peer::{Address, PeerName};
+use crate::peer::{Address, PeerName, Role};
 use crate::session::Sessions;
 
 /// A process's end of all its QUIC links. Dropping the last handle ends everything at once and tells nobody: peers notice after

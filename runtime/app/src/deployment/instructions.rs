@@ -74,10 +74,11 @@ impl<'a> Instructions<'a> {
             return;
         }
         let path = |file: &&str| self.path(&format!("{}-{file}.conf", self.inventory.program));
+        let default_site = if files.contains(&"site") { ", remove its default site" } else { "" };
         let files = files.iter().map(path).collect::<Vec<_>>().join(" and ");
         self.say(format!(
             "Let a load balancer send plain HTTP to {addresses}.\n\
-             For nginx, copy {files} to /etc/nginx/conf.d, and run `nginx -s reload`."
+             For nginx, copy {files} to /etc/nginx/conf.d{default_site}, and run `nginx -s reload`."
         ));
     }
 

@@ -168,6 +168,28 @@ fn a_route_gets_the_node_and_the_settings_with_their_overrides() {
 }
 
 #[test]
+fn the_http_api_takes_only_the_hosts_of_its_setting() {
+    for (host, status) in [("a.example:1", 200), ("x.b.example", 200), ("c.example", 403)] {
+        let mut process =
+            Program::start("routes", "greeting = 'hi'", &["--set", "http.hosts=a.example,*.b.example"]);
+        let request = format!("GET /healthz HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
+        let answer = process.exchange_with("serving HTTP address=", &request);
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{host}: {answer}");
+    }
+}
+
+#[test]
+fn a_host_or_a_probe_that_could_never_match_is_refused() {
+    for (program, setting, cause) in [
+        ("routes", "http.hosts=a.example:80", "is no host name"),
+        ("routes", "listen.probe=servingz", "is no path"),
+        ("own", "listen.probe=/servingz", "App::serve"),
+    ] {
+        Program::start(program, "greeting = 'hi'", &["--set", setting]).child.stderr.line_with(cause);
+    }
+}
+
+#[test]
 fn head_gets_the_length_of_a_get_without_its_body() {
     let mut process = Program::start("routes", "greeting = 'hi'", &[]);
     let answer = process.exchange("HEAD /greet HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");

@@ -221,9 +221,6 @@ impl RouteHandler {
 impl Handler for RouteHandler {
     async fn handle(&self, request: Request<Body>, facts: RequestFacts) -> Response<Body> {
         let (shared, (mut head, mut body)) = (self.table(), request.into_parts());
-        if self.probe.as_ref().is_some_and(|it| it.matches(head.method.as_str(), head.uri.path())) {
-            return self.answer_probe().await;
-        }
         let LiveTable { table, routes, unmatched, .. } = &*shared.0;
         table.identity_headers.remove_from(&mut head.headers);
         if let Some(direct) = facts.direct.filter(|_| table.uses_login) {
@@ -234,6 +231,9 @@ impl Handler for RouteHandler {
             body.edit_trailers(move |trailers| {
                 shared.0.table.identity_headers.remove_from_trailers(trailers)
             });
+        }
+        if self.probe.as_ref().is_some_and(|it| it.matches(head.method.as_str(), head.uri.path())) {
+            return self.answer_probe().await;
         }
         let preflight = preflight_route(table, &head);
         let position = match preflight.map_or_else(|| table.find(&Candidate::of(&head)), Ok) {

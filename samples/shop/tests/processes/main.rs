@@ -3,6 +3,7 @@
 mod backup;
 mod bucket;
 mod checkout;
+mod deploy;
 mod export;
 mod mock_provider;
 mod patch;
