@@ -111,6 +111,11 @@ pub trait Spawner: Send + Sync + 'static {
         false
     }
 
+    /// How late a thread without handlers has woken recently. A member with a much longer delay than its peers stops leading.
+    fn wake_delay(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// A worker of its own for disk work.
     ///
     /// # Errors

@@ -6,4 +6,6 @@ mod fences;
 mod replacements;
 mod scenarios;
 mod site;
+mod slow_marks;
+mod slow_nodes;
 mod traffic;

@@ -14,6 +14,18 @@ impl Placement {
         self.order_replicas(&self.ranked_targets(&unfit), &unfit);
     }
 
+    /// Deals the leaders of the `demoted` hosts evenly to the others. Call it after [`Placement::advance_around`]. No replica moves.
+    #[doc(hidden)]
+    pub fn demote(&mut self, demoted: &BTreeSet<NodeId>, unfit: &BTreeSet<NodeId>) {
+        if demoted.is_empty() {
+            return;
+        }
+        let avoided = demoted | unfit;
+        let mut targets = self.ranked_targets(unfit);
+        self.level_leaders(&mut targets, &avoided);
+        self.order_replicas(&targets, &avoided);
+    }
+
     /// The nodes that each shard is to have, its leader first. An `unfit` host keeps its replicas, and others get its new ones.
     pub(super) fn ranked_targets(&self, unfit: &BTreeSet<NodeId>) -> Vec<Vec<NodeId>> {
         let mut targets = self.ring_owners(self.shards.len(), REPLICAS + unfit.len());

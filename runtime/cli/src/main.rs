@@ -19,6 +19,7 @@ mod find;
 mod group;
 mod jobs;
 mod kv;
+mod leader_drain;
 mod member;
 mod mesh;
 mod node;

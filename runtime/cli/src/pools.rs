@@ -16,7 +16,7 @@ use crate::output::{Form, print, print_json};
 pub(crate) struct PoolTarget {
     /// Only this pool of shards.
     #[arg(long, global = true, value_name = "NAME")]
-    pool: Option<String>,
+    pub(crate) pool: Option<String>,
     #[command(flatten)]
     pub(crate) connection: Connection,
 }

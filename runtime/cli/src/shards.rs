@@ -10,6 +10,7 @@ use ureq::http::Method;
 
 use crate::client::Path;
 use crate::failure::Failure;
+use crate::leader_drain;
 use crate::output::{Form, note, print};
 use crate::pools::{PoolClient, PoolTarget};
 use crate::table::{Align, Table};
@@ -52,13 +53,19 @@ enum ShardsAction {
     Drain {
         /// Name of the node.
         node: String,
+        /// Move only the leadership of its shards and other groups. The node keeps its replicas.
+        #[arg(long, conflicts_with = "pool")]
+        leaders: bool,
         #[command(flatten)]
         target: PoolTarget,
     },
-    /// Lets a drained node have shards again.
+    /// Lets a drained node have shards and lead again.
     Undrain {
         /// Name of the node.
         node: String,
+        /// Take back only `drain --leaders`.
+        #[arg(long, conflicts_with = "pool")]
+        leaders: bool,
         #[command(flatten)]
         target: PoolTarget,
     },
@@ -96,10 +103,19 @@ impl ShardsCommand {
         let Self { action, each, target } = self;
         match action {
             None => target.for_each(form, |pool| list(pool, if each { self::each } else { table })),
-            Some(ShardsAction::Drain { node, target }) => {
+            Some(ShardsAction::Drain { node, leaders: true, target }) => {
+                leader_drain::drain(&target.connection, &node, form)
+            }
+            Some(ShardsAction::Undrain { node, leaders: true, target }) => {
+                leader_drain::undrain(&target.connection, &node, form)
+            }
+            Some(ShardsAction::Drain { node, leaders: false, target }) => {
                 target.for_each_with(&[node.as_str()], form, |pool, _| drain(pool, &node))
             }
-            Some(ShardsAction::Undrain { node, target }) => {
+            Some(ShardsAction::Undrain { node, leaders: false, target }) => {
+                if target.pool.is_none() {
+                    leader_drain::undrain_if_known(&target.connection, &node)?;
+                }
                 let undrain = |pool: &PoolClient<'_>, _: &[&str]| {
                     show(pool, &pool.change(Method::DELETE, Path::of_drained(&node))?)
                 };

@@ -38,6 +38,8 @@ pub(crate) struct MayStopCommand {
 struct StopAnswer {
     may_stop: bool,
     reasons: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -58,6 +60,9 @@ impl MayStopCommand {
             }
             std::thread::sleep(POLL_INTERVAL);
             answer = ask()?;
+        }
+        for warning in answer.warnings.iter().filter(|_| form == Form::People) {
+            note(format_args!("warning: {}", printable(warning)));
         }
         let (nodes, when) = (self.nodes.join(", "), if self.for_good { "for good" } else { "now" });
         match form {

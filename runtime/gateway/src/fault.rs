@@ -13,7 +13,7 @@ use synod::node::GroupError;
 use synod::protocols::{LogIndex, Outcome};
 use synod::services::entities::PlacementError;
 use synod::services::kv::{KvCause, KvError};
-use synod::services::members::{DepartureError, UpgradeError};
+use synod::services::members::{DepartureError, LeaderDrainError, UpgradeError};
 use synod::services::registers::{RegisterCause, RegisterError};
 use synod::services::replicated::ReplicaCause;
 
@@ -123,6 +123,9 @@ pub(crate) enum Fault {
     /// The upgrade cannot be finished yet; nothing changed.
     #[error("{0}")]
     Upgrade(UpgradeError),
+    /// The leaders cannot be taken off a node; nothing changed.
+    #[error(transparent)]
+    LeaderDrain(LeaderDrainError),
     /// The placement of shards was not read or changed.
     #[error(transparent)]
     Placement(#[from] PlacementError),
@@ -176,6 +179,7 @@ impl Fault {
             | Self::Replaced { .. }
             | Self::Departure(_)
             | Self::Upgrade(_)
+            | Self::LeaderDrain(_)
             | Self::Placement(_)
             | Self::NoGroup(_)
             | Self::NoStore(_) => Outcome::NotExecuted,
@@ -187,7 +191,7 @@ impl ResponseError for Fault {
     fn status_code(&self) -> StatusCode {
         match self {
             Self::Malformed(_) | Self::BrokenBody(_) => StatusCode::BAD_REQUEST,
-            Self::Upgrade(_) => StatusCode::CONFLICT,
+            Self::Upgrade(_) | Self::LeaderDrain(_) => StatusCode::CONFLICT,
             Self::SlowBody(_) => StatusCode::REQUEST_TIMEOUT,
             Self::NoRoute(_) | Self::NoGroup(_) | Self::NoStore(_) => StatusCode::NOT_FOUND,
             Self::Register(error) => match &error.cause {
@@ -285,6 +289,7 @@ impl ResponseError for Fault {
             | Self::Departure(_)
             | Self::Placement(_)
             | Self::Upgrade(_)
+            | Self::LeaderDrain(_)
             | Self::Map(_) => {}
         }
         let elsewhere =

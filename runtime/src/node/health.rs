@@ -56,10 +56,14 @@ pub enum ProblemKind {
     NoFacts,
     /// The members run different versions.
     MixedVersions,
+    /// The link, disk or processor of a member is slow.
+    SlowNode = 18,
+    /// An operator has taken the leaders off a member.
+    LeadersDrained = 19,
     /// Any other problem of a service.
     #[default]
     #[serde(other)]
-    Service,
+    Service = 17,
 }
 
 impl ProblemKind {
@@ -82,6 +86,8 @@ impl ProblemKind {
         (Self::FailingSteps, "failing_steps"),
         (Self::NoFacts, "no_facts"),
         (Self::MixedVersions, "mixed_versions"),
+        (Self::SlowNode, "slow_node"),
+        (Self::LeadersDrained, "leaders_drained"),
         (Self::Service, "service"),
     ];
 }

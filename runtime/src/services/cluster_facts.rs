@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use synod_protocols::repair::{Delays, SlowCause};
 use synod_protocols::small_code::SortCold;
 
 use crate::node::{CopySet, CopyState, Problem, ProblemKind};
@@ -73,6 +74,29 @@ pub(crate) struct NodeFacts {
     pub(crate) start_obstacle: Option<String>,
     /// Its clock when it received the question, and when it answered.
     pub(crate) wall_ms: (i64, i64),
+    pub(crate) delays: NodeDelays,
+    /// The least of each delay during the last ten seconds.
+    pub(crate) lasting_delays: Delays,
+    /// How many groups it leads, shards included.
+    pub(crate) led_groups: usize,
+}
+
+/// How quick one node's link, disk and processor are, and whether it is kept from leading.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct NodeDelays {
+    /// The round trip to the nearest majority of the voters.
+    pub round_trip_us: u64,
+    /// The time of recent syncs of the log, or the age of the running one.
+    pub sync_us: u64,
+    /// How late a thread without handlers wakes.
+    pub wake_delay_us: u64,
+    /// Why the cluster has marked the node as slow.
+    pub slow: Option<SlowCause>,
+    /// Whether an operator has taken its leaders away.
+    pub is_drained_of_leaders: bool,
 }
 
 impl ClusterFacts {

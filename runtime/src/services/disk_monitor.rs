@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
+use synod_protocols::repair::SlowCause;
 use tokio::time::{sleep, timeout};
 
+use crate::actor::ActorSystem;
 use crate::node::{Node, Problem, ProblemKind, Service};
 use crate::services::replicated::Replicas;
 
@@ -45,7 +47,9 @@ impl DiskMonitor {
         node.system().core.run(0, async move {
             sleep(PROBE_INTERVAL).await;
             while monitor.probe(&replicas).await.is_some() {
-                let is_well = monitor.problem.lock().is_none();
+                // On an idle node, two slow probes would otherwise pass for ten slow seconds.
+                let is_quick = sync_time(&replicas.system) <= SlowCause::Disk.floor();
+                let is_well = is_quick && monitor.problem.lock().is_none();
                 sleep(if is_well { PROBE_INTERVAL } else { TICK }).await;
             }
         });
@@ -96,6 +100,11 @@ impl DiskMonitor {
             }
         }
     }
+}
+
+/// The recent time of the log's syncs. Zero on a node without a directory.
+pub(crate) fn sync_time(system: &ActorSystem) -> Duration {
+    Node::around(system).and_then(|node| Some(node.drivers()?.log().sync_time())).unwrap_or_default()
 }
 
 fn broken(cause: &str) -> Problem {

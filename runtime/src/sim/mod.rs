@@ -18,6 +18,7 @@ mod spawner;
 #[doc(hidden)]
 pub mod study;
 mod trace;
+mod wake_delay;
 
 pub use cluster::{Boot, SimCluster};
 pub use disk_speed::DiskSpeed;

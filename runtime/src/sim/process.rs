@@ -15,6 +15,7 @@ use tokio::time::{Sleep, sleep};
 
 use crate::overload::ThreadTurn;
 use crate::scope::replace_thread_turn;
+use crate::sim::wake_delay::WakeDelay;
 
 /// Lets the running handler take `time` in a simulation, as if it computed for so long. On a real node it does nothing.
 ///
@@ -54,13 +55,13 @@ struct PausableTasks {
 
 impl Process {
     /// Starts a process; `main` runs in it, and everything it spawns locally.
-    pub(crate) fn start(main: impl Future<Output = ()> + 'static) -> Self {
+    pub(crate) fn start(wake_delay: WakeDelay, main: impl Future<Output = ()> + 'static) -> Self {
         let local = LocalSet::new();
         // Boxed, so that Tokio's code for a task is compiled once.
         local.spawn_local(main.boxed_local());
         let switch = Rc::new(Switch::default());
         let body = PausableTasks { local, switch: switch.clone(), turn: Rc::default(), busy: None };
-        let abort = tokio::task::spawn_local(body).abort_handle();
+        let abort = tokio::task::spawn_local(wake_delay.apply(body)).abort_handle();
         Self { switch, abort }
     }
 

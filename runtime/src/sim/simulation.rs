@@ -27,6 +27,7 @@ use crate::sim::outcome::Outcome;
 use crate::sim::process::Process;
 use crate::sim::spawner::{LocalSpawner, SpawnSender};
 use crate::sim::trace::Trace;
+use crate::sim::wake_delay::WakeDelay;
 use crate::storage::SimDisk;
 
 /// How long a program may take by its own clock, unless it says otherwise.
@@ -59,6 +60,7 @@ struct State {
     processes: VecMap<PeerName, Process>,
     disks: VecMap<PeerName, SimDisk>,
     speeds: VecMap<PeerName, DiskSpeed>,
+    wake_delays: VecMap<PeerName, WakeDelay>,
     clocks: VecMap<PeerName, MachineClock>,
     starts: VecMap<PeerName, u64>,
     faults: Tally,
@@ -204,13 +206,20 @@ impl Simulation {
         let seed = Prng::fork(self.inner.seed, label).next_u64();
         self.inner.trace.record("start", &format!("{name} {starts}"));
         let disk = state.disks.entry(name.clone(), Default::default).clone();
+        let wake_delay = state.wake_delays.entry(name.clone(), Default::default).clone();
         let speed = state.speeds.entry(name.clone(), Default::default).clone();
         let (entrance, door) = SpawnSender::new();
         let clock = Arc::new(SimClock::new(state.clock(name, self.inner.beginning)));
         let watch = clock.clone();
         let env = Env {
             clock,
-            spawner: Arc::new(LocalSpawner::new(entrance.clone(), seed, disk.clone(), speed)),
+            spawner: Arc::new(LocalSpawner::new(
+                entrance.clone(),
+                seed,
+                disk.clone(),
+                speed,
+                wake_delay.clone(),
+            )),
             seed,
             network: Arc::new(SimNetwork::new(
                 self.inner.hub.clone(),
@@ -220,7 +229,7 @@ impl Simulation {
             disk: Some(Arc::new(disk)),
         };
         let program = main(env);
-        let process = Process::start(async move {
+        let process = Process::start(wake_delay, async move {
             tokio::task::spawn_local(door);
             program.await;
         });
@@ -324,6 +333,12 @@ impl Simulation {
     #[must_use]
     pub fn disk_speed(&self, name: &PeerName) -> DiskSpeed {
         self.inner.state.borrow_mut().speeds.entry(name.clone(), Default::default).clone()
+    }
+
+    /// Gives a machine a slow processor: all its threads wake so much too late, from now on and across restarts. Zero ends that.
+    pub fn delay_wakes(&self, name: &PeerName, delay: Duration) {
+        self.inner.trace.record("wake delay", &format!("{name} {delay:?}"));
+        self.inner.state.borrow_mut().wake_delays.entry(name.clone(), Default::default).set(delay);
     }
 
     /// Cuts the paths between `group` and all other nodes, in both directions.

@@ -15,6 +15,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::env::Spawner;
 use crate::sim::disk_speed::DiskSpeed;
+use crate::sim::wake_delay::WakeDelay;
 use crate::storage::{SimDisk, Worker};
 
 /// Maximum virtual time before a disk job.
@@ -34,6 +35,7 @@ pub(crate) struct LocalSpawner {
     rng: Mutex<Prng>,
     disk: SimDisk,
     speed: DiskSpeed,
+    wake_delay: WakeDelay,
 }
 
 /// Runs jobs in order, each after a seeded virtual delay. A job runs at one instant, and the time of its bytes passes afterwards.
@@ -41,8 +43,8 @@ struct LocalWorker {
     name: String,
     speed: DiskSpeed,
     jobs: UnboundedSender<LocalStart>,
-    /// The ends of the running job, which wait for the time of its bytes.
-    conclusions: UnboundedSender<LocalStart>,
+    /// The ends of the running job, which wait for the time of its bytes, and then for their own delay.
+    conclusions: UnboundedSender<(Duration, LocalStart)>,
 }
 
 impl SpawnSender {
@@ -74,8 +76,14 @@ async fn run(mut queue: UnboundedReceiver<LocalStart>) {
 
 impl LocalSpawner {
     /// A spawner whose workers read and write `disk` at `speed`.
-    pub(crate) fn new(entrance: SpawnSender, seed: u64, disk: SimDisk, speed: DiskSpeed) -> Self {
-        Self { entrance, rng: Mutex::new(Prng::new(seed)), disk, speed }
+    pub(crate) fn new(
+        entrance: SpawnSender,
+        seed: u64,
+        disk: SimDisk,
+        speed: DiskSpeed,
+        wake_delay: WakeDelay,
+    ) -> Self {
+        Self { entrance, rng: Mutex::new(Prng::new(seed)), disk, speed, wake_delay }
     }
 }
 
@@ -88,17 +96,24 @@ impl Spawner for LocalSpawner {
         self.entrance.enter(start);
     }
 
+    fn wake_delay(&self) -> Duration {
+        self.wake_delay.value()
+    }
+
     fn worker(&self, name: &str) -> io::Result<Arc<dyn Worker>> {
         let seed = self.rng.lock().next_u64();
         let (worker, disk, speed) = (name.to_owned(), self.disk.clone(), self.speed.clone());
-        let (conclusions, mut waiting) = unbounded_channel::<LocalStart>();
+        let (conclusions, mut waiting) = unbounded_channel::<(Duration, LocalStart)>();
         let (jobs, mut queue) = unbounded_channel::<LocalStart>();
         self.entrance.spawn(Box::pin(async move {
             let mut rng = Prng::new(seed);
             while let Some(job) = queue.recv().await {
                 tokio::time::sleep(rng.duration(Duration::ZERO, JOB_DELAY_MAX)).await;
-                let mut next = Some(job);
-                while let Some(job) = next {
+                let mut next = Some((Duration::ZERO, job));
+                while let Some((delay, job)) = next {
+                    if !delay.is_zero() {
+                        tokio::time::sleep(delay).await;
+                    }
                     let before = disk.bytes_moved();
                     job();
                     if let Some(time) = speed.time_for(&worker, disk.bytes_moved() - before) {
@@ -118,9 +133,16 @@ impl Worker for LocalWorker {
         drop(self.jobs.send(job));
     }
 
+    fn continue_with_sync(&self, rest: LocalStart) {
+        match self.speed.sync_time() {
+            Duration::ZERO => rest(),
+            time => drop(self.conclusions.send((time, rest))),
+        }
+    }
+
     fn conclude_job(&self, end: LocalStart) {
         match self.speed.time_for(&self.name, 0) {
-            Some(_) => drop(self.conclusions.send(end)),
+            Some(_) => drop(self.conclusions.send((Duration::ZERO, end))),
             None => end(),
         }
     }

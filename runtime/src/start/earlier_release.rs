@@ -18,6 +18,13 @@ impl NodeBuilder {
         self
     }
 
+    /// The node treats slow members as release 0.3.0 does.
+    #[doc(hidden)]
+    pub fn announce_no_demotion(mut self) -> Self {
+        self.origin.hidden_capabilities |= Capability::Demotion.bit();
+        self
+    }
+
     /// The node announces only the capabilities of release 0.2.0.
     #[doc(hidden)]
     pub fn announce_earlier_release(mut self) -> Self {

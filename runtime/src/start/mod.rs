@@ -15,6 +15,7 @@ mod production;
 mod recovery;
 mod resting_fault;
 mod restored;
+mod wake_probe;
 
 pub use builder::NodeBuilder;
 pub use error::StartError;

@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::AtomicU64;
 #[cfg(target_os = "linux")]
 use std::sync::atomic::Ordering;
-use std::sync::mpsc;
+use std::sync::{OnceLock, mpsc};
 use std::thread::{self, available_parallelism};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{io, sync::Arc};
@@ -19,6 +19,7 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use crate::env::{Clock, Spawner, Start};
 use crate::start::link_thread::LinkThread;
+use crate::start::wake_probe::WakeProbe;
 use crate::storage::{ThreadWorker, Worker};
 
 /// Monotonic time since this clock was made. On Linux it goes on while the machine is suspended (`CLOCK_BOOTTIME`), so that nobody who wakes
@@ -46,6 +47,8 @@ pub(crate) struct Arbiters {
     links: Option<Arbiter>,
     /// The actix system, if the caller had none. It stops with the arbiters.
     own_system: Option<System>,
+    /// Only the members of a cluster start it.
+    wake_probe: OnceLock<WakeProbe>,
 }
 
 impl Default for SystemClock {
@@ -106,7 +109,7 @@ impl Arbiters {
         let arbiters = (0..count).map(|_| Arbiter::try_new()).collect::<io::Result<Vec<_>>>()?;
         let links = (links == LinkThread::WithProtocols).then(Arbiter::try_new).transpose()?;
         let entrances = arbiters.iter().map(entrance).collect();
-        Ok(Self { arbiters, entrances, links, own_system: None })
+        Ok(Self { arbiters, entrances, links, own_system: None, wake_probe: OnceLock::new() })
     }
 
     /// The system gets a new thread, because actix registers it in the thread that creates it.
@@ -163,6 +166,10 @@ impl Spawner for Arbiters {
 
     fn has_threads(&self) -> bool {
         true
+    }
+
+    fn wake_delay(&self) -> Duration {
+        self.wake_probe.get_or_init(WakeProbe::start).delay()
     }
 
     fn worker(&self, name: &str) -> io::Result<Arc<dyn Worker>> {

@@ -13,6 +13,12 @@ pub trait Worker: Send + Sync + 'static {
         self.submit(job);
     }
 
+    /// Runs the rest of the calling job, which syncs once, before any other job. A simulation first lets the time of a sync pass.
+    #[doc(hidden)]
+    fn continue_with_sync(&self, rest: Box<dyn FnOnce() + Send>) {
+        rest();
+    }
+
     /// Runs the end of the calling job, before any other job. A simulation first lets the time of the job's bytes pass.
     ///
     /// A job whose bytes grow with the stored data publishes its result through this, as its last act.

@@ -72,6 +72,10 @@ impl Metrics {
         self.register(name, help, GaugeFamily::default())
     }
 
+    pub(crate) fn float_gauge(&self, name: &str, help: &str) -> Gauge<f64, AtomicU64> {
+        self.register(name, help, Gauge::<f64, AtomicU64>::default())
+    }
+
     pub(crate) fn float_gauges(&self, name: &str, help: &str) -> FloatGaugeFamily {
         self.register(name, help, FloatGaugeFamily::default())
     }

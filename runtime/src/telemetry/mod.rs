@@ -6,6 +6,7 @@ mod batched_histogram;
 mod certificates;
 mod failure_share;
 mod metrics;
+mod recent_delay;
 mod trace_context;
 mod trace_sampler;
 mod trace_span;
@@ -20,6 +21,7 @@ pub(crate) use metrics::FloatGaugeFamily;
 #[doc(hidden)]
 pub use metrics::HistogramFamily;
 pub use metrics::{Counter, CounterFamily, Gauge, GaugeFamily, Histogram, Labels, Metrics};
+pub(crate) use recent_delay::RecentDelay;
 pub use trace_context::TraceContext;
 #[doc(hidden)]
 pub use trace_sampler::TraceSampler;

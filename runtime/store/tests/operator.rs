@@ -16,6 +16,7 @@ use std::panic::catch_unwind;
 
 use synod::protocols::raft::Role;
 use synod::services::kv::{Call, Consistency, Put};
+use synod::services::members::SlowCause;
 use synod::services::queues::{ReceiverOptions, SenderOptions};
 use synod::services::verdict::Absence;
 use synod::sim::seeds;
@@ -23,7 +24,7 @@ use synod::storage::SimDisk;
 use synod_testkit::poll_every;
 use tokio::time::sleep;
 
-use crate::operator::actions::{Action, operate};
+use crate::operator::actions::{Action, Operator, operate};
 use crate::operator::clients::Kind;
 use crate::operator::fleet::{Fleet, Layout, Name, TIMEOUT};
 use crate::world::{FOUR, THREE, peer, seconds, until, until_up};
@@ -183,8 +184,23 @@ fn act_at_random(seed: u64) {
                 }
             }
             operator.check().await;
+            operator.repair().await;
+            Box::pin(act_beside_a_slow_node(operator, SlowCause::ALL[seed as usize % SlowCause::ALL.len()]))
+                .await;
         })
     });
+}
+
+/// The node stops leading. Then the operator stops any node for which the verdict gives leave, and the rest has to serve.
+async fn act_beside_a_slow_node(operator: &Operator, cause: SlowCause) {
+    let fleet = &operator.fleet;
+    let slow = fleet.pick(leaders(fleet).await);
+    if operator.act(Action::SlowDown(cause), slow).await {
+        let has_handed_over = async || !leaders(fleet).await.contains(&slow);
+        fleet.until("the slow node leads nothing", seconds(20), has_handed_over).await;
+        operator.act(Action::Stop, fleet.pick(fleet.layout.nodes.iter().copied())).await;
+        operator.check().await;
+    }
 }
 
 /// The nodes that lead a map or host a shard.

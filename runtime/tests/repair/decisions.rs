@@ -120,6 +120,16 @@ fn leaders_are_dealt_evenly_by_weight_and_not_to_a_fenced_host() {
 }
 
 #[test]
+fn the_leaders_of_a_demoted_host_are_dealt_evenly_and_no_replica_moves() {
+    let mut placement = Placement::founding((1..=5).map(|it| (NodeId(it), format!("node-{it}"))), 60);
+    for (demoted, expected) in [("2", [15, 0, 15, 15, 15]), ("12345", [12; 5]), ("", [12; 5])] {
+        placement.advance_around(&nodes("12345"), 4, &nodes(""), &[]);
+        placement.demote(&nodes(demoted), &nodes(""));
+        assert_eq!((leaders(&placement), placement.moves()), (expected.into(), vec![]));
+    }
+}
+
+#[test]
 fn no_replica_goes_to_an_unfit_host_and_none_is_given_up_for_it() {
     for (spares, expected) in [("34", "124"), ("3", "012")] {
         let (mut placement, up) = (grown(spares), nodes("01234"));

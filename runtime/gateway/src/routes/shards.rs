@@ -4,7 +4,9 @@ use actix_web::http::Method;
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use synod::services::entities::ShardStatus;
+use synod::services::members::{DepartureError, LeaderDrainError};
 
 use crate::fault::Fault;
 use crate::request::query::Query;
@@ -72,6 +74,30 @@ pub(crate) async fn drained(request: HttpRequest, state: Data<GatewayState>) -> 
         deadline.finish(pool.undrain(node)).await??
     };
     Ok(HttpResponse::Ok().json(plan))
+}
+
+/// `GET`, `PUT` and `DELETE /shards/drained/{node}/leaders`
+pub(crate) async fn drained_leaders(
+    request: HttpRequest,
+    state: Data<GatewayState>,
+) -> Result<HttpResponse, Fault> {
+    let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
+    let no_route = || Fault::NoRoute(request.path().to_owned());
+    let node = state.first.node().ok_or_else(no_route)?;
+    let cluster = node.cluster().map_err(|_alone| no_route())?;
+    let name = request.match_info().query("node");
+    let is_drained = match *request.method() {
+        Method::PUT => deadline.finish(cluster.drain_leaders(name)).await?.map(|()| true),
+        Method::DELETE => deadline.finish(cluster.undrain_leaders(name)).await?.map(|()| false),
+        _ => deadline.wait(cluster.is_drained_of_leaders(name)).await?,
+    };
+    let is_drained = is_drained.map_err(|error| match error {
+        LeaderDrainError::Unknown(name) => DepartureError::Unknown(name).into(),
+        LeaderDrainError::Map(error) => DepartureError::Map(error).into(),
+        refusal => Fault::LeaderDrain(refusal),
+    })?;
+    let leads = node.verdict_within(deadline.left() / 2).await.led_groups(name);
+    Ok(HttpResponse::Ok().json(json!({ "node": name, "drained": is_drained, "leads": leads })))
 }
 
 fn names(list: &str) -> Result<Vec<&str>, Fault> {

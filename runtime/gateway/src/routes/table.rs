@@ -138,7 +138,7 @@ fn of_groups() -> [Route; 4] {
     ]
 }
 
-fn of_the_cluster() -> [Route; 25] {
+fn of_the_cluster() -> [Route; 28] {
     let (drain, remove) = (Right::admin("lets nodes be drained"), Right::admin("lets nodes be removed"));
     let drop_send = Right::admin("lets sends be dropped");
     [
@@ -152,6 +152,9 @@ fn of_the_cluster() -> [Route; 25] {
         Route::new(DELETE, "/shards/sends/{shard}/{number}", drop_send, sends::delete),
         Route::new(PUT, "/shards/drained/{node}", drain, shards::drained),
         Route::new(DELETE, "/shards/drained/{node}", drain, shards::drained),
+        Route::new(GET, "/shards/drained/{node}/leaders", Right::client(), shards::drained_leaders),
+        Route::new(PUT, "/shards/drained/{node}/leaders", drain, shards::drained_leaders),
+        Route::new(DELETE, "/shards/drained/{node}/leaders", drain, shards::drained_leaders),
         Route::new(GET, "/shards/lost", Right::client(), recovery::lost),
         Route::new(POST, "/shards/lost", Right::admin("lets shards be recovered"), recovery::lost),
         Route::new(DELETE, "/nodes/{node}", remove, nodes::remove),

@@ -40,7 +40,14 @@ pub(crate) async fn may_stop(request: HttpRequest, state: Data<GatewayState>) ->
         return Err(DepartureError::Unknown((*unknown).to_owned()).into());
     }
     let Err(mut reasons) = verdict.may_stop(&nodes, absence) else {
-        return Ok(HttpResponse::Ok().json(json!({ "may_stop": true, "reasons": [] })));
+        let mut answer = json!({ "may_stop": true, "reasons": [] });
+        let warnings = verdict.stop_warnings(&nodes);
+        if !warnings.is_empty() {
+            let may_see = Caller::of(&request)?.may_see_all_names();
+            answer["warnings"] =
+                if may_see { json!(warnings) } else { json!(["a quorum needs a slow disk"]) };
+        }
+        return Ok(HttpResponse::Ok().json(answer));
     };
     if !Caller::of(&request)?.may_see_all_names() {
         reasons = vec!["a token with `--administer` or `--read ''` shows the reasons".to_owned()];

@@ -109,6 +109,9 @@ async fn each_request_needs_its_rights() {
         // This node is in no cluster.
         ("GET /shards/lost", "", [409, 409, 409, 409, 409, 409]),
         ("POST /shards/lost", "", [403, 403, 403, 403, 409, 403]),
+        ("GET /shards/drained/n/leaders", "", [404, 404, 404, 404, 404, 404]),
+        ("PUT /shards/drained/n/leaders", "", [403, 403, 403, 403, 404, 403]),
+        ("DELETE /shards/drained/n/leaders", "", [403, 403, 403, 403, 404, 403]),
         ("DELETE /nodes/n", "", [403, 403, 403, 403, 404, 403]),
         // This node has neither registers nor entities, and says so only to those with the right.
         ("GET /shards", "", [503, 503, 503, 503, 503, 503]),

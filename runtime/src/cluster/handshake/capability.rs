@@ -17,6 +17,8 @@ pub(crate) enum Capability {
     Fences = 6,
     /// Pauses the writes of its shards for a backup.
     WritePause = 7,
+    /// Reports its delays, and hands no leadership to members that are slow or drained of leaders.
+    Demotion = 8,
 }
 
 impl Capability {
@@ -27,7 +29,8 @@ impl Capability {
         | Self::SortedRows.bit()
         | Self::FormatLevel3.bit()
         | Self::Fences.bit()
-        | Self::WritePause.bit();
+        | Self::WritePause.bit()
+        | Self::Demotion.bit();
 
     pub(crate) const fn bit(self) -> u64 {
         1 << self as u32

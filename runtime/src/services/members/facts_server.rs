@@ -112,5 +112,8 @@ async fn collect(node: &Node, local: &LocalView, limit: Duration) -> NodeFacts {
         is_fenced: local.exclusion().is_some(),
         start_obstacle: services.iter().find_map(|service| service.start_obstacle()),
         wall_ms: (received_ms, wall_ms(node)),
+        delays: local.node_delays(),
+        lasting_delays: local.lasting_delays(),
+        led_groups: node.replicas().led().len(),
     }
 }

@@ -13,8 +13,10 @@ use tokio::sync::watch;
 use crate::actor::ActorSystem;
 use crate::node::{Founders, Node, Problem, Profile, Service, Serving};
 use crate::services::backup_parts::exports::Exports;
+use crate::services::cluster_facts::NodeDelays;
 use crate::services::error::ServiceError;
 use crate::services::kv::{Consistency, Kv, KvError};
+use crate::services::members::delays::sample_delays;
 use crate::services::members::facts_server::serve_facts;
 use crate::services::members::failure_detector::FailureDetector;
 use crate::services::members::founded_services::FoundedServices;
@@ -28,6 +30,7 @@ use crate::services::members::server::{MembersServer, is_latest, name_on};
 use crate::services::members::tasks::announcer::announce;
 use crate::services::members::tasks::coordinator::coordinate;
 use crate::services::members::tasks::decommission::replace_leavers;
+use crate::services::members::tasks::demotion::obey_demotion;
 use crate::services::members::tasks::event_log::log_events;
 use crate::services::members::tasks::fences::keep_fences;
 use crate::services::members::tasks::follower::follow;
@@ -126,6 +129,8 @@ impl Cluster {
         cluster.spawn_task(watch_over(local.clone(), detector));
         cluster.spawn_task(monitor_links(local.clone()));
         cluster.spawn_task(keep_fences(local.clone()));
+        cluster.spawn_task(sample_delays(local.clone()));
+        cluster.spawn_task(obey_demotion(local.clone()));
         match system.env().spawner.worker("members") {
             Ok(worker) => cluster.spawn_task(remember(local.clone(), worker)),
             Err(error) => tracing::warn!(node = %node.name(), %error, "does not remember the members"),
@@ -207,6 +212,13 @@ impl Cluster {
     #[must_use]
     pub fn is_fenced(&self) -> bool {
         self.local.is_fenced()
+    }
+
+    /// How quick this node's link, disk and processor are now.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn delays(&self) -> NodeDelays {
+        self.local.node_delays()
     }
 
     /// Whether `key` of the first map was last written at `index`, as of this call. It may give false although that is so.

@@ -1,12 +1,13 @@
 //! One node's picture of the cluster: the current view, the members of the first map, and the reports of unreachable members.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use synod_protocols::membership::Accusations;
 use synod_protocols::raft::{Duty, Status};
+use synod_protocols::repair::Delays;
 use synod_protocols::small_code::CollectMap;
 use synod_protocols::{NodeId, Timestamp};
 use synod_transport::PeerName;
@@ -36,6 +37,8 @@ pub(crate) struct LocalView {
     pub(crate) map: Kv,
     pub(crate) repair: Arc<SelfRepair>,
     pub(crate) fencing: Fencing,
+    /// The last measurements of this node, one a second.
+    pub(super) recent_delays: Mutex<VecDeque<Delays>>,
     pub(crate) detector: FailureDetector,
     /// That of this process before it was ever taken for dead.
     pub(super) first_incarnation: u64,
@@ -70,6 +73,7 @@ impl LocalView {
         Self {
             repair: Arc::new(SelfRepair::new(&system)),
             fencing: Fencing::new(system.clone()),
+            recent_delays: Mutex::default(),
             detector: FailureDetector::new(),
             first_incarnation: system.incarnation(),
             system,

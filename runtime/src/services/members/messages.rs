@@ -58,7 +58,7 @@ pub(crate) struct FindSteady {
     pub(crate) nodes: BTreeSet<NodeId>,
 }
 
-/// Reports a member's broken links and bad disk. Version 0.2 lacks it.
+/// Reports a member's broken links, bad disk and delays. Version 0.2 lacks it.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "KnownFences")]
 #[wire(id = "synod.members.ReportFitness")]

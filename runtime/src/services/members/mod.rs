@@ -6,6 +6,7 @@
 
 mod broadcast;
 mod closure;
+mod delays;
 mod departure;
 pub(crate) mod facts_server;
 mod failure_detector;
@@ -15,6 +16,7 @@ mod founding;
 mod handle;
 mod joining;
 mod labels;
+mod leader_drain;
 mod local_view;
 mod maintenance;
 mod messages;
@@ -31,17 +33,23 @@ mod upgrade;
 mod view;
 mod view_history;
 
+#[doc(hidden)]
+pub use crate::services::cluster_facts::NodeDelays;
 pub use departure::DepartureError;
 pub use failure_detector::{FailureDetector, TrustChange};
 pub(crate) use founded_services::{FOUNDER_KEYS, holders_of_services};
 pub use handle::Cluster;
 pub use joining::Entry;
 pub(crate) use labels::{belongs_to, check_owner, check_stopped, read_identity, write_identity, write_owner};
+#[doc(hidden)]
+pub use leader_drain::LeaderDrainError;
 pub(crate) use local_view::LocalView;
 pub(crate) use recorded_parts::parts_of_overdue;
 pub(crate) use repair::state::RepairProgress;
 pub(crate) use saved_members::remembered_members;
 pub use status::ClusterStatus;
+#[doc(hidden)]
+pub use synod_protocols::repair::SlowCause;
 pub(crate) use tasks::identification::IDENTITY_KEY;
 pub use upgrade::UpgradeError;
 pub use view::{ClusterMember, MemberState, View};

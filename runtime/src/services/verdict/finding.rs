@@ -33,8 +33,9 @@ pub struct Finding {
 
 impl Finding {
     pub(super) fn new(kind: ProblemKind, what: String, advice: &str, nodes: Vec<String>) -> Self {
-        use ProblemKind::{CopyBehind, MixedVersions, NoFacts};
-        let needs_operator = !matches!(kind, CopyBehind | MixedVersions | NoFacts);
+        use ProblemKind::{CopyBehind, LeadersDrained, MixedVersions, NoFacts, SlowNode};
+        let needs_operator =
+            !matches!(kind, CopyBehind | MixedVersions | NoFacts | SlowNode | LeadersDrained);
         let (service, advice) = ("cluster".to_owned(), Some(advice.to_owned()));
         Self { kind, service, what, advice, nodes, needs_operator, ..Self::default() }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::Serialize;
 use synod_protocols::small_code::SortCold;
@@ -14,6 +15,7 @@ use crate::services::verdict::copy_findings::{members, of_copies, subject};
 use crate::services::verdict::finding::{Finding, listed};
 use crate::services::verdict::link_graph::LinkGraph;
 use crate::services::verdict::node_findings::of_nodes;
+use crate::services::verdict::slow_findings::{SYNC_TIME_MAX, of_slow_nodes};
 
 /// The state of the cluster at one moment, as far as one node reaches it.
 #[derive(Clone, Debug, Serialize)]
@@ -38,6 +40,11 @@ pub struct Verdict {
     start_obstacles: VecMap<String, String>,
     #[serde(skip)]
     pub(super) links: Arc<LinkGraph>,
+    /// The nodes whose syncs take longer than [`SYNC_TIME_MAX`] now.
+    #[serde(skip)]
+    slow_disks: Vec<String>,
+    #[serde(skip)]
+    led_groups: VecMap<String, usize>,
 }
 
 /// For how long nodes stop.
@@ -60,6 +67,7 @@ impl ClusterFacts {
         // A leader also reports lost members as its own problem, for programs that read no verdict.
         let is_lost_member = |it: &Finding| it.kind == ProblemKind::CopyLost && it.service == "replicas";
         of_nodes.retain(|own| !(is_lost_member(own) && findings.iter().any(is_lost_member)));
+        findings.extend(of_slow_nodes(self));
         findings.extend(of_nodes);
         findings.sort_cold_by_key(|it| {
             (!it.needs_operator, causal_rank(it), it.kind, it.service != "cluster", it.pool.is_none())
@@ -67,6 +75,8 @@ impl ClusterFacts {
         let spare = |pick: fn(&&MergedSet) -> bool| sets.iter().filter(pick).map(|it| it.spare(&[])).min()?;
         let contact = |it: &SurveyedNode| if it.lacks_facts() { Contact::Unsupported } else { it.contact };
         let obstacle = |it: &SurveyedNode| Some((it.name.clone(), it.facts.start_obstacle.clone()?));
+        let has_slow_disk =
+            |it: &&SurveyedNode| Duration::from_micros(it.facts.delays.sync_us) > SYNC_TIME_MAX;
         Verdict {
             findings,
             spare: spare(|_| true),
@@ -82,6 +92,8 @@ impl ClusterFacts {
             start_obstacles: self.nodes.iter().filter_map(obstacle).collect(),
             sets,
             links,
+            slow_disks: self.nodes.iter().filter(has_slow_disk).map(|it| it.name.clone()).collect(),
+            led_groups: self.nodes.iter().map(|it| (it.name.clone(), it.facts.led_groups)).collect(),
         }
     }
 }
@@ -95,6 +107,7 @@ impl Verdict {
 
     /// Whether everything that these nodes keep has a connected quorum of current copies without them. It reserves nothing.
     ///
+    /// That quorum must not need a disk whose syncs take over a second, unless the present one does too.
     /// For [`Absence::Temporary`], the nodes must know of nothing that keeps them from starting again.
     /// For [`Absence::Permanent`], everything else needs its quorum too, and the nodes must report that they hold no last copy.
     ///
@@ -116,7 +129,7 @@ impl Verdict {
                 weak.entry((&merged.set.service, &merged.set.pool), Vec::new).push(merged);
             }
         }
-        reasons.extend(weak.values().map(|sets| too_few(sets, nodes)));
+        reasons.extend(weak.values().map(|sets| too_few(sets, nodes, &self.slow_disks)));
         for node in nodes.iter().filter(|_| is_final) {
             let held = self.sets.iter().filter(|it| it.last_copies.contains(*node));
             let unreplicated = self.unreplicated.lookup(*node).into_iter().flatten();
@@ -125,7 +138,23 @@ impl Verdict {
                 reasons.push(format!("{node} may hold the last copy of writes to {}", listed(&held)));
             }
         }
+        reasons.extend(self.slow_quorums(nodes, &|it| self.has_quick_quorum(it, &[])));
         if reasons.is_empty() { Ok(()) } else { Err(reasons) }
+    }
+
+    /// What an operator should know although these nodes may stop. A refusal would keep a rollout on slow disks from ever ending.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stop_warnings(&self, nodes: &[&str]) -> Vec<String> {
+        self.slow_quorums(nodes, &|it| !self.has_quick_quorum(it, &[]))
+    }
+
+    /// How many groups a node leads, shards included. `None` if that is unknown.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn led_groups(&self, node: &str) -> Option<usize> {
+        let is_known = matches!(self.contacts.lookup(node)?, Contact::Answered | Contact::Down);
+        self.led_groups.lookup(node).copied().filter(|_| is_known)
     }
 
     /// Whether the verdict knows a node of this name.
@@ -133,6 +162,33 @@ impl Verdict {
     #[must_use]
     pub fn has_node(&self, node: &str) -> bool {
         self.contacts.lookup(node).is_some()
+    }
+
+    /// A sentence for the picked things of each service whose quorum needs a very slow disk without the nodes in `absent`.
+    fn slow_quorums(&self, absent: &[&str], pick: &dyn Fn(&MergedSet) -> bool) -> Vec<String> {
+        let mut slowed = VecMap::<_, Vec<&MergedSet>>::new();
+        for merged in self.sets.iter().filter(|_| !self.slow_disks.is_empty()) {
+            if merged.spare(absent).is_some() && !self.has_quick_quorum(merged, absent) && pick(merged) {
+                slowed.entry((&merged.set.service, &merged.set.pool), Vec::new).push(merged);
+            }
+        }
+        let sentence = |sets: &Vec<&MergedSet>| {
+            let mut disks = members(sets, CopyCondition::counts);
+            disks.retain(|it| self.slow_disks.contains(it) && !absent.contains(&it.as_str()));
+            let limit = SYNC_TIME_MAX.as_secs();
+            format!(
+                "{} would wait for the disk of {}, where a sync takes over {limit} s",
+                subject(sets),
+                listed(&disks)
+            )
+        };
+        slowed.values().map(sentence).collect()
+    }
+
+    fn has_quick_quorum(&self, merged: &MergedSet, absent: &[&str]) -> bool {
+        let left_out: Vec<&str> =
+            self.slow_disks.iter().map(String::as_str).chain(absent.iter().copied()).collect();
+        merged.spare(&left_out).is_some()
     }
 
     /// Why it is unknown what a node keeps.
@@ -155,7 +211,9 @@ fn causal_rank(finding: &Finding) -> u8 {
     u8::from(!is_link) + u8::from(finding.kind == ProblemKind::FailingRequests)
 }
 
-fn too_few(sets: &[&MergedSet], absent: &[&str]) -> String {
+fn too_few(sets: &[&MergedSet], absent: &[&str], slow_disks: &[String]) -> String {
+    let mut slow = members(sets, |it| !it.counts());
+    slow.retain(|it| slow_disks.contains(it));
     let unconnected: BTreeSet<String> = sets.iter().flat_map(|it| it.unconnected(absent)).collect();
     let mut reason = format!("{} would have no quorum", subject(sets));
     if sets.iter().all(|it| it.spare(absent).is_some()) {
@@ -164,6 +222,7 @@ fn too_few(sets: &[&MergedSet], absent: &[&str]) -> String {
     for (cause, nodes) in [
         ("links are missing at", unconnected.into_iter().collect()),
         ("no current copy is on", members(sets, |it| !it.counts() && it != CopyCondition::Unknown)),
+        ("the disk is slow on", slow),
         ("no facts come from", members(sets, |it| it == CopyCondition::Unknown)),
     ] {
         if !nodes.is_empty() {

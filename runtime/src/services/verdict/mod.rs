@@ -12,6 +12,7 @@ mod judgement;
 mod link_graph;
 mod node_findings;
 mod replacement;
+mod slow_findings;
 mod survey;
 
 pub use crate::services::cluster_facts::ClusterFacts;

@@ -116,12 +116,19 @@ impl SharedKeys {
 
     /// Makes durable what has arrived, with one sync, and answers.
     fn commit(self: &Arc<Self>) {
-        let (mut submissions, ended) = {
+        let (submissions, ended) = {
             let mut queue = self.queue.lock();
             queue.committing = false;
             (VecDeque::from(mem::take(&mut queue.submissions)), queue.ended)
         };
-        while !ended && !submissions.is_empty() {
+        if !ended {
+            let shared = Arc::clone(self);
+            self.writer.continue_with_sync(Box::new(move || shared.commit_submissions(submissions)));
+        }
+    }
+
+    fn commit_submissions(self: &Arc<Self>, mut submissions: VecDeque<Submission>) {
+        while !submissions.is_empty() {
             let mut appender = self.appender.lock();
             let outcomes = self.append(&mut appender, &submissions).and_then(|outcomes| {
                 appender.sync(&self.view)?;

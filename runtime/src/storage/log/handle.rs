@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use synod_protocols::small_code::CollectMap;
@@ -163,8 +164,13 @@ impl Log {
     /// Writes and syncs a file beside the log, after all earlier jobs. `None` if the log has ended.
     pub(crate) async fn probe_disk(&self) -> Option<std::io::Result<()>> {
         let (done, result) = oneshot::channel();
-        self.shared.submit(move |shared| _ = done.send(shared.probe_disk()));
+        self.shared.submit(|shared| shared.continue_with_sync(|shared| _ = done.send(shared.probe_disk())));
         result.await.ok()?
+    }
+
+    /// How long recent syncs took with their writes, or the age of the running one if that is greater.
+    pub(crate) fn sync_time(&self) -> Duration {
+        self.shared.sync_time.lock().value()
     }
 
     /// Completes when the log has failed for good; never, when it is closed before.

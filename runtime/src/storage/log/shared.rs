@@ -17,6 +17,7 @@ use crate::storage::log::segment::{largest_body, segment_path};
 use crate::storage::log::startup::open::OpenedLog;
 use crate::storage::log_options::{RecoveredLog, Write};
 use crate::storage::worker::Worker;
+use crate::telemetry::RecentDelay;
 
 /// Hears what became of a batch.
 pub(crate) type CommitCallback = Box<dyn FnOnce(Result<(), WriteFault>) + Send>;
@@ -32,6 +33,8 @@ pub(crate) struct SharedLog {
     engine: Mutex<Engine>,
     queue: Mutex<CommitQueue>,
     space: Mutex<Space>,
+    /// The time that commits and probes take.
+    pub(crate) sync_time: Mutex<RecentDelay>,
     /// What ended the log, once it has ended.
     failure: watch::Sender<Option<LogFailure>>,
 }
@@ -95,6 +98,7 @@ impl SharedLog {
             engine: Mutex::new(engine),
             queue: Mutex::default(),
             space: Mutex::new(space),
+            sync_time: Mutex::default(),
             failure: watch::Sender::default(),
         }
     }
@@ -240,6 +244,20 @@ impl SharedLog {
             batches.append(&mut queue.batches);
             batches
         };
+        self.continue_with_sync(|shared| shared.commit_batches(batches));
+    }
+
+    /// Runs and times the rest of a job that syncs.
+    pub(crate) fn continue_with_sync(self: &Arc<Self>, rest: impl FnOnce(&Arc<Self>) + Send + 'static) {
+        let shared = Arc::clone(self);
+        lock(&self.sync_time).begin();
+        self.worker.continue_with_sync(Box::new(move || {
+            rest(&shared);
+            lock(&shared.sync_time).end();
+        }));
+    }
+
+    fn commit_batches(self: &Arc<Self>, batches: Vec<CommitBatch>) {
         let outcomes = self.make_durable(&batches);
         for (batch, outcome) in batches.into_iter().zip(outcomes) {
             if batch.patient && outcome == Err(WriteFault::NoSpace) {

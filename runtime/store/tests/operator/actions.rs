@@ -9,6 +9,7 @@ use futures_util::future::{LocalBoxFuture, join_all};
 use synod::address::node_id;
 use synod::node::ProblemKind;
 use synod::protocols::raft::{Duty, Role};
+use synod::services::members::SlowCause;
 use synod::services::replicated::Change;
 use synod::services::verdict::{Absence, Finding};
 use synod::sim::simulate;
@@ -41,9 +42,11 @@ pub(super) enum Action {
     OlderCopy,
     RollRestarts,
     RollDisks,
+    SlowDown(SlowCause),
 }
 
 impl Action {
+    /// All but `SlowDown`, which the sweep adds once to each seed.
     pub(super) const ALL: [Self; 10] = [
         Self::Stop,
         Self::Abandon,
@@ -167,6 +170,10 @@ impl Operator {
                 fleet.start(name);
                 lasts(ProblemKind::ClockOffset);
             }
+            Action::SlowDown(cause) => {
+                fleet.slow_down(name, cause, cause.floor() * fleet.pick([2, 5]));
+                lasts(ProblemKind::SlowNode);
+            }
             Action::Wipe => self.wipe(name).await?,
             Action::Unmount => {
                 machine.unmounted.lock().is_none().then_some(())?;
@@ -268,7 +275,7 @@ impl Operator {
         }
     }
 
-    /// Returns whether the verdict had no finding.
+    /// Returns whether the verdict had no finding, except for a mark that ends by itself.
     async fn follow_advice(&self) -> bool {
         let findings = self.fleet.verdict().await.findings;
         for finding in &findings {
@@ -276,7 +283,7 @@ impl Operator {
                 self.follow(finding, name).boxed_local().await;
             }
         }
-        findings.is_empty()
+        findings.iter().all(|it| it.kind == ProblemKind::SlowNode && it.what.ends_with("recently"))
     }
 
     async fn follow(&self, finding: &Finding, name: Name) {
@@ -286,6 +293,10 @@ impl Operator {
             match finding.kind {
                 ProblemKind::NodeDown => self.fleet.start(name),
                 ProblemKind::ClockOffset => *machine.clock_offset_seconds.lock() = 0,
+                ProblemKind::SlowNode => {
+                    let named = SlowCause::ALL.iter().find(|it| finding.what.contains(it.name()));
+                    self.fleet.slow_down(name, *named.expect("it names the cause"), Duration::ZERO);
+                }
                 _ => machine.repair_disk(),
             }
         } else if text.contains(&format!("`synod nodes replace {name} {name}`")) {
@@ -372,5 +383,5 @@ impl Operator {
 /// With few right clocks, the verdict cannot know which one is wrong.
 fn reports(finding: &Finding, name: Name, kind: ProblemKind) -> bool {
     let is_named = kind == ProblemKind::ClockOffset || finding.nodes.iter().any(|it| it == name);
-    finding.needs_operator && finding.kind == kind && is_named
+    (finding.needs_operator || kind == ProblemKind::SlowNode) && finding.kind == kind && is_named
 }

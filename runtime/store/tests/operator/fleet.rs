@@ -12,7 +12,7 @@ use synod::node::{Founders, Group, Groups, LogOptions, NodeBuilder, RaftConfig};
 use synod::protocols::prng::Prng;
 use synod::services::entities::{EntityOptions, Kinds};
 use synod::services::kv::{Consistency, Kv, KvLimits};
-use synod::services::members::{Cluster, Entry};
+use synod::services::members::{Cluster, Entry, SlowCause};
 use synod::services::queues::ReliableSender;
 use synod::services::verdict::Verdict;
 use synod::sim::Simulation;
@@ -147,6 +147,18 @@ impl Fleet {
                 started.borrow_mut().insert(name, member.map_err(|error| error.to_string()));
             }
         });
+    }
+
+    /// Zero makes that part of the node quick again.
+    pub(super) fn slow_down(&self, name: Name, cause: SlowCause, delay: Duration) {
+        let (simulation, node) = (&self.simulation, peer(name));
+        match cause {
+            SlowCause::Link => {
+                simulation.names().iter().for_each(|it| simulation.distance(&node, it, delay / 2))
+            }
+            SlowCause::Disk => simulation.disk_speed(&node).set_sync_time(delay),
+            _ => simulation.delay_wakes(&node, delay),
+        }
     }
 
     /// Restarts a node on this disk, and returns the one that it had.

@@ -99,6 +99,10 @@ impl Spawner for Faulty<dyn Spawner> {
         self.1.start_at(place, start);
     }
 
+    fn wake_delay(&self) -> Duration {
+        self.1.wake_delay()
+    }
+
     fn worker(&self, name: &str) -> io::Result<Arc<dyn Worker>> {
         Ok(Arc::new(Faulty(self.0.clone(), self.1.worker(name)?)))
     }
@@ -110,5 +114,9 @@ impl Worker for Faulty<dyn Worker> {
             return held.push((self.1.clone(), job));
         }
         self.1.submit(job);
+    }
+
+    fn continue_with_sync(&self, rest: Start) {
+        self.1.continue_with_sync(rest);
     }
 }

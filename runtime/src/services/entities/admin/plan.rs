@@ -12,6 +12,7 @@ use synod_transport::PeerName;
 use crate::address::node_id;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::routing::handle::Entities;
+use crate::services::entities::routing::placement_store::PlacementStore;
 
 /// What moves, and where the shards are afterwards.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,7 +71,7 @@ impl Entities {
             up.insert(node);
         }
         drain.iter().try_for_each(|name| mark_drained(&mut placement, name))?;
-        Ok(ShardPlan::of(&placement, &up, &self.placements().unfit()))
+        Ok(ShardPlan::of(&placement, &up, self.placements()))
     }
 
     /// Lets all shards move away from a node, which stays a member of the cluster. Returns at once; [`Entities::plan`] tells what is left.
@@ -80,7 +81,7 @@ impl Entities {
     #[boxed]
     pub async fn drain(&self, node: &str) -> Result<ShardPlan, PlacementError> {
         let placement = self.placements().amend(|placement| mark_drained(placement, node)).await?;
-        Ok(ShardPlan::of(&placement, &self.placements().reachable()?, &self.placements().unfit()))
+        Ok(ShardPlan::of(&placement, &self.placements().reachable()?, self.placements()))
     }
 
     /// Takes [`Entities::drain`] back.
@@ -91,14 +92,16 @@ impl Entities {
     pub async fn undrain(&self, node: &str) -> Result<ShardPlan, PlacementError> {
         let undrain = |placement: &mut Placement| host(placement, node).map(|host| host.is_drained = false);
         let placement = self.placements().amend(undrain).await?;
-        Ok(ShardPlan::of(&placement, &self.placements().reachable()?, &self.placements().unfit()))
+        Ok(ShardPlan::of(&placement, &self.placements().reachable()?, self.placements()))
     }
 }
 
 impl ShardPlan {
-    fn of(placement: &Placement, up: &BTreeSet<NodeId>, unfit: &BTreeSet<NodeId>) -> Self {
+    fn of(placement: &Placement, up: &BTreeSet<NodeId>, store: &PlacementStore) -> Self {
+        let unfit = &store.unfit();
         let up = &(up | unfit);
-        let (coming, future) = placement.forecast_around(up, unfit);
+        let (coming, mut future) = placement.forecast_around(up, unfit);
+        future.demote(&store.demoted(), unfit);
         let name = |node| placement.name_of(node).to_owned();
         let node = |(node, host): (&NodeId, &ShardHost)| {
             let keeps = |of: &Placement| of.shards.iter().filter(|place| place.on(*node).is_some()).count();

@@ -40,6 +40,8 @@ struct Controller<'a> {
     up: (BTreeSet<NodeId>, Instant),
     /// The members that are fenced or cannot store.
     unfit: BTreeSet<NodeId>,
+    /// The members that are slow or drained of leaders.
+    demoted: BTreeSet<NodeId>,
     /// The views in which this host lost its shards because of its disk.
     evictions: Vec<u64>,
     /// The moves that are under way, and when this node first saw each.
@@ -68,6 +70,7 @@ pub(crate) async fn control(replicas: &LocalReplicas, cluster: &Cluster) {
         cluster,
         up: (BTreeSet::new(), busy),
         unfit: BTreeSet::new(),
+        demoted: BTreeSet::new(),
         evictions: Vec::new(),
         moves: Vec::new(),
         settled: None,
@@ -153,15 +156,18 @@ impl Controller<'_> {
     fn first_host(&self, placement: &Placement) -> Option<NodeId> {
         let wanted =
             self.up.0.iter().filter(|node| placement.hosts.get(node).is_some_and(ShardHost::is_wanted));
-        wanted.min_by_key(|node| self.unfit.contains(node)).copied()
+        wanted.min_by_key(|node| (self.unfit.contains(node), self.demoted.contains(node))).copied()
     }
 
     fn decide(&mut self, placement: &mut Placement, view: &View) -> Result<(), PlacementError> {
         let LocalReplicas { node, host, .. } = self.replicas;
         self.cluster.local.fencing.needed_peers.lock().extend(placement.hosts.keys().copied());
         let unfit = host.placements.unfit();
-        if unfit != self.unfit {
-            (self.unfit, self.settled) = (unfit, None);
+        let demoted = host.placements.demoted();
+        if unfit != self.unfit || demoted != self.demoted {
+            self.unfit = unfit;
+            self.demoted = demoted;
+            self.settled = None;
         }
         if self.cluster.local.fencing.row().bad_disks.contains(&node.id())
             && let Some(left) = placement.hosts.get(&node.id()).and_then(|own| own.left)
@@ -206,6 +212,7 @@ impl Controller<'_> {
         {
             let before = placement.clone();
             placement.advance_around(&up, host.options.moves_max, &self.unfit, &slow);
+            placement.demote(&self.demoted, &self.unfit);
             self.settled = (*placement == before).then_some((before, slow.len()));
         }
         Ok(())
@@ -240,6 +247,7 @@ impl Controller<'_> {
             ));
         }
         shortages.extend(missing_host(placement, view).map(|text| pool.label(&text)));
+        shortages.extend(drained_host(placement).map(|text| pool.label(&text)));
         let progress = RepairProgress { pending, short_shards: short_shards(placement), shortages };
         let before = repair.report_pool(pool.placement_key(), progress);
         if before != pending && self.first_host(placement) == Some(self.replicas.node.id()) {
@@ -273,6 +281,18 @@ fn missing_host(placement: &Placement, view: &View) -> Option<String> {
     Some(format!(
         "shards have {hosts} of {REPLICAS} replicas since {name} was removed: add a host, or accept that with `synod shards drain {name}`"
     ))
+}
+
+/// The problem of a pool that has too few hosts while a member is drained.
+fn drained_host(placement: &Placement) -> Option<String> {
+    let hosts = placement.hosts.values().filter(|host| host.is_wanted()).count();
+    let name = &placement.hosts.values().find(|host| host.is_drained && host.left.is_none())?.name;
+    (hosts < REPLICAS).then(|| {
+        format!(
+            "shards have {hosts} of {REPLICAS} replicas while {name} is drained, so no host may fail: \
+             add a host, or run `synod shards undrain {name}`"
+        )
+    })
 }
 
 /// Takes this node out of a shard, if two other replicas run and the shard's host has a whole one. An ordinary move brings it back.

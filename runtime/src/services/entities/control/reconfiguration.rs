@@ -27,6 +27,12 @@ const HANDOVER_DELAYS: (Duration, Duration) = (Duration::from_secs(1), Duration:
 const RESET_AFTER: Duration = Duration::from_secs(30);
 /// Maximum number of entries that a successor has still to apply.
 const BEHIND_MAX: u64 = 64;
+/// How many shards a slow or drained node hands over at a time. Each takes several of its round trips.
+const DEMOTED_HANDOVERS: usize = 64;
+/// How long such a node waits for the successor that the placement prefers. Then any fit voter will do.
+const PLACEMENT_WAIT: Duration = Duration::from_secs(3);
+/// How long a handover that only restores balance waits for a moment without outside calls.
+const CALLS_WAIT_MAX: Duration = Duration::from_secs(600);
 
 /// A shard that this node leads.
 struct LedShard {
@@ -41,6 +47,17 @@ struct HandoverTiming {
     since: Instant,
     tried: Instant,
     wait: Duration,
+    /// Since when this node leads although it is slow or drained.
+    demoted: Option<Instant>,
+    /// Since when a handover for balance is due.
+    postponed: Option<Instant>,
+}
+
+/// What a handover does about the outside calls of workflows, which the successor would repeat.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RunningCalls {
+    Await,
+    Interrupt,
 }
 
 /// Runs until it is dropped.
@@ -62,6 +79,8 @@ pub(crate) async fn reconfigure(replicas: &LocalReplicas, gauges: ShardGauges) {
                 since: now,
                 tried: now,
                 wait: HANDOVER_DELAYS.0,
+                demoted: None,
+                postponed: None,
             });
             let standing = journal.replica().shared.standing().get();
             if standing.role == Role::Leader {
@@ -70,6 +89,8 @@ pub(crate) async fn reconfigure(replicas: &LocalReplicas, gauges: ShardGauges) {
                 });
             } else {
                 pace.since = now;
+                pace.demoted = None;
+                pace.postponed = None;
                 if standing.leader.is_none() && placement.shards[shard as usize].moving.is_some() {
                     journal.replica().wake();
                 }
@@ -96,23 +117,46 @@ async fn hand_over(
     let (unfit, chosen) = (replicas.host.placements.unfit(), hosts_beside_fences(replicas, placement));
     // A member that was down has lost its fence, and gets it again while it waits for admission.
     let admitted = replicas.host.placements.reachable().ok();
+    let is_linked = |to: NodeId| {
+        linked.iter().any(|name| name.as_str() == placement.name_of(to))
+            && admitted.as_ref().is_none_or(|admitted| admitted.contains(&to))
+    };
+    let own = replicas.node.id();
+    let demoted = replicas.host.placements.demoted();
+    let is_demoted = demoted.contains(&own);
+    let avoided = &unfit | &demoted;
+    let moves_max = replicas.host.options.moves_max;
+    let attempts_max = if is_demoted { moves_max.max(DEMOTED_HANDOVERS) } else { moves_max };
     for led in led {
         let (place, Some(pace)) = (&placement.shards[led.shard as usize], paces.get_mut(&led.shard)) else {
             continue;
         };
-        let preferred = place.voters().next().filter(|to| !unfit.contains(to));
-        let wanted = chosen.get(led.shard as usize).copied().flatten().or(preferred);
-        let Some(to) = wanted.filter(|to| led.may_hand_to(*to)) else {
+        pace.demoted = is_demoted.then(|| pace.demoted.unwrap_or(now));
+        let takes_any = pace.demoted.is_some_and(|since| now >= since + PLACEMENT_WAIT);
+        let can_take = |to: &NodeId| led.may_hand_to(*to) && is_linked(*to);
+        let forced = chosen.get(led.shard as usize).copied().flatten();
+        let mut candidates = place.voters().take(if takes_any { usize::MAX } else { 1 });
+        let wanted = forced.or_else(|| candidates.find(|to| !avoided.contains(to) && can_take(to)));
+        if place.voters().next() == Some(own) {
+            pace.postponed = None;
+        }
+        let Some(to) = wanted.filter(can_take) else {
             continue;
         };
+        let may_stay = forced.is_none() && !avoided.contains(&own) && place.voters().any(|it| it == own);
+        let may_wait = may_stay && now < *pace.postponed.get_or_insert(now) + CALLS_WAIT_MAX;
+        let calls = if may_wait { RunningCalls::Await } else { RunningCalls::Interrupt };
+        if led.is_held_by(calls, replicas) {
+            continue;
+        }
         if now > pace.tried + RESET_AFTER {
             pace.wait = HANDOVER_DELAYS.0;
         }
-        let is_linked = linked.iter().any(|name| name.as_str() == placement.name_of(to))
-            && admitted.as_ref().is_none_or(|admitted| admitted.contains(&to));
-        if is_linked && now >= pace.since + pace.wait && attempts.len() < replicas.host.options.moves_max {
-            *pace = HandoverTiming { since: now, tried: now, wait: HANDOVER_DELAYS.1.min(pace.wait * 2) };
-            attempts.push(led.hand_to(replicas, placement, to));
+        if now >= pace.since + pace.wait && attempts.len() < attempts_max {
+            pace.since = now;
+            pace.tried = now;
+            pace.wait = HANDOVER_DELAYS.1.min(pace.wait * 2);
+            attempts.push(led.hand_to(replicas, placement, to, calls));
         }
     }
     !join_all(attempts).await.is_empty()
@@ -170,7 +214,7 @@ impl LedShard {
             // A leader that removes itself does not learn what became of its last writes, and their senders would wait.
             let successor = place.voters().find(|to| self.may_hand_to(*to));
             if let Some(to) = successor
-                && self.hand_to(replicas, placement, to).await
+                && self.hand_to(replicas, placement, to, RunningCalls::Interrupt).await
             {
                 return None;
             }
@@ -193,8 +237,18 @@ impl LedShard {
         keeps_up && voters.contains(&to) && !flaws.contains_key(&to)
     }
 
+    fn is_held_by(&self, calls: RunningCalls, replicas: &LocalReplicas) -> bool {
+        calls == RunningCalls::Await && replicas.host.workflows.has_running_calls(self.shard)
+    }
+
     /// Hands over if the node answers and is ready. The group takes no writes during an attempt.
-    async fn hand_to(&self, replicas: &LocalReplicas, placement: &Placement, to: NodeId) -> bool {
+    async fn hand_to(
+        &self,
+        replicas: &LocalReplicas,
+        placement: &Placement,
+        to: NodeId,
+        calls: RunningCalls,
+    ) -> bool {
         let there = status_on(
             replicas.node.system(),
             &replicas.host.placements.pool,
@@ -204,6 +258,7 @@ impl LedShard {
         .await;
         there.is_some_and(|there| there.applied + BEHIND_MAX >= self.status.commit.0)
             && is_impaired(replicas, placement.name_of(to), self.shard).await != Some(true)
+            && !self.is_held_by(calls, replicas)
             && self.request(LeaderRequest::Transfer(Some(to))).await.is_some()
     }
 

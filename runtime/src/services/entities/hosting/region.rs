@@ -194,7 +194,7 @@ impl Region {
             awake: AwakeBytes::new(host.budget.clone()),
             parked: BTreeMap::new(),
             bundle: BundleState::default(),
-            workflows: Some(Box::new(Executions::new(host.workflows.clone()))),
+            workflows: Some(Box::new(Executions::of_shard(host.workflows.clone(), shard))),
             keys: IdempotencyKeys::default(),
             transactions: Transactions::default(),
             locks: RegionLocks::default(),

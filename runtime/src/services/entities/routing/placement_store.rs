@@ -219,6 +219,11 @@ impl PlacementStore {
         self.cluster.as_ref().map(|cluster| cluster.local.fencing.unfit()).unwrap_or_default()
     }
 
+    /// The members that are slow or drained of leaders.
+    pub(crate) fn demoted(&self) -> BTreeSet<NodeId> {
+        self.cluster.as_ref().map(|cluster| cluster.local.fencing.demoted()).unwrap_or_default()
+    }
+
     /// Reads the row; gives its index.
     async fn fetch(&self) -> Result<Option<LogIndex>, PlacementError> {
         let (cluster, key, known) = (self.cluster()?, self.pool.placement_key(), self.known().0);

@@ -124,6 +124,7 @@ impl<E: Entity> Workflow<E> {
     ) -> Result<T, StepError> {
         let step = self.enter(name.into(), StepAction::Call);
         while let Some(waker) = poll_fn(|context| step.poll_permit(context)).await {
+            let _token = self.scope.wake_flag.call_token();
             let key = self.scope.name.key(self.scope.generation, self.scope.run, &step.name);
             let running = pin!(AssertUnwindSafe(async { attempt(key).await }).catch_unwind());
             let span = self.scope.span_of(&step.name);

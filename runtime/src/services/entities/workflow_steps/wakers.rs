@@ -16,6 +16,8 @@ pub(crate) struct ReadyWorkflows {
     pub(crate) names: Mutex<VecDeque<WorkflowName>>,
     /// Wakes the shard's scheduler.
     pub(crate) waker: AtomicWaker,
+    /// Each running attempt of an outside call holds a clone.
+    pub(crate) call_token: Arc<()>,
 }
 
 pub(crate) struct WakeFlag {
@@ -36,6 +38,11 @@ pub(crate) struct CallWaker {
 impl WakeFlag {
     pub(crate) fn new(name: WorkflowName, ready: Arc<ReadyWorkflows>) -> Arc<Self> {
         Arc::new(Self { name, is_woken: true.into(), is_queued: true.into(), calls: Mutex::default(), ready })
+    }
+
+    /// The shard has a running outside call for as long as the result lives.
+    pub(crate) fn call_token(&self) -> Arc<()> {
+        self.ready.call_token.clone()
     }
 }
 

@@ -1,9 +1,10 @@
 //! The workflows that a region has in memory during one tenure, and the callers that wait for their results.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::Waker;
 
+use parking_lot::Mutex;
 use synod_protocols::vec_map::VecMap;
 use tokio::sync::oneshot;
 
@@ -24,6 +25,8 @@ pub(crate) struct WorkflowHost {
     by_kind: VecMap<String, Arc<KindResources>>,
     /// For a kind that the program does not have, and whose workflows therefore pause.
     other_kinds: Arc<KindResources>,
+    /// The [`ReadyWorkflows::call_token`] of each shard.
+    call_tokens: Mutex<VecMap<u32, Weak<()>>>,
 }
 
 impl WorkflowHost {
@@ -37,7 +40,13 @@ impl WorkflowHost {
         let all: Vec<_> = kinds.names().map(resources).collect();
         node.add_service(Arc::new(FailingSteps(all.clone())));
         let (system, by_kind) = (node.system().clone(), all.into_iter().collect());
-        Arc::new(Self { system, kinds, by_kind, other_kinds: KindResources::new(0, Counter::default()) })
+        let other_kinds = KindResources::new(0, Counter::default());
+        Arc::new(Self { system, kinds, by_kind, other_kinds, call_tokens: Mutex::default() })
+    }
+
+    /// Whether another host of this shard would have to repeat an outside call.
+    pub(crate) fn has_running_calls(&self, shard: u32) -> bool {
+        self.call_tokens.lock().get(&shard).is_some_and(|token| token.strong_count() > 1)
     }
 
     pub(super) fn resources(&self, kind: &str) -> &Arc<KindResources> {
@@ -66,7 +75,13 @@ pub(crate) struct Executions {
 }
 
 impl Executions {
-    pub(crate) fn new(host: Arc<WorkflowHost>) -> Self {
+    pub(crate) fn of_shard(host: Arc<WorkflowHost>, shard: u32) -> Self {
+        let executions = Self::new(host);
+        executions.host.call_tokens.lock().insert(shard, Arc::downgrade(&executions.ready.call_token));
+        executions
+    }
+
+    fn new(host: Arc<WorkflowHost>) -> Self {
         let (by_name, ready, unsettled, unread, locked, waiters) = Default::default();
         Self {
             host,

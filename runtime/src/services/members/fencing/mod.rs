@@ -7,6 +7,8 @@
 //! 4. A fenced member hands over what it leads, unless only fenced voters of the group reach a majority.
 //!
 //! A fence only moves duties. The member still votes and keeps its copies, so no guarantee depends on it.
+//!
+//! The same reports and row *demote* a member that is slow, or that an operator has drained of leaders. It only stops leading.
 
 mod leaders;
 pub(crate) mod link_history;

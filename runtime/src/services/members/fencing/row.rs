@@ -2,19 +2,21 @@
 
 use std::collections::BTreeSet;
 
+use bytes::BytesMut;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 use synod_protocols::raft::Restoration;
+use synod_protocols::repair::{SlowCause, SlowMarks};
 use synod_protocols::{LogIndex, NodeId};
 
 use crate::services::kv::{Consistency, Kv, KvError, Read, VALUE_LIMIT};
 use crate::services::replicated::DEADLINE;
 use crate::services::row_requests::compare_and_set;
-use crate::wire::{decode, encode_body};
+use crate::wire::{Form, decode, encode};
 
 const KEY: &str = "synod/names/cluster/fences";
 
-/// New fields go last and have defaults.
+/// New fields go last and have defaults. It is stored by names, so that version 0.3 skips those that it lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Wire)]
 pub(crate) struct FenceRow {
     pub(crate) fenced: BTreeSet<NodeId>,
@@ -26,6 +28,12 @@ pub(crate) struct FenceRow {
     /// The broken links in order, each with its lesser end first. Empty unless several members are fenced.
     #[serde(default)]
     pub(crate) links: Vec<(NodeId, NodeId)>,
+    /// The slow members, each with the number of its cause. Version 0.3 drops this and the next field when it writes the row.
+    #[serde(default)]
+    pub(crate) slow: Vec<(NodeId, u8)>,
+    /// The members that an operator has drained of leaders.
+    #[serde(default)]
+    pub(crate) drained: BTreeSet<NodeId>,
 }
 
 /// The row as of an index of the first map.
@@ -36,9 +44,21 @@ pub(crate) struct KnownFences {
 }
 
 impl FenceRow {
-    /// The row in this node's replica, and the index of its last write.
-    pub(crate) async fn read(map: &Kv) -> Result<(KnownFences, Option<LogIndex>), KvError> {
-        let Read { value: row, index } = map.get(KEY, Consistency::Stale).await?;
+    pub(crate) fn slow_marks(&self) -> SlowMarks {
+        let cause = |number: u8| SlowCause::ALL.iter().copied().find(|it| *it as u8 == number);
+        self.slow.iter().filter_map(|(node, number)| Some((*node, cause(*number)?))).collect()
+    }
+
+    pub(crate) fn set_slow_marks(&mut self, marks: &SlowMarks) {
+        self.slow = marks.iter().map(|(node, cause)| (*node, *cause as u8)).collect();
+    }
+
+    /// The row, and the index of its last write.
+    pub(crate) async fn read(
+        map: &Kv,
+        consistency: Consistency,
+    ) -> Result<(KnownFences, Option<LogIndex>), KvError> {
+        let Read { value: row, index } = map.get(KEY, consistency).await?;
         let written = row.as_ref().map(|row| row.index);
         // A row from before a restore is about another cluster.
         let row = row.filter(|row| !Restoration::parts(row.index, index));
@@ -48,6 +68,8 @@ impl FenceRow {
 
     /// Writes the row if it was last written at `before`.
     pub(crate) async fn write(&self, map: &Kv, before: Option<LogIndex>) -> Result<bool, KvError> {
-        compare_and_set(map, KEY, before, Some(encode_body(self)), DEADLINE).await
+        let mut value = BytesMut::new();
+        encode(self, Form::Named, &mut value).expect("the row is numbers");
+        compare_and_set(map, KEY, before, Some(value.freeze()), DEADLINE).await
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
+use synod_protocols::repair::{Delays, SlowCause};
 use synod_protocols::{NodeId, Timestamp};
 use tokio::sync::Notify;
 
@@ -16,6 +17,8 @@ use crate::services::members::fencing::row::{FenceRow, KnownFences};
 
 /// After this time, a report that was not repeated no longer counts. Few get through a network that flaps.
 const REPORT_LIFETIME: Duration = Duration::from_secs(30);
+/// The same for the delays in a report.
+const DELAYS_LIFETIME: Duration = Duration::from_secs(5);
 
 /// What is wrong at one member.
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]
@@ -23,6 +26,9 @@ pub(crate) struct FitnessReport {
     pub(crate) node: NodeId,
     pub(crate) broken_links: BTreeSet<NodeId>,
     pub(crate) has_bad_disk: bool,
+    /// By the number of their cause. Empty if they are negligible. Version 0.3 neither sends nor reads this.
+    #[serde(default)]
+    pub(crate) delays: Vec<Duration>,
 }
 
 pub(crate) struct Fencing {
@@ -38,7 +44,7 @@ pub(crate) struct Fencing {
 
 impl FitnessReport {
     pub(crate) fn is_well(&self) -> bool {
-        self.broken_links.is_empty() && !self.has_bad_disk
+        self.broken_links.is_empty() && !self.has_bad_disk && self.delays.is_empty()
     }
 }
 
@@ -60,6 +66,13 @@ impl Fencing {
         &row.fenced | &row.bad_disks
     }
 
+    /// The members that are slow or drained of leaders. Empty beside a member of an earlier release, which would hand shards back.
+    pub(crate) fn demoted(&self) -> BTreeSet<NodeId> {
+        let FenceRow { slow, drained: mut demoted, .. } = self.known().row;
+        demoted.extend(slow.iter().map(|(node, _)| *node));
+        if demoted.is_empty() || self.all_announce(Capability::Demotion) { demoted } else { BTreeSet::new() }
+    }
+
     pub(crate) fn known(&self) -> KnownFences {
         self.known.lock().clone()
     }
@@ -73,7 +86,8 @@ impl Fencing {
     }
 
     /// Replaces the earlier report of the same member.
-    pub(crate) fn record(&self, report: FitnessReport) {
+    pub(crate) fn record(&self, mut report: FitnessReport) {
+        report.delays.truncate(SlowCause::ALL.len());
         let (now, mut reports) = (self.system.core.now(), self.reports.lock());
         reports.retain(|(at, it)| it.node != report.node && now.since(*at) < REPORT_LIFETIME);
         reports.extend((!report.is_well()).then_some((now, report)));
@@ -84,9 +98,23 @@ impl Fencing {
         reports.iter().filter(|(at, _)| now.since(*at) < REPORT_LIFETIME).map(|(_, it)| it.clone()).collect()
     }
 
+    /// Zeros for a member without a report. `None` if its reports have stopped.
+    pub(crate) fn reported_delays(&self, node: NodeId) -> Option<Delays> {
+        let (now, reports) = (self.system.core.now(), self.reports.lock());
+        let found = reports.iter().find(|(at, it)| it.node == node && now.since(*at) < REPORT_LIFETIME);
+        let Some((at, report)) = found else { return Some(Delays::default()) };
+        let delay = |cause: SlowCause| report.delays.get(cause as usize).copied().unwrap_or_default();
+        (now.since(*at) < DELAYS_LIFETIME).then(|| Delays::from_fn(delay))
+    }
+
     /// Whether this node and all linked members support fences.
     pub(crate) fn is_supported(&self) -> bool {
-        let (core, bit) = (&self.system.core, Capability::Fences.bit());
+        self.all_announce(Capability::Fences)
+    }
+
+    /// Whether this node and all linked members have a capability.
+    pub(crate) fn all_announce(&self, capability: Capability) -> bool {
+        let (core, bit) = (&self.system.core, capability.bit());
         let linked = core.links.member_peers();
         core.greetings.with(|admission| {
             let announces = |peer| admission.greeting_of(peer).is_some_and(|it| it.capabilities & bit != 0);

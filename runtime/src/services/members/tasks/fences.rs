@@ -1,4 +1,4 @@
-//! Writes the fences at the leader of the first map, and hands leadership over at a fenced node.
+//! Writes the fences and the marks of slow members at the leader of the first map, and hands leadership over at a fenced node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,15 +7,17 @@ use std::time::Duration;
 use futures_util::future::join;
 use synod_protocols::NodeId;
 use synod_protocols::raft::Role;
-use synod_protocols::repair::BrokenLinks;
+use synod_protocols::repair::{BrokenLinks, SlowMarks, SlowNodes};
 use synod_transport::PeerName;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::address::node_id;
+use crate::cluster::Capability;
 use crate::node::{KV, Node};
-use crate::services::kv::{KvError, receives_entries};
+use crate::services::kv::{Consistency, KvError, receives_entries};
 use crate::services::members::fencing::row::FenceRow;
 use crate::services::members::local_view::LocalView;
+use crate::services::members::view::MemberState;
 use crate::services::replicated::Replicas;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -34,6 +36,7 @@ pub(crate) async fn keep_fences(local: Arc<LocalView>) {
 
 async fn maintain_row(local: &LocalView, replicas: &Replicas) {
     let (mut followed, mut next_handover) = (Instant::now(), Instant::now());
+    let mut slow_nodes = SlowNodes::default();
     loop {
         sleep(POLL_INTERVAL).await;
         let status = local.map.status().await.ok().filter(receives_entries);
@@ -41,12 +44,14 @@ async fn maintain_row(local: &LocalView, replicas: &Replicas) {
             followed = Instant::now();
         }
         let Some(status) = status else { continue };
+        let slow = find_slow(local, &mut slow_nodes);
         if followed.elapsed() >= COLLECTION_TIME {
-            match decide(local).await {
+            match decide(local, &slow).await {
                 // At a voter with all its links, the first map serves the fenced members too.
                 Ok(ends) if ends.contains(&status.id) && Instant::now() >= next_handover => {
                     next_handover = Instant::now() + VOLUNTARY_HANDOVER_INTERVAL;
-                    replicas.hand_over_avoiding(&[KV.to_owned()], &(&ends | &local.fencing.unfit())).await;
+                    let avoided = &local.fencing.unfit() | &local.fencing.demoted();
+                    replicas.hand_over_avoiding(&[KV.to_owned()], &(&ends | &avoided)).await;
                 }
                 Ok(_) => {}
                 Err(error) => {
@@ -54,19 +59,35 @@ async fn maintain_row(local: &LocalView, replicas: &Replicas) {
                 }
             }
         }
-        if let Ok((fences, _)) = FenceRow::read(&local.map).await {
+        if let Ok((fences, _)) = FenceRow::read(&local.map, Consistency::Stale).await {
             local.fencing.learn(fences);
         }
     }
 }
 
+/// A member without a link to this node may be unable to report, so its silence does not count as quick.
+fn find_slow(local: &LocalView, slow_nodes: &mut SlowNodes) -> SlowMarks {
+    let view = local.view();
+    let linked = view.present().filter(|(name, _)| local.is_linked(name)).map(|(name, _)| node_id(name));
+    let samples = linked.filter_map(|node| Some((node, local.fencing.reported_delays(node)?))).collect();
+    let voters: Vec<NodeId> = local.core().founders().voters.iter().map(node_id).collect();
+    let in_force = local.fencing.known().row.slow_marks();
+    let marks = slow_nodes.observe(local.system.core.now(), &samples, &voters, &in_force);
+    if marks.is_empty() || local.fencing.all_announce(Capability::Demotion) {
+        marks
+    } else {
+        SlowMarks::new()
+    }
+}
+
 /// Makes the row fit the reports. Gives the ends of the broken links.
-async fn decide(local: &LocalView) -> Result<BTreeSet<NodeId>, KvError> {
+async fn decide(local: &LocalView, slow: &SlowMarks) -> Result<BTreeSet<NodeId>, KvError> {
     let (mut reports, mut row) = (local.fencing.reports(), FenceRow::default());
+    row.set_slow_marks(slow);
     if reports.is_empty() && local.fencing.known().row == row {
         return Ok(BTreeSet::new());
     }
-    let (before, written) = FenceRow::read(&local.map).await?;
+    let (before, written) = FenceRow::read(&local.map, Consistency::Stale).await?;
     let present: BTreeSet<NodeId> = local.view().present().map(|(name, _)| node_id(name)).collect();
     let (core, is_supported) = (local.core().founders(), local.fencing.is_supported());
     reports.retain(|report| is_supported && present.contains(&report.node));
@@ -83,6 +104,10 @@ async fn decide(local: &LocalView) -> Result<BTreeSet<NodeId>, KvError> {
     row.disadvantaged = links.disadvantaged(&present, &row.fenced);
     if row.fenced.len() < 2 {
         row.links.clear();
+    }
+    row.drained.clone_from(&before.row.drained);
+    for (name, _) in local.view().members.iter().filter(|(_, it)| it.state == MemberState::Removed) {
+        row.drained.remove(&node_id(name));
     }
     if row != before.row {
         row.write(&local.map, written).await?;

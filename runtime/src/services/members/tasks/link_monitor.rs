@@ -1,4 +1,4 @@
-//! Finds this node's broken links, and reports them and a bad disk to the voters. It sends nothing while all is well.
+//! Finds this node's broken links, and reports them, a bad disk and long delays to the voters. It sends nothing while all is well.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -101,6 +101,7 @@ async fn report(local: &LocalView) {
             node: node_id(local.system.name()),
             broken_links: local.broken_links().iter().map(node_id).collect(),
             has_bad_disk: disk.as_ref().is_some_and(|disk| disk.problem().is_some()),
+            delays: local.delays_to_report(),
         };
         // That also withdraws the report of an earlier process. The answers tell the node when its fence is lifted.
         let is_unfit = local.fencing.unfit().contains(&report.node);

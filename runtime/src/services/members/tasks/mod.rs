@@ -3,6 +3,7 @@
 pub(crate) mod announcer;
 pub(crate) mod coordinator;
 pub(crate) mod decommission;
+pub(crate) mod demotion;
 pub(crate) mod event_log;
 pub(crate) mod fences;
 pub(crate) mod follower;

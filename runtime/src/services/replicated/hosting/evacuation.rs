@@ -1,4 +1,4 @@
-//! Moves leadership away from a node that is fenced, or whose disk hangs.
+//! Moves leadership away from a node that is fenced or demoted, or whose disk hangs.
 
 use std::collections::BTreeSet;
 
@@ -42,6 +42,11 @@ impl Replicas {
     /// Call it repeatedly while the disk hangs.
     pub(crate) async fn evacuate(&self) {
         self.hand_over_led().await;
+        self.show_leaders().await;
+    }
+
+    /// Redirects the callers of all services to leaders whose terms this node's disk has not stored yet.
+    pub(crate) async fn show_leaders(&self) {
         for batch in self.services().chunks(SERVICES_MAX) {
             join_all(batch.iter().map(|service| self.show_leader(service))).await;
         }
