@@ -96,6 +96,7 @@ mod feature;
 pub mod http;
 #[doc(hidden)]
 pub mod live;
+mod long_responses;
 mod methods;
 mod microservice;
 mod pool;

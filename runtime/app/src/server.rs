@@ -5,6 +5,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix_web::body::BoxBody;
 use actix_web::dev::{ServerHandle, Service, ServiceFactory, ServiceRequest, ServiceResponse};
@@ -19,12 +20,13 @@ use synod::actor::CallRules;
 use synod::error::Cause;
 use synod::node::Node;
 use synod::overload::RequestMark;
-use synod::telemetry::TraceSpan;
-use synod_gateway::{LoadShedder, ReloadingTls, end_request_span, request_span};
+use synod::telemetry::{Gauge, TraceSpan};
+use synod_gateway::{ConnectionLimit, LoadShedder, ReloadingTls, end_request_span, request_span};
 use tokio::task::JoinHandle;
 
 use crate::cli::failure::Failure;
 use crate::http::HttpError;
+use crate::long_responses;
 use crate::methods;
 use crate::request_metrics::RequestMetrics;
 use crate::serving_probe::ServingProbe;
@@ -54,12 +56,21 @@ pub(crate) struct Serving {
     handle: Option<ServerHandle>,
 }
 
+/// Counts a connection until it closes.
+struct CountedConnection(Gauge);
+
 /// Opens the program's port, non-blocking.
-pub(crate) fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
+///
+/// Linux closes a connection whose client takes no waiting bytes for `write_timeout`, unless that is zero.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables, reason = "only Linux has the option"))]
+pub(crate) fn bind(address: SocketAddr, write_timeout: Duration) -> Result<TcpListener, Failure> {
     let open = || -> io::Result<TcpListener> {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
         socket.set_reuse_address(true)?;
         socket.set_nonblocking(true)?;
+        // Accepted connections inherit it.
+        #[cfg(target_os = "linux")]
+        socket.set_tcp_user_timeout(Some(write_timeout))?;
         socket.bind(&address.into())?;
         socket.listen(BACKLOG)?;
         Ok(socket.into())
@@ -90,11 +101,25 @@ impl Server {
         tls.iter().for_each(|tls| tls.watch(node.metrics(), Some(node)));
         let (metrics, node) = (RequestMetrics::register(node), Data::new(node.clone()));
         let shedder = LoadShedder::of(&node);
-        let app = move || application(&routes, node.clone(), &*settings, metrics.clone(), shedder.clone());
-        let workers = std::thread::available_parallelism().map_or(1, usize::from);
+        let open = node.metrics().gauge("synod_app_connections", "Open connections to the program's port");
+        let limit = Data::from(ConnectionLimit::start(
+            &node,
+            "listen.app_connections_max",
+            connections_max,
+            open.clone(),
+        ));
+        let app = move || {
+            application(&routes, node.clone(), &*settings, metrics.clone(), shedder.clone())
+                .app_data(limit.clone())
+        };
+        let workers = std::thread::available_parallelism().map_or(1, usize::from).min(connections_max);
         let server = HttpServer::new(app)
             .workers(workers)
-            .max_connections((connections_max / workers).max(1))
+            .max_connections(connections_max.div_ceil(workers))
+            .on_connect(move |_, kept| {
+                open.inc();
+                kept.insert(CountedConnection(open.clone()));
+            })
             .disable_signals()
             .shutdown_timeout(GRACE_SECONDS);
         let server = match tls {
@@ -105,6 +130,12 @@ impl Server {
         let handle = server.handle();
         let task = actix_rt::spawn(async { server.await.map_err(|error| error.to_string()) }.boxed_local());
         Ok(Serving { task: Some(task), handle: Some(handle) })
+    }
+}
+
+impl Drop for CountedConnection {
+    fn drop(&mut self) {
+        self.0.dec();
     }
 }
 
@@ -199,7 +230,7 @@ async fn admit(
     };
     // The check of a token that may only read tightens these rules.
     let (response, refusal) = CallRules::default().around(pin!(methods::dispatch(request, next))).await;
-    let mut response = response?;
+    let mut response = long_responses::limit(response?);
     keep_private(&mut response);
     if response.status() == StatusCode::SERVICE_UNAVAILABLE {
         HttpError::add_retry_after_if_closed(node, response.headers_mut());

@@ -78,6 +78,8 @@ pub use routes::shards::{Shard, Shards};
 pub use routes::workflows::shown as workflow_status_json;
 pub use routing::{HttpError, HttpResult, Right, Route, RouteRequest};
 #[doc(hidden)]
+pub use server::connection_limit::ConnectionLimit;
+#[doc(hidden)]
 pub use server::failing_routes::FailingRoutes;
 pub use server::lifecycle::{Gateway, GatewayError};
 #[doc(hidden)]

@@ -12,13 +12,13 @@ use serde_json::{Value, json};
 use synod::Node;
 use synod::node::{Problem, Service};
 use synod_app::Feature;
-use synod_gateway::Route;
+use synod_gateway::{ConnectionLimit, Route};
 use synod_macros::boxed;
 
 use crate::routing::admin;
 use crate::routing::handler::RouteHandler;
 use crate::routing::service::{Routing, check_writes};
-use crate::server::lifecycle::{BoundPort, ProxyServer};
+use crate::server::lifecycle::{BoundPort, ProxyServer, connections_by_file_limit};
 use crate::server::metrics::ServerMetrics;
 use crate::settings::{ProxySettings, SettingFault};
 
@@ -74,12 +74,15 @@ async fn start(node: Node, section: ProxySection) -> Result<(), Box<dyn Error>> 
     let ProxySection { settings, port } = section;
     check_writes(&node).await?;
     let Some(port) = port else { return Ok(()) };
-    let routing = Routing::start(&node, settings.tokens.clone(), settings.connections_max).await?;
+    let metrics = ServerMetrics::register(node.metrics());
+    let connections = settings.connections_max.min(connections_by_file_limit());
+    let limit =
+        ConnectionLimit::start(&node, "proxy.connections_max", connections, metrics.connections.clone());
+    let routing = Routing::start(&node, settings.tokens.clone(), settings.connections_max, limit).await?;
     let (own, workers) = (node.clone(), AtomicU64::new(0));
     let handler = move |upstream| {
         RouteHandler::new(own.clone(), routing.clone(), upstream, workers.fetch_add(1, Ordering::Relaxed))
     };
-    let metrics = ServerMetrics::register(node.metrics());
     let server = port.serve(settings, &metrics, handler)?;
     tracing::info!(address = %server.address(), "serving the API gateway");
     if let Some(address) = server.plain_address {

@@ -222,6 +222,10 @@ struct Listen {
     _app_certificate: Option<String>,
     #[serde(rename = "app_key")]
     _app_key: Option<String>,
+    #[serde(rename = "app_connections_max")]
+    _app_connections_max: Option<usize>,
+    #[serde(rename = "app_write_timeout_ms")]
+    _app_write_timeout_ms: Option<u64>,
     advertise: Option<String>,
 }
 

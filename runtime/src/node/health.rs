@@ -60,6 +60,10 @@ pub enum ProblemKind {
     SlowNode = 18,
     /// An operator has taken the leaders off a member.
     LeadersDrained = 19,
+    /// A port has used nine tenths of its connections.
+    PortFull = 20,
+    /// A shard gets more calls than it can handle.
+    Overload = 21,
     /// Any other problem of a service.
     #[default]
     #[serde(other)]
@@ -82,6 +86,8 @@ impl ProblemKind {
         (Self::ClockOffset, "clock_offset"),
         (Self::Certificate, "certificate"),
         (Self::Backup, "backup"),
+        (Self::PortFull, "port_full"),
+        (Self::Overload, "overload"),
         (Self::FailingRequests, "failing_requests"),
         (Self::FailingSteps, "failing_steps"),
         (Self::NoFacts, "no_facts"),
@@ -109,7 +115,7 @@ impl Problem {
     #[doc(hidden)]
     pub fn redact(&mut self) {
         use ProblemKind::{Certificate, DiskFull, DiskHung};
-        let is_about_nodes = matches!(&*self.service, "cluster" | "network" | "node")
+        let is_about_nodes = matches!(&*self.service, "cluster" | "connections" | "network" | "node")
             || matches!(self.kind, Certificate | DiskFull | DiskHung);
         if !is_about_nodes {
             let rights = "a token with `--administer` or `--read ''` shows it";

@@ -12,7 +12,7 @@ use crate::node::key_type::KeyType;
 use crate::node::value_errors::ValueErrors;
 
 /// Every key there is, but for those that name peers.
-pub(super) const KEYS: [&str; 65] = [
+pub(super) const KEYS: [&str; 67] = [
     "cluster",
     "node",
     "directory",
@@ -24,6 +24,8 @@ pub(super) const KEYS: [&str; 65] = [
     "listen.app",
     "listen.app_certificate",
     "listen.app_key",
+    "listen.app_connections_max",
+    "listen.app_write_timeout_ms",
     "listen.advertise",
     "http.allow_clear_text",
     "http.allow_everybody",

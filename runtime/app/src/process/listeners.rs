@@ -4,6 +4,7 @@ use std::future::pending;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::Deserialize;
 use synod::node::{HttpConfig, Node, NodeConfig, RedisConfig};
@@ -24,6 +25,10 @@ use crate::startup::Services;
 
 /// How many HTTP connections may be open at a time unless the file says otherwise.
 const CONNECTIONS_MAX: usize = 10_000;
+const CONNECTIONS_MIN: usize = 4;
+/// How long a client of the program may take none of the bytes that wait for it, unless the file says otherwise.
+const WRITE_TIMEOUT_MS: u64 = 30_000;
+const WRITE_TIMEOUT_MAX_MS: u64 = 86_400_000;
 
 /// The listeners of a node, before and after their start.
 #[derive(Default)]
@@ -55,6 +60,8 @@ struct Listen {
     app: Option<SocketAddr>,
     app_certificate: Option<PathBuf>,
     app_key: Option<PathBuf>,
+    app_connections_max: Option<usize>,
+    app_write_timeout_ms: Option<u64>,
 }
 
 impl Listeners {
@@ -81,15 +88,17 @@ impl Listeners {
         }
         let listen: Listen = file.section("listen")?;
         let tls = program_tls(file, &listen, server.as_ref())?;
+        let connections_max = program_connections(file, &listen, server.as_ref(), files)?;
+        let write_timeout = program_write_timeout(file, &listen)?;
         let bound = match (server, listen.app) {
-            (Some(server), Some(address)) => Some((server, crate::server::bind(address)?)),
+            (Some(server), Some(address)) => Some((server, crate::server::bind(address, write_timeout)?)),
             (Some(_), None) => {
                 tracing::warn!("listen.app is not set, so this node does not serve the program's routes");
                 None
             }
             (None, _) => None,
         };
-        let (connections_max, redis_connections_max) = (CONNECTIONS_MAX.min(files / 4), files / 4);
+        let redis_connections_max = files / 4;
         let redis_options = file.section("redis")?;
         let admission: HttpAdmission = file.section("http")?;
         Ok(Self {
@@ -197,6 +206,45 @@ fn program_tls(
                 .map_err(|error| refusal(&error.to_string()))
         }
     }
+}
+
+fn program_connections(
+    file: &NodeFile,
+    listen: &Listen,
+    server: Option<&Server>,
+    files: usize,
+) -> Result<usize, Failure> {
+    const KEY: &str = "listen.app_connections_max";
+    let refusal = |reason: &str| Failure::of(NodeConfig::refusal(&file.path, &file.set, KEY, reason));
+    let most = (files / 4).max(CONNECTIONS_MIN);
+    let Some(asked) = listen.app_connections_max else { return Ok(CONNECTIONS_MAX.min(most)) };
+    if asked < CONNECTIONS_MIN {
+        return Err(refusal(&format!("it has to be at least {CONNECTIONS_MIN}")));
+    }
+    if matches!(server, Some(Server::Own(_))) {
+        return Err(refusal("does not apply to the server of App::serve"));
+    }
+    if asked > most {
+        tracing::warn!(
+            most,
+            "{KEY} is lowered to a quarter of the files that may be open: raise `ulimit -n`"
+        );
+    }
+    Ok(asked.min(most))
+}
+
+fn program_write_timeout(file: &NodeFile, listen: &Listen) -> Result<Duration, Failure> {
+    let timeout_ms = listen.app_write_timeout_ms.unwrap_or(WRITE_TIMEOUT_MS);
+    if timeout_ms > WRITE_TIMEOUT_MAX_MS {
+        let reason = format!("the maximum is {WRITE_TIMEOUT_MAX_MS}, and 0 turns the timeout off");
+        return Err(Failure::of(NodeConfig::refusal(
+            &file.path,
+            &file.set,
+            "listen.app_write_timeout_ms",
+            &reason,
+        )));
+    }
+    Ok(Duration::from_millis(timeout_ms))
 }
 
 /// Strangers who connect and say nothing must not keep the log from its files.

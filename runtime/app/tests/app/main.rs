@@ -5,6 +5,7 @@
 mod dashboard;
 #[cfg(feature = "sim")]
 mod declared;
+mod full_port;
 mod gateway;
 mod greeter;
 mod guest;

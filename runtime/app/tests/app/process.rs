@@ -13,6 +13,7 @@ use synod_app::process::{NodeOptions, run_node};
 use synod_testkit::{Ports, Process, child_arguments, http, test_as_child};
 use tempfile::TempDir;
 
+use crate::full_port::with_streams;
 use crate::greeter::Greeter;
 use crate::other_systems::with_flags;
 
@@ -99,6 +100,7 @@ fn program() {
         "config" => app.config::<Prices>("prices").post("/discount", discount),
         "routes" => app.get("/greet", greet).post("/echo", async |body: String| body),
         "no service name" => App::new("My Greeter").settings::<Settings>().get("/greet", greet),
+        "streams" => with_streams(app),
         "feature" => app.feature::<Greeter>(),
         "own page" => app.feature::<OwnPage>(),
         "backup" => app.feature::<OwnBackup>(),

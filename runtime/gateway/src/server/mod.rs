@@ -1,5 +1,6 @@
 //! The HTTP server: its start and stop, connections, and the middleware around all routes.
 
+pub(crate) mod connection_limit;
 pub(crate) mod connections;
 pub(crate) mod failing_routes;
 pub(crate) mod lifecycle;

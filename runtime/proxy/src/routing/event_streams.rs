@@ -9,10 +9,13 @@ use http_body_util::StreamBody;
 use hyper::body::Frame;
 use hyper::header::{ACCEPT, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
-use hyper::{Method, Response, StatusCode};
+use hyper::{Method, Response, StatusCode, Version};
 use synod::actor::CallerShare;
 use synod::services::entities::LiveReadError;
-use synod_app::live::{EVENT_HEADERS, EventRead, EventStream, LAST_EVENT_ID, check_names, query_pairs};
+use synod_app::live::{
+    EVENT_HEADERS, EventRead, EventStream, LAST_EVENT_ID, ReadFailure, check_names, query_pairs,
+};
+use synod_gateway::ConnectionLimit;
 
 use crate::auth::identity::Authentication;
 use crate::document::matcher::Candidate;
@@ -56,6 +59,17 @@ impl RouteHandler {
         if permit.is_none() && routed.route.is_strict {
             reads.iter_mut().for_each(|it| it.read = Err(LiveReadError::AboveShare.into()));
         }
+        // With HTTP/2, other requests can use the same connection.
+        let holds_connection = head.version < Version::HTTP_2 && reads.iter().any(|it| it.read.is_ok());
+        let long = holds_connection.then(|| self.routing.connection_limit.admit_long());
+        if matches!(long, Some(None)) {
+            let refusal = || ReadFailure {
+                status: 503,
+                cause: "too_many_connections",
+                error: ConnectionLimit::REFUSAL.into(),
+            };
+            reads.iter_mut().for_each(|it| it.read = Err(refusal()));
+        }
         let count = reads.len();
         let mut events = EventStream::new(reads, id, head.uri.query().unwrap_or_default());
         for (position, cutoff) in cutoffs.into_iter().enumerate() {
@@ -65,7 +79,7 @@ impl RouteHandler {
         }
         let (mut tables, own) = (self.routing.tables.subscribe(), routed.table.clone());
         events.close_at(Box::pin(async move { drop(tables.wait_for(|it| !Arc::ptr_eq(it, &own)).await) }));
-        events.close_at(Box::pin(self.node.stopping().map(move |()| drop(permit))));
+        events.close_at(Box::pin(self.node.stopping().map(move |()| drop((permit, long)))));
         let mut response =
             Response::new(Body::of_stream(StreamBody::new(events.map(|it| Ok(Frame::data(it))))));
         for (name, value) in EVENT_HEADERS {

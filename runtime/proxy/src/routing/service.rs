@@ -19,7 +19,7 @@ use synod::services::members::Cluster;
 use synod_discovery::config::{ConfigCentre, Document, DocumentError, LiveConfig};
 use synod_discovery::registry::Registry;
 use synod_discovery::upgrade;
-use synod_gateway::{HttpError, HttpResult, TokenFile};
+use synod_gateway::{ConnectionLimit, HttpError, HttpResult, TokenFile};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -44,6 +44,7 @@ pub(crate) struct Routing {
     /// The open streams of live reads. Each may hold one of `connections_max` for ever.
     pub(super) streams: ShareCounter,
     pub(super) connections_max: usize,
+    pub(super) connection_limit: Arc<ConnectionLimit>,
     inputs: Mutex<TableInputs>,
     registry: Registry,
     cluster: Cluster,
@@ -134,6 +135,7 @@ impl Routing {
         node: &Node,
         tokens: Option<PathBuf>,
         connections_max: usize,
+        connection_limit: Arc<ConnectionLimit>,
     ) -> Result<Arc<Self>, Box<dyn Error>> {
         let tokens = tokens.map(|path| TokenFile::start(path, node)).transpose()?;
         let limiter = ClientLimiter::start(node).await?;
@@ -152,6 +154,7 @@ impl Routing {
             tokens,
             streams: ShareCounter::default(),
             connections_max,
+            connection_limit,
             registry,
             cluster: node.cluster()?,
             inputs: Mutex::new(inputs),

@@ -1,0 +1,75 @@
+//! The limits of the program's port, on a process.
+
+use std::convert::Infallible;
+use std::io::Read;
+use std::net::{SocketAddr, TcpStream};
+
+use futures_util::stream::{pending, repeat};
+use synod_app::actix_web::HttpResponse;
+use synod_app::prelude::*;
+use synod_testkit::{http, until};
+
+use crate::process::Program;
+
+type Chunk = Result<Bytes, Infallible>;
+
+pub(crate) fn with_streams(app: App) -> App {
+    let chunk = || Chunk::Ok(Bytes::from_static(&[b'x'; 4096]));
+    app.get("/short", async || "done")
+        .get("/events", async || {
+            HttpResponse::Ok().content_type("text/event-stream").streaming(pending::<Chunk>())
+        })
+        .get("/lines", async || HttpResponse::Ok().streaming(pending::<Chunk>()))
+        .get("/flood", move || async move { HttpResponse::Ok().streaming(repeat(chunk())) })
+}
+
+/// The process, its program's port and its operator's port.
+fn start(setting: &str) -> (Program, SocketAddr, SocketAddr) {
+    let mut program = Program::start("streams", "greeting = ''", &["--set", setting]);
+    let app = program.child.stderr.after("serving the program's routes address=").parse().unwrap();
+    let operator = program.child.stderr.after("serving HTTP address=").parse().unwrap();
+    (program, app, operator)
+}
+
+/// Reads no further than the status.
+fn open(app: SocketAddr, path: &str, status: u16) -> TcpStream {
+    let mut stream = http::send_raw(app, &format!("GET {path} HTTP/1.1\r\nhost: a\r\n\r\n")).unwrap();
+    let mut line = [0; 12];
+    stream.read_exact(&mut line).unwrap();
+    assert_eq!(String::from_utf8_lossy(&line), format!("HTTP/1.1 {status}"));
+    stream
+}
+
+#[test]
+#[ignore = "slow"]
+fn streams_leave_room_for_short_requests_and_a_finding_says_so() {
+    let (_program, app, operator) = start("listen.app_connections_max=4");
+    let is_reported = || http::get(operator, "/status/verdict").unwrap().contains("port_full");
+    until("the node is ready", || http::get(operator, "/readyz"));
+    assert!(!is_reported());
+    let _streams = ["/events", "/events", "/lines"].map(|path| open(app, path, 200));
+    let refusal = std::io::read_to_string(open(app, "/events", 503)).unwrap();
+    assert!(refusal.contains("retry-after: 5") && refusal.contains("too many open streams"), "{refusal}");
+    let cut = std::io::read_to_string(open(app, "/lines", 200)).unwrap();
+    assert!(!cut.ends_with("\r\n0\r\n\r\n"), "a stream that was cut must not look complete");
+    assert_eq!(http::get(app, "/short").unwrap(), "done");
+    assert!(is_reported());
+    assert!(http::get(operator, "/readyz").is_some() && http::get(operator, "/servingz").is_some());
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "slow"]
+fn a_client_that_reads_nothing_is_cut_and_a_quiet_stream_stays() {
+    let (_program, app, operator) = start("listen.app_write_timeout_ms=500");
+    let _streams = ["/events", "/flood"].map(|path| open(app, path, 200));
+    let has_one = |metrics: &String| metrics.contains("synod_app_connections 1\n");
+    until("one connection is left", || http::get(operator, "/metrics").filter(has_one));
+}
+
+#[test]
+fn a_limit_without_room_for_streams_is_refused() {
+    let mut program = Program::start("streams", "greeting = ''", &["--set", "listen.app_connections_max=0"]);
+    assert!(program.child.stderr.line_with("listen.app_connections_max").contains("at least 4"));
+    assert!(!program.succeeds());
+}
