@@ -33,6 +33,7 @@ use crate::status::StatusCommand;
 use crate::store::StoreCommand;
 use crate::token::TokenCommand;
 use crate::tools::{self, ToolCommand};
+use crate::top::TopCommand;
 use crate::topology::TopologyCommand;
 use crate::upgrade::UpgradeCommand;
 use crate::workflows::WorkflowsCommand;
@@ -68,6 +69,7 @@ enum Command {
     Workflows(WorkflowsCommand),
     Service(ServiceCommand),
     Status(StatusCommand),
+    Top(TopCommand),
     Topology(TopologyCommand),
     Kv(KvCommand),
     Register(RegisterCommand),
@@ -138,6 +140,7 @@ impl Cli {
             Command::Workflows(workflows) => workflows.run(form),
             Command::Service(service) => service.run(form),
             Command::Status(status) => status.run(form),
+            Command::Top(top) => top.run(form),
             Command::Topology(topology) => topology.run(form),
             Command::Kv(kv) => kv.run(form),
             Command::Register(register) => register.run(form),

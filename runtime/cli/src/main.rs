@@ -37,6 +37,7 @@ mod status;
 mod store;
 mod token;
 mod tools;
+mod top;
 mod topology;
 mod transactions;
 mod unique_values;

@@ -9,6 +9,7 @@ mod recovery;
 mod schedule;
 mod services;
 mod stores;
+mod top;
 mod topology;
 mod workflows;
 

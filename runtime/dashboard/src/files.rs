@@ -38,6 +38,7 @@ const FILES: &[(&str, &str)] = &[
     embed!("pages/services.js"),
     embed!("pages/status.js"),
     embed!("pages/stores.js"),
+    embed!("pages/top.js"),
     embed!("pages/workflows.js"),
     embed!("parts.css"),
     embed!("parts.js"),

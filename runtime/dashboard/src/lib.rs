@@ -19,6 +19,8 @@ mod pages;
 mod recording;
 mod reports;
 mod start;
+#[doc(hidden)]
+pub mod top;
 pub mod topology;
 
 #[doc(hidden)]

@@ -25,10 +25,10 @@ pub async fn start(node: &Node) -> Result<(), ServiceError> {
     Ok(())
 }
 
-/// The routes below `/ui` and `/topology`, for [`Gateway::start_with`](synod_gateway::Gateway::start_with).
+/// The routes below `/ui`, `/top` and `/topology`, for [`Gateway::start_with`](synod_gateway::Gateway::start_with).
 ///
 /// If other routes begin with one of these segments, the dashboard leaves that segment to them.
 #[must_use]
 pub fn routes() -> Vec<Route> {
-    files::routes().chain([pages::table::route()]).chain(topology::routes()).map(Route::optional).collect()
+    files::routes().chain(pages::table::routes()).chain(topology::routes()).map(Route::optional).collect()
 }

@@ -12,12 +12,26 @@ import { overview } from "./pages/overview.js";
 import { services } from "./pages/services.js";
 import { status } from "./pages/status.js";
 import { stores } from "./pages/stores.js";
+import { top } from "./pages/top.js";
 import { workflow, workflows } from "./pages/workflows.js";
 import { shell } from "./shell.js";
 
 /** @import { Session } from "./shell.js" */
 
-const PAGES = [overview, network, consensus, actors, entity, workflows, workflow, services, stores, events, status];
+const PAGES = [
+  overview,
+  top,
+  network,
+  consensus,
+  actors,
+  entity,
+  workflows,
+  workflow,
+  services,
+  stores,
+  events,
+  status,
+];
 const INTERVAL_MS = 1000;
 /** Each request asks every member, so a large cluster is polled less often. */
 const INTERVAL_PER_NODE_MS = 20;

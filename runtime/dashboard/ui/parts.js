@@ -146,9 +146,9 @@ export function nodeChoice(members, label, all) {
  * @param {number} value
  * @param {number} most
  */
-export function bar(value, most) {
+export function bar(value, most, format = count) {
   const share = h("rect", { width: `${most > 0 ? (100 * value) / most : 0}%`, height: "100%", rx: 2 });
-  return h("span.bar", {}, h("span", {}, count(value)), h("svg", { "aria-hidden": "true" }, share));
+  return h("span.bar", {}, h("span", {}, format(value)), h("svg", { "aria-hidden": "true" }, share));
 }
 
 /** @param {[style: string, text: string][]} entries */

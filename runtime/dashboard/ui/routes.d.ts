@@ -23,6 +23,7 @@ export interface Overview extends Answer {
 }
 
 export interface Finding {
+  kind: string;
   level: Level;
   what: string;
   advice: string | null;
@@ -258,7 +259,52 @@ export interface MeshTraffic {
   calls: { from: string; to: string; ok: number; failed: number; denied: number }[];
 }
 
+export interface LoadRow {
+  key: { scope: string; shard: number; name: string; method: string };
+  per_second: number;
+  errors_per_second: number;
+  busy: number;
+}
+
+export interface Top extends Answer {
+  summary: string;
+  causes: { what: string; advice: string }[];
+  pools: {
+    name: string;
+    per_second: number;
+    refused_per_second: number;
+    call_us: Figure;
+    wait_us: Figure;
+    handler_us: Figure;
+    commit_us: Figure;
+  }[];
+  nodes: {
+    name: string;
+    state: string;
+    cores_used: Figure;
+    cores: Figure;
+    delays: { round_trip_us: number; sync_us: number; wake_delay_us: number; slow: string | null } | null;
+  }[];
+  shards: {
+    pool: string;
+    shard: number;
+    host: string | null;
+    per_second: number;
+    busy: number;
+    commit_us: Figure;
+    waiting: number;
+    wait_us: number;
+    is_overloaded: boolean;
+  }[];
+  entities: LoadRow[];
+  methods: LoadRow[];
+  routes: LoadRow[];
+  callers: LoadRow[];
+  is_redacted: boolean;
+}
+
 export interface Routes {
+  "/ui/api/top": Top;
   "/ui/api/overview": Overview;
   "/ui/api/samples": Samples;
   "/ui/api/consensus": Consensus;

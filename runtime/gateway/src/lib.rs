@@ -83,6 +83,8 @@ pub use server::connection_limit::ConnectionLimit;
 pub use server::failing_routes::FailingRoutes;
 pub use server::lifecycle::{Gateway, GatewayError};
 #[doc(hidden)]
+pub use server::request_load::RequestLoad;
+#[doc(hidden)]
 pub use server::request_span::{end_request_span, request_span};
 pub use tls::TlsError;
 #[doc(hidden)]

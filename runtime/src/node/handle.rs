@@ -29,7 +29,7 @@ use crate::node::error::NodeFailure;
 use crate::node::gauges::NodeGauges;
 use crate::node::health::Problem;
 use crate::node::service::{Service, Services, Serving};
-use crate::telemetry::Metrics;
+use crate::telemetry::{Metrics, NodeLoad};
 
 /// One node of the cluster. Clones are the same node.
 ///
@@ -254,6 +254,15 @@ impl Node {
     #[boxed]
     pub async fn problems(&self) -> Vec<Problem> {
         self.inner.services.problems().await
+    }
+
+    /// Where this node's time went in the last seconds.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn recent_load(&self) -> NodeLoad {
+        let mut load = NodeLoad::default();
+        self.inner.services.all().iter().for_each(|service| service.report_load(&mut load));
+        load
     }
 
     /// The same by a time limit. After it, the problems of a few seconds ago, or one that says that they are unknown.

@@ -17,6 +17,7 @@ use crate::boxed_join::join_all;
 use crate::node::backup_part::{BackupError, BackupPart};
 use crate::node::facts::CopySet;
 use crate::node::health::{Problem, ProblemKind};
+use crate::telemetry::NodeLoad;
 
 /// How long a service may take to report its problems or its status.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -87,6 +88,10 @@ pub trait Service: Any + Send + Sync {
     fn start_obstacle(&self) -> Option<String> {
         None
     }
+
+    /// Adds the service's figures for `synod top`.
+    #[doc(hidden)]
+    fn report_load(&self, _load: &mut NodeLoad) {}
 
     /// The service's name and state, which `GET /status` and `synod status --json` show under `services`. Answer within two seconds.
     ///

@@ -7,6 +7,7 @@ use synod_protocols::repair::{Delays, SlowCause};
 use synod_protocols::small_code::SortCold;
 
 use crate::node::{CopySet, CopyState, Problem, ProblemKind};
+use crate::telemetry::NodeLoad;
 
 /// The result of asking all nodes once. Tests write it as JSON.
 #[doc(hidden)]
@@ -62,6 +63,9 @@ pub(crate) struct NodeFacts {
     /// The names of data that is not replicated, and that only this node's disk has.
     pub(crate) unreplicated: Vec<String>,
     pub(crate) problems: Vec<Problem>,
+    /// Its queues and its busy shards, if it has any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) load: Option<NodeLoad>,
     /// The members that its failure detector suspects, and to which it has no link.
     pub(crate) unreachable: BTreeSet<String>,
     /// The members to which it has a link now. `None` from an earlier release.

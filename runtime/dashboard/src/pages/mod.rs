@@ -10,3 +10,4 @@ mod services;
 mod shards;
 pub(crate) mod table;
 mod timeline;
+mod top;

@@ -13,7 +13,7 @@ use synod::Node;
 use synod_gateway::{HttpError, HttpResult, Right, Route, RouteRequest};
 
 use super::request::PageRequest;
-use super::{charts, consensus, entities, overview, services, shards, timeline};
+use super::{charts, consensus, entities, overview, services, shards, timeline, top};
 use crate::reports::survey::RecentSurveys;
 
 type PageFunction = for<'a> fn(&'a PageRequest<'a>) -> LocalBoxFuture<'a, HttpResult<Value>>;
@@ -22,6 +22,7 @@ type PageFunction = for<'a> fn(&'a PageRequest<'a>) -> LocalBoxFuture<'a, HttpRe
 const PAGES: &[(&str, &[&str], PageFunction)] = &[
     ("overview", &[], |request| Box::pin(overview::page(request))),
     ("samples", &["seconds", "node"], |request| Box::pin(charts::page(request))),
+    ("top", &[], |request| Box::pin(top::page(request))),
     ("consensus", &[], |request| Box::pin(consensus::page(request))),
     ("entities", &[], |request| Box::pin(entities::page(request))),
     ("shards", &["pool"], |request| Box::pin(shards::page(request))),
@@ -31,8 +32,9 @@ const PAGES: &[(&str, &[&str], PageFunction)] = &[
     ("events", &["kind"], |request| Box::pin(timeline::page(request))),
 ];
 
-pub(crate) fn route() -> Route {
-    Route::get("/ui/api/{page}", Right::client(), serve)
+pub(crate) fn routes() -> [Route; 2] {
+    // `synod top` also has to work where a program uses `/ui` itself.
+    [Route::get("/ui/api/{page}", Right::client(), serve), Route::get("/top", Right::client(), serve_top)]
 }
 
 /// The answer of `GET /ui/api/{name}?{query}` for a client that may read these keys. Simulated nodes have no HTTP.
@@ -63,10 +65,18 @@ pub async fn page(
 }
 
 async fn serve(request: RouteRequest) -> HttpResult<HttpResponse> {
-    let (name, query) = (request.parameter("page")?, request.http().query_string());
+    respond(&request, &request.parameter("page")?).await
+}
+
+async fn serve_top(request: RouteRequest) -> HttpResult<HttpResponse> {
+    respond(&request, "top").await
+}
+
+async fn respond(request: &RouteRequest, name: &str) -> HttpResult<HttpResponse> {
+    let query = request.http().query_string();
     // The empty key stands for the names in problems and statuses.
     let may_read = |key: &str| request.may_read(key) || key.is_empty() && request.check_administer().is_ok();
-    let page = page(request.node(), &name, query, &may_read).await?;
+    let page = page(request.node(), name, query, &may_read).await?;
     Ok(HttpResponse::Ok().insert_header((X_CONTENT_TYPE_OPTIONS, "nosniff")).json(page))
 }
 

@@ -9,3 +9,4 @@ pub(crate) mod problems;
 pub(crate) mod recorder;
 pub(crate) mod samples;
 pub(crate) mod subjects;
+mod usage;

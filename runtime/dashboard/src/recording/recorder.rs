@@ -16,12 +16,14 @@ use super::latest::Latest;
 use super::problems::{OpenProblem, ProblemTracker};
 use super::samples::SampleRing;
 use super::subjects::totals;
+use super::usage::UsageRing;
 
 /// How often the services are asked for their problems while nobody looks.
 const PROBLEM_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) struct Recorder {
     pub(crate) samples: Mutex<SampleRing>,
+    pub(crate) usage: Mutex<UsageRing>,
     pub(crate) events: Mutex<EventRings>,
     pub(crate) changes: Mutex<ChangeDetector>,
     pub(crate) problems: Latest<Vec<OpenProblem>>,
@@ -33,6 +35,7 @@ impl Recorder {
     pub(crate) fn start(node: &Node, cluster: &Cluster) -> Arc<Self> {
         let recorder = Arc::new(Self {
             samples: Mutex::new(SampleRing::new(totals(node.metrics()))),
+            usage: Mutex::default(),
             events: Mutex::default(),
             changes: Mutex::default(),
             problems: Latest::default(),
@@ -56,6 +59,7 @@ impl Recorder {
         let now_ms = wall_ms(node);
         let (second, totals) = ((now_ms + 500) / 1000, totals(node.metrics()));
         self.samples.lock().push(second.saturating_sub(1), totals);
+        self.usage.lock().read(node);
         let events = self.changes.lock().observe(now_ms, node, cluster.known_status());
         self.record(events);
         Duration::from_millis((second + 1) * 1000 - now_ms)

@@ -74,9 +74,13 @@ impl SampleRing {
             for (name, counts) in rows {
                 growth.add(&counts.since(find(&self.last.1, *subject, name)));
             }
+            if *subject == Subject::Entities {
+                // The handlers' time leaves out all waiting, so the senders give the latency.
+                growth = Counts { requests: growth.requests, errors: growth.errors, ..Counts::default() };
+            }
             let Counts { requests, errors, timed, sum_us, .. } = growth;
             let point = Point { requests, errors, timed, sum_us, p99_us: growth.p99_us().unwrap_or(0) };
-            (requests > 0 || errors > 0 || timed > 0).then_some((*subject, point))
+            (requests > 0 || errors > 0 || timed > 0).then_some((subject.series(), point))
         };
         let points = totals.iter().filter_map(point).collect();
         if self.samples.len() == SAMPLES_MAX {
@@ -95,7 +99,7 @@ impl SampleRing {
 
     pub(crate) fn report(&self, steps: Steps) -> SampleReport {
         let mut series: BTreeMap<_, BTreeMap<u64, Point>> =
-            self.last.1.keys().map(|subject| (*subject, BTreeMap::new())).collect_map();
+            self.last.1.keys().map(|subject| (subject.series(), BTreeMap::new())).collect_map();
         for Sample { second, points } in &self.samples {
             let step = second.checked_sub(steps.from).and_then(|offset| offset.checked_div(steps.seconds));
             let Some(step) = step.filter(|step| *step < steps.count) else { continue };

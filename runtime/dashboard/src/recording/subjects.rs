@@ -16,6 +16,8 @@ pub(crate) enum Subject {
     App,
     Proxy,
     Entities,
+    /// Asks to entities, as their senders time them. It is never sent, because release 0.3.0 cannot read it.
+    EntityAsks,
     /// Requests for data on the operator's port.
     Data,
     Calls,
@@ -58,6 +60,7 @@ const COUNTERS: &[(Subject, &str, Meaning)] = &[
     (Subject::Proxy, "synod_proxy_duration_seconds", Meaning::Durations),
     (Subject::Entities, "synod_entity_message_seconds", Meaning::TimedRequests),
     (Subject::Entities, "synod_entity_message_failures", Meaning::Errors),
+    (Subject::EntityAsks, "synod_entity_call_seconds", Meaning::Durations),
     (Subject::Data, "synod_http_requests", Meaning::Requests(of_data_route)),
     (Subject::Data, "synod_http_put_seconds", Meaning::Durations),
     (Subject::Calls, "synod_calls", Meaning::Requests(of_call)),
@@ -111,6 +114,11 @@ const DATA_ROUTES: [&str; 9] = [
 ];
 
 impl Subject {
+    /// The series of the charts that it adds to.
+    pub(super) fn series(self) -> Self {
+        if self == Self::EntityAsks { Self::Entities } else { self }
+    }
+
     /// The key of the first map for which a client needs `read` to see a name. `None` if every client may see it.
     pub(crate) fn right(self, name: &str) -> Option<String> {
         match self {
@@ -119,7 +127,7 @@ impl Subject {
             Self::Calls => Some(format!("services/{name}")),
             Self::Stores => Some(format!("stores/{name}/")),
             Self::Settings => Some(format!("config/{name}")),
-            Self::App | Self::Data | Self::Caches | Self::Pools | Self::Actors => None,
+            Self::App | Self::Data | Self::Caches | Self::Pools | Self::EntityAsks | Self::Actors => None,
         }
     }
 
@@ -143,7 +151,7 @@ impl Subject {
             Self::Calls => "callee",
             Self::Stores => "store",
             Self::Caches => "cache",
-            Self::Pools => "pool",
+            Self::Pools | Self::EntityAsks => "pool",
             Self::Settings => "document",
             Self::App | Self::Data | Self::Actors => "",
         }

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use synod::actix::Message;
+use synod::services::members::NodeDelays;
+use synod::telemetry::{LoadRanking, NodeLoad};
 use synod::{Wire, interface};
 
 use crate::recording::counts::NamedFigures;
@@ -33,6 +35,30 @@ pub(crate) enum Question {
     Statuses { bytes_max: usize },
     /// Gives a list of `ObservedEvent`.
     Events { kind: Option<EventKind>, count: usize },
+    /// Gives a [`LoadReport`].
+    Load { rows_max: usize },
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct LoadReport {
+    /// Its sums of asks are those of one second.
+    pub(crate) load: NodeLoad,
+    pub(crate) delays: NodeDelays,
+    pub(crate) cores_used: Option<f64>,
+    pub(crate) cores: Option<usize>,
+}
+
+impl LoadReport {
+    /// Shortens the tables whose rows name kinds, ids, routes or callers.
+    pub(crate) fn keep_names(&mut self, rows_max: usize) {
+        let NodeLoad { entities, methods, routes, callers, .. } = &mut self.load;
+        LoadRanking::Time.sort(routes);
+        LoadRanking::Calls.sort(callers);
+        for rows in [entities, methods, routes, callers] {
+            rows.truncate(rows_max);
+        }
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -14,11 +14,13 @@ use synod::protocols::small_code::{CollectMap, SortCold};
 use synod::services::entities::Pools;
 use synod::services::members::Cluster;
 use synod::services::replicated::ReplicaSummary;
+use synod::telemetry::NodeLoad;
 use synod::{Node, Remote};
 use tokio::time::timeout;
 
 use super::messages::{
-    ACTOR, AskDashboard, DashboardApi, FigureReport, GroupReport, HealthReport, Question, ShardLoad,
+    ACTOR, AskDashboard, DashboardApi, FigureReport, GroupReport, HealthReport, LoadReport, Question,
+    ShardLoad,
 };
 use crate::recording::counts::NamedFigures;
 use crate::recording::recorder::Recorder;
@@ -67,7 +69,21 @@ async fn report(node: &Node, recorder: &Recorder, question: Question) -> serde_j
         }
         Question::Statuses { bytes_max } => to_string(&fitted(recorder.statuses.read().await, bytes_max)),
         Question::Events { kind, count } => to_string(&recorder.events.lock().last(kind, count)),
+        Question::Load { rows_max } => to_string(&load(node, recorder, rows_max)),
     }
+}
+
+fn load(node: &Node, recorder: &Recorder, rows_max: usize) -> LoadReport {
+    let cores_used = recorder.usage.lock().cores_used();
+    let asks = recorder.usage.lock().asks();
+    let mut report = LoadReport {
+        load: NodeLoad { asks, ..node.recent_load() },
+        delays: node.cluster().map(|cluster| cluster.delays()).unwrap_or_default(),
+        cores_used,
+        cores: cores_used.and_then(|_| std::thread::available_parallelism().ok()).map(usize::from),
+    };
+    report.keep_names(rows_max);
+    report
 }
 
 async fn health(node: &Node, recorder: &Recorder) -> HealthReport {

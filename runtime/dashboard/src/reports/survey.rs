@@ -19,6 +19,8 @@ use super::messages::{ACTOR, AskDashboard, DashboardApi, Question};
 
 /// How long a member may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// The same for its load, which matters most when it is slow.
+const LOAD_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// How long a survey is used again: at least so long, and so long for each member.
 const REUSE: (Duration, Duration) = (Duration::from_millis(500), Duration::from_millis(20));
 
@@ -82,7 +84,7 @@ impl RecentSurveys {
         cluster.spawn_task(async move {
             sleep(reuse).await;
             if !running.initialized() {
-                sleep(TIMEOUT).await;
+                sleep(timeout_of(&question)).await;
             }
             surveys.0.lock().remove(&question);
         });
@@ -90,9 +92,14 @@ impl RecentSurveys {
     }
 }
 
+const fn timeout_of(question: &Question) -> Duration {
+    if matches!(question, Question::Load { .. }) { LOAD_TIMEOUT } else { TIMEOUT }
+}
+
 async fn ask_members(node: &Node, cluster: &Cluster, question: &Question) -> MemberReports<String> {
+    let timeout = timeout_of(question);
     let question = serde_json::to_string(question).expect("a question has no map");
-    let answers = node.broadcast::<DashboardApi, _>(ACTOR, AskDashboard { question }, TIMEOUT).await;
+    let answers = node.broadcast::<DashboardApi, _>(ACTOR, AskDashboard { question }, timeout).await;
     let view = cluster.view();
     let is_down = |wanted: &str| {
         view.members.iter().any(|(name, member)| member.state == MemberState::Down && name.as_str() == wanted)

@@ -8,7 +8,7 @@ const { chromium } = createRequire(import.meta.url)("playwright-core");
 
 /** Generous, for a loaded machine. A passing test does not wait for it. */
 export const TIMEOUT_MS = 90_000;
-export const PAGES = ["overview", "network", "consensus", "actors", "services", "stores", "events", "status"];
+export const PAGES = ["overview", "top", "network", "consensus", "actors", "services", "stores", "events", "status"];
 /** It would set `window.injected` and add elements if a page took it for markup. */
 export const MARKUP = "<script>injected=1</script><img id=injected>";
 

@@ -58,6 +58,7 @@ describe("three nodes of the shop", () => {
     const expected = [
       ["overview", ".tiles", "3 of 3"],
       ["overview", ".chart", "The program's HTTP"],
+      ["top", "[aria-label='Load of nodes']", /node-3.*\d of \d/],
       ["network", ".headline", "All 3 nodes reach each other"],
       ["consensus", ".verdict", "All 13 groups have a leader"],
       ["actors", ".shard-tiles", /Shard 11node-\d/],

@@ -8,7 +8,7 @@ export function exampleAnswers({ nodes, shards, mark }) {
   const [dead, now] = [names.at(-1), Date.now()];
   const base = { cluster: "example", node: names[0], now_ms: now, silent: [{ node: dead, reason: "down" }] };
   const example = { names, dead, now, mark, shards };
-  const parts = { overview, samples, consensus, entities, shards: shardList, traffic, stores, statuses, events };
+  const parts = { overview, top, samples, consensus, entities, shards: shardList, traffic, stores, statuses, events };
   const own = Object.entries(parts).map(([route, part]) => [`/ui/api/${route}`, { ...base, ...part(example) }]);
   return new Map([...own, ["/topology", topology(example)], ...Object.entries(otherRoutes(example))]);
 }
@@ -23,6 +23,33 @@ function rate(name, index) {
     p99_us: 5000,
     total: 91_234,
     total_errors: 7,
+  };
+}
+
+function top({ names, dead, mark }) {
+  const rows = (scope, name) =>
+    range(50).map((index) => ({
+      key: { scope, shard: index, name: `${name}${index}${mark}`, method: "order.Add" },
+      per_second: 180 / (index + 1),
+      errors_per_second: 0,
+      busy: 0.9 / (index + 1),
+    }));
+  const cause = { what: `Shard 0 is overloaded by order/0${mark}`, advice: "Limit its callers." };
+  const delays = { round_trip_us: 400, sync_us: 900_000, wake_delay_us: 80, slow: "disk" };
+  const answering = { state: "slow disk", cores_used: 1.2, cores: 4, delays };
+  const silent = { state: "no figures: down", cores_used: null, cores: null, delays: null };
+  const times = { per_second: 180, wait_us: 200_000, commit_us: null };
+  return {
+    summary: `${cause.what}.`,
+    causes: [cause, cause],
+    pools: [{ ...times, name: "default", refused_per_second: 70, call_us: 205_000, handler_us: 5000 }],
+    nodes: names.map((name) => ({ name, ...(name === dead ? silent : answering) })),
+    shards: [{ ...times, pool: "default", shard: 0, host: null, busy: 0.9, waiting: 50, is_overloaded: true }],
+    entities: rows("default", "order/"),
+    methods: rows("default", "kind-"),
+    routes: rows("program", "GET /orders/"),
+    callers: rows("gateway", "user-"),
+    is_redacted: false,
   };
 }
 

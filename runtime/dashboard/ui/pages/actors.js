@@ -9,7 +9,7 @@ import { shardMap } from "../shard_map.js";
 import { rateColumns, table } from "../table.js";
 import { entityForm } from "./entity.js";
 
-/** @import { ActorList, Entities, Rate, Shards } from "../routes.js" */
+/** @import { ActorList, Entities, Overview, Rate, Shards } from "../routes.js" */
 
 const PROJECTION_LAG_WARNING_MS = 30_000;
 
@@ -28,8 +28,8 @@ export const actors = {
       const unknown = "This node cannot read the pools of entities yet. The first map may have no majority.";
       return () => [verdict("warning", unknown), gaps(data), ownActors(data.node, own)];
     }
-    return () => [
-      answer(data, shards),
+    return (cluster) => [
+      answer(data, shards, cluster),
       gaps(data),
       ownActors(data.node, own),
       data.pools.length > 0 && [kinds(data), placement(shards, query.host), workflows(data), projections(data)],
@@ -45,8 +45,10 @@ export const actors = {
 /**
  * @param {Entities} data
  * @param {Shards} shards
+ * @param {Overview} cluster
  */
-function answer({ kinds, pools, projections }, shards) {
+function answer({ kinds, pools, projections }, shards, { findings }) {
+  const overload = findings.find(({ kind }) => kind === "overload");
   const failing = quotedNames(kinds.filter((kind) => kind.errors_per_second > 0));
   const behind = quotedNames(projections.filter((it) => it.failing > 0 || it.lag_ms >= PROJECTION_LAG_WARNING_MS));
   const [paused, sends, moving] = [
@@ -62,6 +64,7 @@ function answer({ kinds, pools, projections }, shards) {
         "critical",
         `${plural(shards.without_host, "shard")}${where} ${shards.without_host === 1 ? "has" : "have"} no host, so some entities do not answer.`,
       ],
+      overload && ["warning", `${overload.what}.`],
       failing.length > 0 && ["warning", `Messages to ${list(failing)} are failing.`],
       paused > 0 && ["warning", `${plural(paused, "workflow is", "workflows are")} paused until an operator acts.`],
       sends > 0 && ["warning", `${plural(sends, "message")} between entities cannot be delivered.`],
@@ -77,7 +80,7 @@ function answer({ kinds, pools, projections }, shards) {
       busiest
         ? `The busiest kind is ${quote(busiest.name)}, with ${rate(busiest.per_second)} messages a second.`
         : "No entity got a message in the last minute.",
-      slowest && ` The slowest is ${quote(slowest.name)}, with a mean of ${latency(slowest.mean_us)}.`,
+      slowest && ` The slowest is ${quote(slowest.name)}, whose handlers take ${latency(slowest.mean_us)}.`,
       moving > 0 && ` ${plural(moving, "shard is", "shards are")} moving.`,
     ],
   );
@@ -121,7 +124,7 @@ function kinds({ kinds, pools }) {
   const rows = [...kinds, ...idle];
   return section(
     "Kinds",
-    "An entity is an actor with stored state, such as one order. Rates cover the last minute. Times leave out the write to the log.",
+    "An entity is an actor with stored state, such as one order. Rates cover the last minute. Times are those of handlers. The page Load adds waiting and commits.",
     table(
       "Kinds",
       rows,

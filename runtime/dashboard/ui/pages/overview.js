@@ -108,7 +108,7 @@ function findings({ findings, omitted = 0, now_ms }) {
  * @param {Finding} finding
  * @param {number} nowMs
  */
-function finding({ level, what, advice, since_ms, service, nodes }, nowMs) {
+function finding({ kind, level, what, advice, since_ms, service, nodes }, nowMs) {
   // The problem of a service ends with its cause or advice, after the last colon.
   const end = advice === null ? what.lastIndexOf(": ") : -1;
   const [title, detail] = end < 0 ? [what, advice] : [what.slice(0, end), what.slice(end + 2)];
@@ -116,11 +116,13 @@ function finding({ level, what, advice, since_ms, service, nodes }, nowMs) {
   const concerned =
     nodes.some((name) => !what.includes(name)) && (advice === null ? `${service} at ${list(nodes)}` : list(nodes));
   const links = service === "network" && h("p", {}, h("a", { href: addressOf("network") }, "Show all links"));
+  const isAboutLoad = kind === "overload" || kind === "slow_node";
+  const load = isAboutLoad && h("p", {}, h("a", { href: addressOf("top") }, "Show where the time goes"));
   return h(
     "li",
     {},
     icon(level),
-    h("div", {}, h("p.what", {}, withCode(title)), detail && h("p", {}, withCode(detail)), links),
+    h("div", {}, h("p.what", {}, withCode(title)), detail && h("p", {}, withCode(detail)), links, load),
     h("p.note", {}, [since, concerned].filter(Boolean).join(" · ")),
   );
 }

@@ -6,4 +6,5 @@ pub(crate) mod failing_routes;
 pub(crate) mod lifecycle;
 pub(crate) mod middleware;
 pub(crate) mod request_counter;
+pub(crate) mod request_load;
 pub(crate) mod request_span;

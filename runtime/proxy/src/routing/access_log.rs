@@ -20,6 +20,9 @@ const CLIENT_LEFT: u16 = 499;
 pub(super) struct RequestRecord<'a> {
     metrics: Option<&'a RouteMetrics>,
     started: Instant,
+    address: IpAddr,
+    /// The name in its token.
+    pub(super) client: Option<String>,
     /// `None` if the route has no log.
     pub(super) line: Option<Box<LogLine>>,
 }
@@ -42,14 +45,16 @@ impl<'a> RequestRecord<'a> {
         facts: &RequestFacts,
     ) -> Self {
         let line = route.has_access_log.then(|| Box::new(LogLine::new(&route.name, Some(head), facts)));
-        Self { metrics: Some(metrics), started: Instant::now(), line }
+        Self { metrics: Some(metrics), started: Instant::now(), address: facts.client, client: None, line }
     }
 
     /// Counts the request now, and logs it when the body of its response has ended.
     pub(super) fn finish(mut self, response: &mut Response<Body>, cause: Option<&'static str>) {
         let (status, started) = (response.status().as_u16(), self.started);
         if let Some(metrics) = self.metrics.take() {
-            metrics.record(status, cause, started.elapsed());
+            let time = started.elapsed();
+            metrics.record(status, cause, time);
+            metrics.profile(status, started, time, self.client.as_deref(), self.address);
         }
         if let Some(line) = self.line.take() {
             response.body_mut().on_end(move |end| {
@@ -69,6 +74,7 @@ impl Drop for RequestRecord<'_> {
         let Some(metrics) = self.metrics else { return };
         let (cause, time) = (Some("client_left"), self.started.elapsed());
         metrics.record(CLIENT_LEFT, cause, time);
+        metrics.profile(CLIENT_LEFT, self.started, time, self.client.as_deref(), self.address);
         if let Some(line) = &self.line {
             line.write(CLIENT_LEFT, cause, 0, time);
         }

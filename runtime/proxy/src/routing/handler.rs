@@ -188,6 +188,7 @@ impl RouteHandler {
         let Some(identity) = authentication.check(&self.node, head, name, tokens).await? else {
             return Ok((None, None));
         };
+        routed.record.client = Some(identity.name.clone());
         if let Some(line) = &mut routed.record.line {
             line.client = Some(identity.name.clone());
         }

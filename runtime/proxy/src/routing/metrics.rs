@@ -1,13 +1,16 @@
 //! The metrics of routes. Their labels are names from the document and fixed words, never a part of a request.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use synod::Node;
+use synod::actor::counted_address;
 use synod::telemetry::{Counter, CounterFamily, Histogram, HistogramFamily, Labels};
-use synod_gateway::FailingRoutes;
+use synod_gateway::{FailingRoutes, RequestLoad};
+use tokio::time::Instant;
 
 use crate::document::route::ProxyRoute;
 use crate::document::target::RouteTarget;
@@ -23,6 +26,7 @@ const ABANDONED_AFTER: Duration = Duration::from_millis(500);
 /// The families of one node, and the series of its present routes.
 pub(super) struct RouteFamilies {
     failures: Arc<FailingRoutes>,
+    load: Arc<RequestLoad>,
     requests: CounterFamily,
     errors: CounterFamily,
     durations: HistogramFamily,
@@ -39,6 +43,7 @@ pub(super) struct TargetMetrics([Counter; CLASSES.len()]);
 pub(super) struct RouteMetrics {
     name: String,
     failures: Arc<FailingRoutes>,
+    load: Arc<RequestLoad>,
     requests: [Counter; CLASSES.len()],
     duration: Histogram,
     errors: CounterFamily,
@@ -50,6 +55,7 @@ impl RouteFamilies {
         let metrics = node.metrics();
         Self {
             failures: FailingRoutes::start(node, "the API gateway"),
+            load: RequestLoad::start(node, "gateway"),
             requests: metrics.counters("synod_proxy_requests", "Requests by route and class of status"),
             errors: metrics
                 .counters("synod_proxy_errors", "Errors that the gateway answered, by route and cause"),
@@ -71,6 +77,7 @@ impl RouteFamilies {
         let new = || RouteMetrics {
             name: route.to_owned(),
             failures: self.failures.clone(),
+            load: self.load.clone(),
             requests: CLASSES.map(|class| self.requests.get_or_create_owned(&labels(route, "status", class))),
             duration: self.durations.get_or_create_owned(&vec![("route", route.to_owned())]),
             errors: self.errors.clone(),
@@ -119,6 +126,20 @@ impl RouteFamilies {
 }
 
 impl RouteMetrics {
+    /// Counts a request for `synod top`.
+    pub(super) fn profile(
+        &self,
+        status: u16,
+        began: Instant,
+        time: Duration,
+        client: Option<&str>,
+        address: IpAddr,
+    ) {
+        if let Some(sample) = self.load.sample(began, time, status) {
+            self.load.record(sample, &self.name, client.unwrap_or(&counted_address(address).to_string()));
+        }
+    }
+
     /// `cause` is that of an error which the gateway answered itself.
     pub(super) fn record(&self, status: u16, cause: Option<&'static str>, time: Duration) {
         self.requests[class_of(status)].inc();

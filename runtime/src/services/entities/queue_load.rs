@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::actor::ActorSystem;
 use crate::overload::{OverloadDetector, QueueTrend};
-use crate::telemetry::{Counter, Histogram};
+use crate::telemetry::{Counter, Histogram, NodeLoad, PoolAsks, QueuedCalls};
 
 /// A backlog is over if its host has cut no bundle for so long.
 const BACKLOG_LIFETIME: Duration = Duration::from_secs(3);
@@ -176,6 +176,24 @@ impl QueueLoad {
         let backlog =
             ShardBacklog { shard, wait: sample.longest_wait, waiting: sample.waiting, is_overloaded };
         state.backlogs.insert(shard, (now, backlog));
+    }
+
+    pub(crate) fn add_to(&self, load: &mut NodeLoad) {
+        let report = self.report();
+        load.asks.push(PoolAsks {
+            pool: self.pool.clone(),
+            sampled: report.sampled as f64,
+            wait_us: report.wait.as_micros() as f64,
+            total_us: report.total.as_micros() as f64,
+            refused: report.refused as f64,
+        });
+        load.queues.extend(report.backlogs.iter().map(|backlog| QueuedCalls {
+            pool: self.pool.clone(),
+            shard: backlog.shard,
+            waiting: backlog.waiting as u64,
+            wait_us: backlog.wait.as_micros() as u64,
+            is_overloaded: backlog.is_overloaded,
+        }));
     }
 
     pub(crate) fn report(&self) -> QueueReport {

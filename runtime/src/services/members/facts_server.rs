@@ -106,6 +106,7 @@ async fn collect(node: &Node, local: &LocalView, limit: Duration) -> NodeFacts {
         sets,
         unreplicated,
         problems,
+        load: node.recent_load().of_busy_shards(),
         unreachable,
         linked: Some(local.system.members().iter().map(ToString::to_string).collect()),
         broken_links: local.broken_links().iter().map(ToString::to_string).collect(),

@@ -14,6 +14,7 @@ use crate::services::verdict::copies::{CopyCondition, MergedSet, merge};
 use crate::services::verdict::copy_findings::{members, of_copies, subject};
 use crate::services::verdict::finding::{Finding, listed};
 use crate::services::verdict::link_graph::LinkGraph;
+use crate::services::verdict::load_findings::of_load;
 use crate::services::verdict::node_findings::of_nodes;
 use crate::services::verdict::slow_findings::{SYNC_TIME_MAX, of_slow_nodes};
 
@@ -69,6 +70,7 @@ impl ClusterFacts {
         of_nodes.retain(|own| !(is_lost_member(own) && findings.iter().any(is_lost_member)));
         findings.extend(of_slow_nodes(self));
         findings.extend(of_nodes);
+        findings.extend(of_load(self));
         findings.sort_cold_by_key(|it| {
             (!it.needs_operator, causal_rank(it), it.kind, it.service != "cluster", it.pool.is_none())
         });

@@ -10,6 +10,7 @@ mod finding;
 mod gauges;
 mod judgement;
 mod link_graph;
+mod load_findings;
 mod node_findings;
 mod replacement;
 mod slow_findings;

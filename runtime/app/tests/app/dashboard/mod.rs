@@ -1,4 +1,7 @@
 //! Tests of the dashboard and the topology.
 
+mod load_profile;
 mod pages;
+#[cfg(feature = "sim")]
+mod top;
 mod topology;

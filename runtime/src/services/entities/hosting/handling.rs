@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 use bytes::Bytes;
 use synod_protocols::shard::{Arrival, MessageId, Receipts};
 
-use crate::actor::{CallEffect, number_of};
+use crate::actor::CallEffect;
 use crate::error::Cause;
 use crate::services::entities::entity::EntityTurn;
 use crate::services::entities::erasure::reports::ErasureError;
@@ -139,7 +139,7 @@ impl Region {
 
     fn handle_in_entity(&mut self, message: SideMessage<'_>) -> CallOutcome {
         let SideMessage { origin: letter, entity: name, call } = message;
-        let began = self.host.system.env().clock.work_time();
+        let began = self.work_time();
         let changed = self.residents.find(name, began).map(|it| it.changed);
         let after = changed.unwrap_or_default();
         let handled = match self.validity(letter.id, after) {
@@ -154,8 +154,7 @@ impl Region {
                 Err(refusal @ Unhandled::Refused(_)) => Err(refusal),
             },
         };
-        let time = self.host.system.env().clock.work_time().since(began);
-        self.metrics.count_message(kind_of(name), time, handled.as_ref().err().copied());
+        self.count_message(name, call.message, began, handled.as_ref().err().copied());
         let (answer, changed) = match handled {
             Ok(handled) => handled,
             Err(Unhandled::Refused(refusal)) => (refused(refusal.cause()), Changed::default()),
@@ -283,9 +282,7 @@ impl Region {
     #[cold]
     fn span_of(&self, parent: TraceContext, name: &str, work: &EntityWork<'_>) -> Option<TraceSpan> {
         let EntityWork::Message(number, _) = work else { return None };
-        let known = self.host.kinds.find(kind_of(name))?.messages();
-        let id = known.iter().copied().find(|id| number_of(id) == *number);
-        TraceSpan::handler(parent, id.unwrap_or("unknown message"), name)
+        TraceSpan::handler(parent, self.message_id(name, *number).unwrap_or("unknown message"), name)
     }
 
     /// Undoes a turn that failed.

@@ -10,7 +10,6 @@ use crate::actor::CallRules;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::kinds::registry::EntityWork;
 use crate::services::entities::messages::live::{LiveAsk, LiveReply};
-use crate::services::entities::name::kind_of;
 use crate::services::entities::recovery_epoch::STRIDE;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
 use crate::services::entities::strict::is_strict;
@@ -25,7 +24,7 @@ impl Region {
     pub(super) fn handle_live_ask(&mut self, message: SideMessage<'_>) -> Result<CallOutcome, Unhandled> {
         let (ask, entity): (LiveAsk, _) = (side_body(message.call)?, message.entity);
         self.ensure_awake(entity)?;
-        let began = self.host.system.core.now();
+        let began = self.work_time();
         let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
         self.ruled.rules = CallRules { message: ask.json, answer: ask.json, ..CallRules::default() };
         let body = self.stored_message(entity, ask.message, &ask.body)?;
@@ -39,8 +38,7 @@ impl Region {
         self.rows.followed.clone_from(&followed);
         let ran = self.run_entity(entity, EntityWork::Message(ask.message, &body));
         let ran = ran.map_err(|failed| self.undo(entity, failed));
-        let time = self.host.system.core.now().since(began);
-        self.metrics.count_message(kind_of(entity), time, ran.as_ref().err().copied());
+        self.count_message(entity, ask.message, began, ran.as_ref().err().copied());
         let (answer, changed) = ran?;
         let reply = if changed.actions.is_empty() {
             let pages = followed.map(|it| std::mem::take(&mut *it.read.lock()));

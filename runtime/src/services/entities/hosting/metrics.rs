@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::error::Cause;
 use crate::node::{Node, Service};
+use crate::services::entities::hosting::host_load::HostLoad;
 use crate::services::entities::hosting::workflow_gauges::WorkflowGauges;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::persistence::outbox::Outbox;
@@ -14,7 +15,8 @@ use crate::services::entities::persistence::table::counts::SideCounts;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::turn_failure::Unhandled;
 use crate::telemetry::{
-    BatchedHistogram, BatchedHistograms, Counter, CounterFamily, DurationCounts, Gauge, GaugeFamily, Labels,
+    BatchedHistogram, BatchedHistograms, Counter, CounterFamily, DurationCounts, Gauge, GaugeFamily,
+    Histogram, HistogramFamily, Labels,
 };
 
 /// The label for all kinds that the host lacks. No kind can have this name.
@@ -33,10 +35,13 @@ const CAUSES: [Cause; 7] = [
 const LATE_TICKS: usize = 10;
 /// Maximum number of due reminders that a shard looks at in a tick.
 const COUNTED_MAX: usize = 10_000;
+const COMMIT_BOUNDS_SECONDS: [f64; 10] = [0.001, 0.002_5, 0.005, 0.01, 0.025, 0.1, 0.25, 1.0, 2.5, 10.0];
 
 /// The metrics that a node registers once, for all its pools.
 struct EntityMetricFamilies {
     seconds: BatchedHistograms<Labels>,
+    commit_seconds: HistogramFamily,
+    load: Arc<HostLoad>,
     failures: CounterFamily,
     wake_failures: CounterFamily,
     failing_sends: GaugeFamily,
@@ -60,6 +65,8 @@ impl Service for EntityMetricFamilies {}
 pub(crate) struct HostMetrics {
     /// Ordered by name, and then [`UNKNOWN_KIND`].
     kinds: Vec<KindMetrics>,
+    pub(super) commit_seconds: Histogram,
+    pub(super) load: Arc<HostLoad>,
     failing_sends: Gauge,
     late_reminders: Gauge,
     pub(crate) hostless_shards: Gauge,
@@ -112,6 +119,12 @@ impl EntityMetricFamilies {
                 "synod_entity_message_seconds",
                 "Time to wake an entity and run its handler, without the wait for the log",
             ),
+            commit_seconds: metrics.histograms(
+                "synod_entity_commit_seconds",
+                "Time until a shard's log has committed a round of changes, by pool",
+                || Histogram::new(COMMIT_BOUNDS_SECONDS),
+            ),
+            load: HostLoad::start(node),
             failures: metrics
                 .counters("synod_entity_message_failures", "Messages that entities could not handle"),
             wake_failures: metrics.counters(
@@ -168,6 +181,8 @@ impl HostMetrics {
         let labels = vec![("pool", pool.to_string())];
         Arc::new(Self {
             kinds: kinds.names().chain([UNKNOWN_KIND]).map(of_kind).collect(),
+            commit_seconds: families.commit_seconds.get_or_create_owned(&labels),
+            load: families.load.clone(),
             failing_sends: families.failing_sends.get_or_create_owned(&labels),
             late_reminders: families.late_reminders.get_or_create_owned(&labels),
             hostless_shards: families.hostless_shards.get_or_create_owned(&labels),

@@ -226,6 +226,7 @@ impl Region {
         let replica = self.journal.replica().clone();
         let held = (what == Ended::Write && self.host.gate.holds_rounds()).then(|| self.host.clone());
         let before = self.paced_changes();
+        let began = self.work_time();
         let writing = async move {
             while held.as_ref().is_some_and(|it| it.gate.holds_rounds() || it.system.is_closed_for_writes())
                 && replica.shared.standing().get().role == Role::Leader
@@ -242,6 +243,9 @@ impl Region {
         };
         self.spawn(writing, move |region, answer| {
             region.report_growth(before);
+            if what == Ended::Write && answer.is_ok() {
+                region.count_commit(began);
+            }
             if let Err(error @ ReplicaError { cause: ReplicaCause::TooLarge { .. }, .. }) = &answer {
                 tracing::error!(
                     node = %region.host.system.name(), shard = region.settings.shard, %error,

@@ -102,11 +102,10 @@ impl Region {
         if let Some(handle) = handler {
             return handle(self, SideMessage { call: &call, ..outer });
         }
-        let began = self.host.system.core.now();
+        let began = self.work_time();
         let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
         let ran = self.ensure_awake(entity).and_then(|()| self.run(origin, entity, &call));
-        let time = self.host.system.core.now().since(began);
-        self.metrics.count_message(kind_of(entity), time, ran.as_ref().err().copied());
+        self.count_message(entity, call.message, began, ran.as_ref().err().copied());
         let (answer, changed) = ran?;
         Ok(self.hold(origin, &call.entity, answer, changed, after))
     }

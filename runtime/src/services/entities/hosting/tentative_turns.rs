@@ -9,7 +9,6 @@ use crate::services::entities::hosting::region::{HeldReply, Region};
 use crate::services::entities::kinds::registry::EntityWork;
 use crate::services::entities::messages::import::PUT_LINES;
 use crate::services::entities::messages::transactions::TransactionCall;
-use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::annotations::counter_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::erases;
@@ -56,7 +55,7 @@ impl LinkTurn for Region {
         call: &TransactionCall,
         earlier: &mut Vec<TentativeTurn>,
     ) -> Result<Bytes, Unhandled> {
-        let (name, began) = (call.entity.as_str(), self.host.system.core.now());
+        let (name, began) = (call.entity.as_str(), self.work_time());
         self.ensure_awake(name)?;
         let own = earlier.iter().filter(|turn| turn.entity == name);
         self.rows.assume(&Vec::from_iter(own.flat_map(|turn| turn.changed.actions.iter().cloned())));
@@ -91,8 +90,7 @@ impl LinkTurn for Region {
             earlier.push(turn);
         }
         if answer != Err(Unhandled::Paged) {
-            let time = self.host.system.core.now().since(began);
-            self.metrics.count_message(kind_of(name), time, answer.as_ref().err().copied());
+            self.count_message(name, call.message, began, answer.as_ref().err().copied());
         }
         answer
     }

@@ -10,7 +10,6 @@ use crate::services::entities::hosting::region::Region;
 use crate::services::entities::hosting::region_parts::WriteShape;
 use crate::services::entities::kinds::registry::EntityWork;
 use crate::services::entities::messages::idempotency::KeyedReply;
-use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::rows::layer::RowLayer;
@@ -103,11 +102,14 @@ impl ShardTurn for Region {
         work: EntityWork<'_>,
         check: WorkCheck<'_>,
     ) -> Result<(Bytes, Changed), WorkFailure> {
+        let began = self.work_time();
+        let message = if let EntityWork::Message(number, _) = &work { Some(*number) } else { None };
         let ran = self.run_entity(entity, work).and_then(|(result, changed)| {
             check(&result, &changed)?;
             self.admit(0, &changed.actions)?;
             Ok((result, changed))
         });
+        self.profile_turn(entity, message, began, ran.as_ref().err().map(|it| it.why));
         ran.map_err(|mut failed| {
             let reason = failed.reason.take();
             match self.undo(entity, failed) {
@@ -133,7 +135,7 @@ impl ShardTurn for Region {
         let shape = WriteShape { types: (call.message, inner), bytes: call.body.len() };
         self.admit_turn(origin.id.sender, shape)?;
         self.ensure_awake(entity)?;
-        let began = self.host.system.core.now();
+        let began = self.work_time();
         let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
         let ran = self.run_entity(entity, work).and_then(|(answer, mut changed)| {
             // Of the messages that come here, only those with a key have rules.
@@ -149,8 +151,7 @@ impl ShardTurn for Region {
             Ok((answer, changed))
         });
         let ran = ran.map_err(|failed| self.undo(entity, failed));
-        let time = self.host.system.core.now().since(began);
-        self.metrics.count_message(kind_of(entity), time, ran.as_ref().err().copied());
+        self.count_message(entity, inner, began, ran.as_ref().err().copied());
         let (answer, changed) = ran?;
         Ok(self.hold(origin, &call.entity, answer, changed, after))
     }

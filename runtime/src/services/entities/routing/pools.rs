@@ -30,6 +30,7 @@ use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::routes::KindRoutes;
 use crate::services::entities::routing::ruled_calls;
 use crate::services::members::Cluster;
+use crate::telemetry::NodeLoad;
 
 /// How often the directory is read while messages wait for it, and otherwise.
 const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
@@ -373,6 +374,10 @@ impl Service for Pools {
 
     fn outlasts_actors(&self) -> bool {
         true
+    }
+
+    fn report_load(&self, load: &mut NodeLoad) {
+        self.known().iter().for_each(|pool| pool.queue_load().add_to(load));
     }
 
     fn hand_over(&self) -> BoxFuture<'_, ()> {

@@ -232,6 +232,9 @@ fn a_node_without_the_dashboard_is_not_taken_for_dead() {
         let overview = page(&cluster.node("bare").await, "overview").await;
         assert_eq!(overview["silent"], json!([{ "node": "old", "reason": "no_dashboard" }]));
         assert_eq!(overview["verdict"], "ok", "its facts need no dashboard");
+        let top = page(&cluster.node("bare").await, "top").await;
+        assert_eq!(top["summary"], "No cause was found, but old sent no figures.");
+        assert_eq!(top["nodes"][1]["state"], "no figures: earlier release, or starting");
     });
 }
 
