@@ -436,3 +436,79 @@ tests:
             exp_annotations:
               summary: "Self-repair has been suspended for four hours"
               action: "No dead node is replaced meanwhile. If the maintenance is over, run synod repair resume."
+
+  - interval: 1m
+    input_series:
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="overload", service="load"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="b", kind="overload", service="load"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="calm", instance="c", kind="overload", service="load"}', values: "0 0 0 0 1 0x40" }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: SynodOverload, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: SynodOverload
+        exp_alerts:
+          - exp_labels: { severity: critical, job: synod }
+            exp_annotations:
+              summary: "A shard gets more calls than it can handle"
+              action: "Run synod top. It names the shard, its hottest entity and the busiest callers."
+
+  - interval: 1m
+    input_series:
+      - { series: 'synod_entity_call_seconds_sum{job="synod", instance="a", pool="default"}', values: "0+90x40" }
+      - { series: 'synod_entity_call_seconds_count{job="synod", instance="a", pool="default"}', values: "0+100x40" }
+      - { series: 'synod_entity_call_seconds_sum{job="synod", instance="a", pool="quick"}', values: "0+1x40" }
+      - { series: 'synod_entity_call_seconds_count{job="synod", instance="a", pool="quick"}', values: "0+100x40" }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: SynodEntityCallsSlow, exp_alerts: [] }
+      - eval_time: 12m
+        alertname: SynodEntityCallsSlow
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod, pool: default }
+            exp_annotations:
+              summary: "Calls to the pool default take over 500 ms, waiting included"
+              action: "Run synod top. It shows whether the time goes to waiting, handlers or commits."
+
+  - interval: 1m
+    input_series:
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="slow_node", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="calm", instance="c", kind="leaders_drained", service="cluster"}', values: "1x40" }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: SynodNodeSlow, exp_alerts: [] }
+      - eval_time: 12m
+        alertname: SynodNodeSlow
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod }
+            exp_annotations:
+              summary: "A node has a slow link, disk or processor"
+              action: "Run synod top. It names the node and the cause."
+
+  - interval: 1m
+    input_series:
+      - { series: 'synod_disk_sync_seconds_sum{job="synod", instance="a"}', values: "0+50x40" }
+      - { series: 'synod_disk_sync_seconds_count{job="synod", instance="a"}', values: "0+100x40" }
+      - { series: 'synod_disk_sync_seconds_sum{job="synod", instance="b"}', values: "0+1x40" }
+      - { series: 'synod_disk_sync_seconds_count{job="synod", instance="b"}', values: "0+100x40" }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: SynodSyncsSlow, exp_alerts: [] }
+      - eval_time: 7m
+        alertname: SynodSyncsSlow
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod, instance: a }
+            exp_annotations:
+              summary: "Syncs on a take over 250 ms"
+              action: "Check its disk. Ask synod nodes may-stop before you stop another node."
+
+  - interval: 1m
+    input_series:
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="port_full", service="connections"}', values: "1x40" }
+      - { series: 'synod_problems{job="synod", instance="a", service="connections"}', values: "1x40" }
+    alert_rule_test:
+      - { eval_time: 1m, alertname: SynodPortFull, exp_alerts: [] }
+      - { eval_time: 4m, alertname: SynodProblem, exp_alerts: [] }
+      - eval_time: 4m
+        alertname: SynodPortFull
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod }
+            exp_annotations:
+              summary: "A port is running out of connections"
+              action: "Run synod status. It names the node and the setting to raise."

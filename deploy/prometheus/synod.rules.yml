@@ -56,6 +56,48 @@ groups:
           summary: "A refill, start or upgrade does not end"
           action: "Run synod status, and check the nodes that it names."
 
+      - alert: SynodOverload
+        expr: max by (job) (max_over_time(synod_cluster_problems{kind="overload"}[1m])) > 0
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: "A shard gets more calls than it can handle"
+          action: "Run synod top. It names the shard, its hottest entity and the busiest callers."
+
+      - alert: SynodEntityCallsSlow
+        expr: >-
+          sum by (job, pool) (rate(synod_entity_call_seconds_sum[5m]))
+            / sum by (job, pool) (rate(synod_entity_call_seconds_count[5m])) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Calls to the pool {{ $labels.pool }} take over 500 ms, waiting included"
+          action: "Run synod top. It shows whether the time goes to waiting, handlers or commits."
+
+      - alert: SynodNodeSlow
+        expr: max by (job) (synod_cluster_problems{kind="slow_node"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A node has a slow link, disk or processor"
+          action: "Run synod top. It names the node and the cause."
+
+      - alert: SynodSyncsSlow
+        expr: rate(synod_disk_sync_seconds_sum[5m]) / rate(synod_disk_sync_seconds_count[5m]) > 0.25
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Syncs on {{ $labels.instance }} take over 250 ms"
+          action: "Check its disk. Ask synod nodes may-stop before you stop another node."
+
+      - alert: SynodPortFull
+        expr: max by (job) (synod_cluster_problems{kind="port_full"}) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "A port is running out of connections"
+          action: "Run synod status. It names the node and the setting to raise."
+
       # Paused workflows have an alert of their own, and so have the kinds above.
       - alert: SynodProblem
         expr: >-
