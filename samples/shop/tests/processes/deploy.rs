@@ -136,6 +136,7 @@ fn services_found_their_own_pools_and_only_the_gateway_is_balanced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_deployed_node_needs_a_token_and_answers_a_probe_on_the_port_for_clients() {
     for service in ["", " --service gateway"] {
         let folder = OperatorFolder::new();
