@@ -1,4 +1,4 @@
-//! Where the time of one node goes, as its services report it. It travels as JSON, so that later versions can add fields.
+//! The load of one node, as its services report it. It travels as JSON, so that later versions can add fields.
 
 use serde::{Deserialize, Serialize};
 

@@ -19,7 +19,7 @@ fn top_shows_each_node_and_names_those_without_figures() {
     cluster.kill(2);
     until("the first line names the lost majority", || {
         let (_, text) = cluster.run(&command);
-        let names_cause = text.lines().next()?.contains("quorum");
+        let names_cause = text.lines().next()?.contains("no majority");
         (names_cause && text.matches("no figures: ").count() == 2).then_some(())
     });
 }

@@ -2,8 +2,11 @@
 //!
 //! Its thresholds are below those at which the cluster moves leaders, because a sentence changes nothing.
 
+use std::cmp::Reverse;
+
 use synod::node::ProblemKind;
 use synod::protocols::repair::SlowCause;
+use synod::protocols::small_code::SortCold;
 use synod::services::members::NodeDelays;
 use synod::services::verdict::Finding;
 use synod::telemetry::{LoadRow, ShardFigures, time_text};
@@ -19,6 +22,8 @@ const BUSY_PROCESSOR: f64 = 0.9;
 const SLOW_HANDLER_US: u64 = 50_000;
 const SLOW_CALL_US: u64 = 100_000;
 const SLOW_ROUTE_US: u64 = 250_000;
+/// A sync or a round trip waits for a core up to about this many times.
+const WAKES_PER_DELAY: u64 = 8;
 
 /// One way in which a node can be slow.
 struct DelayRule {
@@ -57,8 +62,7 @@ const DELAY_RULES: [DelayRule; 3] = [
 pub(crate) fn explain(report: &mut TopReport, findings: &[Finding]) {
     use ProblemKind::{DiskFull, DiskHung, FailingRequests, Network, NoLeader, NoQuorum, NodeDown, PortFull};
     let mut causes = of_findings(findings, &[NoQuorum, NoLeader, DiskHung, DiskFull]);
-    causes.extend(report.shards.iter().filter_map(busy_shard).take(SENTENCES_MAX));
-    causes.extend(DELAY_RULES.iter().filter_map(|rule| slow_nodes(&report.nodes, rule)));
+    causes.extend(of_shards_and_nodes(report));
     causes.extend(of_findings(findings, &[PortFull, Network, NodeDown]));
     causes.extend(busy_processors(&report.nodes));
     // Each of these also follows from the causes before it.
@@ -82,12 +86,27 @@ fn of_findings(findings: &[Finding], kinds: &[ProblemKind]) -> Vec<TopCause> {
     findings.iter().filter(|it| kinds.contains(&it.kind)).take(SENTENCES_MAX).map(describe).collect()
 }
 
+fn of_shards_and_nodes(report: &TopReport) -> Vec<TopCause> {
+    let shards = report.shards.iter().filter_map(busy_shard).take(SENTENCES_MAX);
+    let mut nodes: Vec<_> = DELAY_RULES.iter().filter_map(|rule| slow_nodes(&report.nodes, rule)).collect();
+    nodes.sort_cold_by_key(|(delay_us, _)| Reverse(*delay_us));
+    let nodes = nodes.into_iter().map(|(_, cause)| cause);
+    // Such a shard falls behind because of the nodes.
+    let waits_for_commits = |it: &ShardFigures| it.busy < BUSY_SHARD && it.commit_us >= Some(SLOW_CALL_US);
+    if report.shards.first().is_some_and(waits_for_commits) {
+        nodes.chain(shards).collect()
+    } else {
+        shards.chain(nodes).collect()
+    }
+}
+
 fn busy_shard(shard: &ShardFigures) -> Option<TopCause> {
     let is_busy = shard.is_overloaded || shard.wait_us >= SLOW_CALL_US || shard.busy >= BUSY_SHARD;
     is_busy.then(|| cause(shard.complaint(), shard.advice()))
 }
 
-fn slow_nodes(nodes: &[NodeTimes], rule: &DelayRule) -> Option<TopCause> {
+/// Also gives their longest delay.
+fn slow_nodes(nodes: &[NodeTimes], rule: &DelayRule) -> Option<(u64, TopCause)> {
     let slow = || nodes.iter().filter(|it| it.delays.as_ref().and_then(worst_delay) == Some(rule.cause));
     let longest_us = slow().filter_map(|it| it.delays.as_ref()).map(rule.delay_us).max()?;
     let names: Vec<String> = slow().map(|it| it.name.clone()).collect();
@@ -99,14 +118,17 @@ fn slow_nodes(nodes: &[NodeTimes], rule: &DelayRule) -> Option<TopCause> {
         rule.measure,
         time_text(longest_us)
     );
-    Some(cause(what, rule.advice))
+    Some((longest_us, cause(what, rule.advice)))
 }
 
 /// A node without processor time also has slow syncs and round trips, so each node gets one cause.
 fn worst_delay(delays: &NodeDelays) -> Option<SlowCause> {
     let multiple = |rule: &DelayRule| (rule.delay_us)(delays) / rule.threshold_us;
     let exceeded = DELAY_RULES.iter().filter(|rule| multiple(rule) > 0);
-    Some(exceeded.max_by_key(|rule| (delays.slow == Some(rule.cause), multiple(rule)))?.cause)
+    let is_marked = |rule: &DelayRule| delays.slow == Some(rule.cause);
+    let worst = exceeded.max_by_key(|rule| (is_marked(rule), multiple(rule)))?;
+    let is_explained = (worst.delay_us)(delays) / WAKES_PER_DELAY <= delays.wake_delay_us;
+    Some(if is_explained && !is_marked(worst) { SlowCause::Processor } else { worst.cause })
 }
 
 fn busy_processors(nodes: &[NodeTimes]) -> Option<TopCause> {

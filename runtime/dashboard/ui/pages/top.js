@@ -70,7 +70,7 @@ function pool({ name, per_second, refused_per_second, call_us, wait_us, handler_
     tiles([
       ["Handled", `${rate(per_second)}/s`, `${rate(refused_per_second)}/s are refused`],
       ["Whole call", latency(call_us), "as the sender sees it"],
-      ["Waiting", latency(wait_us), "in queues and the network"],
+      ["Waiting", latency(wait_us), "in queues and links"],
       ["Handler", latency(handler_us), "in the entity's method"],
       ["Commit", latency(commit_us), "only for writes"],
     ]),

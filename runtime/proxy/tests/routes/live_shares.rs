@@ -182,6 +182,16 @@ fn the_streams_of_one_address_leave_connections_to_others() {
             assert!(source.take(1).await.get(event).is_some(), "{}", sources.len());
             sources.push(source);
         }
+        // Many addresses together do not get the last connection either.
+        let mut last = json!(null);
+        for address in 3..6 {
+            let mut source = Source::open(gateway, "/a", &headers("", address)).await;
+            last = source.take(1).await;
+            sources.push(source);
+        }
+        assert_eq!(last["end"], json!([503, "too_many_connections"]));
+        assert!(gateway.node.problems().await.iter().any(|it| it.text.contains("proxy.connections_max")));
+        assert_eq!(gateway.node.recent_load().routes[0].key.name, "a");
     });
 }
 

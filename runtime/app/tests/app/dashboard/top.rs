@@ -152,6 +152,18 @@ fn a_slow_disk_link_or_processor_is_named_with_its_node() {
 
 #[test]
 #[ignore = "slow"]
+fn slow_disks_come_before_the_shard_that_they_hold_up() {
+    run(async |cluster, node| {
+        for name in &cluster.simulation().names()[..] {
+            cluster.simulation().disk_speed(name).set_sync_time(SECOND / 4);
+        }
+        let top = under_load(node, "/work/one/5", 80, page(node, "top")).await;
+        assert_says(&top, "n1, n2, n3 have a slow disk");
+    });
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_slow_method_or_route_is_named() {
     run(async |_, node| {
         for (path, cause) in [
