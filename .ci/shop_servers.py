@@ -1,4 +1,4 @@
-"""The shop and PostgreSQL for .ci/shop_measure.py. Each has three servers on loopback, of which two sync a write."""
+"""The shop and PostgreSQL for measurements. Each has three servers on loopback, of which two sync a write."""
 
 import collections
 import json
@@ -6,7 +6,7 @@ import os
 import re
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from http.client import HTTPConnection
 from pathlib import Path
@@ -64,12 +64,28 @@ TRANSFERS = [
 ]
 
 
-class Shop:
-    """A cluster for development, which restarts a killed node."""
+class Cluster:
+    """A program's cluster for development, which restarts a killed node."""
 
-    def __init__(self, box: Sandbox, port: int, items: int, users: int) -> None:
-        self.box, self.ports, self.items, self.users = box, [port, port + 1, port + 2], items, users
-        self.unpaid: collections.deque[int] = collections.deque()
+    def __init__(self, box: Sandbox, name: str, port: int) -> None:
+        self.box = box
+        self.name = name
+        self.ports = [port, port + 1, port + 2]
+
+    def start(self, program: str, **env: str) -> None:
+        self.box.start_parent(self.name, [program, "--json", "--port", str(self.ports[0]), "--dir", "cluster"], **env)
+        self.await_nodes()
+
+    def nodes(self) -> dict[int, str]:
+        """The operator's address of each node, by the id of its latest process."""
+        return dict({it["node"]: (it["pid"], it["http"]) for it in self.box.events(self.name, "started")}.values())
+
+    def await_nodes(self) -> None:
+        self.box.until("three nodes", lambda: [request(it, "GET /readyz")[0] for it in self.nodes().values()] == [200] * 3)
+
+    def terms(self) -> float:
+        """Grows with each election in any Raft group."""
+        return sum(metric(address, "synod_service_term") for address in self.nodes().values()) / 3
 
     def post(self, path: str) -> None:
         def is_done() -> bool:
@@ -78,6 +94,14 @@ class Shop:
                 return connection.getresponse().status == 200
 
         self.box.until(path, is_done)
+
+
+class Shop(Cluster):
+    def __init__(self, box: Sandbox, port: int, items: int, users: int) -> None:
+        super().__init__(box, "shop", port)
+        self.items = items
+        self.users = users
+        self.unpaid: collections.deque[int] = collections.deque()
 
     def create_orders(self, count: int) -> None:
         """Replaces the earlier ones."""
@@ -96,13 +120,6 @@ class Shop:
     def clients(self, connections: int, nodes: int = 1) -> closing[Clients]:
         return closing(Clients(self.ports[:nodes], self.unpaid, connections))
 
-    def nodes(self) -> dict[int, str]:
-        """The operator's address of each node, by the id of its latest process."""
-        return dict({it["node"]: (it["pid"], it["http"]) for it in self.box.events("shop", "started")}.values())
-
-    def await_nodes(self) -> None:
-        self.box.until("three nodes", lambda: [request(it, "GET /readyz")[0] for it in self.nodes().values()] == [200] * 3)
-
     def processor_seconds(self) -> float:
         return sum(processor_seconds(Server(self.ports[0], self.box.processes["shop"])))
 
@@ -118,10 +135,6 @@ class Shop:
                     total += Path(folder, name).stat().st_blocks * 512
         return total / 3
 
-    def terms(self) -> float:
-        """Grows with each election in any Raft group."""
-        return sum(metric(address, "synod_service_term") for address in self.nodes().values()) / 3
-
     def taken(self, path: str, count: int, field: str) -> int:
         def left(number: int) -> int:
             status, body, _ = request(f"{HOST}:{self.ports[0]}", f"GET {path}/{number}")
@@ -133,9 +146,8 @@ class Shop:
 @contextmanager
 def running_shop(program: str, port: int, shards: int, items: int, users: int, **env: str) -> Iterator[Shop]:
     with sandbox() as box:
-        box.start_parent("shop", [program, "--json", "--port", str(port), "--dir", "cluster"], SHOP_SHARDS=str(shards), **env)
         shop = Shop(box, port, items, users)
-        shop.await_nodes()
+        shop.start(program, SHOP_SHARDS=str(shards), **env)
         shop.post(f"/stock/batch_init/{items}/{PLENTY}/1")
         shop.post(f"/payment/batch_init/{users}/{PLENTY}")
         yield shop
@@ -152,8 +164,9 @@ def metric(address: str, name: str) -> float:
     return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", body.decode(), re.MULTILINE)))
 
 
-def postgres_rates(programs: Path, tables: str, scripts: list[str], clients: list[int], seconds: int, **sizes: int) -> list[float]:
-    """For each number of clients, the rate of the best script, without any HTTP server."""
+@contextmanager
+def running_postgres(programs: Path, clients: int) -> Iterator[tuple[int, Callable[..., str]]]:
+    """Gives the primary's port, and a function that runs one of the programs against it."""
     with sandbox() as box, ExitStack() as servers:
         ports = free_ports(3)
         box.folder.chmod(0o777)
@@ -172,9 +185,15 @@ def postgres_rates(programs: Path, tables: str, scripts: list[str], clients: lis
                 run("initdb", f"--pgdata={port}", "--username=postgres")
             else:
                 run("pg_basebackup", f"--pgdata={port}", "--write-recovery-conf", "--checkpoint=fast")
-            settings = f"-h {HOST} -p {port} -k '' -B 512MB -N {max(clients) + 20} -c synchronous_standby_names='ANY 1 (*)'"
+            settings = f"-h {HOST} -p {port} -k '' -B 512MB -N {clients + 20} -c synchronous_standby_names='ANY 1 (*)'"
             run("pg_ctl", "start", f"--pgdata={port}", f"--log={port}.log", "-o", settings)
             servers.callback(run, "pg_ctl", "stop", f"--pgdata={port}", "--mode=immediate")
+        yield ports[0], run
+
+
+def postgres_rates(programs: Path, tables: str, scripts: list[str], clients: list[int], seconds: int, **sizes: int) -> list[float]:
+    """For each number of clients, the rate of the best script, without any HTTP server."""
+    with running_postgres(programs, max(clients)) as (_, run):
         run("psql", *(f"--set={name}={value}" for name, value in dict(sizes, plenty=PLENTY, ON_ERROR_STOP=1).items()), stdin=tables)
 
         def rate(script: str, count: int) -> float:
