@@ -65,6 +65,13 @@ impl CallDelay {
         self.last_answer.get().elapsed()
     }
 
+    /// Whether a host works on a backlog of this node. The probes are then silent because they wait in it.
+    pub(super) fn has_busy_host(&self) -> bool {
+        self.targets
+            .iter()
+            .any(|(target, _)| matches!(target, ProbeTarget::Pool(pool, _) if pool.has_busy_host()))
+    }
+
     /// Never completes.
     pub(super) async fn measure(&self) {
         join_all(self.targets.iter().map(|(target, delay)| self.follow(target, delay))).await;

@@ -137,7 +137,7 @@ impl LoadShedder {
         let delay = CallDelay::new(&node, self.distances.refresh(&node));
         let ticks = async {
             let mut peak = delay.current();
-            while self.tick(peak, delay.silence()) {
+            while self.tick(peak, &delay) {
                 sleep(TICK).await;
                 peak = delay.current().max(peak.min(PEAK_MAX).mul_f64(PEAK_DECAY));
             }
@@ -151,10 +151,10 @@ impl LoadShedder {
     }
 
     /// Returns whether the timer goes on.
-    fn tick(&self, delay: Duration, silence: Duration) -> bool {
+    fn tick(&self, delay: Duration, probes: &CallDelay) -> bool {
         let mut queue = self.queue.lock();
         let was_overloaded = queue.is_overloaded();
-        if FAILOVER.contains(&silence) {
+        if FAILOVER.contains(&probes.silence()) && !probes.has_busy_host() {
             queue.note_failover();
         }
         queue.tick(slot_time(delay), Instant::now());

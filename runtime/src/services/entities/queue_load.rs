@@ -196,6 +196,10 @@ impl QueueLoad {
         }));
     }
 
+    pub(crate) fn has_busy_host(&self) -> bool {
+        self.state.lock().backlogs.values().any(|(sampled, _)| sampled.elapsed() < OverloadDetector::WINDOW)
+    }
+
     pub(crate) fn report(&self) -> QueueReport {
         let mut state = self.state.lock();
         state.advance(Instant::now());

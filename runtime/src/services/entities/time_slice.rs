@@ -15,6 +15,8 @@ const SLICE_MAX: Duration = Duration::from_millis(50);
 const SHARED_TIME: Duration = Duration::from_millis(60);
 /// The part of a turn that goes to workflows.
 const WORKFLOW_TIME: Duration = Duration::from_millis(25);
+/// An urgent bundle gets so many shares. With equal ones, the asks of a bulk load gather before the busiest shard, and expire.
+const URGENT_SHARES: u32 = 4;
 /// The running entity is noted once in this time.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -40,6 +42,10 @@ impl TimeSlice {
     /// The slice of calls that have waited for a read or a round. It outlasts any bundle of this turn, or they might never find time.
     pub(crate) fn for_resumed_calls(clock: &dyn Clock) -> Self {
         Self { length: SHARED_TIME, ..Self::begin(clock) }
+    }
+
+    pub(crate) fn extend_for_urgent_calls(&mut self) {
+        self.length = SLICE_MAX.min(self.length * URGENT_SHARES);
     }
 
     /// Once this is true for an entity, it stays true.

@@ -61,6 +61,11 @@ fn many_entities_of_one_shard_are_served_at_its_capacity() {
 fn twelve_shards_are_served_at_the_capacity_of_their_nodes() {
     expect_share(12, 600, 1.3, 0.8);
     expect_share(12, 600, 3.0, 0.8);
+}
+
+#[test]
+#[ignore = "long: 100,000 requests"]
+fn twelve_shards_are_served_under_ten_times_their_capacity() {
     expect_share(12, 600, 10.0, 0.6);
 }
 

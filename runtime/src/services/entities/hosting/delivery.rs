@@ -191,8 +191,11 @@ impl Region {
                 call.flags.is_again |= call.number <= handled;
                 let letter = CallOrigin { id: MessageId { sender, number: call.number }, first };
                 let entity = call.entity.clone();
-                // Each whole bundle makes progress.
-                let is_due = place == 0 && predecessor.is_none();
+                if place == 0 && call.flags.is_urgent {
+                    slice.extend_for_urgent_calls();
+                }
+                // Each whole bundle makes progress, also if its slice is shorter than one handler.
+                let is_due = place <= usize::from(call.flags.is_urgent) && predecessor.is_none();
                 self.bundle.is_cut = !is_due && slice.is_over_for(&entity) && may_cut(&call);
                 bytes += self.receive(letter, ticket, call).held_bytes();
                 self.bundle.is_cut = false;

@@ -1,6 +1,7 @@
 //! The messages to one shard that are sent together, as their sender keeps them until they are answered.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use synod_protocols::shard::RECEIPTS_KEPT;
@@ -12,6 +13,9 @@ use crate::overload::RequestMark;
 use crate::services::entities::messages::delivery::Retrying;
 use crate::services::entities::queue_load::OpenCallToken;
 use crate::services::entities::routing::packing::{CallFlags, call_bytes, put_call, put_traces};
+
+/// An ask that has waited so long in its queue is urgent.
+const URGENT_AFTER: Duration = Duration::from_millis(1_500);
 
 /// A message on its way.
 pub(crate) struct Queued {
@@ -70,6 +74,10 @@ impl Queued {
         self.is_ask() && self.token.is_some() && !self.is_doubtful
     }
 
+    fn is_urgent(&self) -> bool {
+        self.may_fail_early() && self.sent.is_some_and(|sent| sent - self.since >= URGENT_AFTER)
+    }
+
     /// The same message after the host had no time for it.
     pub(crate) fn after_cut(self) -> Self {
         Self { was_cut: true, sent: self.sent.filter(|_| self.is_doubtful), ..self }
@@ -97,12 +105,20 @@ impl CallBundle {
     /// Packs the calls, and marks them as sent.
     pub(crate) fn pack(&mut self, calls: &mut BytesMut) {
         calls.reserve(self.envelopes.iter().map(Queued::size).sum());
+        let is_urgent = self.envelopes.iter().any(Queued::is_urgent);
         for Queued { envelope, number, is_again, .. } in &mut self.envelopes {
             let is_silent = envelope.answer.is_none();
             let is_again = std::mem::replace(is_again, true);
             let (is_foreign, is_traced) = (envelope.is_foreign, envelope.trace.is_some());
-            let flags =
-                CallFlags { is_again, is_silent, is_foreign, is_traced, knows_locks: true, knows_cuts: true };
+            let flags = CallFlags {
+                is_again,
+                is_silent,
+                is_foreign,
+                is_traced,
+                knows_locks: true,
+                knows_cuts: true,
+                is_urgent,
+            };
             put_call(calls, (*number, flags), &envelope.entity, envelope.message, &envelope.body);
         }
         put_traces(calls, self.envelopes.iter().filter_map(|it| it.envelope.trace.as_deref().copied()));

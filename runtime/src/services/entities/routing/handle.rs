@@ -40,6 +40,13 @@ impl Entities {
         self.placements.pool.group(shard)
     }
 
+    /// Whether a host has handled only part of this node's waiting calls in the last second.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_busy_host(&self) -> bool {
+        self.load.has_busy_host()
+    }
+
     pub(crate) fn new(system: &ActorSystem, placements: Arc<PlacementStore>) -> Arc<Self> {
         let load = QueueLoad::new(system, placements.pool.as_str());
         let sender = PoolSender::new(system, &placements, &load, 0);

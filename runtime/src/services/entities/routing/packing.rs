@@ -63,6 +63,8 @@ pub(crate) struct CallFlags {
     pub(crate) knows_locks: bool,
     /// Its sender reads [`CallResult::Cut`]. Release 0.3.0 neither sets nor reads this mark.
     pub(crate) knows_cuts: bool,
+    /// A caller has waited long for a call of its bundle, so the bundle gets more time.
+    pub(crate) is_urgent: bool,
 }
 
 /// How many bytes a call takes.
@@ -86,6 +88,7 @@ pub(crate) fn put_call(
         flags.is_traced,
         flags.knows_locks,
         flags.knows_cuts,
+        flags.is_urgent,
     ];
     out.put_u8((0..).zip(flags).map(|(bit, is_set)| u8::from(is_set) << bit).sum());
     out.put_u16(u16::try_from(entity.len()).expect("the length of a name is limited"));
@@ -109,9 +112,9 @@ pub(crate) fn put_traces(out: &mut BytesMut, traces: impl DoubleEndedIterator<It
 /// The next call; `None` when `calls` is empty or holds none.
 pub(crate) fn take_call(calls: &mut Bytes) -> Option<EntityCall> {
     let (number, flags) = (calls.try_get_u64().ok()?, calls.try_get_u8().ok()?);
-    let [is_again, is_silent, is_foreign, is_traced, knows_locks, knows_cuts] =
-        [1, 2, 4, 8, 16, 32].map(|bit: u8| flags & bit != 0);
-    let flags = CallFlags { is_again, is_silent, is_foreign, is_traced, knows_locks, knows_cuts };
+    let [is_again, is_silent, is_foreign, is_traced, knows_locks, knows_cuts, is_urgent] =
+        [1, 2, 4, 8, 16, 32, 64].map(|bit: u8| flags & bit != 0);
+    let flags = CallFlags { is_again, is_silent, is_foreign, is_traced, knows_locks, knows_cuts, is_urgent };
     let length = usize::from(calls.try_get_u16().ok()?);
     let entity = split(calls, length)?;
     let message = calls.try_get_u32().ok()?;

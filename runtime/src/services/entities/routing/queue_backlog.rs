@@ -3,14 +3,17 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::time::Instant;
 
 use crate::actor::ActorSystem;
 use crate::error::{AskError, Cause};
 use crate::overload::OverloadDetector;
+use crate::services::entities::messages::transactions::TRANSACT;
 use crate::services::entities::queue_load::BacklogSample;
 use crate::services::entities::routing::call_bundle::Queued;
 use crate::services::entities::routing::fair_order::{CallClass, ClassifiedCall, classify, order, renumber};
+use crate::services::entities::routing::packing::{CallResult, take_answer};
 use crate::services::entities::routing::shard_queue::{ShardQueue, State};
 
 /// How long a backlog of tells outlasts a shard that has stopped answering.
@@ -20,7 +23,7 @@ const SPARE_CALLS: usize = 16;
 /// An outbox whose numbers span more than this keeps its order. It cannot renumber, so each call that passes leaves a receipt.
 const ORDERED_MAX: u64 = 100_000;
 
-/// A bundle of which the host has returned calls for lack of time.
+/// A bundle of which the host has returned calls for lack of time, or because their locks were busy.
 pub(super) struct CutBundle {
     pub(super) shard: u32,
     pub(super) sent: Instant,
@@ -54,7 +57,9 @@ impl ShardQueue {
         // One quick bundle says little about the next one.
         backlog.bundle_time = (now - cut.sent).max(backlog.bundle_time * 7 / 8);
         if backlog.first_class == CallClass::Ordinary {
-            let is_left_over = |it: &ClassifiedCall| it.class == CallClass::Ordinary && it.queued.was_cut;
+            let is_left_over = |it: &ClassifiedCall| {
+                it.class == CallClass::Ordinary && (it.queued.was_cut || it.queued.is_deferred)
+            };
             backlog.is_ordinary_behind = calls.iter().any(is_left_over);
         }
         let rule = SheddingRule {
@@ -77,6 +82,29 @@ impl ShardQueue {
             system.finish_envelope(call.queued.envelope, Err(AskError::not_executed(cause)));
         }
         self.load.iter().for_each(|load| load.note_backlog(cut.shard, &sample, now));
+    }
+
+    /// How many transactions of a bundle were decided, if others came back because their locks keep changing hands.
+    ///
+    /// That is a backlog too. A lock that is stuck is none: no transaction that has waited for it is decided.
+    pub(super) fn decided_under_contention(&self, sent: &[Queued], mut answers: Bytes) -> Option<usize> {
+        let load = self.load.as_ref()?;
+        let is_transaction = |queued: &Queued| queued.envelope.message == TRANSACT;
+        if !sent.iter().any(is_transaction) {
+            return None;
+        }
+        let mut decided = 0;
+        let mut has_returned = false;
+        // During an overload, those that have waited are refused.
+        let mut is_moving = load.is_overloaded(Instant::now());
+        for (queued, answer) in sent.iter().zip(std::iter::from_fn(|| take_answer(&mut answers))) {
+            has_returned |= answer == CallResult::Locked;
+            if answer.is_final() && is_transaction(queued) {
+                decided += 1;
+                is_moving |= queued.is_deferred;
+            }
+        }
+        (has_returned && is_moving && decided > 0).then_some(decided)
     }
 
     /// The host has had time for a whole bundle.

@@ -398,6 +398,13 @@ impl State {
         }
     }
 
+    /// Ends the pause of the deferred messages. The queue must not be durable.
+    pub(super) fn release_deferred_to_front(&mut self) {
+        let waiting = self.take_waiting();
+        let all = std::mem::take(&mut self.deferred).release_to_front(waiting, Some(&mut self.last));
+        all.into_iter().for_each(|queued| self.enter(queued, VecDeque::push_back));
+    }
+
     /// Takes all messages out, so that they can enter in another order.
     pub(super) fn take_waiting(&mut self) -> VecDeque<Queued> {
         self.bytes = 0;

@@ -122,10 +122,12 @@ impl ShardQueue {
         };
         let open_asks = self.load.as_ref().map_or(0, |load| load.open_asks());
         let (sent, envelopes) = (bundle.envelopes.len(), bundle.envelopes);
+        let mut contended = None;
         let (back, host, thread) = match delivered {
             Ok(DeliverReply::Here { answers, thread, streams }) => {
                 locator.note_owner();
                 let thread = thread.map(|number| OfferedThread { number, streams });
+                contended = self.decided_under_contention(&envelopes, answers.clone());
                 (self.hand_out(system, envelopes, answers), None, thread)
             }
             Ok(DeliverReply::Elsewhere { host }) => (envelopes, host, None),
@@ -134,7 +136,10 @@ impl ShardQueue {
         let handled = sent - back.len();
         let is_cut = back.iter().any(|queued| queued.was_cut);
         self.put_back(back);
-        if is_cut {
+        if contended.is_some() {
+            self.state.lock().release_deferred_to_front();
+        }
+        if let Some(handled) = contended.or(is_cut.then_some(handled)) {
             self.manage_backlog(
                 system,
                 &CutBundle { shard: locator.shard(), sent: began, handled, open_asks },
