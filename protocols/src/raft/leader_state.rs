@@ -26,6 +26,8 @@ pub(crate) struct Leadership {
     pub(crate) progress: VecMap<NodeId, Progress>,
     /// Whether there is a witness among them.
     pub(crate) has_witness: bool,
+    /// Whether a transfer was abandoned in this term.
+    pub(crate) has_failed_transfer: bool,
     /// Who is to send snapshots in this node's stead.
     pub(crate) lender: Option<NodeId>,
     /// Who waits for a change of members.
@@ -99,6 +101,7 @@ impl Leadership {
             first,
             progress: VecMap::default(),
             has_witness: false,
+            has_failed_transfer: false,
             lender: None,
             changer: None,
             postponed: None,

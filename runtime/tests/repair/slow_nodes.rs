@@ -10,7 +10,6 @@ use synod::services::kv::{Call, Put};
 use synod::services::members::{LeaderDrainError, SlowCause};
 use synod::services::verdict::Absence;
 use synod::sim::{Boot, SimCluster, seeds, spend};
-use synod_testkit::poll_every;
 use tokio::time::{Instant, sleep};
 
 use crate::sim_nodes::named;
@@ -78,7 +77,11 @@ fn slow_down(cluster: &SimCluster, name: &str, cause: SlowCause, millis: u64) {
 }
 
 async fn until(seconds: u32, what: &str, holds: impl AsyncFn() -> bool) {
-    poll_every(SECOND / 2, seconds * SECOND, what, holds).await;
+    let begun = Instant::now();
+    while !Box::pin(holds()).await {
+        assert!(begun.elapsed() < seconds * SECOND, "not within {seconds} s: {what}");
+        sleep(SECOND / 2).await;
+    }
 }
 
 async fn hosts(node: &Node) -> Vec<String> {
@@ -107,7 +110,7 @@ fn load(node: Node) -> tokio::task::JoinHandle<()> {
         for number in (0..20).cycle() {
             let meter = node.entities_of::<Meter>().unwrap().get(number.to_string());
             let map = node.cluster().unwrap().map().clone();
-            tokio::task::spawn_local(async move { drop(meter.count().await) });
+            tokio::task::spawn_local(async move { meter.count().await });
             tokio::task::spawn_local(
                 async move { drop(map.put(Put::new("key", "x"), Call::default()).await) },
             );
@@ -226,7 +229,7 @@ fn overload_alone_moves_no_leader() {
         // Three times the capacity, for 30 s.
         for _ in 0..1_800 {
             let meter = node.entities_of::<Meter>().unwrap().get("hot");
-            tokio::task::spawn_local(async move { drop(meter.compute().await) });
+            tokio::task::spawn_local(async move { meter.compute().await });
             sleep(SECOND / 60).await;
         }
         assert!(node.verdict().await.findings.iter().all(|it| it.kind != ProblemKind::SlowNode));

@@ -12,7 +12,7 @@ use crate::raft::leader_state::Leadership;
 use crate::raft::message::Message;
 use crate::raft::state::{Handover, Raft, RoleState, Timer};
 use crate::raft::successor_error::SuccessorError;
-use crate::raft::tracker::progress::Progress;
+use crate::raft::tracker::progress::{Progress, ReplicationMode};
 use crate::types::{NodeId, Term, Timestamp, Token};
 
 impl Leadership {
@@ -105,12 +105,19 @@ impl Raft {
     }
 
     /// Asks the successor to campaign, once it holds the whole log; asked again with each heartbeat, in case it was lost.
+    ///
+    /// If a round trip exceeds the election timeout, no acknowledgement comes in time. So after a failed transfer, the request follows
+    /// the last entry at once. The successor checks its log in any case.
     pub(crate) fn send_timeout_now(&mut self, out: &mut Outbox<Self>) {
         let (RoleState::Leader(lead), Some(handover)) = (&self.standing, self.handover.as_deref()) else {
             return;
         };
         let last = self.log.last();
-        if lead.progress.get(&handover.to).is_some_and(|peer| peer.matched == last.index) {
+        let is_ready = |peer: &Progress| {
+            let is_all_sent = peer.pace == ReplicationMode::Replicate && peer.next > last.index;
+            peer.matched == last.index || lead.has_failed_transfer && is_all_sent
+        };
+        if lead.progress.get(&handover.to).is_some_and(is_ready) {
             // Early: it promises nothing, and a disk that stands still is a reason to leave.
             out.send_early(handover.to, Message::TimeoutNow { term: self.term, last });
         }
@@ -140,6 +147,9 @@ impl Raft {
         self.timers.clear(Timer::Handover);
         if let Some(handover) = self.handover.take() {
             out.reached("transfer abandoned");
+            if let RoleState::Leader(lead) = &mut self.standing {
+                lead.has_failed_transfer = true;
+            }
             if let Some(token) = handover.token {
                 Self::refuse(token, Refusal::TransferFailed, out);
             }
