@@ -3,7 +3,6 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use clap::Args;
@@ -26,17 +25,12 @@ const SILENCE: Duration = Duration::from_secs(60);
 /// How long a watch may be silent: a node that has missed two of its heartbeats, which come every ten seconds, hangs.
 const WATCH_SILENCE: Duration = Duration::from_secs(25);
 
-static DEFAULT_ADDRESSES: LazyLock<String> = LazyLock::new(|| {
-    let given = std::env::var("SYNOD_ADDR").ok().filter(|it| !it.is_empty());
-    given.unwrap_or_else(|| "127.0.0.1:8080".to_owned())
-});
-
 /// The options of every command that speaks to nodes.
 #[derive(Args, Clone, Debug)]
 pub struct Connection {
     /// HTTP addresses of nodes, separated by commas: host:port or https://host:port. A command that needs one node uses the
     /// first that answers. SYNOD_ADDR sets the default.
-    #[arg(long, global = true, default_value = DEFAULT_ADDRESSES.as_str(), value_name = "ADDRESS,…")]
+    #[arg(long, global = true, default_value = default_addresses(), value_name = "ADDRESS,…")]
     pub addr: Endpoints,
     /// PEM file with the authorities for https addresses. Default: the file in SYNOD_CA, or the public authorities.
     #[arg(long, global = true, value_name = "FILE")]
@@ -160,6 +154,14 @@ impl fmt::Display for Endpoints {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<String> = self.0.iter().map(Endpoint::to_string).collect();
         f.write_str(&names.join(", "))
+    }
+}
+
+/// clap needs a text that lives as long as the program. It asks only while it reads the command line.
+fn default_addresses() -> &'static str {
+    match std::env::var("SYNOD_ADDR") {
+        Ok(addresses) if !addresses.is_empty() => addresses.leak(),
+        Ok(_) | Err(_) => "127.0.0.1:8080",
     }
 }
 
