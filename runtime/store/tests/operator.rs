@@ -185,15 +185,15 @@ fn act_at_random(seed: u64) {
             }
             operator.check().await;
             operator.repair().await;
-            Box::pin(act_beside_a_slow_node(operator, SlowCause::ALL[seed as usize % SlowCause::ALL.len()]))
-                .await;
+            Box::pin(act_beside_a_slow_node(operator)).await;
         })
     });
 }
 
 /// The node stops leading. Then the operator stops any node for which the verdict gives leave, and the rest has to serve.
-async fn act_beside_a_slow_node(operator: &Operator, cause: SlowCause) {
+async fn act_beside_a_slow_node(operator: &Operator) {
     let fleet = &operator.fleet;
+    let cause = *fleet.pick(SlowCause::ALL);
     let slow = fleet.pick(leaders(fleet).await);
     if operator.act(Action::SlowDown(cause), slow).await {
         let has_handed_over = async || !leaders(fleet).await.contains(&slow);
@@ -207,11 +207,11 @@ async fn act_beside_a_slow_node(operator: &Operator, cause: SlowCause) {
 async fn leaders(fleet: &Fleet) -> Vec<Name> {
     let mut leaders = Vec::new();
     for (name, member) in fleet.running() {
-        let shards = member.node.entities().unwrap().shards().await;
+        let shards = member.cluster.pools().unwrap().of_kind("ledger").await.unwrap().shards().await;
         let mut leads = shards.iter().any(|shard| shard.host.as_deref() == Some(name));
         for kind in [Kind::Map, Kind::Group, Kind::Service] {
             let Some(map) = member.map(kind).await else { continue };
-            leads |= map.status().await.unwrap().role == Role::Leader;
+            leads |= map.status().await.is_ok_and(|it| it.role == Role::Leader);
         }
         leaders.extend(leads.then_some(name));
     }

@@ -61,9 +61,12 @@ impl Cluster {
         let node = member_id(&self.read_view().await?, name)?;
         loop {
             let (mut fences, written) = FenceRow::read(self.map(), Consistency::Linearizable).await?;
-            if !fences.row.drained.remove(&node) || fences.row.write(self.map(), written).await? {
+            if !fences.row.drained.remove(&node) {
+                // The next plan of this node then shows the leaders that return.
+                self.local.fencing.learn(fences);
                 return Ok(());
             }
+            fences.row.write(self.map(), written).await?;
         }
     }
 
