@@ -66,7 +66,7 @@ def x_of(factor: float) -> int:
 
 
 def y_of(share: float) -> int:
-    return round(290 - 200 * share)
+    return round(290 - 180 * share)
 
 
 if __name__ == "__main__":
