@@ -1,6 +1,8 @@
 //! Commands on nodes with tokens and HTTPS, whose certificates have their names and no address.
 
 use std::fs;
+use std::io::{BufRead, BufReader};
+use std::net::TcpListener;
 use std::process::Command;
 
 use synod_testkit::{Ports, Process, run, until};
@@ -45,4 +47,23 @@ fn status_verifies_the_names_of_nodes_without_dns() {
     until("status refuses the certificate of another node", || {
         run(&mut synod("status")).stdout.contains("not valid for name").then_some(())
     });
+}
+
+#[test]
+fn the_token_of_a_shell_for_https_is_not_sent_in_clear_text() {
+    let token = tempfile::NamedTempFile::new().unwrap();
+    fs::write(token.path(), "synod_secret").unwrap();
+    for (scheme, is_sent) in [("http", true), ("https", false)] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
+        command.args(["status", "--addr", &address]).env_remove("SYNOD_TOKEN");
+        command.env("SYNOD_ADDR", format!("{scheme}://{address}")).env("SYNOD_TOKEN_FILE", token.path());
+        let _status = Process::spawn(&mut command);
+        let (stream, _) = until("the command connects", || listener.accept().ok());
+        stream.set_nonblocking(false).unwrap();
+        let mut head = BufReader::new(stream).lines().map(Result::unwrap).take_while(|line| !line.is_empty());
+        assert_eq!(head.any(|line| line.contains("synod_secret")), is_sent, "{scheme}");
+    }
 }

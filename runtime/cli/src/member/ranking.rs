@@ -66,7 +66,9 @@ pub(super) fn linked(connection: &Connection, until: Instant) -> Result<Option<C
         let told = status.links.iter().filter(|link| link.connected);
         let member = |link: &Link| {
             let other = endpoint.beside(link.http.as_deref()?).ok()?;
-            Some(other.of_member(&link.peer, &status.cluster))
+            // A token that was given for HTTPS must not travel in clear text.
+            let loses_tls = endpoint.scheme() == "https" && other.scheme() != "https";
+            (!loses_tls).then(|| other.of_member(&link.peer, &status.cluster))
         };
         let mut others = connection.clone();
         others.addr.0 = told.filter_map(member).collect();

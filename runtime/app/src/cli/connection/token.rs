@@ -43,11 +43,18 @@ impl Bearer {
     ///
     /// # Errors
     /// When the file cannot be read, or what was given is no token.
-    pub(super) fn find(file: Option<&Path>, schemes: Vec<&'static str>) -> Result<Option<Self>, Failure> {
+    pub(super) fn find(file: Option<&Path>, mut schemes: Vec<&'static str>) -> Result<Option<Self>, Failure> {
         let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
         let named = variable(FILE_VARIABLE);
         let (text, origin) = match (file, variable(VARIABLE), named.as_deref().map(Path::new)) {
-            (Some(path), _, _) | (None, None, Some(path)) => (read(path)?, path.display().to_string()),
+            (Some(path), _, _) => (read(path)?, path.display().to_string()),
+            (None, None, Some(path)) => {
+                // The token belongs to the shell's cluster, and an `--addr` without `https://` must not reveal it.
+                if std::env::var("SYNOD_ADDR").is_ok_and(|it| it.starts_with("https://")) {
+                    schemes.retain(|scheme| *scheme == "https");
+                }
+                (read(path)?, path.display().to_string())
+            }
             (None, Some(token), _) => (token.to_string_lossy().into_owned(), VARIABLE.to_owned()),
             (None, None, None) => return Ok(None),
         };
