@@ -89,6 +89,25 @@ fn table_of_the_facts_of_a_node() {
 }
 
 #[test]
+fn table_of_several_slow_disks() {
+    let set = json!({ "name": "the store", "quorums": [[VOTERS, 2]], "own": "current" });
+    for (syncs_ms, expected) in [
+        ([1, 1_100, 8_000], "/c/c"),
+        ([1, 1_100, 4_400], "/abc/abc"),
+        ([1_100, 1_100, 8_000], "/c/c"),
+        ([8_000, 8_000, 8_000], "/abc/abc"),
+    ] {
+        let report = |(name, sync_ms): (&str, u64)| {
+            let facts = json!({ "sets": [set], "delays": { "sync_us": sync_ms * 1_000 } });
+            json!({ "name": name, "facts": facts })
+        };
+        let nodes: Vec<Value> = VOTERS.into_iter().zip(syncs_ms).map(report).collect();
+        let facts: ClusterFacts = serde_json::from_value(json!({ "nodes": nodes })).unwrap();
+        assert_eq!(outline(&facts.judge()), expected, "{syncs_ms:?}");
+    }
+}
+
+#[test]
 fn table_of_the_facts_of_a_copy() {
     for (set, expected) in [
         (json!({ "own": "behind" }), "CopyBehind/c/c"),

@@ -18,6 +18,9 @@ use crate::services::verdict::load_findings::of_load;
 use crate::services::verdict::node_findings::of_nodes;
 use crate::services::verdict::slow_findings::{SYNC_TIME_MAX, of_slow_nodes};
 
+/// A stop may lengthen the syncs of a quorum that is slow already by at most this factor.
+const SLOWDOWN_MAX: u32 = 4;
+
 /// The state of the cluster at one moment, as far as one node reaches it.
 #[derive(Clone, Debug, Serialize)]
 pub struct Verdict {
@@ -41,9 +44,9 @@ pub struct Verdict {
     start_obstacles: VecMap<String, String>,
     #[serde(skip)]
     pub(super) links: Arc<LinkGraph>,
-    /// The nodes whose syncs take longer than [`SYNC_TIME_MAX`] now.
+    /// The nodes whose syncs take longer than [`SYNC_TIME_MAX`] now, with that time.
     #[serde(skip)]
-    slow_disks: Vec<String>,
+    slow_disks: VecMap<String, Duration>,
     #[serde(skip)]
     led_groups: VecMap<String, usize>,
 }
@@ -77,8 +80,7 @@ impl ClusterFacts {
         let spare = |pick: fn(&&MergedSet) -> bool| sets.iter().filter(pick).map(|it| it.spare(&[])).min()?;
         let contact = |it: &SurveyedNode| if it.lacks_facts() { Contact::Unsupported } else { it.contact };
         let obstacle = |it: &SurveyedNode| Some((it.name.clone(), it.facts.start_obstacle.clone()?));
-        let has_slow_disk =
-            |it: &&SurveyedNode| Duration::from_micros(it.facts.delays.sync_us) > SYNC_TIME_MAX;
+        let sync_time = |it: &SurveyedNode| (it.name.clone(), Duration::from_micros(it.facts.delays.sync_us));
         Verdict {
             findings,
             spare: spare(|_| true),
@@ -94,7 +96,7 @@ impl ClusterFacts {
             start_obstacles: self.nodes.iter().filter_map(obstacle).collect(),
             sets,
             links,
-            slow_disks: self.nodes.iter().filter(has_slow_disk).map(|it| it.name.clone()).collect(),
+            slow_disks: self.nodes.iter().map(sync_time).filter(|(_, time)| *time > SYNC_TIME_MAX).collect(),
             led_groups: self.nodes.iter().map(|it| (it.name.clone(), it.facts.led_groups)).collect(),
         }
     }
@@ -109,7 +111,7 @@ impl Verdict {
 
     /// Whether everything that these nodes keep has a connected quorum of current copies without them. It reserves nothing.
     ///
-    /// That quorum must not need a disk whose syncs take over a second, unless the present one does too.
+    /// That quorum must not need a disk whose syncs take over a second, unless the present one needs a similar disk.
     /// For [`Absence::Temporary`], the nodes must know of nothing that keeps them from starting again.
     /// For [`Absence::Permanent`], everything else needs its quorum too, and the nodes must report that they hold no last copy.
     ///
@@ -140,7 +142,7 @@ impl Verdict {
                 reasons.push(format!("{node} may hold the last copy of writes to {}", listed(&held)));
             }
         }
-        reasons.extend(self.slow_quorums(nodes, &|it| self.has_quick_quorum(it, &[])));
+        reasons.extend(self.slow_quorums(nodes, &|it| self.is_slowed_by_stop(it, nodes)));
         if reasons.is_empty() { Ok(()) } else { Err(reasons) }
     }
 
@@ -176,7 +178,7 @@ impl Verdict {
         }
         let sentence = |sets: &Vec<&MergedSet>| {
             let mut disks = members(sets, CopyCondition::counts);
-            disks.retain(|it| self.slow_disks.contains(it) && !absent.contains(&it.as_str()));
+            disks.retain(|it| self.slow_disks.contains_key(it) && !absent.contains(&it.as_str()));
             let limit = SYNC_TIME_MAX.as_secs();
             format!(
                 "{} would wait for the disk of {}, where a sync takes over {limit} s",
@@ -188,8 +190,20 @@ impl Verdict {
     }
 
     fn has_quick_quorum(&self, merged: &MergedSet, absent: &[&str]) -> bool {
+        self.has_quorum_within(SYNC_TIME_MAX, merged, absent)
+    }
+
+    /// Whether the present quorum is quick, or much quicker than the slow one that remains without `absent`.
+    fn is_slowed_by_stop(&self, merged: &MergedSet, absent: &[&str]) -> bool {
+        let present = self.slow_disks.values().filter(|it| self.has_quorum_within(**it, merged, &[])).min();
+        let limit = present.map_or(Duration::MAX, |it| it.saturating_mul(SLOWDOWN_MAX));
+        self.has_quick_quorum(merged, &[]) || !self.has_quorum_within(limit, merged, absent)
+    }
+
+    fn has_quorum_within(&self, sync_time: Duration, merged: &MergedSet, absent: &[&str]) -> bool {
+        let slower = self.slow_disks.iter().filter(|(_, time)| **time > sync_time);
         let left_out: Vec<&str> =
-            self.slow_disks.iter().map(String::as_str).chain(absent.iter().copied()).collect();
+            slower.map(|(node, _)| node.as_str()).chain(absent.iter().copied()).collect();
         merged.spare(&left_out).is_some()
     }
 
@@ -213,9 +227,9 @@ fn causal_rank(finding: &Finding) -> u8 {
     u8::from(!is_link) + u8::from(finding.kind == ProblemKind::FailingRequests)
 }
 
-fn too_few(sets: &[&MergedSet], absent: &[&str], slow_disks: &[String]) -> String {
+fn too_few(sets: &[&MergedSet], absent: &[&str], slow_disks: &VecMap<String, Duration>) -> String {
     let mut slow = members(sets, |it| !it.counts());
-    slow.retain(|it| slow_disks.contains(it));
+    slow.retain(|it| slow_disks.contains_key(it));
     let unconnected: BTreeSet<String> = sets.iter().flat_map(|it| it.unconnected(absent)).collect();
     let mut reason = format!("{} would have no quorum", subject(sets));
     if sets.iter().all(|it| it.spare(absent).is_some()) {
