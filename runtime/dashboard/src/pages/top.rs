@@ -24,7 +24,8 @@ pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
         it.kind == ProblemKind::NodeDown && it.nodes.iter().any(|node| reports.contains_key(node))
     };
     if findings.iter().any(is_late) {
-        findings.clear();
+        use ProblemKind::{DiskFull, DiskHung, FailingRequests, Overload, PortFull};
+        findings.retain(|it| matches!(it.kind, DiskFull | DiskHung | FailingRequests | Overload | PortFull));
     }
     let is_redacted = !request.may_see_all_names();
     if is_redacted {
