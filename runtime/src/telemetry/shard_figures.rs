@@ -7,6 +7,9 @@ use synod_protocols::vec_map::VecMap;
 use super::load_profile::LoadRow;
 use super::node_load::{NodeLoad, time_text};
 
+/// An entity with a smaller part of its shard's time is not named as a cause.
+const HOT_PERCENT_MIN: f64 = 10.0;
+
 /// An entity with this share of its shard's time would be as slow in a shard of its own.
 const DOMINANT_SHARE: f64 = 0.5;
 
@@ -76,6 +79,9 @@ impl ShardFigures {
         };
         let cause = self.hottest.as_ref().map(|LoadRow { key, .. }| {
             let percent = self.hottest_share() * 100.0;
+            if percent < HOT_PERCENT_MIN {
+                return format!(": no entity stands out, and the hottest spends its time in {}", key.method);
+            }
             format!(
                 ": its hottest entity, {}, takes {percent:.0} % of the handlers' time, most of it in {}",
                 key.name, key.method

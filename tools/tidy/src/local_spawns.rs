@@ -9,13 +9,15 @@ use crate::tokens::{Word, words};
 use crate::workspace::{Member, Violation, is_for_tests};
 
 /// The files and folders that spawn only on a thread of the node, or in simulation.
-const ON_NODE_THREADS: [&str; 11] = [
+const ON_NODE_THREADS: [&str; 13] = [
     "actor/handling/",
+    "actor/lifecycle/pump.rs",
     "actor/lifecycle/spawn.rs",
     "actor/recipient.rs",
     "driver/",
     "env.rs",
     "node/drivers.rs",
+    "overload/thread_turn.rs",
     "services/entities/feeds/runner.rs",
     "services/entities/hosting/",
     "services/entities/indexes/owned.rs",

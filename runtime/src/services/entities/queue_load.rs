@@ -164,7 +164,9 @@ impl QueueLoad {
         window.refused += sample.refused;
 
         let was_overloaded = state.backlogs.get(&shard).is_some_and(|(_, it)| it.is_overloaded);
-        let is_affected = was_overloaded || sample.longest_ask_wait >= OverloadDetector::WAIT_OVERLOADED;
+        let is_affected = was_overloaded
+            || sample.refused > 0
+            || sample.longest_ask_wait >= OverloadDetector::WAIT_OVERLOADED;
         let is_overloaded = state.detector.is_overloaded() && is_affected;
         if is_overloaded && !state.backlogs.values().any(|(_, it)| it.is_overloaded) {
             tracing::warn!(

@@ -1,4 +1,4 @@
-//! How long a shard's host may run handlers before it returns the remaining calls to their sender.
+//! Decides how long a shard's host may run handlers before it returns the remaining calls to their sender.
 //!
 //! Returning calls is called a *cut*. It keeps the backlog at the sender, which knows the deadlines and can refuse calls.
 

@@ -23,6 +23,7 @@ pub(super) enum Action {
     Add,
     AddAndCopy,
     AddThenRead,
+    ReadThenAdd,
     Transact,
     Read,
 }

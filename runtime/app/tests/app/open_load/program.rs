@@ -107,6 +107,10 @@ async fn serve(
             ledger.add(entry).await?;
             ledger.tenure().await?;
         }
+        "ReadThenAdd" => {
+            ledger.tenure().await?;
+            ledger.add(entry).await?;
+        }
         "Transact" => {
             // Transactions have no order among each other.
             let entry = Entry { sender: id.to_string(), cost_us: cost_us / 2, ..entry };

@@ -119,3 +119,11 @@ fn without_shedding_asks_wait_and_the_excess_is_still_not_executed() {
         },
     );
 }
+
+/// A checkout of the shop has this form.
+#[test]
+#[ignore = "slow"]
+fn cheap_first_calls_admit_no_more_requests_than_the_shard_can_finish() {
+    let (writes, _) = measure(1, Load { action: Action::ReadThenAdd, ledgers: 600, ..Load::hot(5.0) });
+    assert!(writes.in_time_per_second() >= 160.0, "{writes}");
+}

@@ -28,7 +28,7 @@ pub(super) struct ClassifiedCall {
     pub(super) queued: Queued,
     pub(super) class: CallClass,
     /// The entities of a backlog are numbered from zero.
-    entity: usize,
+    pub(super) entity: usize,
 }
 
 /// A backlog in its new order.

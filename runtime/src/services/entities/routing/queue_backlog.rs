@@ -1,9 +1,10 @@
-//! What a queue does when its host has cut a bundle: it fails the asks that cannot be served in time, and chooses the next bundle.
+//! Manages a queue whose host cannot keep up: fails the asks that cannot be served in time, and chooses the next bundle.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_protocols::vec_map::VecMap;
 use tokio::time::Instant;
 
 use crate::actor::ActorSystem;
@@ -20,14 +21,17 @@ use crate::services::entities::routing::shard_queue::{ShardQueue, State};
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(30);
 /// The next bundle offers twice the calls that the host has handled, and so many more.
 const SPARE_CALLS: usize = 16;
+/// During an overload, as many new requests stay in the queue as the host handles of a bundle, and so many more.
+const SPARE_REQUESTS: usize = 8;
 /// An outbox whose numbers span more than this keeps its order. It cannot renumber, so each call that passes leaves a receipt.
 const ORDERED_MAX: u64 = 100_000;
 
-/// A bundle of which the host has returned calls for lack of time, or because their locks were busy.
-pub(super) struct CutBundle {
+/// A bundle after which calls are left in the queue.
+pub(super) struct AnsweredBundle {
     pub(super) shard: u32,
     pub(super) sent: Instant,
-    pub(super) handled: usize,
+    /// How many calls the host has handled, if it returned others for lack of time or because their locks were busy.
+    pub(super) capacity: Option<usize>,
     /// Those of the whole pool, before the bundle's answers were handed out.
     pub(super) open_asks: usize,
 }
@@ -36,17 +40,21 @@ pub(super) struct CutBundle {
 struct SheddingRule {
     now: Instant,
     bundle_time: Duration,
+    capacity: usize,
     is_overloaded: bool,
     is_ordinary_behind: bool,
 }
 
 impl ShardQueue {
     /// Call it when the returned calls are back in the queue.
-    pub(super) fn manage_backlog(&self, system: &ActorSystem, cut: &CutBundle) {
+    pub(super) fn manage_backlog(&self, system: &ActorSystem, bundle: &AnsweredBundle) {
         let now = Instant::now();
         let is_overloaded = self.load.as_ref().is_some_and(|load| load.is_overloaded(now));
-        let quota = 2 * cut.handled + SPARE_CALLS;
         let mut state = self.state.lock();
+        // A bundle of cheap calls says little about the next one, so the estimate grows slowly.
+        let capacity = bundle.capacity.unwrap_or(state.backlog.capacity * 5 / 4 + 1);
+        state.backlog.capacity = capacity;
+        let quota = 2 * capacity + SPARE_CALLS;
         state.backlog.tells_until = Some(now + BACKLOG_TIMEOUT);
         if self.is_durable() && state.waiting.iter().any(|it| it.number + ORDERED_MAX < state.last) {
             state.backlog.chosen = Some(quota);
@@ -55,8 +63,8 @@ impl ShardQueue {
         let mut calls = classify(state.take_waiting());
         let backlog = &mut state.backlog;
         // One quick bundle says little about the next one.
-        backlog.bundle_time = (now - cut.sent).max(backlog.bundle_time * 7 / 8);
-        if backlog.first_class == CallClass::Ordinary {
+        backlog.bundle_time = (now - bundle.sent).max(backlog.bundle_time * 7 / 8);
+        if backlog.first_class == CallClass::Ordinary && bundle.capacity.is_some() {
             let is_left_over = |it: &ClassifiedCall| {
                 it.class == CallClass::Ordinary && (it.queued.was_cut || it.queued.is_deferred)
             };
@@ -65,23 +73,23 @@ impl ShardQueue {
         let rule = SheddingRule {
             now,
             bundle_time: backlog.bundle_time,
+            capacity,
             is_overloaded,
             is_ordinary_behind: backlog.is_ordinary_behind,
         };
-        let mut sample = sample_of(&calls, cut, now);
-        let failed: Vec<_> =
-            calls.extract_if(.., |it| rule.refuses(it) || rule.expires(&it.queued)).collect();
+        let mut sample = sample_of(&calls, bundle, now);
+        let failed = rule.take_failed(&mut calls);
         self.reorder(&mut state, calls, quota);
         drop(state);
 
-        for call in failed {
-            let cause = if rule.refuses(&call) { Cause::MailboxFull } else { Cause::Timeout };
+        for (queued, cause) in failed {
             // The end of a short deadline is no sign of overload.
-            sample.refused += u64::from(now - call.queued.since >= OverloadDetector::WAIT_OVERLOADED);
-            call.queued.request.iter().for_each(|request| request.note_refusal());
-            system.finish_envelope(call.queued.envelope, Err(AskError::not_executed(cause)));
+            let has_waited = now - queued.since >= OverloadDetector::WAIT_OVERLOADED;
+            sample.refused += u64::from(cause == Cause::MailboxFull || has_waited);
+            queued.request.iter().for_each(|request| request.note_refusal());
+            system.finish_envelope(queued.envelope, Err(AskError::not_executed(cause)));
         }
-        self.load.iter().for_each(|load| load.note_backlog(cut.shard, &sample, now));
+        self.load.iter().for_each(|load| load.note_backlog(bundle.shard, &sample, now));
     }
 
     /// How many transactions of a bundle were decided, if others came back because their locks keep changing hands.
@@ -105,6 +113,14 @@ impl ShardQueue {
             }
         }
         (has_returned && is_moving && decided > 0).then_some(decided)
+    }
+
+    /// Whether more waits during an overload than the next bundle can take, although the last one was handled whole.
+    pub(super) fn is_still_overloaded(&self) -> bool {
+        let state = self.state.lock();
+        let is_behind = state.backlog.chosen.is_some() && state.waiting.len() > state.backlog.capacity;
+        drop(state);
+        is_behind && self.load.as_ref().is_some_and(|load| load.is_overloaded(Instant::now()))
     }
 
     /// The host has had time for a whole bundle.
@@ -138,12 +154,36 @@ impl ShardQueue {
 }
 
 impl SheddingRule {
+    /// Keeps only the newest refusable calls. A first call may be cheap, and each that passes brings later ones that cannot be refused.
+    fn take_failed(&self, calls: &mut Vec<ClassifiedCall>) -> Vec<(Queued, Cause)> {
+        let mut failed = Vec::new();
+        // Counts for each hot entity, and for all others together.
+        let mut newer = VecMap::<Option<usize>, usize>::new();
+        for call in std::mem::take(calls).into_iter().rev() {
+            let mut is_excess = false;
+            if self.may_refuse(&call) {
+                let count = newer.entry((call.class == CallClass::Hot).then_some(call.entity), || 0);
+                *count += 1;
+                is_excess = *count > self.capacity + SPARE_REQUESTS
+                    || self.now - call.queued.since >= OverloadDetector::WAIT_OVERLOADED;
+            }
+            if is_excess {
+                failed.push((call.queued, Cause::MailboxFull));
+            } else if self.expires(&call.queued) {
+                failed.push((call.queued, Cause::Timeout));
+            } else {
+                calls.push(call);
+            }
+        }
+        calls.reverse();
+        failed
+    }
+
     /// Calls that only wait behind hot entities or tells are not part of the excess.
-    fn refuses(&self, ClassifiedCall { queued, class, .. }: &ClassifiedCall) -> bool {
+    fn may_refuse(&self, ClassifiedCall { queued, class, .. }: &ClassifiedCall) -> bool {
         self.is_overloaded
             && queued.may_fail_early()
             && queued.request.as_ref().is_some_and(|request| request.is_refusable())
-            && self.now - queued.since >= OverloadDetector::WAIT_OVERLOADED
             && (*class == CallClass::Hot || self.is_ordinary_behind)
     }
 
@@ -154,16 +194,16 @@ impl SheddingRule {
     }
 }
 
-fn sample_of(calls: &[ClassifiedCall], cut: &CutBundle, now: Instant) -> BacklogSample {
+fn sample_of(calls: &[ClassifiedCall], bundle: &AnsweredBundle, now: Instant) -> BacklogSample {
     let all = || calls.iter().map(|it| &it.queued);
     let wait_since = |oldest: Option<Instant>| oldest.map_or(Duration::ZERO, |since| now - since);
     let longest_ask_wait = wait_since(all().filter(|it| it.is_ask()).map(|it| it.since).min());
     BacklogSample {
-        open_asks: cut.open_asks,
+        open_asks: bundle.open_asks,
         waiting: calls.len(),
         longest_wait: wait_since(all().map(|it| it.since).min()),
         longest_ask_wait,
-        handled: cut.handled as u64,
+        handled: bundle.capacity.unwrap_or_default() as u64,
         refused: 0,
         has_overloaded_port: longest_ask_wait >= OverloadDetector::WAIT_TOLERATED
             && all().filter_map(|it| it.request.as_ref()).any(|request| request.has_met_overload()),

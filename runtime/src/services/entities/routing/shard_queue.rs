@@ -77,8 +77,10 @@ pub(super) struct State {
 /// What a queue remembers from one bundle to the next while its host cannot keep up.
 #[derive(Default)]
 pub(super) struct BacklogState {
-    /// The length of the next bundle. `None` unless the host has cut the last one.
+    /// The length of the next bundle. `None` without a backlog.
     pub(super) chosen: Option<usize>,
+    /// About how many calls the host handles of one bundle.
+    pub(super) capacity: usize,
     /// The class at the front of that bundle.
     pub(super) first_class: CallClass,
     /// Whether ordinary calls were cut when they last stood at the front.

@@ -9,7 +9,7 @@ use crate::actor::ActorSystem;
 use crate::services::entities::messages::delivery::{Deliver, DeliverReply};
 use crate::services::entities::routing::call_bundle::CallBundle;
 use crate::services::entities::routing::locator::ShardLocator;
-use crate::services::entities::routing::queue_backlog::CutBundle;
+use crate::services::entities::routing::queue_backlog::AnsweredBundle;
 use crate::services::entities::routing::shard_queue::ShardQueue;
 
 /// How long a sender without messages keeps what it knows of an owner.
@@ -139,11 +139,10 @@ impl ShardQueue {
         if contended.is_some() {
             self.state.lock().release_deferred_to_front();
         }
-        if let Some(handled) = contended.or(is_cut.then_some(handled)) {
-            self.manage_backlog(
-                system,
-                &CutBundle { shard: locator.shard(), sent: began, handled, open_asks },
-            );
+        let capacity = contended.or(is_cut.then_some(handled));
+        if capacity.is_some() || (handled > 0 && self.is_still_overloaded()) {
+            let bundle = AnsweredBundle { shard: locator.shard(), sent: began, capacity, open_asks };
+            self.manage_backlog(system, &bundle);
         } else if handled > 0 {
             self.end_backlog();
         } else {
