@@ -19,7 +19,14 @@ fi
 id "$program" >/dev/null 2>&1 || useradd --system --user-group --home-dir "/var/lib/$program" --shell /usr/sbin/nologin "$program"
 group=$(id -g "$program")
 install -d -m 750 -g "$group" "/etc/$program"
-install -m 640 -g "$group" "$node-key.pem" "$node.pem" ca.pem tokens.toml node.toml "/etc/$program/"
+for file in "$node-key.pem" "$node.pem" ca.pem tokens.toml node.toml; do
+    # An old copy of this folder must not bring back revoked tokens.
+    if [ "/etc/$program/$file" -nt "$file" ]; then
+        echo "install.sh: /etc/$program/$file is newer than the file in this folder, and stays"
+    else
+        install -p -m 640 -g "$group" "$file" "/etc/$program/"
+    fi
+done
 install -m 644 "$program.service" /etc/systemd/system/
 systemctl daemon-reload
 systemctl enable --now "$program"
