@@ -95,7 +95,7 @@ impl Client {
             if is_over || Instant::now() + pause >= deadline {
                 let wrote = request.idempotency_key.is_some() || !request.is_repeatable;
                 return Err(CallError {
-                    endpoint: endpoint.clone(),
+                    endpoint: Box::new(endpoint.clone()),
                     reason,
                     unknown: unknown && wrote,
                     time_limit: (!is_over).then_some(time_limit),
@@ -115,7 +115,7 @@ impl Client {
 /// No node answered in time.
 #[derive(Debug)]
 pub(crate) struct CallError {
-    endpoint: Endpoint,
+    endpoint: Box<Endpoint>,
     reason: String,
     unknown: bool,
     /// `None` if the call ended because the request may not be repeated.

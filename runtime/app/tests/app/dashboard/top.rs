@@ -154,7 +154,7 @@ fn a_slow_disk_link_or_processor_is_named_with_its_node() {
 #[ignore = "slow"]
 fn slow_disks_come_before_the_shard_that_they_hold_up() {
     run(async |cluster, node| {
-        for name in &cluster.simulation().names()[..] {
+        for name in cluster.simulation().names() {
             cluster.simulation().disk_speed(name).set_sync_time(SECOND / 4);
         }
         let top = under_load(node, "/work/one/5", 80, page(node, "top")).await;
