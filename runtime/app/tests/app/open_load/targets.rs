@@ -127,3 +127,11 @@ fn cheap_first_calls_admit_no_more_requests_than_the_shard_can_finish() {
     let (writes, _) = measure(1, Load { action: Action::ReadThenAdd, ledgers: 600, ..Load::hot(5.0) });
     assert!(writes.in_time_per_second() >= 160.0, "{writes}");
 }
+
+/// Each of the many queues gets a call handled in its turn, so answers take longer than with few shards.
+#[test]
+#[ignore = "long: 256 shards"]
+fn the_default_number_of_shards_keeps_its_leaders_and_its_capacity() {
+    let (writes, _) = measure(256, Load { ledgers: 2_000, ..Load::hot(3.0 * 2.0) });
+    assert!(writes.served_share() >= 0.4 && writes.not_executed_share() >= 0.99, "{writes}");
+}
