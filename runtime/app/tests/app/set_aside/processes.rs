@@ -164,7 +164,9 @@ fn an_entity_that_aborts_for_different_messages_or_at_waking_is_set_aside() {
         host.restart(Signal::KILL);
         let repeat =
             |host: &Host| host.act("bad", &format!("{repeated}-{}", host.aborts)).and_then(|_| host.held());
-        assert_eq!((host.until("it is set aside", repeat).as_str(), host.aborts), (work, 3));
+        assert_eq!(host.until("it is set aside", repeat), work);
+        // The other threads of a process still answer while it records its last abort.
+        assert_eq!(host.until("it has aborted", |host| Some(host.aborts).filter(|it| *it >= 3)), 3);
     }
 }
 
