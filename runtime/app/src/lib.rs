@@ -39,7 +39,7 @@
 //! ```
 //!
 //! The program depends on `synod-app`, and on `serde` with the feature `derive`. `cargo run` starts three nodes on the ports 8000 to 8002,
-//! and `curl -X POST 127.0.0.1:8000/add/visits/1` calls one of them. In production, `--config FILE` runs a single node on each machine.
+//! and `curl -X POST 127.0.0.1:8000/add/visit/1` calls one of them. In production, `--config FILE` runs a single node on each machine.
 //!
 //! # What a program can do
 //!
