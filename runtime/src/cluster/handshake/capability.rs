@@ -19,6 +19,8 @@ pub(crate) enum Capability {
     WritePause = 7,
     /// Reports its delays, and hands no leadership to members that are slow or drained of leaders.
     Demotion = 8,
+    /// Reads the formats of level 4, such as the entries by which replicas compare their states.
+    FormatLevel4 = 9,
 }
 
 impl Capability {
@@ -30,7 +32,8 @@ impl Capability {
         | Self::FormatLevel3.bit()
         | Self::Fences.bit()
         | Self::WritePause.bit()
-        | Self::Demotion.bit();
+        | Self::Demotion.bit()
+        | Self::FormatLevel4.bit();
 
     pub(crate) const fn bit(self) -> u64 {
         1 << self as u32

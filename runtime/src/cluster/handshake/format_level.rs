@@ -8,7 +8,7 @@ use synod_transport::PeerName;
 use super::capability::Capability;
 
 /// For each level from 1 on, the capability that it needs and the fixes that wait for it.
-const LEVELS: [(Capability, &str); 3] = [
+const LEVELS: [(Capability, &str); 4] = [
     (
         Capability::FormatLevel1,
         "workflow histories that record what the function observed, so that races keep their winners; \
@@ -23,6 +23,12 @@ const LEVELS: [(Capability, &str); 3] = [
      large shards that write only their changes; \
      shares of callers for transactions and child workflows; \
      strict routes and their new keys",
+    ),
+    (
+        Capability::FormatLevel4,
+        "new entities that keep the state with which they began; \
+     replicas of state machines that compare their states; \
+     cached values that are checked against the fields of their key",
     ),
 ];
 

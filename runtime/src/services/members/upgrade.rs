@@ -78,7 +78,7 @@ impl Node {
         self.system().core.greetings.level().waiting_fixes()
     }
 
-    /// The cluster's format level as this node knows it. Level 2 refuses release 0.2.0, and level 3 release 0.2.1.
+    /// The cluster's format level as this node knows it. Levels 2, 3 and 4 refuse the releases 0.2.0, 0.2.1 and 0.3.0.
     #[doc(hidden)]
     #[must_use]
     pub fn format_level(&self) -> u8 {
@@ -142,6 +142,11 @@ impl ActorSystem {
     /// The same for level 3, which release 0.2.1 does not read.
     pub(crate) fn may_write_level_3(&self) -> bool {
         self.core.greetings.level() >= FormatLevel(3)
+    }
+
+    /// The same for level 4, which release 0.3.0 does not read.
+    pub(crate) fn may_write_level_4(&self) -> bool {
+        self.core.greetings.level() >= FormatLevel(4)
     }
 
     /// Shares the format level with the other hosts of entities, for a node without a cluster. The future stores it.
