@@ -6,6 +6,7 @@ mod backup_moment;
 mod backup_trial;
 mod beyond_memory;
 mod caller_shares;
+mod change_classes;
 mod changed_programs;
 mod collections;
 mod damaged_snapshots;

@@ -17,6 +17,8 @@ use crate::entities::world::{NAMES, World, run_cluster};
 
 /// The mildest first.
 const CLASSES: [&str; 5] = ["safe", "unchecked", "one-way", "refuses", "misreads"];
+/// These differences announce no refusal, so the sweep demands of them all that it demands of safe ones.
+const WARNINGS: [&str; 2] = ["the earlier program ignores its value", "cannot save a state that has it"];
 /// Minimum number of requests between two rollouts.
 const REQUESTS: u32 = 80;
 
@@ -128,6 +130,9 @@ impl Operator<'_> {
         let mut worst = 0;
         for difference in (program.kinds)().schema_differences(&stored).unwrap() {
             println!("  {difference}");
+            if WARNINGS.iter().any(|warning| difference.to_string().contains(warning)) {
+                continue;
+            }
             let class = CLASSES.iter().position(|class| difference.to_json()["class"] == *class).unwrap();
             self.progress.note(CLASSES[class]);
             worst = worst.max(class);

@@ -10,6 +10,14 @@ use crate::wire::{FieldPresence, SchemaNode, UNCHECKED};
 
 const NEW: &str = "it is new: the earlier program refuses the entities that use it";
 const LACKING: &str = "this program lacks it, and refuses the entities that have it";
+const KEEP: &str = "this program lacks it, and refuses the entities that have it: keep it";
+const NOT_LISTED: &str = "this program lacks it: list it in Entity::REMOVED, or hosts keep it, and cannot save a state that has it";
+const REUSED: &str = "it is new, and Entity::REMOVED has listed its name, so hosts may drop it or read an old value: choose another name";
+const IN_STATE_AND_EVENT: &str = "it is new, and the state has it too, so an event of the earlier program may reset it: set it by an event of its own";
+const IGNORED: &str =
+    "it is new, and a host with the earlier program ignores its value: send it only once all hosts have it";
+const ROUNDED: &str =
+    "it is stored as f32, and this program has f64: the earlier program rounds the new values";
 const PARTLY_CONVERTED: &str = "only one program converts it, and the other uses its source too: keep converted_from, and add it only under a new name";
 const MOVED: &str = "rows have moved into it from a collection that this program still uses: keep it with its converted_from, and do not list it in Entity::REMOVED";
 
@@ -22,7 +30,7 @@ pub(crate) fn compare_schemas(stored: &[SchemaNode], program: &[SchemaNode]) -> 
         // A roll-back always starts. Each later program was accepted against this one, so it can only fail to decode.
         let worst = if stored.contains(own) { Refuses } else { Misreads };
         for (age, old) in stored.iter().rev().filter(|it| it.name == own.name).enumerate() {
-            for it in compare_kind(old, own).iter().filter(|it| age == 0 || it.is_breaking()) {
+            for it in compare_among(stored, old, own).iter().filter(|it| age == 0 || it.is_breaking()) {
                 all.add(it.class.min(worst), &it.path, &it.text);
             }
         }
@@ -42,7 +50,18 @@ pub(crate) fn compare_schemas(stored: &[SchemaNode], program: &[SchemaNode]) -> 
 }
 
 pub(super) fn compare_kind(stored: &SchemaNode, own: &SchemaNode) -> Vec<SchemaDifference> {
-    let mut comparison = SchemaComparison { removed: own.part("removed"), ..SchemaComparison::default() };
+    compare_among(&[], stored, own)
+}
+
+/// `known` are all stored schemas.
+fn compare_among(known: &[SchemaNode], stored: &SchemaNode, own: &SchemaNode) -> Vec<SchemaDifference> {
+    let versions = known.iter().filter(|it| it.name == own.name).chain([stored, own]);
+    let mut comparison = SchemaComparison {
+        removed: own.part("removed"),
+        ever_removed: versions.filter_map(|it| it.part("removed")).collect(),
+        is_roll_back: known.contains(own),
+        ..SchemaComparison::default()
+    };
     comparison.members(&own.name, stored, own);
     comparison.found
 }
@@ -51,6 +70,13 @@ pub(super) fn compare_kind(stored: &SchemaNode, own: &SchemaNode) -> Vec<SchemaD
 struct SchemaComparison<'a> {
     /// Its parts are the names in `Entity::REMOVED`.
     removed: Option<&'a SchemaNode>,
+    /// The same for each version of the kind.
+    ever_removed: Vec<&'a SchemaNode>,
+    is_roll_back: bool,
+    /// Whether it only asks if one type decodes the values of another.
+    is_trial: bool,
+    /// Inside an event, the state to which it is applied.
+    state_of_event: Option<&'a SchemaNode>,
     is_in_message: bool,
     /// Whether another collection is converted from the present one.
     is_in_source: bool,
@@ -59,7 +85,7 @@ struct SchemaComparison<'a> {
     found: Vec<SchemaDifference>,
 }
 
-impl SchemaComparison<'_> {
+impl<'a> SchemaComparison<'a> {
     fn add(&mut self, class: DifferenceClass, path: &str, text: &str) {
         let mut difference = SchemaDifference { class, path: path.to_owned(), text: text.to_owned() };
         if self.is_in_message && difference.is_breaking() {
@@ -73,8 +99,13 @@ impl SchemaComparison<'_> {
         }
     }
 
+    /// Both programs decode the part, but its value may not last.
+    fn warn(&mut self, path: &str, text: &str) {
+        self.add(if self.is_trial { Safe } else { Unchecked }, path, text);
+    }
+
     /// The parts of a kind or a collection.
-    fn members(&mut self, outer: &str, stored: &SchemaNode, own: &SchemaNode) {
+    fn members(&mut self, outer: &str, stored: &SchemaNode, own: &'a SchemaNode) {
         for part in own.parts.iter().chain(lacking(stored, own)) {
             let path = format!("{outer}/{}", part.name);
             let (role, name) = part.name.split_once(' ').unwrap_or((part.name.as_str(), ""));
@@ -83,6 +114,8 @@ impl SchemaComparison<'_> {
             }
             self.is_in_converted_row = role == "row" && (self.is_in_source || has_later_row(own, part));
             self.is_in_message = role == "message";
+            self.state_of_event =
+                part.name.strip_prefix("event").and_then(|it| own.part(&format!("state{it}")));
             match (role, stored.part(&part.name), own.part(&part.name)) {
                 ("removed" | "source", ..) => {}
                 ("index" | "unique", old, new) => self.derived(&path, role, old, new),
@@ -119,7 +152,7 @@ impl SchemaComparison<'_> {
                         &format!("{LACKING}: write .was({name:?}) if you renamed it, {others}"),
                     );
                 }
-                (_, _, None) => self.add(Refuses, &path, LACKING),
+                (_, _, None) => self.add(Refuses, &path, KEEP),
                 ("collection", Some(old), Some(new))
                     if keeps_apart(stored, old, new) || keeps_apart(own, new, old) =>
                 {
@@ -160,6 +193,7 @@ impl SchemaComparison<'_> {
             _ if stored.form != own.form && (stored.is_custom() || own.is_custom()) => {
                 self.retype(Unchecked, path, stored, own)
             }
+            (("f32", _), ("f64", _)) => self.warn(path, ROUNDED),
             (("struct", _), ("struct", _)) => self.fields(path, stored, own),
             (("enum", _), ("enum", _)) => self.variants(path, stored, own),
             ((_, old), (_, new)) if stored.form == own.form && old.len() == new.len() => {
@@ -183,7 +217,7 @@ impl SchemaComparison<'_> {
         let effect = match class {
             Safe | Unchecked => "test that it reads the stored values",
             OneWay => "the earlier program refuses a value that does not fit",
-            Refuses => "it refuses a stored value that does not fit",
+            Refuses => "it refuses a stored value that does not fit, so keep the type",
             Misreads => "restore the type, or convert it by STATE_VERSION or Collection::with_earlier",
         };
         let other = if stored.form == own.form { "another " } else { "" };
@@ -200,7 +234,7 @@ impl SchemaComparison<'_> {
             match (stored.part(&part.name), own.part(&part.name)) {
                 (Some(old), Some(new)) => self.named(&path, old, new),
                 (None, _) => self.add(OneWay, &path, NEW),
-                (_, None) => self.add(Refuses, &path, LACKING),
+                (_, None) => self.add(Refuses, &path, KEEP),
             }
         }
     }
@@ -211,7 +245,9 @@ impl SchemaComparison<'_> {
             match (stored.part(&part.name), own.part(&part.name)) {
                 (Some(old), Some(new)) => self.named(&path, old, new),
                 (None, _) => self.new_field(&path, part, stored, own),
-                _ if is_exact(own) => self.add(Refuses, &path, LACKING),
+                _ if is_exact(own) => {
+                    self.add(Refuses, &path, &format!("{KEEP}, or drop deny_unknown_fields"));
+                }
                 _ if self.is_in_converted_row && !self.is_removed(&part.name) => {
                     let text =
                         "the conversion would lose it: add it to the earlier type, or to Entity::REMOVED";
@@ -219,13 +255,20 @@ impl SchemaComparison<'_> {
                 }
                 _ if part.presence != FieldPresence::Default => {
                     self.add(OneWay, &path, "it is removed: the earlier program refuses a value without it");
+                    if !(self.is_removed(&part.name) || self.is_in_message || self.is_roll_back) {
+                        self.warn(&path, NOT_LISTED);
+                    }
                 }
-                _ if self.is_removed(&part.name) => self.add(Safe, &path, "it is removed"),
-                _ => self.add(
-                    Safe,
-                    &path,
-                    "this program lacks it, and keeps it until Entity::REMOVED lists it",
-                ),
+                _ if self.is_removed(&part.name) => {
+                    self.add(Safe, &path, "it is removed, and its values are dropped")
+                }
+                _ if self.is_in_message => {
+                    self.add(Safe, &path, "this program lacks it, and ignores its value")
+                }
+                _ if self.is_roll_back => {
+                    self.add(Safe, &path, "this program lacks it, and keeps its values")
+                }
+                _ => self.warn(&path, NOT_LISTED),
             }
         }
     }
@@ -246,9 +289,8 @@ impl SchemaComparison<'_> {
     fn new_field(&mut self, path: &str, field: &SchemaNode, stored: &SchemaNode, own: &SchemaNode) {
         let mut is_suspect = false;
         for old in lacking(stored, own) {
-            let mut trial = SchemaComparison::default();
-            trial.value("", old, field);
-            let takes_value = trial.found.iter().all(|it| matches!(it.class, Safe | OneWay));
+            let trial = try_reading(old, field);
+            let takes_value = trial.iter().all(|it| matches!(it.class, Safe | OneWay));
             if takes_value && !self.is_removed(&old.name) {
                 let name = &old.name;
                 let text = format!(
@@ -256,7 +298,7 @@ impl SchemaComparison<'_> {
                 );
                 return self.add(Misreads, path, &text);
             }
-            is_suspect |= trial.found.iter().all(|it| it.class != Misreads);
+            is_suspect |= trial.iter().all(|it| it.class != Misreads);
         }
         let (class, text) = match field.presence {
             FieldPresence::Required => (Misreads, "it is new, and has no default: write #[serde(default)]"),
@@ -265,14 +307,40 @@ impl SchemaComparison<'_> {
                 (Unchecked, "it is new, and a host may take it for a renamed field")
             }
             FieldPresence::Default if is_exact(stored) => (OneWay, NEW),
-            FieldPresence::Default => (Safe, "it is new, and has a default"),
+            FieldPresence::Default => match self.risk_of_new(field) {
+                Some(risk) => return self.warn(path, risk),
+                None => (Safe, "it is new, and has a default"),
+            },
         };
         self.add(class, path, text);
+    }
+
+    /// How a new field can lose its value although it has a default.
+    fn risk_of_new(&self, field: &SchemaNode) -> Option<&'static str> {
+        if self.ever_removed.iter().any(|names| names.part(&field.name).is_some()) {
+            Some(REUSED)
+        } else if self.state_of_event.is_some_and(|state| has_field(state, &field.name)) {
+            Some(IN_STATE_AND_EVENT)
+        } else {
+            self.is_in_message.then_some(IGNORED)
+        }
     }
 
     fn is_removed(&self, name: &str) -> bool {
         self.removed.is_some_and(|names| names.part(name).is_some())
     }
+}
+
+/// The differences that keep one field's type from decoding the values of another.
+fn try_reading(written: &SchemaNode, reader: &SchemaNode) -> Vec<SchemaDifference> {
+    let mut trial = SchemaComparison { is_trial: true, ..SchemaComparison::default() };
+    trial.value("", written, reader);
+    trial.found
+}
+
+/// At any depth.
+fn has_field(node: &SchemaNode, name: &str) -> bool {
+    (node.base() == "struct" && node.part(name).is_some()) || node.parts.iter().any(|it| has_field(it, name))
 }
 
 /// The stored parts that the program does not have.
@@ -315,7 +383,7 @@ fn class_of_new_form(stored: &SchemaNode, own: &SchemaNode) -> DifferenceClass {
         ("integer", "integer") if own.is_narrower_than(stored) => Refuses,
         // A number of 128 bits is stored as bytes.
         _ if stored.form.ends_with("128") => Unchecked,
-        ("integer", "integer" | "f64") | ("f32", "f64") | ("char", "text") => OneWay,
+        ("integer", "integer" | "f64") | ("char", "text") => OneWay,
         ("text", "char") => Refuses,
         ("text", "integer" | "bool") if own.name == "key" => Unchecked,
         ("integer" | "text" | "char", "enum") if has_empty_variant(own) => Unchecked,

@@ -32,7 +32,10 @@ pub(crate) fn compare_keys(stored: &SchemaNode, own: &SchemaNode) -> Option<(Dif
     } else if !is_traced || any(|_, new| new.parts.iter().any(|it| it.name.contains('|'))) {
         (DifferenceClass::Unchecked, "each key has to keep its bytes")
     } else if any(|old, new| new.is_narrower_than(old) || lacks_variant(old, new)) {
-        (DifferenceClass::Refuses, "a range fails at a key that does not fit")
+        (DifferenceClass::Refuses, "a range fails at a key that does not fit, so keep the type")
+    } else if any(|old, new| old.base() != new.base() && old.integer().is_none()) {
+        // The text "balcony" is another key than the variant `Balcony`, and 0.1 has other bits as `f32`.
+        (DifferenceClass::Unchecked, "each key has to keep its bytes, or use Collection::converted_from")
     } else {
         (DifferenceClass::OneWay, "stored keys keep their bytes")
     };

@@ -53,7 +53,7 @@ fn values_go_by_name() {
     assert_eq!(value::<u32, Wrapped>(), Safe);
     assert_eq!(value::<IgnoredAny, IgnoredAny>(), Safe, "a message without parameters");
     assert_eq!(value::<OnlyRow, RowAnd<Option<u8>>>(), Safe);
-    assert_eq!(value::<RowAnd<Option<u8>>, OnlyRow>(), Safe);
+    assert_eq!(value::<RowAnd<Option<u8>>, OnlyRow>(), Unchecked);
     assert_eq!(value::<RowAnd<Value>, RowAnd<Value>>(), Unchecked);
     assert_eq!(value::<String, Bytes>(), Unchecked);
     assert_eq!(value::<(), OnlyRow>(), Unchecked);
@@ -74,7 +74,8 @@ fn a_converted_row_keeps_no_unknown_field() {
     let seats = "hall: kind\n  collection seats: rows\n    row: struct\n";
     let schema = |rest: &str| SchemaNode::parse(&format!("{seats}{rest}")).unwrap().remove(0);
     for (rest, class) in [
-        ("", Safe),
+        ("", Unchecked),
+        ("  removed: names\n    note: name", Safe),
         ("    row v2: u8", Refuses),
         ("    row v2: u8\n  removed: names\n    note: name", OneWay),
         ("  collection places: rows\n    source seats: name", Refuses),
@@ -89,7 +90,7 @@ fn keys_go_by_position() {
     assert_eq!(key::<Value, (u8, u8)>(), Unchecked);
     assert_eq!(key::<OnlyRow, Renamed>(), OneWay);
     assert_eq!(key::<(u8, u32), RowAnd<u64>>(), OneWay);
-    assert_eq!(key::<OneColour, String>(), OneWay);
+    assert_eq!(key::<OneColour, String>(), Unchecked);
     assert_eq!(key::<TwoColours, OneColour>(), Refuses);
     assert_eq!(key::<RowAnd<u32>, Swapped>(), Misreads);
     assert_eq!(key::<(Wrapped, u32), (u32, Wrapped)>(), Misreads);
