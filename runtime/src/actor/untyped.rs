@@ -23,7 +23,7 @@ use super::system::ActorSystem;
 use super::target::Target;
 use crate::cluster::{Quarantine, ReplyBody};
 use crate::error::{AskError, Cause};
-use crate::wire::{Verbatim, encode_body};
+use crate::wire::{Verbatim, encode_body, normalize_json};
 
 const UNSUPPORTED: AskError = AskError::not_executed(Cause::Unsupported);
 
@@ -56,7 +56,8 @@ impl UntypedRef {
     ///
     /// # Errors
     /// [`AskError`] says whether the message may have taken effect.
-    pub async fn ask(&self, message: &str, body: Value, limit: Duration) -> Result<Bytes, AskError> {
+    pub async fn ask(&self, message: &str, mut body: Value, limit: Duration) -> Result<Bytes, AskError> {
+        normalize_json(&mut body);
         let body = encode_body(&body);
         if CallRules::of_reader().is_none() {
             return self.send(CallRules::default(), message, &body, limit).await;

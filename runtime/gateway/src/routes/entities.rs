@@ -12,7 +12,7 @@ use serde_json::Value;
 use synod::actor::{CallRefusal, CallRules};
 use synod::error::{AskError, Cause, Outcome};
 use synod::services::entities::{Entities, GatewayAccess, IdempotencyError, json_of};
-use synod::wire::{Form, decode, encode};
+use synod::wire::{Form, decode, encode, normalize_json};
 
 use crate::auth::authenticator::Caller;
 use crate::auth::clients::{Need, token_hash};
@@ -143,8 +143,9 @@ pub(crate) async fn message_of(
 ) -> Result<Bytes, Fault> {
     let body = body::read(request, payload, state.config.body_limit, deadline).await?;
     // A message without fields needs no body.
-    let value: Value = if body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(&body) }
+    let mut value: Value = if body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(&body) }
         .map_err(|error| Fault::Malformed(format!("the body is no JSON: {error}")))?;
+    normalize_json(&mut value);
     let mut encoded = BytesMut::new();
     encode(&value, Form::Named, &mut encoded)
         .map_err(|error| Fault::Malformed(format!("the body is no message: {error}")))?;

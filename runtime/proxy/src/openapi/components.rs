@@ -75,7 +75,9 @@ fn identity(table: &Value, key: &str) -> String {
             reached.insert(key, schema);
         }
     }
-    format!("{key} {}", stable_hash(Value::Object(reached).to_string().as_bytes()))
+    let mut reached = Value::Object(reached);
+    reached.sort_all_objects();
+    format!("{key} {}", stable_hash(reached.to_string().as_bytes()))
 }
 
 fn for_each_reference(schema: &mut Value, visit: &mut dyn FnMut(&mut String)) {

@@ -104,6 +104,7 @@ fn document(title: &str, routes: &[&ProxyRoute], kinds: &[Arc<Value>], login_coo
     simplify(&mut document);
     document["servers"] = json!([{ "url": "/" }]);
     document["components"]["securitySchemes"] = schemes.into();
+    document.sort_all_objects();
     document["info"]["version"] = format!("{:016x}", stable_hash(document.to_string().as_bytes())).into();
     document["info"]["title"] = title.into();
     document["openapi"] = "3.1.0".into();

@@ -6,7 +6,7 @@ use hyper::{Response, StatusCode};
 use serde_json::{Map, Number, Value, json};
 use synod::error::Outcome;
 use synod::services::entities::json_of;
-use synod::wire::{Form, encode, parameter, with_argument, with_literal_text};
+use synod::wire::{Form, encode, json_integer, normalize_json, parameter, with_argument, with_literal_text};
 
 use crate::document::signature::{REQUEST_TYPES, alternatives, resolved};
 use crate::document::target::{Argument, MessageRule, RouteTarget};
@@ -28,8 +28,14 @@ pub(super) async fn message(
     let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
     let written = if text.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(text) };
     let written = written.map_err(|error| bad_json(&format!("is no JSON in UTF-8: {error}")))?;
+    let mut message =
+        if rule.arguments.is_empty() { written } else { with_arguments(written, rule, variables)? };
+    normalize_json(&mut message);
+    Ok(message)
+}
+
+fn with_arguments(written: Value, rule: &MessageRule, variables: Variables<'_>) -> Result<Value, ProxyError> {
     let mut fields = match written {
-        written if rule.arguments.is_empty() => return Ok(written),
         Value::Null => Map::new(),
         Value::Object(fields) => fields,
         _ => return Err(bad_json("has to be a JSON object")),
@@ -105,11 +111,14 @@ fn value(name: &str, argument: &Argument, variables: Variables<'_>) -> Result<Va
         Argument::Constant(value) => return Ok(value.clone()),
         Argument::Text(template) => return Ok(template.text(variables)?.into()),
         Argument::Integer(template) => {
-            (integer(&template.text(variables)?).map(Value::Number), "a whole number")
+            (json_integer(&template.text(variables)?).map(Value::Number), "a whole number")
         }
         Argument::Number(template) => {
             let text = template.text(variables)?;
-            (integer(&text).or_else(|| Number::from_f64(text.parse().ok()?)).map(Value::Number), "a number")
+            (
+                json_integer(&text).or_else(|| Number::from_f64(text.parse().ok()?)).map(Value::Number),
+                "a number",
+            )
         }
         Argument::Boolean(template) => {
             (template.text(variables)?.parse().ok().map(Value::Bool), "true or false")
@@ -118,10 +127,6 @@ fn value(name: &str, argument: &Argument, variables: Variables<'_>) -> Result<Va
     value.ok_or_else(|| {
         ProxyError::bad_request("bad_value", format_args!("the argument {name} has to be {expected}"))
     })
-}
-
-fn integer(text: &str) -> Option<Number> {
-    Number::from_i128(text.parse().ok()?)
 }
 
 fn bad_json(reason: &str) -> ProxyError {

@@ -11,6 +11,7 @@ use serde::ser::{
 };
 
 use super::hollow::Hollow;
+use super::json_features::{HAS_ARBITRARY_PRECISION, JSON_NUMBER, JsonNumberWriter};
 use crate::wire::form::{Form, JsonForm};
 
 /// Why a value cannot be written as arrays; as a map it can.
@@ -39,9 +40,10 @@ struct ExactValue<'a, T: ?Sized> {
 }
 
 /// The part of the inner serializer that takes the fields of a struct.
-pub(crate) enum StructWriter<A, M> {
+pub(crate) enum StructWriter<A, M, S: Serializer> {
     Array(A),
     Map(M),
+    Number(JsonNumberWriter<S>),
 }
 
 impl<S> Exact<S> {
@@ -86,8 +88,8 @@ impl<S: Serializer> Serializer for Exact<S> {
     type SerializeTupleStruct = Exact<S::SerializeTupleStruct>;
     type SerializeTupleVariant = Exact<S::SerializeTupleVariant>;
     type SerializeMap = Exact<S::SerializeMap>;
-    type SerializeStruct = Exact<StructWriter<S::SerializeTupleStruct, S::SerializeStruct>>;
-    type SerializeStructVariant = Exact<StructWriter<S::SerializeTupleVariant, S::SerializeStructVariant>>;
+    type SerializeStruct = Exact<StructWriter<S::SerializeTupleStruct, S::SerializeStruct, S>>;
+    type SerializeStructVariant = Exact<StructWriter<S::SerializeTupleVariant, S::SerializeStructVariant, S>>;
 
     writes! {
         serialize_bool(value: bool)
@@ -115,6 +117,9 @@ impl<S: Serializer> Serializer for Exact<S> {
 
     #[inline]
     fn serialize_struct(self, name: &'static str, length: usize) -> Result<Self::SerializeStruct, S::Error> {
+        if HAS_ARBITRARY_PRECISION && name == JSON_NUMBER {
+            return Ok(Exact::new(StructWriter::Number(JsonNumberWriter::new(self.inner)), self.form));
+        }
         let writer = match self.form.0 {
             Form::Compact => StructWriter::Array(self.inner.serialize_tuple_struct(name, length)?),
             Form::Named => StructWriter::Map(self.inner.serialize_struct(name, length)?),
@@ -261,7 +266,12 @@ parts! {
 /// Writes what has fields with names.
 macro_rules! fields {
     ($($trait:ident or $tuple:ident)*) => {
-        $(impl<A: $tuple, M: $trait<Ok = A::Ok, Error = A::Error>> $trait for Exact<StructWriter<A, M>> {
+        $(impl<A, M, S> $trait for Exact<StructWriter<A, M, S>>
+        where
+            A: $tuple,
+            M: $trait<Ok = A::Ok, Error = A::Error>,
+            S: Serializer<Ok = A::Ok, Error = A::Error>,
+        {
             type Ok = A::Ok;
             type Error = A::Error;
 
@@ -276,6 +286,8 @@ macro_rules! fields {
                     StructWriter::Array(_) if self.has_gap => Err(A::Error::custom(LEFT_OUT)),
                     StructWriter::Array(array) => array.serialize_field(&field),
                     StructWriter::Map(map) => map.serialize_field(name, &field),
+                    // The condition keeps this code out of all other programs.
+                    StructWriter::Number(number) => if HAS_ARBITRARY_PRECISION { number.write(value) } else { Ok(()) },
                 }
             }
 
@@ -290,6 +302,7 @@ macro_rules! fields {
                 match self.inner {
                     StructWriter::Array(array) => array.end(),
                     StructWriter::Map(map) => map.end(),
+                    StructWriter::Number(number) => number.end(),
                 }
             }
         })*

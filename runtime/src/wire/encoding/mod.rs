@@ -8,6 +8,7 @@ pub(crate) mod deserializer;
 pub(crate) mod exact;
 pub(crate) mod gather;
 pub(crate) mod hollow;
+pub(crate) mod json_features;
 pub(crate) mod json_reading;
 pub(crate) mod kept_fields;
 pub(crate) mod map_order;

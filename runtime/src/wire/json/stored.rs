@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::wire::encoding::codec::{Encodable, encode_body, encode_named_in};
+use crate::wire::encoding::json_features::{HAS_ARBITRARY_PRECISION, normalize_json};
 use crate::wire::encoding::json_reading::JsonReading;
 use crate::wire::encoding::map_order::unordered_hash;
 use crate::wire::encoding::probe::Rewriter;
@@ -61,6 +62,17 @@ impl StoredJson {
 
     /// The encoded value. It refuses a field that the type ignores, unless that is `removed`. An error begins with `name` and the path.
     pub(crate) fn read(self, name: &str, json: &Value, removed: &[&str]) -> Result<Bytes, String> {
+        let read = self.read_as_spelt(name, json, removed);
+        if read.is_ok() || !HAS_ARBITRARY_PRECISION {
+            return read;
+        }
+        // A `Value` keeps the digits of `1.50`, but an `f64` takes it only as `1.5`.
+        let mut rounded = json.clone();
+        normalize_json(&mut rounded);
+        self.read_as_spelt(name, &rounded, removed)
+    }
+
+    fn read_as_spelt(self, name: &str, json: &Value, removed: &[&str]) -> Result<Bytes, String> {
         let packed = encode_body(json);
         let value = match self.read_packed(&packed) {
             Ok(value) => value,

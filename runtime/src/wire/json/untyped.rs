@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
-use serde_json::{Number, Value};
+use serde_json::{Map, Number, Value};
 
 use crate::wire::encoding::codec::decode;
 use crate::wire::encoding::codec_error::DecodeError;
+use crate::wire::encoding::json_features::{JSON_NUMBER, number_of_entry};
 use crate::wire::encoding::probe::{entries, text};
 use crate::wire::encoding::scan::parts;
 use crate::wire::encoding::tokens::{Scalar, Token, Tokens};
@@ -39,7 +40,7 @@ pub(super) fn append_json(encoded: &[u8], out: &mut Vec<u8>) -> Option<()> {
             return Some(());
         }
         Token::Map(_) => {
-            if let Some(fields) = sorted_fields(encoded) {
+            if let Some(fields) = sorted_fields(encoded).filter(|it| !it.contains_key(JSON_NUMBER)) {
                 out.push(b'{');
                 for (at, (name, part)) in fields.into_iter().enumerate() {
                     out.extend((at > 0).then_some(b','));
@@ -141,10 +142,18 @@ impl<'de> Visitor<'de> for AnyJsonVisitor {
         while let Some((AnyJson(key), AnyJson(value))) = entries.next_entry()? {
             pairs.push((key, value));
         }
+        if let [(key, digits)] = &pairs[..]
+            && let Some(number) = number_of_entry(key, digits)
+        {
+            return Ok(Value::Number(number));
+        }
         if pairs.iter().any(|(key, _)| key.is_array() || key.is_object() || key.is_null()) {
             return Ok(pairs.into_iter().map(|(key, value)| Value::Array(vec![key, value])).collect());
         }
         let text = |key: Value| key.as_str().map_or_else(|| key.to_string(), str::to_owned);
-        Ok(Value::Object(pairs.into_iter().map(|(key, value)| (text(key), value)).collect()))
+        let mut fields: Map<String, Value> =
+            pairs.into_iter().map(|(key, value)| (text(key), value)).collect();
+        fields.sort_keys();
+        Ok(Value::Object(fields))
     }
 }

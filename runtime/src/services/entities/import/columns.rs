@@ -4,7 +4,7 @@ use serde_json::{Map, Number, Value};
 
 use crate::services::entities::import::line::declared_kind;
 use crate::services::entities::kinds::registry::Kinds;
-use crate::wire::{SchemaNode, UNCHECKED, trace_value};
+use crate::wire::{SchemaNode, UNCHECKED, json_integer, normalize_json, trace_value};
 
 /// The header of a table with the states of one kind, or the rows of one collection.
 pub struct ImportColumns {
@@ -177,11 +177,13 @@ fn value_of(node: &SchemaNode, cell: Option<&str>) -> Option<Value> {
             let number = word.parse::<f64>().ok();
             number.map(|it| Number::from_f64(it).map_or_else(|| it.to_string().into(), Value::Number))
         }
-        _ if node.integer().is_some() => word.parse().ok().and_then(Number::from_i128).map(Value::Number),
+        _ if node.integer().is_some() => json_integer(word).map(Value::Number),
         _ if word.starts_with(['[', '{']) => serde_json::from_str(word).ok(),
         // A decimal such as 1.50 keeps its digits.
         (UNCHECKED, _) => {
-            serde_json::from_str(word).ok().filter(|it: &Value| it.to_string().as_str() == word)
+            let mut value = serde_json::from_str(word).ok();
+            value.iter_mut().for_each(normalize_json);
+            value.filter(|it| it.to_string().as_str() == word)
         }
         _ => None,
     };

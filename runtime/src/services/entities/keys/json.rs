@@ -46,8 +46,8 @@ fn read(bytes: &mut &[u8], form: JsonForm, depth: usize) -> Result<Option<Value>
     Ok(Some(match KeyPart::read(bytes)? {
         KeyPart::None => Value::Null,
         KeyPart::Bool(value) => value.into(),
-        KeyPart::Unsigned(it) => number(Number::from_u128(it), &it),
-        KeyPart::Negative(it) => number(Number::from_i128(it), &it),
+        KeyPart::Unsigned(it) => number(u64::try_from(it).ok().map(Number::from), &it),
+        KeyPart::Negative(it) => number(i64::try_from(it).ok().map(Number::from), &it),
         KeyPart::Float(it) => number(Number::from_f64(it), &it),
         KeyPart::Text(text) => text.into(),
         KeyPart::Bytes(bytes) if form == JsonForm::Strict => bytes.into(),

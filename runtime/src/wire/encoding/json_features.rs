@@ -1,0 +1,89 @@
+//! Undoes two features of `serde_json`, which any crate of a program can turn on.
+//!
+//! With `arbitrary_precision`, a number keeps its digits, and serde sees a struct with one text. With `preserve_order`, an object keeps the
+//! order of its keys. Neither may change the bytes of a message, because nodes with other features read and compare them.
+
+use serde::ser::{Error as _, Serialize, SerializeStruct, Serializer};
+use serde_json::{Number, Value};
+
+use crate::wire::encoding::tokens::Scalar;
+
+/// The name of the struct that stands for a number, and of its field.
+pub const JSON_NUMBER: &str = "$serde_json::private::Number";
+
+/// Whether `arbitrary_precision` is on. Only then does a number own a text.
+pub(crate) const HAS_ARBITRARY_PRECISION: bool = std::mem::needs_drop::<Number>();
+
+const ONE_FIELD: &str = "a number of serde_json has one field";
+
+/// Makes parsed JSON what it is without the two features: keys are sorted, and a number is an integer of 64 bits or an `f64`.
+pub fn normalize_json(value: &mut Value) {
+    match value {
+        Value::Number(number) if HAS_ARBITRARY_PRECISION => {
+            if let Some(rounded) = rounded(number) {
+                *number = rounded;
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(normalize_json),
+        Value::Object(fields) => {
+            fields.sort_keys();
+            fields.values_mut().for_each(normalize_json);
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+/// `None` unless the text is an integer of 64 bits.
+#[must_use]
+pub fn json_integer(text: &str) -> Option<Number> {
+    text.parse::<u64>().map(Number::from).or_else(|_| text.parse::<i64>().map(Number::from)).ok()
+}
+
+/// The number that a map with this only entry stands for.
+pub(crate) fn number_of_entry(key: &Value, digits: &Value) -> Option<Number> {
+    digits.as_str().filter(|_| key == JSON_NUMBER)?.parse().ok()
+}
+
+/// Writes a [`JSON_NUMBER`] as a scalar. If that would change its digits, it stays a map, which `serde_json` reads back.
+pub(crate) struct JsonNumberWriter<S: Serializer> {
+    serializer: Option<S>,
+    written: Option<S::Ok>,
+}
+
+impl<S: Serializer> JsonNumberWriter<S> {
+    pub(super) const fn new(serializer: S) -> Self {
+        Self { serializer: Some(serializer), written: None }
+    }
+
+    pub(super) fn write<T: Serialize + ?Sized>(&mut self, field: &T) -> Result<(), S::Error> {
+        let serializer = self.serializer.take().ok_or_else(|| S::Error::custom(ONE_FIELD))?;
+        let digits = serde_json::to_value(field).map_err(S::Error::custom)?;
+        self.written = Some(match digits.as_str().and_then(exact_scalar) {
+            Some(scalar) => scalar.serialize(serializer)?,
+            None => {
+                let mut map = serializer.serialize_struct(JSON_NUMBER, 1)?;
+                map.serialize_field(JSON_NUMBER, field)?;
+                map.end()?
+            }
+        });
+        Ok(())
+    }
+
+    pub(super) fn end(self) -> Result<S::Ok, S::Error> {
+        self.written.ok_or_else(|| S::Error::custom(ONE_FIELD))
+    }
+}
+
+/// The scalar that reads back with the same digits. `1.50` has none.
+fn exact_scalar(digits: &str) -> Option<Scalar> {
+    let number = rounded(&digits.parse().ok()?).filter(|it| it.to_string() == digits)?;
+    let integer = number.as_u64().map(Scalar::U64).or_else(|| number.as_i64().map(Scalar::I64));
+    integer.or_else(|| number.as_f64().map(Scalar::F64))
+}
+
+/// `None` beyond the range of `f64`.
+fn rounded(number: &Number) -> Option<Number> {
+    // `-0` is a float.
+    let negative = || number.as_i64().filter(|it| *it < 0).map(Number::from);
+    number.as_u64().map(Number::from).or_else(negative).or_else(|| Number::from_f64(number.as_f64()?))
+}
