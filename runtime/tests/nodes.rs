@@ -4,6 +4,7 @@ mod actor_list;
 mod backpressure;
 mod bonds;
 mod caches;
+mod changed_caches;
 mod cluster;
 mod former_voters;
 mod halted_disk;

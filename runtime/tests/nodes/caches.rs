@@ -360,7 +360,7 @@ fn the_largest_values_travel_and_mistakes_are_refused() {
         let long = texts.get_with(&2, async { io::Result::Ok("x".repeat(2 << 20)) }).await.unwrap();
         assert_eq!((long.len(), texts.get(&2).await.unwrap()), (2 << 20, None));
         world.prices(0).insert(1, 1).await.unwrap();
-        assert!(matches!(texts.get(&1).await, Err(CacheError::Encoding(_))));
+        assert_eq!(texts.get(&1).await.unwrap(), None);
         assert!(matches!(open("Prices/", CacheOptions::default()), Err(ServiceError::Name(_))));
         for (name, capacity_bytes) in [("prices", 1), ("empty", 0)] {
             let options = CacheOptions { capacity_bytes, ..CacheOptions::default() };

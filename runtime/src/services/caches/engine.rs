@@ -145,6 +145,22 @@ impl CacheEngine {
         meters.gaps.inc_by(machine.gaps() - meters.gaps.get());
     }
 
+    /// Whether values are stored with the hash of their key's names, which release 0.3.0 cannot read.
+    pub(super) fn hashes_key_names(&self) -> bool {
+        self.core.upgrade().is_some_and(|core| ActorSystem::around(core).may_write_level_4())
+    }
+
+    /// Counts a read that found a value of another type, and logs the first.
+    #[cold]
+    pub(super) fn count_unreadable(&self) {
+        if self.meters.unreadable.inc() == 0 {
+            tracing::info!(
+                cache = self.name,
+                "values of another type, or of another type of key, count as misses"
+            );
+        }
+    }
+
     /// Ends the machine and its tasks.
     pub(super) fn end(&self) {
         self.step(|machine, _| machine.stop());

@@ -24,7 +24,7 @@ pub enum CacheError {
     /// One write names keys of different owners.
     #[error("the keys have different owners: give them the same {{tag}}")]
     SeveralOwners,
-    /// A key or value cannot be encoded, or the stored value has another type.
+    /// A key or value cannot be encoded, or the value does not read back.
     #[error("the key or value does not fit its type: {0}")]
     Encoding(String),
     /// The loader failed. All callers on this node that waited for it get the error.

@@ -1,4 +1,4 @@
-//! Loads of absent values. The callers on one node take turns, and the nodes ask the key's owner for a ticket.
+//! Loads of absent or unreadable values. The callers on one node take turns, and the nodes ask the key's owner for a ticket.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,12 +9,15 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use synod_protocols::coherence::{Mutation, Request, Response, Route, Stamp, VALUE_BYTES_MAX};
+use synod_protocols::coherence::{
+    Life, Mutation, Precondition, Request, Response, Route, Stamp, VALUE_BYTES_MAX,
+};
 use tokio::time::{sleep, timeout};
 
 use crate::actor::CallRules;
 use crate::services::caches::engine::CacheEngine;
 use crate::services::caches::error::CacheError;
+use crate::services::caches::value_format::ValueFormat;
 
 /// Bounds of the time between two questions while another node loads.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
@@ -52,22 +55,25 @@ struct LoadTicket<'a> {
 }
 
 impl LoadQueues {
-    /// The value of a key, from its owner or from a loader.
+    /// A readable value of a key, from its owner or from a loader.
     pub(super) async fn fetch(
         &self,
         engine: &Arc<CacheEngine>,
         key: &Bytes,
+        format: ValueFormat,
         loader: impl Future<Output = LoadResult>,
     ) -> LoadResult {
         let (queue, _place) = (self.join(key), QueuePlace(self, key));
         let arrival = queue.arrivals.fetch_add(1, Ordering::SeqCst);
         let mut last = queue.last.lock().await;
-        if let Some((_, result)) = last.as_ref().filter(|(covered, _)| arrival < *covered) {
+        if let Some((_, result)) = last.as_ref().filter(|(covered, _)| arrival < *covered)
+            && result.as_ref().ok().is_none_or(|value| format.is_readable(engine, value))
+        {
             return result.clone();
         }
         // A later caller may have invalidated the key first. It asks the owner again.
         let earlier = queue.arrivals.load(Ordering::SeqCst);
-        let result = acquire(engine, key, loader).await;
+        let result = acquire(engine, key, format, loader).await;
         if CallRules::has_refused_reader() {
             return result;
         }
@@ -87,13 +93,23 @@ impl LoadQueues {
 async fn acquire(
     engine: &Arc<CacheEngine>,
     key: &Bytes,
+    format: ValueFormat,
     loader: impl Future<Output = LoadResult>,
 ) -> LoadResult {
     let time_limit = engine.options.load_timeout;
     let (until, mut pause) = (engine.clock.now().after(time_limit), PAUSE_MIN);
+    let mut has_removed = false;
     let stamp = loop {
         match TicketRequest::send(engine, key, time_limit).await {
-            Ok(Response::Found(hit)) => return Ok(hit.value),
+            Ok(Response::Found(hit)) if format.is_readable(engine, &hit.value) => return Ok(hit.value),
+            // Only once, because another version of the program may store its value again.
+            Ok(Response::Found(hit)) if !has_removed => {
+                engine.count_unreadable();
+                if engine.call(Route::Owner, removal(key, hit.stamp)).await.is_err() {
+                    break None;
+                }
+                has_removed = true;
+            }
             Ok(Response::Granted(stamp)) => break Some(stamp),
             Ok(Response::Absent) if engine.clock.now() < until => sleep(pause).await,
             Err(CacheError::TooLarge) => return Err(CacheError::TooLarge),
@@ -118,6 +134,12 @@ async fn acquire(
         Err(_) => engine.meters.loads_failed.inc(),
     };
     result
+}
+
+/// Removes a value unless the key was written since. It is an eviction, so a request that may only read makes it too.
+fn removal(key: &Bytes, stamp: Stamp) -> Request {
+    let unchanged = Precondition { key: key.clone(), stamp: Some(stamp) };
+    Request::Write(vec![unchanged], vec![Mutation { key: key.clone(), value: None, life: Life::Unlimited }])
 }
 
 impl<'a> TicketRequest<'a> {

@@ -9,6 +9,7 @@ pub(super) struct CacheFamilies {
     failures: CounterFamily,
     evictions: CounterFamily,
     gaps: CounterFamily,
+    unreadable: CounterFamily,
     entries: GaugeFamily,
     bytes: GaugeFamily,
     hosts: GaugeFamily,
@@ -26,6 +27,7 @@ pub(super) struct CacheMeters {
     pub(super) failures: Counter,
     pub(super) evictions: Counter,
     pub(super) gaps: Counter,
+    pub(super) unreadable: Counter,
     /// Entries and bytes, first of what the node owns and then of its copies.
     pub(super) sizes: [(Gauge, Gauge); 2],
     pub(super) hosts: Gauge,
@@ -39,6 +41,7 @@ impl CacheFamilies {
             failures: metrics.counters("synod_cache_failures", "Requests to owners that failed"),
             evictions: metrics.counters("synod_cache_evictions", "Owned entries that left for lack of room"),
             gaps: metrics.counters("synod_cache_gaps", "Missed invalidations that dropped an owner's copies"),
+            unreadable: metrics.counters("synod_cache_unreadable", "Misses because a value had another type"),
             entries: metrics.gauges("synod_cache_entries", "Entries on this node, owned or near"),
             bytes: metrics.gauges("synod_cache_bytes", "Memory charged for the entries on this node"),
             hosts: metrics.gauges("synod_cache_hosts", "Nodes that share the cache"),
@@ -65,6 +68,7 @@ impl CacheFamilies {
             failures: self.failures.get_or_create_owned(&cache),
             evictions: self.evictions.get_or_create_owned(&cache),
             gaps: self.gaps.get_or_create_owned(&cache),
+            unreadable: self.unreadable.get_or_create_owned(&cache),
             sizes: ["owned", "near"].map(size),
             hosts: self.hosts.get_or_create_owned(&cache),
         }

@@ -6,6 +6,7 @@
 mod engine;
 mod error;
 mod key;
+mod key_names;
 mod loading;
 mod meters;
 mod node;
@@ -15,6 +16,7 @@ mod roster;
 mod table;
 mod traffic;
 mod typed;
+mod value_format;
 
 pub use engine::LocalEntries;
 pub use error::CacheError;

@@ -85,7 +85,12 @@ impl Node {
         self.add_service(Arc::new(HostedCache { engine: engine.clone(), cluster: cluster.clone() }));
         let courier = self.system().courier();
         self.system().core.run(place, async move {
-            engine.until_end(join(enrol(&engine, &cluster), carry(&engine, &*courier))).await;
+            let hosting = async {
+                // The level decides which values this node may read.
+                cluster.learn_level().await;
+                enrol(&engine, &cluster).await;
+            };
+            engine.until_end(join(hosting, carry(&engine, &*courier))).await;
         });
         Ok(cache)
     }

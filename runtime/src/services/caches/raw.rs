@@ -17,6 +17,7 @@ use crate::services::caches::engine::{CacheEngine, LocalEntries};
 use crate::services::caches::error::CacheError;
 use crate::services::caches::loading::LoadQueues;
 use crate::services::caches::roster::tag;
+use crate::services::caches::value_format::ValueFormat;
 
 /// The time between two looks at a node that is not ready.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -159,21 +160,21 @@ impl ByteCache {
         self.engine.locally(work)
     }
 
-    pub(super) async fn get_with(
+    /// Gets a readable value from the owner or the loader. `nearby` is what [`ByteCache::nearby`] has found and counted.
+    pub(super) async fn load(
         &self,
         key: &Bytes,
+        nearby: Option<Option<Hit>>,
+        format: ValueFormat,
         loader: impl Future<Output = Result<Bytes, CacheError>>,
     ) -> Result<Bytes, CacheError> {
-        let is_counted = match self.nearby(key) {
-            Some(Some(hit)) => return Ok(hit.value),
-            found => found.is_some(),
-        };
+        let is_counted = nearby.is_some();
         let mut counter = &self.engine.meters.remote_hits;
         let loader = async {
             counter = &self.engine.meters.misses;
             loader.await
         };
-        let result = self.loads.fetch(&self.engine, key, loader).await;
+        let result = self.loads.fetch(&self.engine, key, format, loader).await;
         if !is_counted {
             if result.is_ok() { counter } else { &self.engine.meters.misses }.inc();
         }
@@ -192,7 +193,7 @@ impl ByteCache {
     }
 
     /// The result of a read, if it needs no other node.
-    fn nearby(&self, key: &[u8]) -> Option<Option<Hit>> {
+    pub(super) fn nearby(&self, key: &[u8]) -> Option<Option<Hit>> {
         self.locally(|entries| {
             let now = entries.now();
             match entries.lookup(key) {

@@ -11,13 +11,16 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_protocols::coherence::Mutation;
 
+use crate::actor::CallRules;
 use crate::services::caches::error::CacheError;
 use crate::services::caches::raw::ByteCache;
+use crate::services::caches::value_format::{ValueFormat, decoded};
 use crate::wire::{Form, decode, encode};
 
 /// A cache that the nodes of a cluster share. [`Node::cache`](crate::Node::cache) opens it. Clones are the same.
 ///
-/// Equal keys have to serialize alike, also in their borrowed forms.
+/// Equal keys have to serialize alike, also in their borrowed forms. A value that does not fit `V` counts as absent, and so does one that
+/// was stored for a key with other fields.
 ///
 /// ```
 /// use synod::prelude::*;
@@ -56,7 +59,12 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
         K: Borrow<Q>,
     {
         let hit = self.bytes.get(&encoded(key, Form::Compact)?).await?;
-        hit.map(|hit| decoded(&hit.value)).transpose()
+        let Some(hit) = hit else { return Ok(None) };
+        let value = ValueFormat::of::<Q, V>(key).read(&self.bytes.engine, &hit.value);
+        if value.is_none() {
+            self.bytes.engine.count_unreadable();
+        }
+        Ok(value)
     }
 
     /// The value of a key. If it is absent, one caller in the cluster runs its loader and the others wait.
@@ -75,11 +83,20 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
         Q: Serialize + ?Sized,
         E: Into<Box<dyn Error + Send + Sync>>,
     {
+        let (engine, format) = (&self.bytes.engine, ValueFormat::of::<Q, V>(key));
+        let key = encoded(key, Form::Compact)?;
+        let nearby = self.bytes.nearby(&key);
+        if let Some(Some(hit)) = &nearby
+            && let Some(value) = format.read(engine, &hit.value)
+        {
+            return Ok(value);
+        }
         let loader = async {
             let value = loader.await.map_err(|error| CacheError::Load(error.into().into()))?;
-            stored(&value)
+            Ok(format.stored(engine, verified(&value)?))
         };
-        decoded(&self.bytes.get_with(&encoded(key, Form::Compact)?, loader).await?)
+        let stored = self.bytes.load(&key, nearby, format, loader).await?;
+        decoded(&stored).ok_or_else(|| CacheError::Encoding("the value has read back only once".to_owned()))
     }
 
     /// Stores a value at the key's owner, with the time to live of the options.
@@ -87,8 +104,9 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
     /// # Errors
     /// [`CacheError`]; the earlier value may still be read then.
     pub async fn insert(&self, key: K, value: V) -> Result<(), CacheError> {
-        let (key, value) = (encoded(&key, Form::Compact)?, stored(&value)?);
-        self.set(key, Some(value), self.bytes.engine.options.time_to_live).await
+        let format = ValueFormat::of::<K, V>(&key);
+        let (key, value) = (encoded(&key, Form::Compact)?, verified(&value)?);
+        store(&self.bytes, key, value, format, self.bytes.engine.options.time_to_live).await
     }
 
     /// Stores a value with a time to live of its own.
@@ -96,8 +114,9 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
     /// # Errors
     /// As [`ClusterCache::insert`].
     pub async fn insert_for(&self, key: K, value: V, time_to_live: Duration) -> Result<(), CacheError> {
-        let (key, value) = (encoded(&key, Form::Compact)?, stored(&value)?);
-        self.set(key, Some(value), Some(time_to_live)).await
+        let format = ValueFormat::of::<K, V>(&key);
+        let (key, value) = (encoded(&key, Form::Compact)?, verified(&value)?);
+        store(&self.bytes, key, value, format, Some(time_to_live)).await
     }
 
     /// Removes a key and its copies. A load that is under way stores nothing.
@@ -108,7 +127,7 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.set(encoded(key, Form::Compact)?, None, None).await
+        set(&self.bytes, encoded(key, Form::Compact)?, None, None).await
     }
 
     /// Invalidates all keys.
@@ -126,15 +145,6 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
     pub async fn count(&self) -> Result<u64, CacheError> {
         self.bytes.count().await
     }
-
-    async fn set(
-        &self,
-        key: Bytes,
-        value: Option<Bytes>,
-        time_to_live: Option<Duration>,
-    ) -> Result<(), CacheError> {
-        self.bytes.write(Vec::new(), vec![Mutation { key, value, life: time_to_live.into() }]).await.map(drop)
-    }
 }
 
 impl<K, V> Clone for ClusterCache<K, V> {
@@ -149,6 +159,31 @@ impl<K, V> fmt::Debug for ClusterCache<K, V> {
     }
 }
 
+async fn store(
+    cache: &ByteCache,
+    key: Bytes,
+    value: Bytes,
+    format: ValueFormat,
+    time_to_live: Option<Duration>,
+) -> Result<(), CacheError> {
+    // A request that may only read can fill a key that it has missed. That stores nothing.
+    if CallRules::of_reader().is_some()
+        && cache.latest(&key).await?.is_some_and(|hit| !format.is_readable(&cache.engine, &hit.value))
+    {
+        return Ok(());
+    }
+    set(cache, key, Some(format.stored(&cache.engine, value)), time_to_live).await
+}
+
+async fn set(
+    cache: &ByteCache,
+    key: Bytes,
+    value: Option<Bytes>,
+    time_to_live: Option<Duration>,
+) -> Result<(), CacheError> {
+    cache.write(Vec::new(), vec![Mutation { key, value, life: time_to_live.into() }]).await.map(drop)
+}
+
 fn encoded<T: Serialize + ?Sized>(value: &T, form: Form) -> Result<Bytes, CacheError> {
     let mut bytes = BytesMut::new();
     encode(value, form, &mut bytes).map_err(|error| CacheError::Encoding(error.to_string()))?;
@@ -156,15 +191,11 @@ fn encoded<T: Serialize + ?Sized>(value: &T, form: Form) -> Result<Bytes, CacheE
 }
 
 /// The bytes of a value, if they read back.
-fn stored<V: Serialize + DeserializeOwned>(value: &V) -> Result<Bytes, CacheError> {
+fn verified<V: Serialize + DeserializeOwned>(value: &V) -> Result<Bytes, CacheError> {
     let bytes = encoded(value, Form::Named)?;
     decode::<V>(&bytes, bytes.len()).map_err(|error| {
         let cure = "nest it less deeply, or change its serde attributes";
         CacheError::Encoding(format!("the value does not read back ({error}): {cure}"))
     })?;
     Ok(bytes)
-}
-
-fn decoded<V: DeserializeOwned>(bytes: &[u8]) -> Result<V, CacheError> {
-    decode(bytes, bytes.len()).map_err(|error| CacheError::Encoding(error.to_string()))
 }
