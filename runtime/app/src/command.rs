@@ -1,8 +1,10 @@
 //! The command line of an application: one node, a cluster for development, or an operator's command.
 
 use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::{panic, thread};
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
@@ -19,7 +21,7 @@ use crate::data_commands::{ExportCommand, ImportCommand, PatchCommand};
 use crate::deployment::DeployCommand;
 use crate::development::DevelopmentOptions;
 use crate::microservice::Microservice;
-use crate::process::{NodeOptions, run_node};
+use crate::process::{NodeOptions, STACK_BYTES, run_node};
 use crate::schema_check::check_cluster;
 
 /// Runs one node with --config. Without it, runs a cluster on this machine for development.
@@ -94,10 +96,37 @@ impl App {
     /// `--config FILE --service NAME` runs one node of a service. `--split` starts all services for development, with ports in this order.
     #[must_use = "return it from main"]
     pub fn run_with_services(self, services: Vec<Microservice>) -> ExitCode {
+        self.run_arguments(std::env::args_os().collect(), services)
+    }
+
+    /// Gives a program with its own `main` the commands of [`run`](App::run), such as `check`, `export` and `backup`.
+    ///
+    /// `arguments` begin with the program's name. If the next one names a command, this runs it to its end, and returns the exit code for
+    /// `main`. Otherwise it returns `None`, and does not call `make`. The command runs on a thread of its own, so you can call this in a
+    /// tokio runtime.
+    ///
+    /// ```
+    /// # fn app() -> synod_app::App { synod_app::App::new("shop") }
+    /// # fn main() -> std::process::ExitCode {
+    /// if let Some(code) = synod_app::App::run_command(std::env::args_os(), app) {
+    ///     return code;
+    /// }
+    /// # std::process::ExitCode::SUCCESS
+    /// # }
+    /// ```
+    #[must_use = "return the exit code from main"]
+    pub fn run_command(
+        arguments: impl IntoIterator<Item = impl Into<OsString>>,
+        make: impl FnOnce() -> Self + Send,
+    ) -> Option<ExitCode> {
+        run_command(arguments.into_iter().map(Into::into).collect(), Box::new(make))
+    }
+
+    fn run_arguments(self, arguments: Vec<OsString>, services: Vec<Microservice>) -> ExitCode {
         let (name, is_whole) = (self.name, services.is_empty());
         let command = Arguments::command().name(name);
         let command = command.mut_arg("service", |it| it.hide(is_whole));
-        let parsed = command.mut_arg("split", |it| it.hide(is_whole)).try_get_matches();
+        let parsed = command.mut_arg("split", |it| it.hide(is_whole)).try_get_matches_from(arguments);
         let parsed = parsed.and_then(|matches| Arguments::from_arg_matches(&matches));
         finish(name, parsed.map(|arguments| arguments.run(self, services)))
     }
@@ -160,6 +189,20 @@ impl Arguments {
             (None, None) => self.development.run(app, services, &self.node, sections, form),
         }
     }
+}
+
+fn run_command(arguments: Vec<OsString>, make: Box<dyn FnOnce() -> App + Send + '_>) -> Option<ExitCode> {
+    if !Offline::has_subcommand(arguments.get(1)?.to_str()?) {
+        return None;
+    }
+    // Commands start runtimes of their own, which tokio forbids on a thread of another one.
+    let builder = thread::Builder::new().name("synod-command".to_owned()).stack_size(STACK_BYTES);
+    Some(thread::scope(|scope| {
+        match builder.spawn_scoped(scope, || make().run_arguments(arguments, Vec::new())) {
+            Ok(command) => command.join().unwrap_or_else(|payload| panic::resume_unwind(payload)),
+            Err(error) => finish("synod", Ok(Err(Failure::new(format!("cannot run the command: {error}"))))),
+        }
+    }))
 }
 
 fn service_named(services: Vec<Microservice>, name: &str) -> Result<App, Failure> {

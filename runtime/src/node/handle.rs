@@ -24,6 +24,7 @@ use crate::driver::CreateError;
 use crate::env::{Env, spawn_boxed};
 use crate::node::actor_health::ActorHealth;
 use crate::node::config::RaftConfig;
+use crate::node::data_check::DataCheck;
 use crate::node::drivers::Drivers;
 use crate::node::error::NodeFailure;
 use crate::node::gauges::NodeGauges;
@@ -239,6 +240,13 @@ impl Node {
     #[boxed]
     pub async fn serving(&self) -> Result<Serving, Problem> {
         self.inner.services.serving().await
+    }
+
+    /// Whether this program may use the stored data of all services of this node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn data_check(&self) -> DataCheck {
+        self.inner.services.data_check()
     }
 
     /// Whether it serves as a gateway and holds no replicated data. A node with a new disk cannot know that.

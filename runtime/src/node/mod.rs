@@ -5,6 +5,7 @@
 mod actor_health;
 mod backup_part;
 mod config;
+mod data_check;
 mod drivers;
 mod error;
 mod facts;
@@ -42,6 +43,8 @@ pub use config::{
     BackupAccess, ConfigError, HttpConfig, KV, KvConfig, LinkConfig, NodeConfig, Override, RaftConfig,
     RedisConfig, TlsConfig,
 };
+#[doc(hidden)]
+pub use data_check::DataCheck;
 pub use error::NodeFailure;
 pub use facts::{CopySet, CopyState};
 pub use founders::Founders;

@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::boxed_join::join_all;
 use crate::node::backup_part::{BackupError, BackupPart};
+use crate::node::data_check::DataCheck;
 use crate::node::facts::CopySet;
 use crate::node::health::{Problem, ProblemKind};
 use crate::telemetry::NodeLoad;
@@ -87,6 +88,12 @@ pub trait Service: Any + Send + Sync {
     #[doc(hidden)]
     fn start_obstacle(&self) -> Option<String> {
         None
+    }
+
+    /// Whether this program may use the service's stored data. `App::start` waits while it is pending, and fails if it is refused.
+    #[doc(hidden)]
+    fn data_check(&self) -> DataCheck {
+        DataCheck::Passed
     }
 
     /// Adds the service's figures for `synod top`.
@@ -221,6 +228,10 @@ impl Services {
             }
         }
         false
+    }
+
+    pub(super) fn data_check(&self) -> DataCheck {
+        self.all().iter().map(|service| service.data_check()).fold(DataCheck::Passed, Ord::max)
     }
 
     pub(super) async fn serving(&self) -> Result<Serving, Problem> {

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use synod::node::{Node, Service};
+use synod::node::{DataCheck, Node, Service};
 use tokio::sync::{SetOnce, mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::app::App;
 use crate::cli::failure::Failure;
@@ -22,12 +22,17 @@ use crate::process::identity_reload::IdentityFiles;
 use crate::process::listeners::Listeners;
 use crate::process::node_plan::{ACTOR_GRACE, GRACE, NodePlan, new_system};
 use crate::process::options::NodeFile;
-use crate::startup::Program;
+use crate::startup::{Program, is_starting};
 
 /// As much as a main thread has, where `App::run` runs the same hooks.
-const STACK_BYTES: usize = 8 << 20;
+pub(crate) const STACK_BYTES: usize = 8 << 20;
 /// Maximum time for a shutdown that the node begins itself. A step that needs a stuck thread never ends.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum time for which a start waits for the comparison with the stored data. That needs a majority, which may start later.
+const DATA_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time between two looks at that comparison, during the start and after it.
+const STARTING_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const PANICKED: &str = "the program panicked during its start";
 
 /// Why a node of [`App::start`] did not start, or stopped by itself. It has the sentence with which [`App::run`] would end.
@@ -42,6 +47,9 @@ impl App {
     ///
     /// # Errors
     /// A mistake in the file or the program, a port or directory in use, or the error of a hook. The node has stopped then.
+    ///
+    /// It also fails if the program would misread its stored data. If no majority of the cluster answers within ten seconds, the node
+    /// starts, and [`ended`](App::ended) gives that error later.
     pub async fn start(
         config: impl Into<PathBuf>,
         make: impl FnOnce() -> Self + Send + 'static,
@@ -62,7 +70,8 @@ impl App {
     /// Completes when a node of [`start`](App::start) has stopped: after a shutdown, a failure, or its removal from the cluster.
     ///
     /// # Errors
-    /// Its disk or a listener failed, or [an entity hangs](Node::stuck). End the process then. For any other node it fails at once.
+    /// Its disk or a listener failed, it would misread its stored data, or [an entity hangs](Node::stuck). End the process then.
+    /// For any other node it fails at once.
     pub async fn ended(node: &Node) -> Result<(), AppError> {
         let guest = node.service::<GuestService>();
         let guest = guest.ok_or_else(|| AppError("App::ended takes only a node of App::start".to_owned()))?;
@@ -166,7 +175,11 @@ async fn serve(
     let ((stops, mut requests), temporary) = (mpsc::unbounded_channel(), Mutex::new(temporary));
     let guest = Arc::new(GuestService { stops, failure: OnceLock::new(), ended: SetOnce::new(), temporary });
     node.add_service(guest.clone());
-    let serving = plan.serve(program, node, &mut listeners, || drop(caller.result.send(Ok(node.clone()))));
+    let on_started = async {
+        let _no_majority = timeout(DATA_CHECK_TIMEOUT, data_accepted(node)).await;
+        drop(caller.result.send(Ok(node.clone())));
+    };
+    let serving = plan.serve(program, node, &mut listeners, on_started);
     let stop = tokio::select! {
         biased;
         reply = requests.recv() => Ok(reply),
@@ -174,6 +187,7 @@ async fn serve(
         _ = guest.ended.wait() => Ok(None),
         failure = node.failed() => Err(Failure::of(failure)),
         reason = node.stuck() => Err(Failure::new(format!("restart this process, because {reason}"))),
+        reason = data_refused(node) => Err(Failure::new(reason)),
         served = AssertUnwindSafe(serving).catch_unwind() => {
             served.unwrap_or_else(|_| Err(Failure::new(PANICKED))).map(|()| None)
         }
@@ -198,4 +212,21 @@ async fn serve(
         guest.end();
     }
     served
+}
+
+async fn data_accepted(node: &Node) {
+    while node.data_check() != DataCheck::Passed {
+        sleep(STARTING_POLL_INTERVAL).await;
+    }
+}
+
+/// Gives the reason. A node of `App::run` stays unready instead, which a deploy sees. A guest's own server would look healthy.
+async fn data_refused(node: &Node) -> String {
+    loop {
+        match node.data_check() {
+            DataCheck::Refused(reason) => return reason,
+            DataCheck::Passed if !is_starting(node) => sleep(POLL_INTERVAL).await,
+            _ => sleep(STARTING_POLL_INTERVAL).await,
+        }
+    }
 }

@@ -16,6 +16,7 @@ mod trace_export;
 mod without_node;
 
 pub use guest::AppError;
+pub(crate) use guest::STACK_BYTES;
 pub use options::NodeOptions;
 pub use run::{run_node, sections};
 pub use without_node::run_without_node;

@@ -64,7 +64,7 @@ impl NodePlan {
         program: Program,
         node: &Node,
         listeners: &mut Listeners,
-        on_started: impl FnOnce(),
+        on_started: impl Future<Output = ()>,
     ) -> Result<(), Failure> {
         let Self { config, members, probe, settings } = self;
         if let Some(probe) = probe {
@@ -81,7 +81,7 @@ impl NodePlan {
         let serving = async {
             program.start(node, &cluster, &*settings).await?;
             listeners.start(node, &config, services, settings).await?;
-            on_started();
+            on_started.await;
             Err(listeners.failed().await)
         };
         tokio::select! {

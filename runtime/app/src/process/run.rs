@@ -54,7 +54,7 @@ fn run_logged(mut app: App, file: NodeFile, input: Input, log: &Log) -> Result<(
         log.attach(&node);
         actix_rt::spawn(identity.follow(node.clone(), reloads).boxed_local());
         let served = tokio::select! {
-            served = plan.serve(app.program, &node, &mut listeners, || ()) => served,
+            served = plan.serve(app.program, &node, &mut listeners, async {}) => served,
             reason = ends.next() => {
                 tracing::info!(reason, "shutting down; a signal after two seconds ends the process at once");
                 Ok(())

@@ -13,11 +13,11 @@ use tokio::sync::oneshot;
 
 use super::program::{Counter, GRACE, in_task, one_shard};
 
-fn app() -> App {
+pub(super) fn app() -> App {
     App::new("demo").entity::<Counter>().entity_options(one_shard())
 }
 
-fn files(nodes: usize) -> (Vec<Place>, (TempDir, Ports)) {
+pub(super) fn files(nodes: usize) -> (Vec<Place>, (TempDir, Ports)) {
     let (root, ports) = (tempfile::tempdir().unwrap(), Ports::reserve());
     let (http, quic): (Vec<_>, Vec<_>) =
         (1..=nodes).map(|it| (ports.address(it), ports.port(nodes + it))).unzip();
@@ -27,7 +27,7 @@ fn files(nodes: usize) -> (Vec<Place>, (TempDir, Ports)) {
     (places, (root, ports))
 }
 
-async fn add(node: Node) -> u64 {
+pub(super) async fn add(node: Node) -> u64 {
     node.entities_of::<Counter>().unwrap().get("a").add(1).deadline(TIMEOUT).await.unwrap()
 }
 

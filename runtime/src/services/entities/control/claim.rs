@@ -12,7 +12,7 @@ use synod_protocols::LogIndex;
 use tokio::time::sleep;
 
 use crate::cluster::Capability;
-use crate::node::{Node, Problem, Service};
+use crate::node::{DataCheck, Node, Problem, Service};
 use crate::retry::Backoff;
 use crate::services::backup_parts::pending::read_pending_row;
 use crate::services::entities::control::kind_survey::stored_kind;
@@ -46,6 +46,7 @@ pub(crate) struct KindClaim {
     status: Mutex<Option<Value>>,
     /// Why the host has not started, for its readiness.
     problem: Mutex<Option<String>>,
+    data_check: Mutex<DataCheck>,
 }
 
 /// Why a claim has not succeeded.
@@ -69,6 +70,10 @@ impl Service for KindClaim {
         Box::pin(ready(self.status.lock().clone().map(|status| ("schemas", status))))
     }
 
+    fn data_check(&self) -> DataCheck {
+        self.data_check.lock().clone()
+    }
+
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         Box::pin(ready(self.problem.lock().clone().map_or(Ok(()), |text| Err(Problem::new("shards", text)))))
     }
@@ -88,6 +93,7 @@ impl KindClaim {
             schema,
             status: Mutex::default(),
             problem: Mutex::default(),
+            data_check: Mutex::new(DataCheck::Pending),
         }))
     }
 
@@ -100,10 +106,13 @@ impl KindClaim {
                 Ok(()) => {
                     self.cluster.learn_level().await;
                     *self.problem.lock() = None;
+                    *self.data_check.lock() = DataCheck::Passed;
                     return true;
                 }
                 Err(ClaimObstacle::Retry) => {}
                 Err(ClaimObstacle::Waits(event)) => {
+                    // The node that it waits for may start only after this one.
+                    *self.data_check.lock() = DataCheck::Passed;
                     let text = format!("the pool {} starts on this node when {event}", self.placements.pool);
                     if self.problem.lock().replace(text.clone()).as_ref() != Some(&text) {
                         tracing::info!(%node, "{text}");
@@ -111,6 +120,7 @@ impl KindClaim {
                 }
                 Err(ClaimObstacle::Refused(error)) => {
                     tracing::error!(%node, %error, "this node takes no shards");
+                    *self.data_check.lock() = DataCheck::Refused(error.clone());
                     *self.problem.lock() = Some(error);
                     return false;
                 }
