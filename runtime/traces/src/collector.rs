@@ -20,6 +20,7 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter};
 use prost::Message;
+use rustls::crypto::ring::default_provider;
 use synod::retry::Backoff;
 use ureq::Agent;
 use ureq::http::{HeaderMap, Uri};
@@ -63,7 +64,9 @@ impl CollectorClient {
         let config = Agent::config_builder().http_status_as_error(false).max_redirects(0).proxy(None);
         let requests = &options.requests;
         let roots = requests.authorities.as_deref().map_or(RootCerts::WebPki, RootCerts::new_with_certs);
-        let tls = TlsConfig::builder().root_certs(roots).client_cert(requests.client.clone()).build();
+        // Otherwise ureq takes the default provider of the process, which belongs to the program.
+        let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(Arc::new(default_provider()));
+        let tls = tls.root_certs(roots).client_cert(requests.client.clone()).build();
         Ok(Self {
             agent: config.tls_config(tls).timeout_global(requests.timeout.or(Some(TIMEOUT))).build().into(),
             is_compressed: requests.is_compressed,

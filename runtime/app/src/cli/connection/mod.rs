@@ -8,7 +8,7 @@ mod token;
 
 pub(crate) use endpoint::RESERVED;
 pub use endpoint::{Endpoint, local_agent};
-pub(crate) use options::trusting;
 pub use options::{Connection, Endpoints, GroupOption};
+pub(crate) use options::{trusting, trusting_roots};
 pub use refusals::{Refusals, is_for_another_node};
 pub use token::new_token;

@@ -3,9 +3,11 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use rustls::crypto::ring::default_provider;
 use ureq::Agent;
 use ureq::config::{Config, ConfigBuilder};
 use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
@@ -123,6 +125,7 @@ impl Connection {
     fn build(&self, config: ConfigBuilder<AgentScope>) -> Result<Agent, Failure> {
         let config = config
             .http_status_as_error(false)
+            .tls_config(trusting_roots(RootCerts::WebPki))
             .proxy(None)
             .max_redirects(0)
             .max_idle_connections(512)
@@ -176,6 +179,14 @@ pub(crate) fn trusting(path: &Path) -> Result<TlsConfig, Failure> {
     trusting_pem(&read_certificates(path)?, path)
 }
 
+/// It names its provider. Otherwise ureq takes the default of the process, which belongs to the program.
+pub(crate) fn trusting_roots(roots: RootCerts) -> TlsConfig {
+    TlsConfig::builder()
+        .unversioned_rustls_crypto_provider(Arc::new(default_provider()))
+        .root_certs(roots)
+        .build()
+}
+
 fn read_certificates(path: &Path) -> Result<Vec<u8>, Failure> {
     std::fs::read(path).map_err(|error| Failure::at(path, "read the certificates", error))
 }
@@ -189,7 +200,7 @@ fn cluster_of(pem: &[u8]) -> Option<String> {
 
 fn trusting_pem(pem: &[u8], path: &Path) -> Result<TlsConfig, Failure> {
     let roots = certificates(pem).map_err(|error| Failure::at(path, "read the certificates", error))?;
-    Ok(TlsConfig::builder().root_certs(RootCerts::new_with_certs(&roots)).build())
+    Ok(trusting_roots(RootCerts::new_with_certs(&roots)))
 }
 
 fn certificates(pem: &[u8]) -> Result<Vec<Certificate<'static>>, String> {

@@ -9,11 +9,12 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use md5::{Digest, Md5};
 use rusty_s3::{Method, UrlStyle, signing};
 use ureq::http::{Request, Response};
+use ureq::tls::RootCerts;
 use ureq::{Agent, Body};
 
 use super::credentials::CredentialSource;
 use super::settings::S3Settings;
-use crate::cli::connection::trusting;
+use crate::cli::connection::{trusting, trusting_roots};
 use crate::cli::failure::Failure;
 
 /// The pauses before the second and the third attempt of a request.
@@ -92,6 +93,7 @@ impl Bucket {
             base.and_then(|base| rusty_s3::Bucket::new(base, style, name.to_owned(), settings.region()).ok());
         let mut config = Agent::config_builder()
             .http_status_as_error(false)
+            .tls_config(trusting_roots(RootCerts::WebPki))
             .proxy(None)
             .max_redirects(0)
             .timeout_resolve(Some(READ_TIMEOUT))
