@@ -1,6 +1,9 @@
 //! An axum server that counts the likes of posts in entities. It takes its address, and a node's file for data that lasts.
+//!
+//! It also has the commands of an `App`, such as `check` and `export`.
 
 use std::collections::BTreeSet;
+use std::process::ExitCode;
 
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
@@ -35,12 +38,15 @@ async fn like(
 }
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
+async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
+    let app = || App::new("likes").entity::<Post>();
+    if let Some(code) = App::run_command(std::env::args_os(), app) {
+        return Ok(code);
+    }
+
     let mut arguments = std::env::args().skip(1);
     let address = arguments.next().unwrap_or_else(|| "127.0.0.1:8000".to_owned());
     let listener = tokio::net::TcpListener::bind(&address).await?;
-
-    let app = || App::new("likes").entity::<Post>();
     let node = match arguments.next() {
         Some(config) => App::start(config, app).await?,
         None => App::start_temporary(app).await?,
@@ -53,5 +59,5 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         signal = tokio::signal::ctrl_c() => signal?,
     }
     node.shutdown(std::time::Duration::from_secs(2)).await;
-    Ok(())
+    Ok(ExitCode::SUCCESS)
 }

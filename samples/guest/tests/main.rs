@@ -1,9 +1,11 @@
-//! The tests that need further features of tokio and synod: `cargo test -p guest --features full`.
+//! The tests that need further features of tokio, serde_json and synod: `cargo test -p guest --features full`.
 
 mod foreign_json;
 mod foreign_types;
 #[path = "../../../runtime/app/tests/app/guest/mod.rs"]
 mod guest;
+#[path = "../../../runtime/proxy/tests/json_features.rs"]
+mod json_features;
 
 use std::process::Command;
 
@@ -12,6 +14,18 @@ use synod_testkit::{Ports, Process, Signal, http, until};
 /// The runtime of the tests in `guest`.
 fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_multi_thread().worker_threads(3).enable_all().build().unwrap()
+}
+
+#[test]
+fn another_crate_has_changed_serde_json() {
+    let text = r#"{"z":1.50,"a":2}"#;
+    assert_eq!(serde_json::from_str::<serde_json::Value>(text).unwrap().to_string(), text);
+}
+
+#[test]
+fn the_sample_has_the_commands_of_an_app() {
+    let help = Command::new(env!("CARGO_BIN_EXE_guest")).args(["export", "--help"]).output().unwrap();
+    assert!(help.status.success() && String::from_utf8_lossy(&help.stdout).contains("--backup"), "{help:?}");
 }
 
 #[test]
