@@ -1,5 +1,6 @@
 //! A user's name and money. The entity's id is that of the signed-in caller.
 
+use synod::services::entities::{Entity, StateVersion};
 use synod_app::prelude::*;
 
 pub const WELCOME_EUROS: u32 = 5000;
@@ -12,10 +13,22 @@ pub struct User {
     pub euros: u64,
 }
 
+/// An event has only what changes. With the whole next state, a rolled-back program would drop the fields that it lacks.
+#[derive(Serialize, Deserialize)]
+pub enum Event {
+    Named(String),
+    NewBalance(u64),
+}
+
 #[entity("user", strict, gateway)]
 impl User {
-    fn apply(&mut self, next: User) {
-        *self = next;
+    const STATE_VERSION: StateVersion<Self> = StateVersion::after::<UserV1>();
+
+    fn apply(&mut self, event: Event) {
+        match event {
+            Event::Named(name) => self.name = Some(name),
+            Event::NewBalance(euros) => self.euros = euros,
+        }
     }
 
     #[unique("name")]
@@ -41,18 +54,47 @@ impl User {
     pub fn welcome(user: &mut Live<Self>, name: String) -> Result<(), String> {
         require(user.name.is_none(), "You have a name already.")?;
         require((1..=50).contains(&name.chars().count()), "A name has 1 to 50 characters.")?;
-        user.persist(User { name: Some(name), euros: user.euros + u64::from(WELCOME_EUROS) });
+        user.persist(Event::Named(name));
+        user.persist(Event::NewBalance(user.euros + u64::from(WELCOME_EUROS)));
         Ok(())
     }
 
     pub fn deposit(user: &mut Live<Self>, euros: u32) {
-        user.persist(User { euros: user.euros + u64::from(euros), ..user.profile() });
+        user.persist(Event::NewBalance(user.euros + u64::from(euros)));
     }
 
     pub fn withdraw(user: &mut Live<Self>, euros: u32) -> Result<(), String> {
         let euros = user.euros.checked_sub(euros.into()).ok_or("You have too little money.")?;
-        user.persist(User { euros, ..user.profile() });
+        user.persist(Event::NewBalance(euros));
         Ok(())
+    }
+}
+
+/// The state and the event of the first version, which existing data directories have.
+#[derive(Default, Serialize, Deserialize)]
+struct UserV1 {
+    name: Option<String>,
+    euros: u64,
+}
+
+impl Entity for UserV1 {
+    type Event = Self;
+
+    fn apply(&mut self, next: Self) {
+        *self = next;
+    }
+}
+
+impl From<UserV1> for User {
+    fn from(UserV1 { name, euros }: UserV1) -> Self {
+        Self { name, euros }
+    }
+}
+
+/// Only a projection would get such events.
+impl From<UserV1> for Event {
+    fn from(old: UserV1) -> Self {
+        Self::NewBalance(old.euros)
     }
 }
 

@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use lot::{Item, Lot};
-use synod::services::entities::Principal;
+use synod::services::entities::{Principal, TestEntity};
 use synod::sim::{SimCluster, for_each_seed};
 use synod_app::prelude::*;
 use user::{User, WELCOME_EUROS};
@@ -58,6 +58,36 @@ fn the_sum_of_money_stays_the_same_while_nodes_fail() {
             assert_eq!(balances(&cluster).await, expected.map(u64::from));
         });
     });
+}
+
+/// The first version of a user.
+#[derive(Default, Serialize, Deserialize)]
+struct EarlierUser {
+    name: Option<String>,
+    euros: u64,
+}
+
+#[entity("user")]
+impl EarlierUser {
+    fn apply(&mut self, next: EarlierUser) {
+        *self = next;
+    }
+
+    pub(crate) fn save(user: &mut Live<Self>, name: String, euros: u64) {
+        user.persist(Self { name: Some(name), euros });
+    }
+}
+
+#[test]
+fn a_user_of_the_first_version_keeps_name_and_money() {
+    for events in [1, 101] {
+        let (mut earlier, mut user) = (TestEntity::<EarlierUser>::new("ann"), TestEntity::<User>::new("ann"));
+        (1..=events).for_each(|euros| earlier.call(|it| it.save("Ann", euros)).unwrap());
+        user.restore(&earlier.stored()).unwrap();
+        user.call(|it| it.deposit(5)).unwrap();
+        user.restart().unwrap();
+        assert_eq!((user.state().name.as_deref(), user.state().euros), (Some("Ann"), events + 5));
+    }
 }
 
 fn app() -> App {
