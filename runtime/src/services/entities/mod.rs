@@ -87,6 +87,7 @@ mod idempotency;
 mod import;
 mod indexes;
 mod jobs;
+mod key_range;
 mod keys;
 mod kinds;
 mod live;

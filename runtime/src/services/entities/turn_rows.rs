@@ -119,9 +119,17 @@ impl TurnRows {
 
     /// The same for a handler, within its limits.
     pub(crate) fn read(&self, scan: &RowScan) -> Result<ScannedRows, RowFault> {
+        self.read_by(&mut || self.scan(scan))
+    }
+
+    /// The same for several scans that count as one.
+    pub(crate) fn read_by(
+        &self,
+        scan: &mut dyn FnMut() -> Result<ScannedRows, Unhandled>,
+    ) -> Result<ScannedRows, RowFault> {
         let mut reads = self.reads.lock();
         reads.fault.clone().map_or(Ok(()), Err)?;
-        let found = self.scan(scan).map_err(|why| (why, None))?;
+        let found = scan().map_err(|why| (why, None))?;
         reads.scans += 1;
         reads.bytes += found.rows.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
         if reads.scans > TURN_SCANS_MAX || reads.bytes > TURN_BYTES_MAX {

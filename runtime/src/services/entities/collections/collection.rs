@@ -1,6 +1,6 @@
 //! [`Collection`]: the name and the types of sorted rows that each entity of a kind has.
 
-use std::any::Any;
+use std::any::{Any, type_name};
 use std::marker::PhantomData;
 use std::ops::RangeBounds;
 use std::panic::RefUnwindSafe;
@@ -9,14 +9,17 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::services::entities::collections::compatibility::{check_key, mark_key};
-use crate::services::entities::collections::range::{RowRange, RowSelection};
+use crate::services::entities::collections::range::{RowRange, keys_between};
 use crate::services::entities::collections::stored_form::{
     KEY_BYTES_MAX, StoredForm, abandon, checked_key, row_key, split_row_key, unreadable,
 };
 use crate::services::entities::entity::{Entity, EntityTurn, Live};
-use crate::services::entities::keys::decoding::{convert_prefix, decode_key};
-use crate::services::entities::keys::encoding::{KeyOrder, encode_key, encode_key_in};
+use crate::services::entities::key_range::KeyRange;
+use crate::services::entities::keys::dates::DatedKey;
+use crate::services::entities::keys::decoding::{convert_prefix, decode_key, rewrite_key};
+use crate::services::entities::keys::encoding::{KeyOrder, encode_dated, encode_key, encode_key_in};
 use crate::services::entities::keys::parts::{KeyError, text_prefix};
+use crate::services::entities::keys::spelling::respelled;
 use crate::services::entities::keys::typed::{KeyLike, KeyTuple};
 use crate::services::entities::persistence::change::RowUpdate;
 use crate::services::entities::persistence::rows::block::SortedRow;
@@ -174,10 +177,8 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
 
     /// The rows with keys in a range, in ascending order. `..` selects all.
     pub fn range(&self, keys: impl RangeBounds<K>) -> RowRange<K, V> {
-        RowRange::new(
-            self.form,
-            RowSelection::between(keys.start_bound().map(encode_key), keys.end_bound().map(encode_key)),
-        )
+        let (start, end) = (keys.start_bound().map(encode_dated), keys.end_bound().map(encode_dated));
+        RowRange::new(self.form, keys_between(start, end, &dated_prefix::<K>(Vec::new())))
     }
 
     /// The rows whose keys are tuples with this first element, in ascending order.
@@ -185,14 +186,14 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
     where
         K: KeyTuple,
     {
-        RowRange::new(self.form, encode_key(&first).map(RowSelection::with_prefix))
+        RowRange::new(self.form, encode_key(&first).map(|it| KeyRange::with_prefix(&dated_prefix::<K>(it))))
     }
 }
 
 impl<V: Serialize + DeserializeOwned> Collection<String, V> {
     /// The rows whose keys start with this text, in ascending order.
     pub fn starts_with(&self, text: &str) -> RowRange<String, V> {
-        RowRange::new(self.form, Ok(RowSelection::with_prefix(text_prefix(text))))
+        RowRange::new(self.form, Ok(KeyRange::with_prefix(&DatedKey::without_dates(text_prefix(text)))))
     }
 }
 
@@ -258,6 +259,12 @@ where
 
 fn normal_key<K: Serialize + DeserializeOwned>(key: &[u8], order: KeyOrder) -> Result<Vec<u8>, KeyError> {
     encode_key_in(order, &decode_key::<K>(&convert_prefix::<K>(key)?)?)
+}
+
+/// Notes whether a date follows the prefix. That takes several reads of a key, and only chrono's dates go beyond the year 9999.
+fn dated_prefix<K: Serialize + DeserializeOwned>(prefix: Vec<u8>) -> DatedKey {
+    let dated = type_name::<K>().contains("chrono::").then(|| respelled(rewrite_key::<K>, &prefix));
+    dated.flatten().filter(|it| it.bytes == prefix).unwrap_or(DatedKey::without_dates(prefix))
 }
 
 fn with_type<T: Any>(argument: &dyn Any) -> &T {

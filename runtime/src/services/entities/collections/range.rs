@@ -14,11 +14,14 @@ use crate::services::entities::collections::stored_form::{
     StoredForm, abandon, checked_key, fault, require_conversion, row_key, split_row_key, unreadable,
 };
 use crate::services::entities::entity::{Entity, EntityTurn, Live};
+use crate::services::entities::key_range::KeyRange;
+use crate::services::entities::keys::dates::DatedKey;
 use crate::services::entities::keys::decoding::decode_key;
 use crate::services::entities::keys::parts::KeyError;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
-use crate::services::entities::persistence::rows::scan::RowScan;
+use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
+use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::turn_rows::{PagesRead, RowFault};
 use crate::wire::{TraceFn, probe_type};
 
@@ -33,15 +36,12 @@ pub struct RowRange<K, V> {
     key: PhantomData<fn() -> K>,
 }
 
-/// The bounds of encoded keys. Each stands for all keys with that prefix.
-pub(super) struct RowSelection([Bound<Vec<u8>>; 2]);
-
 /// A range without its types.
 struct RawRowRange {
     collection: &'static str,
     key_type: TraceFn,
     is_converted: bool,
-    selection: Result<RowSelection, KeyError>,
+    selection: Result<KeyRange, KeyError>,
     order: RowOrder,
     /// `None` at the end.
     next: Option<RowCursor>,
@@ -91,7 +91,7 @@ impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> RowRange<K, V> {
         self.one_by_one(entity).next()
     }
 
-    pub(super) fn new(form: StoredForm<V>, selection: Result<RowSelection, KeyError>) -> Self {
+    pub(super) fn new(form: StoredForm<V>, selection: Result<KeyRange, KeyError>) -> Self {
         let (order, next) = (RowOrder::Ascending, Some(RowCursor::START));
         let rows = RawRowRange {
             collection: form.name,
@@ -123,37 +123,18 @@ impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> RowRange<K, V> {
     }
 }
 
-impl RowSelection {
-    pub(super) fn between(
-        start: Bound<Result<Vec<u8>, KeyError>>,
-        end: Bound<Result<Vec<u8>, KeyError>>,
-    ) -> Result<Self, KeyError> {
-        let [start, end] = [start, end].map(|bound| match bound {
-            Bound::Included(key) => key.map(Bound::Included),
-            Bound::Excluded(key) => key.map(Bound::Excluded),
-            Bound::Unbounded => Ok(Bound::Unbounded),
-        });
-        Ok(Self([start?, end?]))
-    }
-
-    pub(super) fn with_prefix(prefix: Vec<u8>) -> Self {
-        Self([Bound::Included(prefix.clone()), Bound::Included(prefix)])
-    }
-
-    fn span(&self, entity: &str, collection: &str) -> RowSpan {
-        let span_of = |prefix: &[u8]| RowSpan::of_prefix(&row_key(entity, collection, prefix));
-        let start = match &self.0[0] {
-            Bound::Included(key) => span_of(key).start,
-            Bound::Excluded(key) => span_of(key).end,
-            Bound::Unbounded => span_of(&[]).start,
-        };
-        let end = match &self.0[1] {
-            Bound::Included(key) => span_of(key).end,
-            Bound::Excluded(key) => span_of(key).start,
-            Bound::Unbounded => span_of(&[]).end,
-        };
-        RowSpan { start, end }
-    }
+/// The range between two encoded bounds.
+pub(super) fn keys_between(
+    start: Bound<Result<DatedKey, KeyError>>,
+    end: Bound<Result<DatedKey, KeyError>>,
+    prefix: &DatedKey,
+) -> Result<KeyRange, KeyError> {
+    let [start, end] = [start, end].map(|bound| match bound {
+        Bound::Included(key) => key.map(Bound::Included),
+        Bound::Excluded(key) => key.map(Bound::Excluded),
+        Bound::Unbounded => Ok(Bound::Unbounded),
+    });
+    Ok(KeyRange::new(prefix, start?.as_ref(), end?.as_ref()))
 }
 
 impl RawRowRange {
@@ -165,7 +146,8 @@ impl RawRowRange {
             (PagesRead::None | PagesRead::Unpaged, RowOrder::Ascending)
         );
         if let Some(cursor) = self.next.as_ref().filter(|_| is_followable) {
-            let last = self.key_at(cursor.last.as_deref())?.max(self.key_at(followed.after.as_deref())?);
+            let last =
+                self.later(self.key_at(cursor.last.as_deref())?, self.key_at(followed.after.as_deref())?);
             self.next = Some(RowCursor { last: last.map(|key| self.place_of(key)), era: cursor.era });
         }
         let rows = self.next_page(turn, limit)?;
@@ -180,21 +162,48 @@ impl RawRowRange {
             require_conversion(turn, self.collection);
         }
         check_key(turn, self.collection, self.key_type)?;
-        let mut span = match &self.selection {
-            Ok(selection) => selection.span(&turn.name, self.collection),
+        let mut range = match &self.selection {
+            Ok(range) => range.clone(),
             Err(error) => return checked_key(self.collection, Err(error.clone())).map(|_| Vec::new()),
         };
         if let Some(key) = self.key_at(cursor.last.as_deref())? {
-            span = span.after(&row_key(&turn.name, self.collection, key), self.order);
+            range.continue_after(key, self.order);
         }
+        let mut spans = range.row_spans(self.order, &|key| row_key(&turn.name, self.collection, key));
         // One more row shows whether another page follows.
-        let scan =
-            RowScan { span, order: self.order, rows_max: limit.saturating_add(1), bytes_max: PAGE_BYTES };
-        let mut found = turn.rows.read(&scan)?;
+        let rows_max = limit.saturating_add(1);
+        let mut found = turn.rows.read_by(&mut || self.scan(turn, std::mem::take(&mut spans), rows_max))?;
         found.rows.truncate(limit);
         let after = |row| RowCursor { last: Some(self.place_of(key_in(row))), era: None };
         self.next = found.is_full.then(|| found.rows.last().map_or(cursor, after));
         Ok(found.rows)
+    }
+
+    /// The first rows of these spans, up to the size of a page.
+    fn scan(
+        &self,
+        turn: &EntityTurn,
+        spans: Vec<RowSpan>,
+        rows_max: usize,
+    ) -> Result<ScannedRows, Unhandled> {
+        let mut found = ScannedRows::default();
+        for span in spans {
+            let bytes: usize = found.rows.iter().map(|(key, value)| key.len() + value.len()).sum();
+            let (rows_max, bytes_max) = (rows_max - found.rows.len(), PAGE_BYTES.saturating_sub(bytes));
+            let mut more = turn.rows.scan(&RowScan { span, order: self.order, rows_max, bytes_max })?;
+            more.rows.splice(..0, found.rows);
+            found = more;
+            if found.is_full {
+                break;
+            }
+        }
+        Ok(found)
+    }
+
+    /// The later one of two keys.
+    fn later<'a>(&self, one: Option<&'a [u8]>, other: Option<&'a [u8]>) -> Option<&'a [u8]> {
+        let Ok(range) = &self.selection else { return None };
+        one.into_iter().chain(other).max_by(|one, other| range.compare(one, other))
     }
 
     /// The content of a cursor at this key.

@@ -1,5 +1,7 @@
 //! A host's answer to a query, for the shards of one thread. It reads only committed rows.
 
+use std::io;
+use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,11 +15,14 @@ use tokio::time::timeout;
 use crate::services::entities::indexes::backfill::wait_until;
 use crate::services::entities::indexes::host::{HostedIndex, IndexHost};
 use crate::services::entities::indexes::layout::{IndexRows, touches};
+use crate::services::entities::key_range::KeyRange;
+use crate::services::entities::keys::dates::DatedKey;
 use crate::services::entities::keys::parts::text_prefix;
 use crate::services::entities::messages::index_error::IndexError;
 use crate::services::entities::messages::indexes::{
     AskIndex, FoundEntries, IndexReply, IndexSelection, KeyBound,
 };
+use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
@@ -49,9 +54,12 @@ pub(crate) struct IndexRead {
     index: Arc<HostedIndex>,
     pages: Arc<Pages>,
     selection: IndexSelection,
-    scan: RowScan,
+    range: KeyRange,
     has_level_3: bool,
 }
+
+/// The rows of one span, or the scan that still needs the disk.
+type SpanScan = Result<ScannedRows, UnreadRows>;
 
 enum ShardReadiness {
     Current,
@@ -85,7 +93,7 @@ impl IndexRead {
             return Err(IndexError::MixedVersions);
         }
         let (pages, has_level_3) = (shard.pages.clone(), shard.system.may_write_level_3());
-        Ok(Self { scan: scan_of(&index, &selection)?, index, pages, selection, has_level_3 })
+        Ok(Self { range: range_of(&index, &selection)?, index, pages, selection, has_level_3 })
     }
 
     pub(crate) async fn answer(mut self, mut shards: Vec<QueriedShard>, mut reply: IndexReply) -> IndexReply {
@@ -95,7 +103,7 @@ impl IndexRead {
             match readiness {
                 ShardReadiness::Current => match self.scan(shard, &mut reply.found) {
                     Some(Ok(found)) => self.add(&mut reply, shard, found),
-                    Some(Err(unread)) => on_disk.push((shard, unread)),
+                    Some(Err(scans)) => on_disk.push((shard, scans)),
                     None => {}
                 },
                 ShardReadiness::Locked => reply.is_locked = true,
@@ -105,11 +113,11 @@ impl IndexRead {
         let pages = &self.pages.clone();
         let reads = on_disk
             .into_iter()
-            .map(|(shard, unread)| async move { (shard, read_rows(&shard.journal, pages, unread).await) });
+            .map(|(shard, scans)| async move { (shard, read_spans(&shard.journal, pages, scans).await) });
         let mut reads = stream::iter(reads).buffer_unordered(READS_MAX);
         while let Some((shard, read)) = reads.next().await {
             // After a failed read, the caller asks again.
-            if let Ok(found) = read.map(|scanned| self.entries_of(scanned)) {
+            if let Ok(found) = read.map(|scans| self.entries_of(scans)) {
                 self.add(&mut reply, shard, found);
             }
         }
@@ -123,7 +131,9 @@ impl IndexRead {
         {
             return ShardReadiness::Unproven;
         }
-        let open = shard.journal.inspect(|it| intents_where(it, &|change| touches(change, &self.scan.span)));
+        let spans = self.row_spans();
+        let is_touched = |change: &ShardChange| spans.iter().any(|span| touches(change, span));
+        let open = shard.journal.inspect(|it| intents_where(it, &is_touched));
         let are_decided = |journal: &mut Journal| !open.iter().any(|intent| has_intent(journal, intent));
         if open.is_empty() || timeout(TIMEOUT, wait_until(&shard.journal, &are_decided)).await.is_ok() {
             ShardReadiness::Current
@@ -133,7 +143,11 @@ impl IndexRead {
     }
 
     /// `None` if the tenure has ended.
-    fn scan(&self, shard: &QueriedShard, all: &mut FoundEntries) -> Option<Result<FoundEntries, UnreadRows>> {
+    fn scan(
+        &self,
+        shard: &QueriedShard,
+        all: &mut FoundEntries,
+    ) -> Option<Result<FoundEntries, Vec<SpanScan>>> {
         let (index, rows) = (&self.index, self.index.rows());
         shard.journal.inspect(|journal| {
             (journal.succession().tenure() == shard.tenure).then_some(())?;
@@ -141,21 +155,52 @@ impl IndexRead {
             all.is_partial |= head.has_gaps;
             let is_own = (head.source, head.program) == (index.definition.source, index.program);
             Some(if is_own && head.is_readable() {
-                journal.rows().scan(&self.scan).map(|scanned| self.entries_of(scanned))
+                let scans = self.scan_spans(journal);
+                if scans.iter().all(Result::is_ok) { Ok(self.entries_of(scans)) } else { Err(scans) }
             } else {
                 Ok(IndexError::Building { shards: 1, remaining: head.remaining(journal, rows.kind) }.into())
             })
         })
     }
 
-    fn entries_of(&self, scanned: ScannedRows) -> FoundEntries {
+    /// Scans the spans until those in memory fill a page.
+    fn scan_spans(&self, journal: &mut Journal) -> Vec<SpanScan> {
+        let (mut scans, mut rows_max) = (Vec::new(), self.rows_max());
+        for span in self.row_spans() {
+            let scan = RowScan { order: order_of(&self.selection), rows_max, ..RowScan::all(span) };
+            let scanned = journal.rows().scan(&scan);
+            rows_max = rows_max.saturating_sub(scanned.as_ref().map_or(0, |it| it.rows.len()));
+            scans.push(scanned);
+            if rows_max == 0 {
+                break;
+            }
+        }
+        scans
+    }
+
+    fn row_spans(&self) -> Vec<RowSpan> {
+        self.range.row_spans(order_of(&self.selection), &|key| self.index.rows().entry(key))
+    }
+
+    const fn rows_max(&self) -> usize {
+        if self.selection.is_count { COUNTED_MAX } else { self.selection.limit as usize + 1 }
+    }
+
+    /// The scans have read what they need from the disk.
+    fn entries_of(&self, scans: Vec<SpanScan>) -> FoundEntries {
         let name_bytes = self.index.rows().entry(&[]).len();
-        let entries = scanned.rows.into_iter().map(|(mut row, _)| {
+        let rows = scans.into_iter().flatten().flat_map(|scanned| scanned.rows).take(self.rows_max());
+        let entries = rows.map(|(mut row, _)| {
             row.advance(name_bytes);
             row
         });
-        let (source, has_level_3) = (Some(self.index.definition.source), self.has_level_3);
-        FoundEntries { entries: entries.collect(), source, has_level_3, ..FoundEntries::default() }
+        FoundEntries {
+            entries: entries.collect(),
+            date_prefixes: self.range.date_prefixes.clone(),
+            source: Some(self.index.definition.source),
+            has_level_3: self.has_level_3,
+            ..FoundEntries::default()
+        }
     }
 
     fn add(&mut self, reply: &mut IndexReply, shard: &QueriedShard, mut found: FoundEntries) {
@@ -168,35 +213,52 @@ impl IndexRead {
         reply.found.merge(found, &self.selection);
         // Further shards need only the entries before the last one of a full page.
         if let Some(last) = reply.found.entries.get(self.selection.limit as usize) {
-            let RowSpan { start, end } = &mut self.scan.span;
-            *if self.selection.is_descending { start } else { end } = self.index.rows().entry(last);
+            self.range.continue_after(last, order_of(&self.selection).reversed());
         }
     }
 }
 
-/// Each condition only narrows the span, so no bound or cursor leads out of the prefix.
-fn scan_of(index: &HostedIndex, selection: &IndexSelection) -> Result<RowScan, IndexError> {
-    let span_of = |parts: &[u8], tail: &[u8]| {
+async fn read_spans(
+    journal: &Replicated<Journal>,
+    pages: &Pages,
+    scans: Vec<SpanScan>,
+) -> io::Result<Vec<SpanScan>> {
+    let mut all = Vec::new();
+    for scan in scans {
+        all.push(match scan {
+            Ok(scanned) => Ok(scanned),
+            Err(unread) => Ok(read_rows(journal, pages, unread).await?),
+        });
+    }
+    Ok(all)
+}
+
+/// Each condition only narrows the range, so no bound or cursor leads out of the prefix.
+fn range_of(index: &HostedIndex, selection: &IndexSelection) -> Result<KeyRange, IndexError> {
+    let key_of = |parts: &[u8]| {
         let key = index.definition.converted(&[&selection.prefix[..], parts].concat());
         let key =
             key.map_err(|error| IndexError::Invalid(format!("a key does not fit the index: {error}")))?;
-        Ok::<_, IndexError>(RowSpan::of_prefix(&index.rows().entry(&[&key[..], tail].concat())))
+        // A caller with types has written its key as the index method does.
+        let stored =
+            index.definition.respelled(&key).filter(|it| selection.version.is_none() || it.bytes == key);
+        Ok::<_, IndexError>(stored.unwrap_or(DatedKey::without_dates(key)))
     };
-    let RowSpan { mut start, mut end } =
-        span_of(&[], &selection.starts_with.as_deref().map(text_prefix).unwrap_or_default())?;
-    if let Some(KeyBound { parts, is_included }) = &selection.start {
-        let equal = span_of(parts, &[])?;
-        start = start.max(if *is_included { equal.start } else { equal.end });
+    let bound_of = |bound: &Option<KeyBound>| match bound {
+        Some(KeyBound { parts, is_included: true }) => key_of(parts).map(Bound::Included),
+        Some(KeyBound { parts, is_included: false }) => key_of(parts).map(Bound::Excluded),
+        None => Ok(Bound::Unbounded),
+    };
+    let mut prefix = key_of(&[])?;
+    prefix.bytes.extend(selection.starts_with.as_deref().map(text_prefix).unwrap_or_default());
+    let (start, end) = (bound_of(&selection.start)?, bound_of(&selection.end)?);
+    let mut range = KeyRange::new(&prefix, start.as_ref(), end.as_ref());
+    if let Some(last) = &selection.after {
+        range.continue_after(last, order_of(selection));
     }
-    if let Some(KeyBound { parts, is_included }) = &selection.end {
-        let equal = span_of(parts, &[])?;
-        end = end.min(if *is_included { equal.end } else { equal.start });
-    }
-    let order = if selection.is_descending { RowOrder::Descending } else { RowOrder::Ascending };
-    let span = selection
-        .after
-        .iter()
-        .fold(RowSpan { start, end }, |span, last| span.after(&index.rows().entry(last), order));
-    let rows_max = if selection.is_count { COUNTED_MAX } else { selection.limit as usize + 1 };
-    Ok(RowScan { order, rows_max, ..RowScan::all(span) })
+    Ok(range)
+}
+
+const fn order_of(selection: &IndexSelection) -> RowOrder {
+    if selection.is_descending { RowOrder::Descending } else { RowOrder::Ascending }
 }

@@ -1,9 +1,22 @@
 //! Reads a key as a value, and checks the keys of callers without Rust types against a type.
 
+use serde::Serialize;
 use serde::de::{DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, SeqAccess, Visitor};
 
+use crate::services::entities::keys::dates::DatedKey;
+use crate::services::entities::keys::encoding::encode_dated;
 use crate::services::entities::keys::parts::{DEPTH_MAX, END, KeyError, KeyPart, NONE};
 use crate::wire::{whole_number, widened};
+
+/// What a type makes of the first parts of a key.
+pub(crate) enum KeyReading {
+    /// The key as the type writes it.
+    Whole(DatedKey),
+    /// The type asks for another part. If that is an enum, this is one of its variants.
+    Partial { variant: Option<&'static str> },
+}
+
+pub(crate) type RewriteKeyFn = fn(&[u8]) -> Result<KeyReading, KeyError>;
 
 pub(crate) fn decode_key<K: DeserializeOwned>(bytes: &[u8]) -> Result<K, KeyError> {
     let mut reader = KeyReader { rest: bytes, ..KeyReader::default() };
@@ -17,6 +30,16 @@ pub(crate) fn convert_prefix<K: DeserializeOwned>(bytes: &[u8]) -> Result<Vec<u8
     match K::deserialize(&mut reader) {
         Err(error) if !reader.is_exhausted => Err(error),
         Ok(_) | Err(_) => reader.finish().map(|()| reader.converted.unwrap_or_default()),
+    }
+}
+
+/// Reads the parts as [`convert_prefix`] does, and writes the key again.
+pub(crate) fn rewrite_key<K: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<KeyReading, KeyError> {
+    let mut reader = KeyReader { rest: bytes, converted: Some(Vec::new()), ..KeyReader::default() };
+    match K::deserialize(&mut reader) {
+        Ok(key) => reader.finish().and_then(|()| encode_dated(&key)).map(KeyReading::Whole),
+        Err(_) if reader.is_exhausted => Ok(KeyReading::Partial { variant: reader.missing_variant }),
+        Err(error) => Err(error),
     }
 }
 
@@ -36,6 +59,8 @@ struct KeyReader<'a> {
     depth: usize,
     /// Whether the type has asked for a part after the last one.
     is_exhausted: bool,
+    /// A variant of that part, if it is an enum.
+    missing_variant: Option<&'static str>,
     /// Whether the parts are converted for JSON, and not from it.
     is_shown: bool,
 }
@@ -174,9 +199,10 @@ impl<'de> Deserializer<'de> for &mut KeyReader<'_> {
     fn deserialize_enum<V: Visitor<'de>>(
         self,
         name: &str,
-        _: &[&str],
+        variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, KeyError> {
+        self.missing_variant = variants.first().copied().filter(|_| self.rest.is_empty());
         let part = self.part(|_| None)?;
         let variant = text_of(&part).ok_or_else(|| KeyError(format!("expected a variant of {name}")))?;
         visitor.visit_enum(variant.into_deserializer())

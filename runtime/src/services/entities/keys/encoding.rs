@@ -4,9 +4,11 @@
 //! version can add and reorder variants. An integer has the same bytes in every width.
 
 use std::any::type_name;
+use std::fmt::Display;
 
 use serde::ser::{self, Impossible, Serialize, Serializer};
 
+use crate::services::entities::keys::dates::{DatedKey, is_date};
 use crate::services::entities::keys::parts::{KeyError, KeyPart, NONE, write_text};
 
 /// Parts of the names of types whose serde form sorts otherwise than their values, each with the mend.
@@ -49,26 +51,41 @@ pub(crate) fn encode_key<K: Serialize + ?Sized>(key: &K) -> Result<Vec<u8>, KeyE
 }
 
 pub(crate) fn encode_key_in<K: Serialize + ?Sized>(order: KeyOrder, key: &K) -> Result<Vec<u8>, KeyError> {
+    written(order, key).map(|key| key.bytes)
+}
+
+/// For the bound of a range.
+pub(crate) fn encode_dated<K: Serialize + ?Sized>(key: &K) -> Result<DatedKey, KeyError> {
+    written(KeyOrder::Unchecked, key)
+}
+
+fn written<K: Serialize + ?Sized>(order: KeyOrder, key: &K) -> Result<DatedKey, KeyError> {
     // serde hides the wrapper, so such keys would sort the wrong way.
     if type_name::<K>().contains("cmp::Reverse<") {
         return Err(KeyError("a key cannot have a `Reverse`: read in descending order instead".to_owned()));
     }
-    let mut writer = KeyWriter(Vec::new(), order);
+    let mut writer = KeyWriter { key: DatedKey::default(), order, member_type: "" };
     writer.member(key)?;
-    Ok(writer.0)
+    Ok(writer.key)
 }
 
-struct KeyWriter(Vec<u8>, KeyOrder);
+struct KeyWriter {
+    key: DatedKey,
+    order: KeyOrder,
+    /// The name of the type that is being written.
+    member_type: &'static str,
+}
 
 type KeyWritten = Result<(), KeyError>;
 
 impl KeyWriter {
     fn member<T: Serialize + ?Sized>(&mut self, value: &T) -> KeyWritten {
-        self.1.check(type_name::<T>()).and_then(|()| value.serialize(self))
+        self.member_type = type_name::<T>();
+        self.order.check(self.member_type).and_then(|()| value.serialize(self))
     }
 
     fn part(&mut self, part: &KeyPart) -> KeyWritten {
-        part.write(&mut self.0);
+        part.write(&mut self.key.bytes);
         Ok(())
     }
 }
@@ -102,8 +119,17 @@ impl Serializer for &mut KeyWriter {
     }
 
     fn serialize_str(self, text: &str) -> KeyWritten {
-        write_text(text, &mut self.0);
+        if is_date(self.member_type, text) {
+            self.key.dates.push(self.key.bytes.len());
+        }
+        write_text(text, &mut self.key.bytes);
         Ok(())
+    }
+
+    /// This type also shows a date inside a transparent wrapper.
+    fn collect_str<T: Display + ?Sized>(self, value: &T) -> KeyWritten {
+        self.member_type = type_name::<T>();
+        self.serialize_str(&value.to_string())
     }
 
     fn serialize_none(self) -> KeyWritten {
@@ -111,9 +137,9 @@ impl Serializer for &mut KeyWriter {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> KeyWritten {
-        let start = self.0.len();
+        let start = self.key.bytes.len();
         self.member(value)?;
-        match self.0.get(start) {
+        match self.key.bytes.get(start) {
             None | Some(&NONE) => Err(unsupported("a `Some` that begins with `None` or `()`")),
             Some(_) => Ok(()),
         }
@@ -191,7 +217,7 @@ macro_rules! members {
             }
 
             fn end(self) -> KeyWritten {
-                $($end.write(&mut self.0);)?
+                $($end.write(&mut self.key.bytes);)?
                 Ok(())
             }
         }

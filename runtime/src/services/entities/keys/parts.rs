@@ -64,6 +64,18 @@ pub(crate) fn split_key(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     }
 }
 
+/// The last `count` parts of a key. A list counts as one.
+pub(super) fn last_parts(key: &[u8], count: usize) -> Option<&[u8]> {
+    let (mut rest, mut depth, mut tails) = (key, 0_usize, Vec::new());
+    while !rest.is_empty() {
+        tails.extend((depth == 0).then_some(rest));
+        let part = KeyPart::read(&mut rest).ok()?;
+        depth += usize::from(part == KeyPart::ListStart);
+        depth = depth.checked_sub(usize::from(part == KeyPart::ListEnd))?;
+    }
+    tails.get(tails.len().checked_sub(count)?).copied()
+}
+
 impl KeyPart {
     pub(super) fn signed(number: i128) -> Self {
         u128::try_from(number).map_or(Self::Negative(number), Self::Unsigned)

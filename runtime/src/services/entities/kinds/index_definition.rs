@@ -9,9 +9,13 @@ use serde::de::DeserializeOwned;
 
 use crate::address::stable_hash;
 use crate::error::Cause;
-use crate::services::entities::keys::decoding::{convert_prefix, decode_key, shown_key};
+use crate::services::entities::keys::dates::DatedKey;
+use crate::services::entities::keys::decoding::{
+    RewriteKeyFn, convert_prefix, decode_key, rewrite_key, shown_key,
+};
 use crate::services::entities::keys::encoding::{KeyOrder, encode_key_in};
 use crate::services::entities::keys::parts::KeyError;
+use crate::services::entities::keys::spelling::respelled;
 use crate::wire::JsonTypeFn;
 
 /// Maximum number of indexes of a kind.
@@ -50,6 +54,7 @@ pub struct IndexDefinition {
     order: KeyOrder,
     keys: Arc<KeyFn>,
     convert: fn(&[u8]) -> Result<Vec<u8>, KeyError>,
+    rewrite: RewriteKeyFn,
     show: fn(&[u8]) -> Option<Vec<u8>>,
 }
 
@@ -82,6 +87,7 @@ impl IndexDefinition {
             order: KeyOrder::Unchecked,
             keys: Arc::new(keys),
             convert: convert_prefix::<X::Key>,
+            rewrite: rewrite_key::<X::Key>,
             show: shown_key::<X::Key>,
         }
     }
@@ -118,7 +124,12 @@ impl IndexDefinition {
         catch_unwind(|| show(key)).ok()?
     }
 
-    /// The stored form of the first parts of a key, as a caller has given them.
+    /// The first parts of a key as its type writes them. `None` if that is unknown.
+    pub(crate) fn respelled(&self, prefix: &[u8]) -> Option<DatedKey> {
+        respelled(self.rewrite, prefix)
+    }
+
+    /// The first parts of a key, as a caller has given them, with the types of the stored parts.
     pub(crate) fn converted(&self, prefix: &[u8]) -> Result<Vec<u8>, KeyError> {
         let convert = self.convert;
         catch_unwind(|| convert(prefix)).unwrap_or_else(|_| Err(KeyError("reading it panicked".to_owned())))

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
+use crate::services::entities::keys::dates::compare_keys_by_date;
 use crate::services::entities::kinds::index_definition::KEY_BYTES_MAX;
 use crate::services::entities::messages::index_error::IndexError;
 
@@ -87,6 +88,9 @@ pub(crate) struct FoundEntries {
     /// Whether the upgrade from release 0.2.1 is finished, which misreads a cursor with a source.
     #[serde(default)]
     pub(crate) has_level_3: bool,
+    /// The beginnings of keys that a date follows, which the order of the entries needs.
+    #[serde(default)]
+    pub(crate) date_prefixes: Vec<Bytes>,
 }
 
 impl IndexSelection {
@@ -120,9 +124,14 @@ impl FoundEntries {
         self.is_partial |= other.is_partial;
         self.has_level_3 |= other.has_level_3;
         self.entries.extend(other.entries);
+        if self.date_prefixes.is_empty() {
+            self.date_prefixes = other.date_prefixes;
+        }
         // The stable sort merges sorted runs in linear time.
-        self.entries
-            .sort_by(|one, other| if selection.is_descending { other.cmp(one) } else { one.cmp(other) });
+        self.entries.sort_by(|one, other| {
+            let order = compare_keys_by_date(&self.date_prefixes, one, other);
+            if selection.is_descending { order.reverse() } else { order }
+        });
         self.entries.truncate(selection.limit as usize + 1);
     }
 
