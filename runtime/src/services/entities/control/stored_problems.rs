@@ -1,6 +1,7 @@
-//! Reports stored data that needs an operator: transactions that stay open, entities whose kind has got another placement key, and
+//! Reports stored data that needs an operator: transactions that stay open, entities whose kind this program lacks, and
 //! data that this program has refused.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
 use futures_util::future::{BoxFuture, ready};
@@ -36,27 +37,43 @@ impl Service for StoredProblems {
 fn problems_of(replicas: &LocalReplicas) -> Vec<Problem> {
     let hosted: Vec<String> = replicas.host.kinds.names().map(str::to_owned).collect();
     let now_ms = replicas.node.env().clock.wall().as_millis() as u64;
-    let (mut late, mut misplaced) = (Vec::new(), None);
+    let (mut late, mut lacking) = (Vec::new(), BTreeSet::new());
     for (_, journal) in replicas.journals() {
         if journal.replica().shared.standing().get().role == Role::Leader {
             journal.inspect(|journal| {
                 late.extend(open_in(journal, now_ms).into_iter().filter(|it| it.age_ms > OPEN_MS_MAX));
-                let mut stored = journal.table().counts().kinds();
-                misplaced =
-                    stored.find_map(|(kind, _)| changed_placement(kind, &hosted)).or(misplaced.take());
+                for (kind, _) in journal.table().counts().kinds() {
+                    if replicas.host.kinds.find(kind).is_none() {
+                        lacking.insert(kind.to_owned());
+                    }
+                }
             });
         }
     }
     // One that was passed on waits for a later shard than its next.
     let oldest = late.iter().max_by_key(|it| (!it.is_passed_on, it.age_ms));
     let waiting = oldest.map(|it| Problem::new("transactions", explain(replicas, it, late.len())));
-    let misplaced = misplaced.map(|text| Problem::new("shards", text));
+    let lacking = lacking.iter().map(|kind| Problem::new("shards", explain_lacking(kind, &hosted)));
     waiting
         .into_iter()
-        .chain(misplaced)
+        .chain(lacking)
         .chain(replicas.host.refusals.problems())
         .chain(shard_advice(replicas))
         .collect()
+}
+
+fn explain_lacking(kind: &str, hosted: &[String]) -> String {
+    let cure = if kind.ends_with(".jobs") {
+        "add Kinds::with_jobs".to_owned()
+    } else {
+        format!("write `was = {kind:?}` in #[entity] if you renamed it")
+    };
+    changed_placement(kind, hosted).unwrap_or_else(|| {
+        format!(
+            "the kind {kind:?} has stored entities, and this program lacks it: {cure}, \
+             or list them with `synod entities ids {kind}` and erase them"
+        )
+    })
 }
 
 /// Names no entity, because reading the status needs no right to see ids.
