@@ -44,6 +44,7 @@ mod schemas;
 mod serializability;
 mod shared_requests;
 mod snapshot_disk;
+mod starting_states;
 mod stored_types;
 mod streams;
 mod strict;

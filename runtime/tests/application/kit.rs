@@ -128,7 +128,7 @@ fn a_reminder_that_fails_is_tried_again() {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Forgetful;
+struct Forgetful {}
 
 #[derive(Serialize, Deserialize)]
 enum OnlyTaken {

@@ -16,6 +16,7 @@ use crate::services::entities::name::{EntityName, id_of, name_of};
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
+use crate::services::entities::starting_state::StartingState;
 use crate::services::entities::state_version::StateVersion;
 use crate::services::entities::strict::{is_error, is_strict};
 use crate::services::entities::turn_rows::TurnRows;
@@ -29,7 +30,7 @@ pub const EVENT_BYTES_MAX: usize = 1 << 20;
 
 /// A state with a name, of which the cluster keeps one.
 ///
-/// It is what its events made of `Default`. Events and snapshots of the state stand on disks, so later versions of the program have to read them:
+/// It is what its events made of the `Default` with which it began. Events and snapshots of the state stand on disks, so later versions of the program have to read them:
 /// give new fields `#[serde(default)]`, and leave the variants of events that were persisted.
 ///
 /// ```
@@ -133,6 +134,7 @@ pub(crate) struct EntityTurn {
     /// The node to which references in events are bound.
     pub(crate) node: Option<AnyNode>,
     pub(crate) actions: Vec<EntityAction>,
+    pub(crate) start: StartingState,
     pub(crate) rows: TurnRows,
     pub(crate) json_answer: Option<JsonAnswer>,
     /// Whether its message was JSON, which may have unknown fields.
@@ -159,6 +161,7 @@ impl EntityTurn {
             settings,
             node: None,
             actions: Vec::new(),
+            start: StartingState::Disabled,
             rows: TurnRows::default(),
             json_answer: None,
             is_json: false,
@@ -196,6 +199,7 @@ impl<E: Entity> Live<'_, E> {
     /// message fails and changes nothing.
     pub fn persist(&mut self, event: E::Event) {
         let bound = DecodeGuard::enter(&mut self.turn.node, None);
+        self.turn.start.note(&|| stored_start(self.state));
         let stored = stored_record(&event);
         drop(bound);
         self.turn.event_number += 1;
@@ -225,6 +229,7 @@ impl<E: Entity> Live<'_, E> {
         self.turn.add_action(EntityAction::Delete);
         self.turn.rows.delete(&self.turn.name);
         self.turn.event_number = 0;
+        self.turn.start.begin();
         *self.state = E::default();
     }
 
@@ -372,6 +377,13 @@ pub(super) fn stored_record<T: Serialize + DeserializeOwned>(value: &T) -> Resul
     let mut bytes = buffer_of(value)?;
     widen_header(&mut bytes);
     read_back(bytes.freeze())
+}
+
+/// The same for a starting state. Without one the entity works too, so a failure is not logged.
+fn stored_start<E: Entity>(state: &E) -> Option<Bytes> {
+    let bytes = encoded(state).ok()?;
+    decode::<E>(&bytes, usize::MAX).ok()?;
+    Some(E::STATE_VERSION.tagged(bytes))
 }
 
 fn read_back<T: DeserializeOwned>(bytes: Bytes) -> Result<(Bytes, T), Cause> {

@@ -112,6 +112,7 @@ mod row_access;
 mod schemas;
 mod settings;
 mod shard_turn;
+mod starting_state;
 mod state_version;
 mod stored_schema;
 mod strict;

@@ -5,6 +5,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::services::entities::entity::{Entity, encoded};
+use crate::services::entities::starting_state::{is_default, may_be_start};
 use crate::services::entities::state_version::{
     PreviousVersion, Rebuilt, StateVersion, VersionTypes, untagged,
 };
@@ -80,7 +81,7 @@ pub(super) fn rebuilt<E: Entity>(
             (previous.state)(saved, &mut std::iter::from_fn(|| events.next_if(is_earlier)))?
         }
         (None, Some(saved)) => {
-            read(saved, number, E::REMOVED).map_err(|error| format!("its state cannot be read: {error}"))?
+            saved_state(saved).map_err(|error| format!("its state cannot be read: {error}"))?
         }
         (None, None) => (E::default(), None),
     };
@@ -91,6 +92,18 @@ pub(super) fn rebuilt<E: Entity>(
         state.apply(event);
     }
     Ok((state, unknown))
+}
+
+/// A saved state of this version. An entity that began with the present `Default` gets its fields with `#[serde(skip)]` from there.
+fn saved_state<E: Entity>(saved: &[u8]) -> Rebuilt<E> {
+    let bytes = of_version(saved, E::STATE_VERSION.number)?;
+    if may_be_start(bytes) {
+        let default = E::default();
+        if encoded(&default).is_ok_and(|it| is_default(bytes, &it)) {
+            return Ok((default, None));
+        }
+    }
+    read(saved, E::STATE_VERSION.number, E::REMOVED)
 }
 
 /// A stored event of this version or an earlier one.

@@ -9,7 +9,8 @@
 //! | `FF 01` | an optional [`NextBase`]. The row exists while the reminder of the expiry is set. |
 //!
 //! A number has a byte for each of its 16 hexadecimal digits, so that few prefixes cover all smaller ones.
-//! A history that begins with event 1 needs no base. A base is a record and not a state, so that no faulty `apply` has a part in writing it.
+//! A history that begins with event 1 has the starting state as its base, or else begins with `Default`.
+//! A base is a record and not a state, so that no faulty `apply` has a part in writing it.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

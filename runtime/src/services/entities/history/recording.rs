@@ -35,6 +35,9 @@ pub(crate) fn record_turn(
     }
     let Some(version) = actions.iter().find_map(version_of) else { return Ok(changes) };
     let rows = HistoryRows { entity: &turn.name, source: &turn.rows, round_bytes_max };
+    if let Some(start) = turn.start.bytes(round_bytes_max) {
+        changes.push(rows.put_base(0, &EntityRecord::of_state(start)));
+    }
     if let Some(record) = woken_from.take()
         && !last_row(rows)?.is_some_and(|last| continues(&last, number, version))
     {

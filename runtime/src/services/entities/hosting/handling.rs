@@ -32,6 +32,7 @@ use crate::services::entities::row_access::{UPGRADE_UNFINISHED, writes_rows};
 use crate::services::entities::shard_turn::{
     CallOrigin, CallOutcome, Changed, SideMessage, UndoneTurn, check_size,
 };
+use crate::services::entities::starting_state::StartingState;
 use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
 use crate::telemetry::{TraceContext, TraceSpan};
 
@@ -235,6 +236,7 @@ impl Region {
         let turn = EntityTurn {
             token: self.tenure.map_or(0, |tenure| tenure.0),
             node: Some(system.core.clone()),
+            start: if system.may_write_level_4() { StartingState::Unneeded } else { StartingState::Disabled },
             rows,
             json_answer: self.ruled.json_answer.take(),
             is_json: self.ruled.rules.message.is_some(),
@@ -248,6 +250,9 @@ impl Region {
         let caller = self.ruled.rules.caller.take();
         let mut ran = run_turn(resident, received, caller, turn, indexes, self.settings.round_bytes_max);
         drop(restricted);
+        if let Some(warning) = resident.saving.warning() {
+            self.host.refusals.note_unsaved(kind_of(name), &warning);
+        }
         self.rows.end_turn(name, sort, ran.as_mut().err());
         if matches!(ran, Err(Failed { why: Unhandled::Paged, .. })) {
             self.host.metrics.reruns.inc();

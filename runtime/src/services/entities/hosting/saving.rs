@@ -16,6 +16,8 @@ use crate::services::entities::turn_failure::Failed;
 const INTERVAL: (u32, usize) = (100, 256 << 10);
 /// Maximum number of events, and of their bytes, while the state cannot be saved.
 const UNSAVED_MAX: (u32, usize) = (100_000, 16 << 20);
+/// From so many on, the host reports a problem.
+const UNSAVED_WARNING: (u32, usize) = (UNSAVED_MAX.0 / 10, UNSAVED_MAX.1 / 10);
 /// The state is measured when it would be too large if each byte of an event added so many.
 const GROWTH: usize = 4;
 
@@ -140,12 +142,7 @@ impl Saving {
                 self.replace_events(size);
                 return Ok(Save::State(state));
             }
-            (_, Some(name)) => (
-                Cause::Decode,
-                format!(
-                    "this version does not know the stored field or variant {name:?}: run the version that wrote it, or list it in Entity::REMOVED"
-                ),
-            ),
+            (_, Some(name)) => (Cause::Decode, unknown_reason(name)),
             _ if size > EVENT_BYTES_MAX => {
                 (Cause::TooLarge, format!("its state has {size} bytes: make it smaller"))
             }
@@ -158,11 +155,22 @@ impl Saving {
                     .to_owned(),
             ),
         };
+        self.due = (self.unsaved.0.saturating_add(INTERVAL.0), self.unsaved.1 + INTERVAL.1);
         if reaches(before, UNSAVED_MAX) && !shrinks {
             return Err(Failed::at_limit(cause, format!("it has too many events, because {reason}")));
         }
-        self.due = (self.unsaved.0.saturating_add(INTERVAL.0), self.unsaved.1 + INTERVAL.1);
         Ok(Save::Skipped(reason))
+    }
+
+    /// Why the state is not saved, once a save has failed and the events have a tenth of their limit.
+    pub(crate) fn warning(&self) -> Option<String> {
+        if self.due == INTERVAL || !reaches(self.unsaved, UNSAVED_WARNING) {
+            return None;
+        }
+        let other = || "its state is too large or does not read back: see the log".to_owned();
+        let reason = self.unknown().map_or_else(other, unknown_reason);
+        let (events, mebibytes) = (UNSAVED_MAX.0, UNSAVED_MAX.1 >> 20);
+        Some(format!("its writes fail from {events} events or {mebibytes} MiB on, because {reason}"))
     }
 
     /// Whether the entity has a record.
@@ -199,6 +207,12 @@ impl Saving {
             woken_from: None,
         }
     }
+}
+
+fn unknown_reason(name: &str) -> String {
+    format!(
+        "this version does not know the stored field or variant {name:?}: run the version that wrote it, or list it in Entity::REMOVED"
+    )
 }
 
 const fn reaches((events, bytes): (u32, usize), limit: (u32, usize)) -> bool {

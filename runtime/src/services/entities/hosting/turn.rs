@@ -10,6 +10,7 @@ use crate::services::entities::collections::compatibility::check_collections;
 use crate::services::entities::entity::{EntityTurn, millis};
 use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
+use crate::services::entities::history::declaration::DeclaredHistory;
 use crate::services::entities::history::recording::record_turn;
 use crate::services::entities::hosting::resident_entities::Resident;
 use crate::services::entities::hosting::saving::Save;
@@ -19,6 +20,7 @@ use crate::services::entities::kinds::registry::{EntityWork, IncomingMessage};
 use crate::services::entities::persistence::annotations::{changes_of, set_count, trace_of_sends};
 use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange};
 use crate::services::entities::persistence::erasure::erasure_of;
+use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::shard_turn::{Changed, UndoneTurn, check_size};
 use crate::services::entities::stored_schema::collection_marks::CollectionMark;
 use crate::services::entities::turn_failure::Failed;
@@ -46,6 +48,9 @@ pub(crate) fn run_turn(
     let unique_values = EarlierValues::of(&turn, entity.as_any());
     saving.prepare(&**entity);
     turn.event_number = saving.event_number();
+    if !was_stored {
+        turn.start.begin();
+    }
     let (answer, mut changed) = (entity.receive(call, &mut turn)?, Changed::default());
     check_collections(&turn)?;
     if turn.is_refused && !turn.keeps_changes {
@@ -56,7 +61,7 @@ pub(crate) fn run_turn(
     }
     let history =
         record_turn(&turn, message, caller, saving.event_number(), &mut saving.woken_from, round_bytes_max)?;
-    let EntityTurn { name, actions, rows, now, settings, is_erasure, .. } = turn;
+    let EntityTurn { name, mut actions, start, rows, now, settings, is_erasure, .. } = turn;
     check_size(
         actions.iter().map(EntityAction::size).chain(rows.changes.iter().map(RowUpdate::size)).sum(),
         DEEDS_BYTES_MAX,
@@ -82,12 +87,17 @@ pub(crate) fn run_turn(
     let trace = TraceContext::current().and_then(|parent| {
         trace_of_sends(actions.iter().filter(|it| matches!(it, EntityAction::Send(_))).count(), parent)
     });
+    // Only now, because any other state among the actions counts as an event.
+    start.insert_into(&mut actions, round_bytes_max);
     changed.actions.extend(actions.into_iter().flat_map(|action| changes_of(&name, action)));
     changed.actions.extend(trace);
     changed.actions.extend(has_count.then(|| set_count(&name, 0)));
     if rows.changes.iter().any(|change| matches!(change, RowUpdate::Put { .. }))
         && let Some(state) = saving.first_state(&**entity)?
     {
+        if DeclaredHistory::of(&settings, &name).is_some() {
+            saving.woken_from = Some(Box::new(EntityRecord::of_state(&state)));
+        }
         changed.actions.extend(changes_of(&name, EntityAction::State(state)));
     }
     index_turn(indexes, &name, entity.as_any(), was_stored.then_some(&rows), &mut changed.actions)?;

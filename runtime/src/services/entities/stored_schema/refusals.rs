@@ -35,6 +35,13 @@ impl RecentRefusals {
         );
     }
 
+    pub(crate) fn note_unsaved(&self, kind: &str, warning: &str) {
+        self.note(
+            format!("an entity of the kind {kind:?} cannot save its state, and {warning}"),
+            ENTITY_PERIOD,
+        );
+    }
+
     pub(crate) fn note_send(&self, kind: &str) {
         let text = format!(
             "a send or reminder to the kind {kind:?} keeps failing, because its host lacks the method or cannot read the data: \

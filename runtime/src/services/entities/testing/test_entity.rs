@@ -27,6 +27,7 @@ use crate::services::entities::persistence::change::{EntityAction, ShardChange, 
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::shard_turn::UndoneTurn;
+use crate::services::entities::starting_state::StartingState;
 use crate::services::entities::state_version::untagged;
 use crate::services::entities::testing::sent_message::SentMessage;
 use crate::services::entities::testing::stored_state::{StoredStateError, load};
@@ -350,7 +351,7 @@ impl<E: Entity> TestEntity<E> {
     pub(super) fn turn(&self) -> EntityTurn {
         let rows = TurnRows::of_journal(&self.journal);
         let turn = EntityTurn::new(self.name.clone(), self.now(), self.kinds.settings.clone());
-        EntityTurn { token: self.tenure, rows, ..turn }
+        EntityTurn { token: self.tenure, start: StartingState::Unneeded, rows, ..turn }
     }
 
     /// The reminders that are due, and neither handled nor cancelled.

@@ -77,7 +77,7 @@ impl Intent {
         let unpack = |(index, event_number, packed): &(usize, u64, Bytes)| {
             let (entity, mut actions) = (self.entities.get(*index)?.clone(), unpack_changes(packed)?);
             if has_feed(&kinds.settings, &entity) {
-                // Only an imported state comes with a count. The one that a first row saves makes no entry.
+                // Only an imported state comes with a count. A starting state, or the one that a first row saves, makes no entry.
                 let is_import = actions.contains(&set_count(&entity, event_number + 1));
                 let own = actions.iter().filter_map(|change| match change {
                     ShardChange::Entity { deed: EntityAction::State(_), .. } if !is_import => None,
