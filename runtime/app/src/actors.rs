@@ -21,8 +21,10 @@ impl App {
 
     /// Replicates a state with Raft on the voters of the cluster. [`Node::state_machine`](synod::Node::state_machine) gives its handle.
     ///
-    /// Never change `initial`: a replica without a snapshot applies all commands to it again.
-    pub fn state_machine<S: StateMachine + Sync>(self, name: &'static str, initial: S) -> Self {
+    /// The cluster stores the first `initial`, and ignores later ones. It also stores the types, with which `check`,
+    /// [`assert_schema`](App::assert_schema) and each start compare a program.
+    pub fn state_machine<S: StateMachine + Sync>(mut self, name: &'static str, initial: S) -> Self {
+        self.program.machines.add::<S>(name);
         let action = format!("start the state machine {name}");
         self.step(action, async move |node| Ok(node.host_state_machine(name, initial)?))
     }

@@ -9,6 +9,7 @@ use std::{fs, panic};
 use clap::Args;
 use serde_json::{Value, json};
 use synod::node::NodeConfig;
+use synod::services::backup::ArchiveContents;
 use synod::services::entities::{BackupTrial, Kinds, TrialCount};
 
 use crate::app::App;
@@ -16,6 +17,7 @@ use crate::cli::backup::{Description, StoredBackup, newest_complete};
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print, print_json};
 use crate::cli::table::printable;
+use crate::machine_check::differences_in_backup;
 use crate::schema_check::{print_differences, refuse_breaking};
 use crate::settings::Source;
 
@@ -39,7 +41,11 @@ pub(crate) struct BackupCheck {
 impl BackupCheck {
     /// A node's file may have the `sections`.
     pub(crate) fn run(&self, app: &App, place: &Path, sections: &[&str], form: Form) -> Result<(), Failure> {
-        let trial = self.try_program(app, &self.choose(place, sections)?)?;
+        let stored = self.choose(place, sections)?;
+        let mut trial = self.try_program(app, &stored)?;
+        if let Some(found) = differences_in_backup(app, &stored)? {
+            trial.differences.get_or_insert_default().extend(found);
+        }
         let differences = trial.differences.as_deref().unwrap_or_default();
         let failures: u64 = trial.counts.iter().map(|it| it.failed).sum();
         match form {
@@ -106,18 +112,29 @@ pub(crate) fn kinds_for_backup(
     app: &App,
     stored: &StoredBackup<'_>,
 ) -> Result<Option<(Kinds, &'static str)>, Failure> {
+    verify_for_program(app, stored).map(|(_, kinds)| kinds)
+}
+
+/// The kinds of a program, and the name of their pool.
+type PoolKinds = (Kinds, &'static str);
+
+/// As [`kinds_for_backup`], with the contents of the backup.
+pub(crate) fn verify_for_program(
+    app: &App,
+    stored: &StoredBackup<'_>,
+) -> Result<(ArchiveContents, Option<PoolKinds>), Failure> {
     let unfit = |reason: &str| Failure::new(format!("{}: {reason}", stored.place.display()));
     let (Description::Cluster(_, contents), _) = stored.verify()? else {
         return Err(unfit("it has one map and no entities: take a backup with --all"));
     };
-    let Some(kinds) = app.program.kinds.clone() else { return Ok(None) };
+    let Some(kinds) = app.program.kinds.clone() else { return Ok((contents, None)) };
     let pool = app.program.pool.as_ref().map_or("default", |it| it.name);
     if !contents.parts.iter().any(|part| part.name.strip_prefix("entities/") == Some(pool)) {
         return Err(unfit(&format!(
             "it has no entities of the pool {pool}: see `backup --check`, and --service"
         )));
     }
-    Ok(Some((kinds, pool)))
+    Ok((contents, Some((kinds, pool))))
 }
 
 pub(crate) fn limit_panic_messages() {

@@ -13,6 +13,7 @@ use crate::cli::connection::Connection;
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print, print_json};
 use crate::cli::table::printable;
+use crate::machine_check::differences_in_cluster;
 
 /// How long each node may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -24,13 +25,16 @@ impl App {
     /// If the program would refuse or misread data of that schema, or the file cannot be read or written.
     #[track_caller]
     pub fn assert_schema(&self, file: impl AsRef<Path>) {
-        self.program.kinds.clone().unwrap_or_default().assert_schema(file);
+        self.program.kinds.clone().unwrap_or_default().assert_schema(&file);
+        if let Err(error) = self.program.machines.compare_with_file(file.as_ref()) {
+            panic!("{}: {error}", file.as_ref().display());
+        }
     }
 }
 
 /// The command `check`.
 pub(crate) fn check_cluster(app: &App, connection: &Connection, form: Form) -> Result<(), Failure> {
-    let differences = match &app.program.kinds {
+    let mut differences = match &app.program.kinds {
         Some(kinds) => {
             let stored =
                 stored_schemas(connection, app.program.pool.as_ref().map_or("default", |it| it.name))?;
@@ -40,6 +44,7 @@ pub(crate) fn check_cluster(app: &App, connection: &Connection, form: Form) -> R
         }
         None => Vec::new(),
     };
+    differences.extend(differences_in_cluster(app, connection)?);
     match form {
         Form::People => print_differences(&differences)?,
         Form::Programs => {

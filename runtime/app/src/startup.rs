@@ -14,11 +14,11 @@ use synod::node::{
     TrialCopy,
 };
 use synod::protocols::small_code::CollectMap;
-use synod::services::ServiceError;
 use synod::services::entities::{EntityOptions, Kinds};
 use synod::services::kv::KvLimits;
 use synod::services::members::{Cluster, Entry};
 use synod::services::registers::Registers;
+use synod::services::{ProgramMachines, ServiceError};
 use synod::transport::PeerName;
 
 use crate::cli::failure::Failure;
@@ -31,6 +31,8 @@ use crate::settings::Settings;
 #[derive(Default)]
 pub(crate) struct Program {
     pub(crate) kinds: Option<Kinds>,
+    /// Their types. Each also has a step.
+    pub(crate) machines: ProgramMachines,
     /// Changes of the kinds that depend on the settings.
     pub(crate) late_kinds: Vec<KindsChange>,
     pub(crate) options: EntityOptions,

@@ -43,5 +43,7 @@ pub use error::ServiceError;
 pub use serde_state_machine::SerdeStateMachine;
 pub(crate) use standard::start_all;
 pub use state_machine::{Applied, ClientCheck, Objection, StateMachine, decode_command};
+#[doc(hidden)]
+pub use state_machines::ProgramMachines;
 pub use synod_protocols::Outcome;
 pub use synod_protocols::raft::{Duty, Flaw, Member, Membership, Role, Status};

@@ -1,13 +1,13 @@
-//! The command `export`: writes the states, rows and histories of a backup as lines of JSON.
+//! The command `export`: writes the states, rows, histories and state machines of a backup as lines of JSON.
 
-use std::io::{BufWriter, ErrorKind};
+use std::io::{self, BufWriter, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use synod::services::entities::{ExportFilter, ExportReport};
 
 use crate::app::App;
-use crate::backup_check::{kinds_for_backup, limit_panic_messages, refuse_pipe};
+use crate::backup_check::{limit_panic_messages, refuse_pipe, verify_for_program};
 use crate::cli::backup::{Destination, STANDARD_STREAM, StoredBackup};
 use crate::cli::connection::Connection;
 use crate::cli::failure::Failure;
@@ -16,7 +16,7 @@ use crate::cli::table::printable;
 
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Writes the states, rows and histories of entities as lines of JSON. Without --backup, it first takes a backup of the cluster.
+/// Writes the states, rows and histories of entities, and the states of state machines, as lines of JSON. Without --backup, it first takes a backup of the cluster.
 #[derive(Args, Debug)]
 pub(crate) struct ExportCommand {
     /// A new file, `s3://BUCKET/NAME`, or - for standard output.
@@ -51,10 +51,13 @@ impl ExportCommand {
         if matches!(form, Form::Programs) && self.file != Path::new(STANDARD_STREAM) {
             print_json(&report)?;
         } else {
-            note(format!(
-                "Exported {} states, {} rows and {} events.",
-                report.states, report.rows, report.events
-            ));
+            let ExportReport { states, rows, events, machines, .. } = &report;
+            note(match machines {
+                0 => format!("Exported {states} states, {rows} rows and {events} events."),
+                _ => format!(
+                    "Exported {states} states, {rows} rows, {events} events and {machines} state machines."
+                ),
+            });
             report
                 .left_out
                 .iter()
@@ -75,17 +78,42 @@ impl ExportCommand {
             Some(place) => refuse_pipe(place).map(|()| StoredBackup::new(place, self.config.as_deref()))?,
             None => StoredBackup::take(&self.connection)?,
         };
-        let (kinds, pool) =
-            kinds_for_backup(app, &stored)?.ok_or_else(|| Failure::new("this program has no entities"))?;
+        let (contents, kinds) = verify_for_program(app, &stored)?;
         let filter = ExportFilter::new(self.kind.clone(), self.from.clone(), self.before.clone());
+        let machines = &app.program.machines;
+        match &kinds {
+            Some((kinds, _)) => kinds.check_filter(&filter).map_err(|error| self.failure(&error))?,
+            None if filter.is_whole() && !machines.is_empty() => {}
+            None => return Err(Failure::new("this program has no entities")),
+        }
         limit_panic_messages();
-        let (mut backup, bar) = stored.open("exporting")?;
+        let open = || stored.open("exporting").map_err(|failure| io::Error::other(failure.to_string()));
+        let (path, pool) = (stored.place.as_path(), kinds.as_ref().map(|(_, pool)| *pool));
         let mut out = BufWriter::with_capacity(BUFFER_BYTES, destination);
-        let report = kinds.export_backup(pool, (&mut backup, stored.place.as_path()), &filter, &mut out);
-        bar.finish_and_clear();
-        report.map_err(|error| match error.kind() {
+        let report = ExportReport::enclose(&mut out, &mut |out| {
+            let mut report = ExportReport::default();
+            if let Some((kinds, pool)) = &kinds {
+                let (mut backup, bar) = open()?;
+                let exported = kinds.export_lines(pool, (&mut backup, path), &filter, out);
+                bar.finish_and_clear();
+                report = exported?;
+            }
+            if filter.is_whole() {
+                let (mut backup, bar) = open()?;
+                let exported =
+                    machines.export_backup((&mut backup, path), (&contents, pool), out, &mut report);
+                bar.finish_and_clear();
+                exported?;
+            }
+            Ok(report)
+        });
+        report.map_err(|error| self.failure(&error))
+    }
+
+    fn failure(&self, error: &io::Error) -> Failure {
+        match error.kind() {
             ErrorKind::BrokenPipe if self.file == Path::new(STANDARD_STREAM) => Failure::reader_gone(),
             _ => Failure::at(&self.file, "export to it", error),
-        })
+        }
     }
 }

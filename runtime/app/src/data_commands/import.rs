@@ -125,7 +125,7 @@ impl ImportCommand {
             .and(spools[0].flush(&mut files[0]))
             .and(spools[1].flush(&mut files[1]))
             .map_err(spool_failure)?;
-        let warning = check.overwrite_warning;
+        let (warning, skipped) = (check.overwrite_warning, check.skipped.join(", "));
         let left_out = check.finish().map_err(|reason| unfit(format!(" {reason}")))?.join(", ");
         if bad > 0 {
             return Err(unfit(format!(" {bad} of its lines do not fit this program")));
@@ -137,6 +137,12 @@ impl ImportCommand {
             return Err(unfit(format!(
                 " an import cannot carry some items ({left_out}), which --only-states gives up"
             )));
+        }
+        if !skipped.is_empty() {
+            let skipped = printable(&skipped);
+            warn(&format!(
+                "an import carries only entities, and skips {skipped}: restore a backup to move these"
+            ));
         }
         if self.overwrite
             && let Some(warning) = warning

@@ -133,6 +133,14 @@ impl<'a> ImportSource<'a> {
         let Some(unit_of) = self.utf16 else {
             let mut line = Vec::new();
             Read::take(&mut *self.file, room as u64 + 1).read_until(b'\n', &mut line)?;
+            if line.len() > room
+                && let Some(head) = without_machine_state(&line)
+            {
+                if !line.ends_with(b"\n") {
+                    self.file.skip_until(b'\n')?;
+                }
+                return Ok(head);
+            }
             return Ok(line);
         };
         let broken = || io::Error::other("its UTF-16 has half a character");
@@ -149,4 +157,10 @@ impl<'a> ImportSource<'a> {
     fn row(&self) -> &str {
         self.text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n'])
     }
+}
+
+/// The line that an export writes for a state machine, with only its name. An import skips the state, which may have any size.
+fn without_machine_state(line: &[u8]) -> Option<Vec<u8>> {
+    let end = line.iter().position(|byte| *byte == b',').filter(|_| line.starts_with(br#"{"machine":"#))?;
+    Some([&line[..end], &b"}\n"[..]].concat())
 }

@@ -2,6 +2,8 @@
 //!
 //! Each `App` has the HTTP API and the dashboard, so their tests share this binary.
 
+#[cfg(feature = "sim")]
+mod changed_machines;
 mod dashboard;
 #[cfg(feature = "sim")]
 mod declared;
@@ -13,6 +15,7 @@ mod guest;
 mod jobs;
 #[cfg(feature = "sim")]
 mod live;
+mod machine_schemas;
 #[cfg(feature = "sim")]
 mod open_load;
 mod other_systems;

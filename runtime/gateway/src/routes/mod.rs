@@ -16,6 +16,7 @@ pub(crate) mod health;
 pub(crate) mod indexes;
 pub(crate) mod kind_names;
 pub(crate) mod leader;
+mod machine_schemas;
 pub(crate) mod map;
 pub(crate) mod members;
 pub(crate) mod nodes;

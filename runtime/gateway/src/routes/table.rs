@@ -12,7 +12,9 @@ use crate::routes::{
 use crate::routes::{
     entity_import, entity_repair, transactions, unique_values, verdict, workflow_admin, workflows,
 };
-use crate::routes::{leader, members, nodes, pools, registers, sends, set_aside, shards, snapshot};
+use crate::routes::{
+    leader, machine_schemas, members, nodes, pools, registers, sends, set_aside, shards, snapshot,
+};
 use crate::routing::{Right, Route};
 
 const GET: Method = Method::GET;
@@ -33,6 +35,9 @@ pub(crate) fn built_in() -> Vec<Route> {
     routes.push(Route::new(GET, "/status/may-stop", Right::client(), verdict::may_stop));
     routes.push(Route::new(GET, "/admin/actors", Right::admin("lets its actors be listed"), actors::list));
     routes.extend(of_entity_admin());
+    let forget = Right::admin("lets schemas be forgotten");
+    routes.push(Route::new(GET, "/admin/machines/schemas", Right::INSPECT, machine_schemas::get));
+    routes.push(Route::new(DELETE, "/admin/machines/schemas", forget, machine_schemas::forget));
     routes.push(Route::new(GET, "/feeds/{kind}/{shard}", Right::read_of(kind_names::right_key), feeds::get));
     routes.push(
         Route::new(GET, "/indexes/{kind}/{index}", Right::read_of(kind_names::right_key), indexes::get)

@@ -125,6 +125,8 @@ async fn each_request_needs_its_rights() {
         ("GET /admin/actors?limit=10001", "", [403, 403, 403, 403, 400, 403]),
         ("GET /admin/entities", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/index?kind=cart&index=by_item", "", [403, 403, 403, 403, 503, 403]),
+        ("GET /admin/machines/schemas", "", [403, 403, 403, 403, 503, 403]),
+        ("DELETE /admin/machines/schemas?name=bank", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/schemas", "", [403, 403, 403, 403, 503, 403]),
         ("DELETE /admin/entities/schemas?kind=cart", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/ids?kind=cart", "", [403, 403, 403, 403, 503, 403]),

@@ -135,7 +135,7 @@ impl StateMachine for Map {
 }
 
 /// Whether nodes write this key in order to run. The rows of programs and the documents of the configuration are data.
-fn is_needed_by_nodes(key: &str) -> bool {
+pub(crate) fn is_needed_by_nodes(key: &str) -> bool {
     match key.strip_prefix(ROW_KEYS).and_then(|rest| rest.split_once('/')) {
         Some(("synod-config", _)) => false,
         Some((name, _)) => name.starts_with("synod-") || RESERVED_ROWS.contains(&name),

@@ -29,6 +29,7 @@ pub use error::{BadKey, KvCause, KvError};
 pub use handle::Kv;
 pub(crate) use handle::{receives_changes, receives_entries};
 pub use limits::KvLimits;
+pub(crate) use machine::is_needed_by_nodes;
 pub use map::{Map, RANGE_BYTES, TXN_READ_BYTES};
 #[doc(hidden)]
 pub use model::system_prefix;
@@ -39,5 +40,5 @@ pub use model::{
     VALUE_LIMIT, Versioned,
 };
 pub use owner::LeaseOwner;
-pub(crate) use snapshot::find_in_snapshot;
+pub(crate) use snapshot::{find_in_snapshot, visit_snapshot};
 pub use watch::WatchStream;

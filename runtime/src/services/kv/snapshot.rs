@@ -58,6 +58,17 @@ pub(crate) fn find_in_snapshot(reader: &mut dyn Read, key: &str) -> io::Result<O
     Ok(None)
 }
 
+/// Gives each key with its value. It keeps no row in memory.
+pub(crate) fn visit_snapshot(reader: &mut dyn Read, visit: &mut dyn FnMut(&str, &[u8])) -> io::Result<()> {
+    read_head(reader)?;
+    let mut builder = RowBuilder::default();
+    for _ in 0..number(reader)? {
+        let row = read_row(reader, &mut builder)?;
+        visit(row.key(), row.value());
+    }
+    Ok(())
+}
+
 fn read_head(reader: &mut dyn Read) -> io::Result<(LogIndex, Leases)> {
     if &array::<8>(reader)? != MAGIC {
         return Err(bad("this is no snapshot of the map, or one of a later version"));

@@ -23,6 +23,7 @@ use crate::services::groups::{FOUNDED, Listed};
 use crate::services::kv::{KeyValue, MEMBER_KEYS, Map, Operation};
 use crate::services::members::{ClusterMember, FOUNDER_KEYS, IDENTITY_KEY, MemberState};
 use crate::services::offline::first_map::{change, groups, place, rows};
+use crate::services::state_machines::INITIAL_STATE_KEYS;
 use crate::services::stopped_replica::at_rest::{Replayed, replay};
 use crate::services::stopped_replica::error::OfflineFault;
 use crate::storage::{RecoverError, Store};
@@ -221,8 +222,11 @@ fn members(first: &Replayed<Map>, lost: &BTreeSet<NodeId>, now_ms: u64) -> Vec<O
 }
 
 /// The rows that say which groups, shards and services exist. Without them, emptied nodes would found those again beside replicas with data.
+/// State machines also keep the states with which they were founded.
 fn foundings(first: &Replayed<Map>) -> impl Iterator<Item = Operation> {
-    let rows = [FOUNDED, FOUNDER_KEYS, PLACEMENT_KEY].into_iter().flat_map(|prefix| rows(first, prefix));
+    let rows = [FOUNDED, FOUNDER_KEYS, PLACEMENT_KEY, INITIAL_STATE_KEYS]
+        .into_iter()
+        .flat_map(|prefix| rows(first, prefix));
     let present = rows.filter(|row| !Restoration::parts(row.index, first.meta.index));
     present.map(|KeyValue { key, value, .. }| Operation::Put { key, value, lease: None })
 }

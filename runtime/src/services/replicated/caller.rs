@@ -217,6 +217,10 @@ impl<S: StateMachine> Caller<S> {
         &self.forward
     }
 
+    pub(crate) fn with_forward(self, forward: Arc<dyn Forward>) -> Self {
+        Self { forward, ..self }
+    }
+
     /// The same failure, with the cause behind it where no majority of the members can be reached from here.
     async fn explained(&self, mut failure: ReplicaError) -> ReplicaError {
         let is_lost = matches!(

@@ -12,21 +12,19 @@ use synod_transport::PeerName;
 use tokio::time::sleep;
 
 use crate::address::node_id;
-use crate::node::{Drain, Node, Problem, ProblemKind, Service};
+use crate::node::{Drain, Problem, ProblemKind, Service};
 use crate::services::error::ServiceError;
 use crate::services::kv::receives_entries;
 use crate::services::members::Cluster;
-use crate::services::replicated::{Change, Group, Replicas, VOTER_MACHINES};
+use crate::services::replicated::{Change, Replicas, VOTER_MACHINES};
+use crate::services::state_machines::admission::{AdmissionObstacle, MachineAdmission};
 use crate::services::state_machines::founding::MachineFounders;
+use crate::services::state_machines::guarded_forward::AdmissionResult;
 
 const SERVICE: &str = "replicas";
 const STARTING: &str = "is starting on this node, which needs the first map";
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Starts the replica. It hides the type of the state.
-pub(super) type StartReplica =
-    Box<dyn FnOnce(Node, Group) -> BoxFuture<'static, Result<(), ServiceError>> + Send>;
 
 pub(super) struct MachineController {
     name: String,
@@ -34,6 +32,7 @@ pub(super) struct MachineController {
     cluster: Cluster,
     replicas: Arc<Replicas>,
     state: Mutex<State>,
+    admission: AdmissionResult,
 }
 
 #[derive(Clone)]
@@ -49,24 +48,29 @@ enum State {
 }
 
 impl MachineController {
-    pub(super) fn new(name: &str, cluster: Cluster, replicas: Arc<Replicas>) -> Self {
+    pub(super) fn new(
+        name: &str,
+        cluster: Cluster,
+        replicas: Arc<Replicas>,
+        admission: AdmissionResult,
+    ) -> Self {
         let (name, service) = (name.to_owned(), format!("{VOTER_MACHINES}{name}"));
-        Self { name, service, cluster, replicas, state: Mutex::new(State::Starting) }
+        Self { name, service, cluster, replicas, state: Mutex::new(State::Starting), admission }
     }
 
     /// Runs until the node ends.
-    pub(super) async fn run(self: Arc<Self>, start: StartReplica) {
+    pub(super) async fn run(self: Arc<Self>, mut program: MachineAdmission) {
         let founders = loop {
-            match MachineFounders::declare(&self.cluster, &self.name).await {
-                Some(founders) if founders.voters.is_empty() => *self.state.lock() = State::Unfounded,
-                Some(founders) => break founders,
-                None => {}
+            match self.enter(&mut program).await {
+                Ok(founders) => break founders,
+                Err(AdmissionObstacle::Retry) => sleep(RETRY_INTERVAL).await,
+                Err(AdmissionObstacle::Refused(reason)) => return self.refuse(reason),
             }
-            sleep(RETRY_INTERVAL).await;
         };
+        self.admission.get_or_init(|| Ok(()));
         let Some(node) = self.cluster.node() else { return };
         let group = founders.group(&node, &self.cluster);
-        match start(node, group).await {
+        match program.initial.start_replica(node, self.service.clone(), group).await {
             // A node without a directory only calls the others.
             Ok(()) | Err(ServiceError::NoDirectory) => loop {
                 let missing = self.follow_voters().await;
@@ -75,6 +79,26 @@ impl MachineController {
             },
             Err(error) => *self.state.lock() = State::Failed(error.to_string()),
         }
+    }
+
+    /// A program that would misread founds nothing. Until the machine is founded it has no data, so no program's rows are stored.
+    async fn enter(&self, program: &mut MachineAdmission) -> Result<MachineFounders, AdmissionObstacle> {
+        program.compare(self.cluster.map()).await?;
+        let founders = MachineFounders::declare(&self.cluster, &self.name).await;
+        let founders = founders.ok_or(AdmissionObstacle::Retry)?;
+        if founders.voters.is_empty() {
+            *self.state.lock() = State::Unfounded;
+            return Err(AdmissionObstacle::Retry);
+        }
+        program.admit(self.cluster.map()).await?;
+        Ok(founders)
+    }
+
+    fn refuse(&self, reason: String) {
+        let text = format!("the state machine {} does not run on this node: {reason}", self.name);
+        tracing::error!(node = %self.replicas.own_name, "{text}");
+        self.admission.get_or_init(|| Err(text));
+        *self.state.lock() = State::Failed(reason);
     }
 
     /// At the group's leader, changes the members and re-adds those with a new disk. Gives a voter that has no replica.

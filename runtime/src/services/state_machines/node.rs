@@ -15,7 +15,11 @@ use crate::node::{Node, Service};
 use crate::services::error::ServiceError;
 use crate::services::replicated::{Remote, VOTER_MACHINES, part_of_service};
 use crate::services::state_machine::StateMachine;
-use crate::services::state_machines::controller::{MachineController, StartReplica};
+use crate::services::state_machines::admission::MachineAdmission;
+use crate::services::state_machines::controller::MachineController;
+use crate::services::state_machines::guarded_forward::{AdmissionResult, GuardedForward};
+use crate::services::state_machines::initial_state::InitialState;
+use crate::services::state_machines::types::MachineTypes;
 
 /// How often a handle learns the voters.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -23,6 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) struct DeclaredMachine {
     name: String,
     handle: Box<dyn MachineHandle>,
+    admission: AdmissionResult,
 }
 
 impl Service for DeclaredMachine {}
@@ -39,7 +44,10 @@ impl<S: StateMachine + Sync> MachineHandle for Remote<S> {
 
 impl Node {
     /// Declares a state machine that the voters of the cluster keep, also when they change. Every node calls this at each start,
-    /// with the same name and initial state. The replica starts in the background, once the first map answers.
+    /// with the same name. The replica starts in the background, once the first map answers.
+    ///
+    /// The cluster stores the types and the first initial state. If this program would misread the data, the node runs no replica and
+    /// does not become ready, and the handle refuses all calls.
     ///
     /// # Errors
     /// [`ServiceError`]: the node has no cluster, or the name is invalid or in use. Nothing runs then.
@@ -50,10 +58,11 @@ impl Node {
     ) -> Result<(), ServiceError> {
         let service = format!("{VOTER_MACHINES}{name}");
         let handle = self.remote::<S>(&service, [self.name().as_str()])?;
-        let start: StartReplica = Box::new(|node, group| {
-            Box::pin(async move { node.replicated_by(&service, &group, initial).await.map(drop) })
-        });
-        self.declare_machine(DeclaredMachine { name: name.to_owned(), handle: Box::new(handle) }, start)
+        let admission = AdmissionResult::default();
+        let guarded = GuardedForward { inner: handle.forward().clone(), admission: admission.clone() };
+        let handle = Box::new(handle.with_forward(Arc::new(guarded)));
+        let machine = DeclaredMachine { name: name.to_owned(), handle, admission };
+        self.declare_machine(machine, &MachineTypes::of::<S>(name), Box::new(initial))
     }
 
     /// The handle of a state machine that `App::state_machine` or [`Node::host_state_machine`] has declared.
@@ -71,7 +80,12 @@ impl Node {
         })
     }
 
-    fn declare_machine(&self, machine: DeclaredMachine, start: StartReplica) -> Result<(), ServiceError> {
+    fn declare_machine(
+        &self,
+        machine: DeclaredMachine,
+        types: &MachineTypes,
+        initial: Box<dyn InitialState>,
+    ) -> Result<(), ServiceError> {
         let (machine, cluster) = (Arc::new(machine), self.cluster()?);
         let name = machine.name.as_str();
         PeerName::new(name).ok_or_else(|| ServiceError::Name(name.to_owned()))?;
@@ -86,10 +100,11 @@ impl Node {
                 "{name} would begin without the data that Node::replicated stored under that name: keep that call, or choose another name"
             )));
         }
-        let controller = Arc::new(MachineController::new(name, cluster.clone(), self.replicas()));
+        let admission = machine.admission.clone();
+        let controller = Arc::new(MachineController::new(name, cluster.clone(), self.replicas(), admission));
         self.add_service(machine.clone());
         self.add_service(controller.clone());
-        cluster.spawn_task(controller.run(start));
+        cluster.spawn_task(controller.run(MachineAdmission::new(types, initial)));
         let local = cluster.local.clone();
         cluster.spawn_task(async move {
             loop {

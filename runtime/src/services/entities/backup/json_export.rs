@@ -32,6 +32,8 @@ use crate::wire::json::untyped::json_of;
 use crate::wire::{ProgramValue, StoredJson, decode};
 
 const EXAMPLES_MAX: usize = 10;
+/// Ends the name of a missing item that does not belong to entities, and so is no loss for an import.
+pub(crate) const BESIDE_ENTITIES: &str = " (outside entities)";
 const UNKNOWN_KIND: &str = "this program lacks the kind";
 
 /// The entities that an export has. The default is all.
@@ -53,6 +55,8 @@ pub struct ExportReport {
     pub rows: u64,
     /// The same for the events of histories.
     pub events: u64,
+    /// The same for the states of state machines.
+    pub machines: u64,
     /// A count for each sort of item that no line has.
     pub left_out: Map<String, Value>,
     /// The first items that the program cannot read, each with the reason.
@@ -98,6 +102,45 @@ impl ExportFilter {
         let (from, before) = (Some(id.to_owned()), Some(format!("{id}\0")));
         Self { kinds: vec![kind.to_owned()], from, before, skips_events: true }
     }
+
+    /// Whether it selects nothing, so that the export also has the data outside entities.
+    #[must_use]
+    pub const fn is_whole(&self) -> bool {
+        self.kinds.is_empty() && self.from.is_none() && self.before.is_none()
+    }
+}
+
+impl ExportReport {
+    /// Writes the first line of an export, the lines of `write`, and the last line.
+    ///
+    /// # Errors
+    /// `write` or `out` fails.
+    #[doc(hidden)]
+    pub fn enclose(
+        out: &mut dyn Write,
+        write: &mut dyn FnMut(&mut dyn Write) -> io::Result<Self>,
+    ) -> io::Result<Self> {
+        writeln!(out, r#"{{"export":"begin"}}"#)?;
+        let report = write(out)?;
+        writeln!(out, r#"{{"export":"end","left_out":{}}}"#, Value::Object(report.left_out.clone()))?;
+        out.flush().map(|()| report)
+    }
+
+    pub(crate) fn fail(&mut self, example: String) {
+        self.leave_out("unreadable items", 1);
+        if self.failures.len() < EXAMPLES_MAX {
+            self.failures.push(example);
+        }
+    }
+
+    pub(crate) fn leave_out_beside(&mut self, what: &str, count: u64) {
+        self.leave_out(&format!("{what}{BESIDE_ENTITIES}"), count);
+    }
+
+    fn leave_out(&mut self, what: &str, count: u64) {
+        let sum = self.left_out.entry(what).or_insert(Value::Null);
+        *sum = Value::from(sum.as_u64().unwrap_or_default() + count);
+    }
 }
 
 impl Kinds {
@@ -113,10 +156,34 @@ impl Kinds {
         filter: &ExportFilter,
         out: &mut dyn Write,
     ) -> io::Result<ExportReport> {
-        if let Some(kind) = filter.kinds.iter().find(|kind| self.find(self.stored_name(kind)).is_none()) {
-            return Err(io::Error::other(format!("{UNKNOWN_KIND} {kind:?}")));
+        self.check_filter(filter)?;
+        ExportReport::enclose(out, &mut |out| self.export_lines(pool, (&mut *backup, path), filter, out))
+    }
+
+    /// Call it before the first line of an export.
+    ///
+    /// # Errors
+    /// The filter has an unknown kind.
+    #[doc(hidden)]
+    pub fn check_filter(&self, filter: &ExportFilter) -> io::Result<()> {
+        match filter.kinds.iter().find(|kind| self.find(self.stored_name(kind)).is_none()) {
+            Some(kind) => Err(io::Error::other(format!("{UNKNOWN_KIND} {kind:?}"))),
+            None => Ok(()),
         }
-        writeln!(out, r#"{{"export":"begin"}}"#)?;
+    }
+
+    /// As [`Kinds::export_backup`], without the first and the last line.
+    ///
+    /// # Errors
+    /// The backup is damaged, or `out` fails.
+    #[doc(hidden)]
+    pub fn export_lines(
+        &self,
+        pool: &str,
+        (backup, path): (&mut dyn Read, &Path),
+        filter: &ExportFilter,
+        out: &mut dyn Write,
+    ) -> io::Result<ExportReport> {
         let (write_error, report) = (OnceCell::new(), ExportReport::default());
         let source: &mut dyn Read = &mut ExportSource { backup, write_error: &write_error };
         let mut export = JsonExport {
@@ -130,8 +197,7 @@ impl Kinds {
         let walked = walk_backup((source, path), &PoolName::new(pool), &mut |item| export.visit(item));
         let report = export.report;
         write_error.into_inner().map_or(walked.map_err(io::Error::other), Err)?;
-        writeln!(out, r#"{{"export":"end","left_out":{}}}"#, Value::Object(report.left_out.clone()))?;
-        out.flush().map(|()| report)
+        Ok(report)
     }
 }
 
@@ -188,7 +254,7 @@ impl JsonExport<'_> {
             if json["class"] == "misreads"
                 && self.has_kind(kind_of(json["path"].as_str().unwrap_or_default()))
             {
-                self.fail(difference.to_string());
+                self.report.fail(difference.to_string());
             }
         }
     }
@@ -199,7 +265,7 @@ impl JsonExport<'_> {
         }
         let result = catch_unwind(AssertUnwindSafe(|| write(self)));
         if let Err(reason) = result.unwrap_or_else(|_| Err("its code panicked".to_owned())) {
-            self.fail(format!("{entity}: {reason:.300}"));
+            self.report.fail(format!("{entity}: {reason:.300}"));
         }
     }
 
@@ -330,13 +396,6 @@ impl JsonExport<'_> {
         self.filter.kinds.is_empty() || self.filter.kinds.iter().any(|it| self.kinds.stored_name(it) == kind)
     }
 
-    fn fail(&mut self, example: String) {
-        self.leave_out("unreadable items");
-        if self.report.failures.len() < EXAMPLES_MAX {
-            self.report.failures.push(example);
-        }
-    }
-
     fn leave_out_of(&mut self, entity: &str, what: &str) {
         if self.has(entity) {
             self.leave_out(what);
@@ -344,7 +403,6 @@ impl JsonExport<'_> {
     }
 
     fn leave_out(&mut self, what: &str) {
-        let count = self.report.left_out.entry(what).or_insert(Value::Null);
-        *count = Value::from(count.as_u64().unwrap_or_default() + 1);
+        self.report.leave_out(what, 1);
     }
 }

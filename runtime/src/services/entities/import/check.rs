@@ -6,6 +6,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use serde_json::Value;
 
+use crate::services::entities::backup::json_export::BESIDE_ENTITIES;
 use crate::services::entities::history::declaration::{BASE_WARNING, DeclaredHistory};
 use crate::services::entities::import::line::{LineTarget, entity_of_line, parse_line, read_line};
 use crate::services::entities::kinds::registry::Kinds;
@@ -14,6 +15,8 @@ use crate::services::entities::name::kind_of;
 
 /// Maximum number of kept ids, keys and unique values. Further ones are compared only with these.
 const SEEN_MAX: usize = 4_000_000;
+/// Maximum number of items outside entities that a warning names.
+const SKIPPED_MAX: usize = 100;
 const CUT_OFF: &str = "the export is cut off: its last line is missing";
 
 /// The check of one file.
@@ -27,6 +30,8 @@ pub struct ImportCheck<'a> {
     events: u64,
     /// For the user, if the lines so far may replace states.
     pub overwrite_warning: Option<&'static str>,
+    /// For the user: the data outside entities that the lines so far have or name. No import carries it.
+    pub skipped: Vec<String>,
 }
 
 /// A line that the program's types accept.
@@ -52,10 +57,11 @@ impl<'a> ImportCheck<'a> {
             left_out: Vec::new(),
             events: 0,
             overwrite_warning: None,
+            skipped: Vec::new(),
         }
     }
 
-    /// Takes the next line. `None` for the first and the last one of an export, and for an event, which no import carries.
+    /// Takes the next line. `None` for the first and the last one of an export, and for an event or a state machine, which no import carries.
     ///
     /// # Errors
     /// The field and the cause.
@@ -63,6 +69,10 @@ impl<'a> ImportCheck<'a> {
         let (kinds, mut line) = (self.kinds, parse_line(text)?);
         if line.get("kind").is_none() && line.get("export").is_some() {
             return self.boundary(&line).map(|()| None);
+        }
+        if let (None, Some(machine)) = (line.get("kind"), line["machine"].as_str()) {
+            self.skip(format!("the state machine {machine}"));
+            return Ok(None);
         }
         let has = |field: &str| line.get(field).is_some();
         if (has("event") || has("stored_event")) && has("number") && !has("state") && !has("collection") {
@@ -104,9 +114,18 @@ impl<'a> ImportCheck<'a> {
             _ => return Err("a later release wrote the export".to_owned()),
         }
         for (what, count) in line["left_out"].as_object().into_iter().flatten() {
-            self.left_out.push(format!("{what}: {count}"));
+            match what.strip_suffix(BESIDE_ENTITIES) {
+                Some(what) => self.skip(what.to_owned()),
+                None => self.left_out.push(format!("{what}: {count}")),
+            }
         }
         Ok(())
+    }
+
+    fn skip(&mut self, what: String) {
+        if self.skipped.len() < SKIPPED_MAX {
+            self.skipped.push(what);
+        }
     }
 
     fn check_state(&mut self, entity: &str, state: &dyn Any) -> Result<(), String> {

@@ -54,7 +54,11 @@ pub(super) fn compare_kind(stored: &SchemaNode, own: &SchemaNode) -> Vec<SchemaD
 }
 
 /// `known` are all stored schemas.
-fn compare_among(known: &[SchemaNode], stored: &SchemaNode, own: &SchemaNode) -> Vec<SchemaDifference> {
+pub(crate) fn compare_among(
+    known: &[SchemaNode],
+    stored: &SchemaNode,
+    own: &SchemaNode,
+) -> Vec<SchemaDifference> {
     let versions = known.iter().filter(|it| it.name == own.name).chain([stored, own]);
     let mut comparison = SchemaComparison {
         removed: own.part("removed"),

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 /// One difference between a stored schema and that of a program, with its class, its path and advice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SchemaDifference {
-    pub(super) class: DifferenceClass,
-    pub(super) path: String,
-    pub(super) text: String,
+    pub(crate) class: DifferenceClass,
+    pub(crate) path: String,
+    pub(crate) text: String,
 }
 
 /// The mildest first.

@@ -4,7 +4,11 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::stored_schema::difference::SchemaDifference;
 use crate::services::entities::stored_schema::pool_schemas::text_of;
+
+/// Begins the name of a state machine's schema. The name of a kind has no space.
+pub(crate) const MACHINE_SCHEMA: &str = "state machine ";
 
 impl Kinds {
     /// For a test: compares the stored types with the schema in a file. It creates the file, and updates it after a compatible change.
@@ -19,23 +23,36 @@ impl Kinds {
     }
 
     fn compare_with_file(&self, file: &Path) -> Result<(), String> {
-        let stored = match std::fs::read_to_string(file) {
-            Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-            read => read.map_err(|error| format!("cannot read the schema: {error}"))?,
-        };
+        let (stored, machines) = read_schema_file(file)?;
         let differences = self.schema_differences(&stored).ok_or("this is no schema")?;
-        let breaking =
-            Vec::from_iter(differences.iter().filter(|it| it.is_breaking()).map(ToString::to_string));
-        if !breaking.is_empty() {
-            return Err(format!(
-                "correct the program, or delete the file if no cluster has such data:\n{}",
-                breaking.join("\n")
-            ));
-        }
+        refuse_in_file(&differences)?;
         let own = text_of(&self.schema());
         if own.lines().eq(stored.lines()) {
             return Ok(());
         }
-        std::fs::write(file, own).map_err(|error| format!("cannot write the schema: {error}"))
+        std::fs::write(file, own + &machines).map_err(|error| format!("cannot write the schema: {error}"))
     }
+}
+
+/// The text of the kinds, and that of the state machines, which come last.
+pub(crate) fn read_schema_file(file: &Path) -> Result<(String, String), String> {
+    let mut kinds = match std::fs::read_to_string(file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
+        read => read.map_err(|error| format!("cannot read the schema: {error}"))?,
+    };
+    let lines = kinds.split_inclusive('\n').take_while(|line| !line.starts_with(MACHINE_SCHEMA));
+    let length = lines.map(str::len).sum();
+    let machines = kinds.split_off(length);
+    Ok((kinds, machines))
+}
+
+pub(crate) fn refuse_in_file(differences: &[SchemaDifference]) -> Result<(), String> {
+    let breaking = Vec::from_iter(differences.iter().filter(|it| it.is_breaking()).map(ToString::to_string));
+    if breaking.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "correct the program, or delete the file if no cluster has such data:\n{}",
+        breaking.join("\n")
+    ))
 }

@@ -1,0 +1,325 @@
+//! A declared state machine while its program changes: deploys, roll-backs, restores and exports.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::marker::PhantomData;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use synod::node::{Founders, RestoreOptions};
+use synod::services::backup::{ArchiveReader, ClusterBackupOptions};
+use synod::services::entities::{ExportReport, ImportCheck, Kinds};
+use synod::services::kv::{Call, Expect, Put};
+use synod::services::members::Entry;
+use synod::services::replicated::ReplicaError;
+use synod::services::{Outcome, ProgramMachines, SerdeStateMachine};
+use synod::sim::{Boot, SimCluster};
+use synod_app::prelude::*;
+use tokio::time::sleep;
+
+const DEADLINE: Duration = Duration::from_secs(20);
+
+trait Payment: Serialize + DeserializeOwned + Clone + Send + Sync + 'static {
+    fn new(from: usize, to: usize) -> Self;
+    fn accounts(self) -> (usize, usize);
+}
+
+macro_rules! payment {
+    ($name:ident { $($field:ident),+ }) => {
+        #[derive(Clone, Serialize, Deserialize)]
+        struct $name { $($field: usize),+ }
+
+        impl Payment for $name {
+            fn new(from: usize, to: usize) -> Self {
+                Self { from, to }
+            }
+
+            fn accounts(self) -> (usize, usize) {
+                (self.from, self.to)
+            }
+        }
+    };
+}
+
+payment!(First { from, to });
+payment!(Swapped { to, from });
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Bank<P> {
+    balances: Vec<i64>,
+    #[serde(skip)]
+    payment: PhantomData<P>,
+}
+
+impl<P: Payment> SerdeStateMachine for Bank<P> {
+    type Command = P;
+    type Reply = ();
+
+    fn update(&mut self, payment: P) {
+        let (from, to) = payment.accounts();
+        self.balances[from] -= 30;
+        self.balances[to] += 30;
+    }
+}
+
+/// Has `ACCOUNTS` that begin with `START`.
+fn bank<P: Payment, const START: i64, const ACCOUNTS: usize>() -> App {
+    let initial = Bank::<P> { balances: vec![START; ACCOUNTS], payment: PhantomData };
+    App::new("test").state_machine("bank", initial).registers("seats")
+}
+
+const FIRST: fn() -> App = bank::<First, 100, 2>;
+const SWAPPED: fn() -> App = bank::<Swapped, 100, 2>;
+const RICHER: fn() -> App = bank::<First, 500, 2>;
+
+/// What each node runs at its next start.
+type Programs = Rc<RefCell<BTreeMap<String, fn() -> App>>>;
+
+struct Site {
+    cluster: SimCluster,
+    programs: Programs,
+}
+
+fn run(voters: &'static [&'static str], nodes: &[(&'static str, fn() -> App)], test: impl AsyncFnOnce(Site)) {
+    let programs = Programs::default();
+    programs.borrow_mut().extend(nodes.iter().map(|(name, app)| ((*name).to_owned(), *app)));
+    let current = programs.clone();
+    let start = move |boot: Boot| {
+        let (app, mut entry) = (current.borrow()[boot.name()], Entry::default());
+        if voters.contains(&boot.name()) {
+            let voters = voters.iter().map(|name| PeerName::new(name).unwrap()).collect();
+            entry.founders = Founders { voters, witnesses: Vec::new() };
+        }
+        async move { app().start_built(boot.builder(), entry, "").await }
+    };
+    let names = Vec::from_iter(nodes.iter().map(|(name, _)| *name));
+    SimCluster::run(1, &names, start, async |cluster| test(Site { cluster, programs }).await);
+}
+
+impl Site {
+    async fn deploy(&self, name: &str, app: fn() -> App) {
+        self.programs.borrow_mut().insert(name.to_owned(), app);
+        self.cluster.restart(name);
+        self.cluster.node(name).await;
+        sleep(Duration::from_secs(3)).await;
+    }
+
+    async fn pay<P: Payment>(&self, name: &str) -> Result<(), ReplicaError> {
+        let bank = self.cluster.node(name).await.state_machine::<Bank<P>>("bank").unwrap();
+        bank.execute(&P::new(0, 1), DEADLINE).await
+    }
+
+    async fn balances<P: Payment>(&self, name: &str) -> [i64; 2] {
+        let bank = self.cluster.node(name).await.state_machine::<Bank<P>>("bank").unwrap();
+        bank.query(&(), DEADLINE).await.unwrap().0.balances[..2].try_into().unwrap()
+    }
+
+    /// Why the node is not ready.
+    async fn refusal(&self, name: &str) -> String {
+        format!("{:?}", self.cluster.node(name).await.readiness().await.unwrap_err())
+    }
+
+    async fn forget(&self) -> bool {
+        self.cluster.node("a").await.cluster().unwrap().forget_machine_schemas("bank").await.unwrap()
+    }
+
+    async fn backup(&self) -> Vec<u8> {
+        let node = self.cluster.node("a").await;
+        let mut backup = node.backup_all(ClusterBackupOptions::default()).await.unwrap();
+        let mut file = Vec::new();
+        while let Some(piece) = backup.next().await.unwrap() {
+            file.extend_from_slice(&piece);
+        }
+        file
+    }
+
+    async fn restore(&self, file: &[u8], options: &RestoreOptions) {
+        self.cluster.lose_disk("a");
+        let (simulation, name) = (self.cluster.simulation(), PeerName::new("a").unwrap());
+        let env = simulation.boot(&name);
+        synod::sim::restore(&env, (&name, std::slice::from_ref(&name)), file, options).await.unwrap();
+        simulation.kill(&name);
+    }
+}
+
+#[test]
+fn a_program_that_would_misread_runs_no_replica_and_sends_no_command() {
+    run(&["a", "b", "c"], &["a", "b", "c", "d"].map(|name| (name, FIRST)), async |site| {
+        site.pay::<First>("d").await.unwrap();
+        // `d` has no vote, and so no data.
+        for name in ["c", "d"] {
+            site.deploy(name, SWAPPED).await;
+            let error = site.pay::<Swapped>(name).await.unwrap_err();
+            assert_eq!(error.outcome, Outcome::NotExecuted);
+            for text in [error.to_string(), site.refusal(name).await] {
+                assert!(text.contains("as (from, to)") && text.contains("schemas?name=bank"), "{text}");
+            }
+        }
+        assert_eq!(site.balances::<First>("a").await, [70, 130]);
+        site.deploy("c", FIRST).await;
+        site.cluster.kill("a");
+        site.pay::<First>("c").await.unwrap();
+        assert_eq!(site.balances::<First>("c").await, [40, 160]);
+    });
+}
+
+#[test]
+fn no_command_leaves_a_node_before_its_program_is_compared() {
+    run(&["a"], &[("a", FIRST), ("b", FIRST)], async |site| {
+        site.pay::<First>("b").await.unwrap();
+        let hasty: fn() -> App = || {
+            App::new("test").on_start(async |node| {
+                node.host_state_machine("bank", Bank::<Swapped> { balances: vec![], payment: PhantomData })?;
+                let bank = node.state_machine::<Bank<Swapped>>("bank")?;
+                assert!(bank.execute(&Swapped::new(0, 1), DEADLINE).await.is_err());
+                Ok(())
+            })
+        };
+        site.deploy("b", hasty).await;
+        assert_eq!(site.balances::<First>("a").await, [70, 130]);
+    });
+}
+
+#[test]
+fn of_two_programs_that_start_together_one_is_refused() {
+    run(&["a"], &[("a", || App::new("test")), ("b", FIRST), ("c", SWAPPED)], async |site| {
+        site.cluster.node("a").await;
+        sleep(Duration::from_secs(3)).await;
+        let cluster = site.cluster.node("b").await.cluster().unwrap();
+        assert_eq!(cluster.machine_schemas().await.unwrap(), json!({}), "an unfounded machine has no data");
+        site.deploy("a", FIRST).await;
+        let mut is_ready = Vec::new();
+        for name in ["a", "b", "c"] {
+            is_ready.push(site.cluster.node(name).await.readiness().await.is_ok());
+        }
+        assert!(is_ready == [true, true, false] || is_ready == [false, false, true], "{is_ready:?}");
+    });
+}
+
+#[test]
+fn a_changed_initial_state_is_ignored_also_after_the_schemas_are_forgotten() {
+    run(&["a"], &[("a", FIRST)], async |site| {
+        site.pay::<First>("a").await.unwrap();
+        site.deploy("a", RICHER).await;
+        assert_eq!(site.balances::<First>("a").await, [70, 130]);
+        assert_eq!([site.forget().await, site.forget().await], [true, false]);
+        site.deploy("a", RICHER).await;
+        assert_eq!(site.balances::<First>("a").await, [70, 130]);
+    });
+}
+
+#[test]
+fn a_changed_initial_state_that_is_too_large_to_be_stored_is_refused() {
+    run(&["a"], &[("a", bank::<First, { 1 << 40 }, 30_000>)], async |site| {
+        site.pay::<First>("a").await.unwrap();
+        site.deploy("a", bank::<First, { 1 << 41 }, 30_000>).await;
+        assert!(site.refusal("a").await.contains("exceeds the 256 KiB"));
+        site.deploy("a", bank::<First, { 1 << 40 }, 30_000>).await;
+        site.pay::<First>("a").await.unwrap();
+        site.forget().await;
+        site.deploy("a", bank::<First, { 1 << 41 }, 30_000>).await;
+        site.pay::<First>("a").await.unwrap();
+    });
+}
+
+#[test]
+fn data_of_an_earlier_release_adopts_the_first_program() {
+    run(&["a"], &[("a", FIRST)], async |site| {
+        site.pay::<First>("a").await.unwrap();
+        let map = site.cluster.node("a").await.cluster().unwrap().map().clone();
+        for row in ["schemas", "initial"] {
+            let key = format!("synod/names/synod-machines/{row}/bank");
+            map.delete(&key, Expect::Any, Call::default()).await.unwrap();
+        }
+        site.deploy("a", FIRST).await;
+        site.deploy("a", SWAPPED).await;
+        assert!(site.refusal("a").await.contains("would misread"));
+        site.deploy("a", RICHER).await;
+        assert_eq!(site.balances::<First>("a").await, [70, 130]);
+    });
+}
+
+#[test]
+fn a_restore_keeps_the_schemas_and_a_skipped_machine_begins_anew() {
+    run(&["a"], &[("a", FIRST)], async |site| {
+        site.pay::<First>("a").await.unwrap();
+        let (file, mut options) = (site.backup().await, RestoreOptions::default());
+        site.restore(&file, &options).await;
+        site.deploy("a", SWAPPED).await;
+        assert!(site.refusal("a").await.contains("would misread"));
+        // A backup has no commands.
+        site.forget().await;
+        site.deploy("a", SWAPPED).await;
+        site.pay::<Swapped>("a").await.unwrap();
+        assert_eq!(site.balances::<Swapped>("a").await, [40, 160]);
+
+        options.skip.insert("service/synod/machines/bank".to_owned());
+        site.restore(&file, &options).await;
+        site.deploy("a", RICHER).await;
+        assert_eq!(site.balances::<First>("a").await, [500, 500]);
+    });
+}
+
+/// Reads the bank's state without an error, and has lost its balances.
+#[derive(Clone, Serialize, Deserialize)]
+struct Renamed {
+    #[serde(default)]
+    cents: Vec<i64>,
+}
+
+impl SerdeStateMachine for Renamed {
+    type Command = First;
+    type Reply = ();
+
+    fn update(&mut self, _: First) {}
+}
+
+fn export(machines: &ProgramMachines, file: &[u8]) -> (String, ExportReport) {
+    let path = Path::new("file");
+    let contents = ArchiveReader::open(file, path).unwrap().verify().unwrap();
+    let mut text = Vec::new();
+    let report = ExportReport::enclose(&mut text, &mut |out| {
+        let mut report = ExportReport::default();
+        machines.export_backup((&mut &file[..], path), (&contents, None), out, &mut report)?;
+        Ok(report)
+    });
+    (String::from_utf8(text).unwrap(), report.unwrap())
+}
+
+#[test]
+fn an_export_has_the_state_and_names_all_else_and_an_import_reports_both() {
+    run(&["a"], &[("a", FIRST)], async |site| {
+        site.pay::<First>("a").await.unwrap();
+        let [mut same, mut renamed, none] = <[ProgramMachines; 3]>::default();
+        same.add::<Bank<First>>("bank");
+        renamed.add::<Renamed>("bank");
+        assert!(export(&same, &site.backup().await).1.left_out.is_empty());
+
+        let node = site.cluster.node("a").await;
+        node.registers_of("seats").unwrap().put("1a", "ann").await.unwrap();
+        node.cluster().unwrap().map().put(Put::new("colour", "red"), Call::default()).await.unwrap();
+        let file = site.backup().await;
+        let (text, report) = export(&same, &file);
+        assert_eq!(text.lines().nth(1), Some(r#"{"machine":"bank","state":{"balances":[70,130]}}"#));
+        assert_eq!((report.machines, report.failures.len()), (1, 0));
+        let kinds = Kinds::default();
+        let mut check = ImportCheck::new(&kinds);
+        text.lines().for_each(|line| assert!(check.line(line).unwrap().is_none()));
+        check.skipped.sort();
+        assert_eq!(
+            check.skipped,
+            ["keys of the first map", "the part registers/default", "the state machine bank"]
+        );
+        assert_eq!(check.finish(), Ok(Vec::new()));
+
+        assert!(export(&none, &file).0.contains("the part service/synod/machines/bank"));
+        assert!(export(&renamed, &file).1.failures.concat().contains("bank/state/cents"));
+        let tried = |machines: &ProgramMachines| {
+            let found = machines.try_backup((&mut &file[..], Path::new("file"))).unwrap().unwrap();
+            found.iter().any(|it| it.is_breaking())
+        };
+        assert_eq!([&same, &renamed].map(tried), [false, true]);
+    });
+}

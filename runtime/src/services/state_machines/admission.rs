@@ -1,0 +1,121 @@
+//! Decides whether this program may run a state machine, by the schemas and the initial state in the first map.
+//!
+//! Both rows are written by compare-and-set. Of two programs that start at the same time, the second is compared with the first.
+
+use bytes::Bytes;
+use synod_protocols::raft::Restoration;
+
+use crate::services::entities::DifferenceClass;
+use crate::services::kv::{Consistency, Kv, KvCause, KvError, Read};
+use crate::services::row_requests::{ConditionalWrite, write_together};
+use crate::services::state_machines::comparison::compare_machine;
+use crate::services::state_machines::initial_state::{INITIAL_STATE_KEYS, InitialState};
+use crate::services::state_machines::schema_row::SchemaRow;
+use crate::services::state_machines::types::{MachineTypes, STATE};
+use crate::wire::{SchemaNode, in_order_of};
+
+/// Maximum number of differences that a refusal names.
+const NAMED_MAX: usize = 4;
+
+/// What a program brings for one state machine.
+pub(super) struct MachineAdmission {
+    name: String,
+    schema: SchemaNode,
+    /// The program's own, until the stored one takes its place.
+    pub(super) initial: Box<dyn InitialState>,
+    /// That of the program's own.
+    initial_row: Option<Bytes>,
+}
+
+pub(super) enum AdmissionObstacle {
+    Retry,
+    /// With the cause and the way out.
+    Refused(String),
+}
+
+impl From<KvError> for AdmissionObstacle {
+    fn from(_: KvError) -> Self {
+        Self::Retry
+    }
+}
+
+impl MachineAdmission {
+    pub(super) fn new(types: &MachineTypes, initial: Box<dyn InitialState>) -> Self {
+        Self { name: types.name.clone(), schema: types.schema(), initial_row: initial.to_row(), initial }
+    }
+
+    /// Reads the schemas, and refuses a program that would misread. Changes nothing.
+    pub(super) async fn compare(&self, map: &Kv) -> Result<SchemaRow, AdmissionObstacle> {
+        let row = SchemaRow::read(map, &self.name).await?;
+        let differences = compare_machine(&row.schemas, &self.schema);
+        let misread = differences.iter().filter(|it| it.class == DifferenceClass::Misreads);
+        let named = Vec::from_iter(misread.take(NAMED_MAX).map(|it| format!("{}: {}", it.path, it.text)));
+        if named.is_empty() {
+            return Ok(row);
+        }
+        let cause = format!("this program would misread its data: {}", named.join("; "));
+        Err(self.refusal(&cause, "no such data exists"))
+    }
+
+    /// Also stores the schema, and agrees on the initial state.
+    pub(super) async fn admit(&mut self, map: &Kv) -> Result<(), AdmissionObstacle> {
+        let row = self.compare(map).await?;
+        let initial = self.choose_initial_state(map, &row).await?;
+        let writes = row.adding(&self.schema).into_iter().chain(initial).collect();
+        match write_together(map, writes).await {
+            Ok(true) => Ok(()),
+            // With a full disk, the replicas still have to serve reads.
+            Err(error @ KvError { cause: KvCause::TooLarge { .. } | KvCause::NoSpace, .. }) => {
+                tracing::warn!(machine = self.name, %error, "the schema is not stored, so later programs are not compared with it");
+                Ok(())
+            }
+            Ok(false) | Err(_) => Err(AdmissionObstacle::Retry),
+        }
+    }
+
+    /// Takes the stored one, or gives the write that stores the program's own.
+    async fn choose_initial_state(
+        &mut self,
+        map: &Kv,
+        schemas: &SchemaRow,
+    ) -> Result<Option<ConditionalWrite>, AdmissionObstacle> {
+        let key = format!("{INITIAL_STATE_KEYS}{}", self.name);
+        let Read { value: row, index } = map.get(&key, Consistency::Linearizable).await?;
+        let before = row.as_ref().map(|row| row.index);
+        let own = self.initial_row.clone().map(|value| ConditionalWrite { key, before, value });
+        // A restored machine has a snapshot, and one that the restore skipped begins anew.
+        let Some(stored) = row.filter(|row| !Restoration::parts(row.index, index)) else { return Ok(own) };
+        if self.has_initial_state(&stored.value) {
+            return Ok(None);
+        }
+        match self.initial.take_row(&stored.value) {
+            Ok(()) => {
+                tracing::info!(
+                    machine = self.name,
+                    "the state machine keeps its stored initial state, and ignores that of this program"
+                );
+                Ok(None)
+            }
+            // An operator has made the cluster forget the schemas.
+            Err(_) if schemas.schemas.is_empty() => Ok(own),
+            Err(reason) => Err(self.refusal(
+                &format!("its initial state does not fit, because {reason}: write it as it was"),
+                "the new one means the same",
+            )),
+        }
+    }
+
+    /// The program's own value is preferred, because a snapshot lacks the fields with `#[serde(skip)]`.
+    fn has_initial_state(&self, stored: &[u8]) -> bool {
+        let Some(own) = &self.initial_row else { return false };
+        let is_serde = self.schema.part(STATE).is_some();
+        own == stored || (is_serde && own.len() == stored.len() && in_order_of(own, stored) == stored)
+    }
+
+    fn refusal(&self, cause: &str, condition: &str) -> AdmissionObstacle {
+        AdmissionObstacle::Refused(format!(
+            "{cause}. If {condition}, send `DELETE /admin/machines/schemas?name={}` and restart this node",
+            self.name
+        ))
+    }
+}
