@@ -16,6 +16,7 @@ use crate::entities::EntitiesCommand;
 use crate::failure::Failure;
 use crate::group::GroupCommand;
 use crate::kv::KvCommand;
+use crate::machine::MachineCommand;
 use crate::member::MemberCommand;
 use crate::mesh::MeshCommand;
 use crate::node::{NodeCommand, sections};
@@ -73,6 +74,7 @@ enum Command {
     Topology(TopologyCommand),
     Kv(KvCommand),
     Register(RegisterCommand),
+    Machine(MachineCommand),
     Store(StoreCommand),
     Config(ConfigCommand),
     Proxy(ProxyCommand),
@@ -144,6 +146,7 @@ impl Cli {
             Command::Topology(topology) => topology.run(form),
             Command::Kv(kv) => kv.run(form),
             Command::Register(register) => register.run(form),
+            Command::Machine(machine) => machine.run(form),
             Command::Store(store) => store.run(form),
             Command::Config(config) => config.run(form),
             Command::Proxy(proxy) => proxy.run(form),

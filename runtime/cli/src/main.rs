@@ -20,6 +20,7 @@ mod group;
 mod jobs;
 mod kv;
 mod leader_drain;
+mod machine;
 mod member;
 mod mesh;
 mod node;

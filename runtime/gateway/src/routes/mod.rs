@@ -17,6 +17,7 @@ pub(crate) mod indexes;
 pub(crate) mod kind_names;
 pub(crate) mod leader;
 mod machine_schemas;
+mod machines;
 pub(crate) mod map;
 pub(crate) mod members;
 pub(crate) mod nodes;

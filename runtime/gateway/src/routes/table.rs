@@ -13,7 +13,7 @@ use crate::routes::{
     entity_import, entity_repair, transactions, unique_values, verdict, workflow_admin, workflows,
 };
 use crate::routes::{
-    leader, machine_schemas, members, nodes, pools, registers, sends, set_aside, shards, snapshot,
+    leader, machine_schemas, machines, members, nodes, pools, registers, sends, set_aside, shards, snapshot,
 };
 use crate::routing::{Right, Route};
 
@@ -52,6 +52,8 @@ pub(crate) fn built_in() -> Vec<Route> {
     let repair = Right::admin("lets entities be repaired");
     routes.push(Route::new(POST, "/admin/entities/call", repair, entity_repair::call));
     routes.push(Route::new(POST, "/admin/entities/patch", repair, entity_repair::patch));
+    let adopt = Right::admin("lets the state of a state machine be replaced");
+    routes.push(Route::new(POST, "/admin/machines/adopt", adopt, machines::adopt));
     routes.extend(of_workflows());
     routes
 }

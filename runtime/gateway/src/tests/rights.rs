@@ -121,6 +121,7 @@ async fn each_request_needs_its_rights() {
         ("DELETE /shards/sends/0/1", "", [403, 403, 403, 403, 503, 403]),
         ("PUT /shards/drained/n", "", [403, 403, 403, 403, 503, 403]),
         ("DELETE /shards/drained/n", "", [403, 403, 403, 403, 503, 403]),
+        ("POST /admin/machines/adopt?name=m&from=n", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/actors", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/actors?limit=10001", "", [403, 403, 403, 403, 400, 403]),
         ("GET /admin/entities", "", [403, 403, 403, 403, 503, 403]),

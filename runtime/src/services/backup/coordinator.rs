@@ -18,10 +18,13 @@ use crate::services::backup::listing::{PartListing, PartSource, ambiguous, is_li
 use crate::services::backup_parts::exports::Exports;
 use crate::services::backup_parts::messages::{ExportPiece, OpenExport};
 use crate::services::backup_parts::remote_export::{RemoteExports, server};
+use crate::services::replicated::is_stop_at_command;
 use crate::storage::{ArchiveEncoder, ArchiveHeader, SectionHeader};
 
 /// The pauses between two rounds of the nodes that know a part.
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(50), Duration::from_secs(1));
+/// How long the other replicas have to elect a leader, once a command has stopped one. Usually it stops them too.
+const ELECTION_GRACE: Duration = Duration::from_secs(5);
 
 /// The settings of [`Node::backup_all`].
 #[derive(Clone, Debug)]
@@ -145,6 +148,7 @@ impl ClusterBackup {
     ) -> Result<BoxStream<'static, io::Result<ExportPiece>>, BackupError> {
         let (node, until) = (self.node.clone(), Instant::now() + self.options.timeout);
         let (mut pauses, mut failure) = (node.system().pauses(BACKOFF), BackupError::Elsewhere);
+        let mut stop = None::<(Instant, String)>;
         while Instant::now() < until {
             for source in sources {
                 let is_short = until.saturating_duration_since(Instant::now()) < self.options.timeout / 2;
@@ -164,12 +168,22 @@ impl ClusterBackup {
                         failure = BackupError::Failed(format!("{} did not prepare it in time", source.0))
                     }
                     Err(BackupError::Elsewhere) => {}
+                    Err(BackupError::Failed(reason)) if is_stop_at_command(&reason) => {
+                        stop.get_or_insert((Instant::now(), reason));
+                    }
                     Err(error) => failure = error,
                 }
             }
+            let is_stopped = stop.as_ref().is_some_and(|(since, _)| since.elapsed() >= ELECTION_GRACE);
+            if is_stopped && failure == BackupError::Elsewhere {
+                break;
+            }
             sleep(pauses.take()).await;
         }
-        Err(failure)
+        match (failure, stop) {
+            (BackupError::Elsewhere, Some((_, reason))) => Err(BackupError::Failed(reason)),
+            (failure, _) => Err(failure),
+        }
     }
 }
 

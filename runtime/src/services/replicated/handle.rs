@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::driver::{CreateError, DriverHandle};
 use crate::services::replicated::backup::Backup;
 use crate::services::replicated::caller::Caller;
+use crate::services::replicated::digests::Digests;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::local::host::ReplicaHost;
 use crate::services::replicated::local::replica::Replica;
@@ -66,11 +67,21 @@ impl<S: StateMachine> Replicated<S> {
     /// # Errors
     /// [`CreateError`]; nothing runs then.
     pub async fn start(start: Start<S>) -> Result<Self, CreateError> {
+        Self::start_with(start, None).await
+    }
+
+    /// With `digests`, the replica takes part in comparisons, also in those that it replays.
+    pub(crate) async fn start_with(
+        start: Start<S>,
+        digests: Option<Arc<Digests>>,
+    ) -> Result<Self, CreateError> {
         let Start { name, driver, config, seed, forward, initial, sessions, names } = start;
         let names = Arc::new(names);
         let known = Arc::clone(&names);
-        let (me, is_witness, shared) =
-            (config.id, config.witness, Arc::new(SharedReplica::new(initial, sessions)));
+        let (me, is_witness) = (config.id, config.witness);
+        let mut shared = SharedReplica::new(initial, sessions);
+        shared.digests = digests;
+        let shared = Arc::new(shared);
         let hosted = Arc::clone(&shared);
         let machine = driver.create(name, config, move || Box::new(ReplicaHost::new(hosted, names))).await?;
         let seed = Prng::fork(seed, machine.0 ^ me.0).next_u64();

@@ -22,8 +22,11 @@ use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::caller::Caller;
+use crate::services::replicated::digests::Digests;
 use crate::services::replicated::handle::{Replicated, Start};
 use crate::services::replicated::hosting::backup_parts::part_of_service;
+use crate::services::replicated::hosting::compared_replica::ComparedService;
+use crate::services::replicated::hosting::comparison::start_comparison;
 use crate::services::replicated::hosting::founding::Founder;
 use crate::services::replicated::hosting::replicas::Replicas;
 use crate::services::replicated::membership::group::Group;
@@ -156,7 +159,10 @@ impl Node {
         config.validate().map_err(|error| ServiceError::Settings(error.to_string()))?;
         let (system, service) = (self.system(), Arc::<str>::from(name));
         let forwarder = ActorForwarder::new(system.clone(), service.clone(), members.clone());
-        let started = Replicated::start(Start {
+        let schema = S::SCHEMA_HASH.filter(|_| name.starts_with(VOTER_MACHINES) && !config.witness);
+        let digests =
+            schema.map(|hash| Arc::new(Digests::new(service.clone(), hash(), self.env().clock.clone())));
+        let start = Start {
             name: service.clone(),
             driver: self.driver()?,
             config: replicas.settings.of(config),
@@ -170,15 +176,24 @@ impl Node {
             forward: Arc::new(forwarder.sharing(replicas.refs.clone())),
             initial,
             sessions: SessionLimits::default(),
-        });
-        let replicated = started.await.map_err(|error| match error {
-            CreateError::Recover(RecoverError::Removed { .. }) => ServiceError::Removed(name.into()),
-            other => ServiceError::Create(other),
-        })?;
+        };
+        let replicated =
+            Replicated::start_with(start, digests.clone()).await.map_err(|error| match error {
+                CreateError::Recover(RecoverError::Removed { .. }) => ServiceError::Removed(name.into()),
+                other => ServiceError::Create(other),
+            })?;
         replicated.replica().shared.greetings.get_or_init(|| system.core.greetings.clone());
         self.watch_for_strangers(&service, &replicated.names().members);
         let audience = if replicas.is_open_to_clients(name) { Audience::Clients } else { Audience::Members };
         replicas.open(&service, replicated.replica().clone(), audience).await?;
+        // The constant keeps this code out of other services.
+        if const { S::SCHEMA_HASH.is_some() }
+            && let Some(digests) = digests
+        {
+            let replica = Arc::new(replicated.replica().clone());
+            start_comparison(ComparedService { system: system.clone(), name: service, replica, digests })
+                .await?;
+        }
         Ok(replicated)
     }
 

@@ -170,7 +170,11 @@ fn remedies(sets: &[&MergedSet]) -> Vec<String> {
         remedy(|it| it == Silent, "Start", ", or mend the network"),
         remedy(|it| it == BadDisk, "Mend the disk of", ""),
         remedy(lacks_data, "Check that the right volume and program are on", ""),
-        remedy(|it| it == Reported(CopyState::Failed), "Find the cause in the log, then restart", ""),
+        remedy(
+            |it| it == Reported(CopyState::Failed),
+            "Mend what has stopped the copy on",
+            ": the other problems or the log name it",
+        ),
     ];
     remedies.into_iter().flatten().collect()
 }

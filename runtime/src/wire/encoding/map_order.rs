@@ -1,10 +1,10 @@
 //! Compares and aligns encoded values whose maps or sets have different orders.
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hasher};
 
 use bytes::Bytes;
 
+use crate::address::stable_hash;
 use crate::wire::encoding::probe::{entries, is_map};
 use crate::wire::encoding::scan::parts;
 use crate::wire::encoding::tokens::{Scalar, Token, Tokens};
@@ -33,23 +33,22 @@ pub(crate) fn in_order_of(new: &[u8], old: &[u8]) -> Bytes {
     if out.len() == new.len() { out.into() } else { Bytes::copy_from_slice(new) }
 }
 
-/// A hash that ignores the order of elements and entries, and the bits of a NaN.
+/// A hash that ignores the order of elements and entries, and the bits of a NaN. A set is encoded as a list, so lists lose their order too.
+///
+/// The logs of state machines hold such hashes, so it must never change.
 pub(crate) fn unordered_hash(value: &[u8]) -> u64 {
-    let mut hasher = DefaultHasher::new();
+    let of_pair =
+        |first: u64, second: u64| stable_hash(&(u128::from(first) << 64 | u128::from(second)).to_le_bytes());
     match Tokens::new(value).take() {
-        Some(Token::Scalar(Scalar::F32(number))) if number.is_nan() => {}
-        Some(Token::Scalar(Scalar::F64(number))) if number.is_nan() => {}
-        Some(Token::Array(_)) => {
-            hasher.write_u64(parts(value).map(unordered_hash).fold(0, u64::wrapping_add))
-        }
+        Some(Token::Scalar(Scalar::F32(number))) if number.is_nan() => stable_hash(&[]),
+        Some(Token::Scalar(Scalar::F64(number))) if number.is_nan() => stable_hash(&[]),
+        Some(Token::Array(_)) => of_pair(0, parts(value).map(unordered_hash).fold(0, u64::wrapping_add)),
         Some(Token::Map(_)) => {
-            let hashes = entries(value)
-                .map(|(key, part)| (unordered_hash(key) | 1).wrapping_mul(unordered_hash(part)));
-            hasher.write_u64(hashes.fold(1, u64::wrapping_add));
+            let hashes = entries(value).map(|(key, part)| of_pair(unordered_hash(key), unordered_hash(part)));
+            of_pair(1, hashes.fold(0, u64::wrapping_add))
         }
-        Some(_) | None => hasher.write(value),
+        Some(_) | None => stable_hash(value),
     }
-    hasher.finish()
 }
 
 #[cfg(test)]
@@ -68,5 +67,13 @@ mod tests {
         for [new, old, wanted] in cases {
             assert_eq!(in_order_of(new, old), wanted);
         }
+    }
+
+    #[test]
+    fn the_hash_is_that_of_stored_logs_in_any_order() {
+        assert_eq!(unordered_hash(&[0x82, 1, 0x92, 7, 8, 2, 9]), 0x6BC2_7F4C_09DA_56C1);
+        assert_eq!(unordered_hash(&[0x82, 2, 9, 1, 0x92, 8, 7]), 0x6BC2_7F4C_09DA_56C1);
+        assert_ne!(unordered_hash(&[0x82, 1, 7, 2, 8]), unordered_hash(&[0x82, 1, 8, 2, 7]));
+        assert_ne!(unordered_hash(&[0x81, 1, 7]), unordered_hash(&[0x81, 7, 1]));
     }
 }

@@ -10,7 +10,9 @@ use crate::address::MachineId;
 use crate::node::{BackupError, BackupPart};
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::backup::Backup;
+use crate::services::replicated::hosting::problems::stop_reason;
 use crate::services::replicated::local::replica::Replica;
+use crate::services::replicated::local::shared::ReplicaStop;
 use crate::services::replicated::membership::names::Names;
 use crate::services::replicated::proof::Proof;
 use crate::services::replicated::request::{LeaderReply, LeaderRequest};
@@ -21,6 +23,13 @@ const PREFIX: &str = "service/";
 pub(crate) const VARIANT: char = '\0';
 /// The node that takes the backup has the real limit.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// How a node's refusal begins if a command has stopped its replica. Between nodes, a refusal is only a text.
+const STOPPED_AT_COMMAND: &str = "a command has stopped its replica";
+
+/// Whether a node's refusal says that a command has stopped its replica. The other replicas get the same command.
+pub(crate) fn is_stop_at_command(reason: &str) -> bool {
+    reason.starts_with(STOPPED_AT_COMMAND)
+}
 
 /// The name of a service's part.
 pub(crate) fn part_of_service(service: &str) -> String {
@@ -43,6 +52,9 @@ pub(crate) async fn part_of<S: StateMachine>(
     cluster: String,
     names: Names,
 ) -> Result<BackupPart, BackupError> {
+    if let Some(stop @ (ReplicaStop::Panic(_) | ReplicaStop::UnknownCommand(_))) = replica.shared.stop() {
+        return Err(stopped_at_command(&names.service, stop));
+    }
     if replica.shared.standing().get().role != Role::Leader {
         // A group that sleeps has no leader.
         replica.wake();
@@ -60,4 +72,11 @@ pub(crate) async fn part_of<S: StateMachine>(
         Ok(backup.next().await.map_err(io::Error::other)?.map(|piece| (piece, backup)))
     });
     Ok(BackupPart::new(part_of_service(&names.service), data))
+}
+
+fn stopped_at_command(service: &str, stop: ReplicaStop) -> BackupError {
+    let (reason, part) = (stop_reason(stop), part_of_service(service));
+    let skip =
+        format!("Until then, back up the rest with `--skip {part}`, or with `backup.skip` in a schedule");
+    BackupError::Failed(format!("{STOPPED_AT_COMMAND}: {reason}. {skip}"))
 }

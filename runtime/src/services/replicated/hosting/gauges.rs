@@ -9,6 +9,7 @@ use synod_transport::PeerName;
 use crate::actor::ActorSystem;
 use crate::cluster::Links;
 use crate::services::replicated::error::ReplicaError;
+use crate::services::replicated::membership::names::VOTER_MACHINES;
 use crate::telemetry::{Gauge, GaugeFamily, Labels};
 
 /// The gauges of a node's replicas.
@@ -17,6 +18,7 @@ pub(crate) struct ReplicaGauges {
     links: Arc<Links>,
     services: Gauge,
     stopped: GaugeFamily,
+    differs: GaugeFamily,
     has_leader: GaugeFamily,
     leads: GaugeFamily,
     term: GaugeFamily,
@@ -33,6 +35,10 @@ impl ReplicaGauges {
             links: system.core.links.clone(),
             services: metrics.gauge("synod_services", "Replicated services of which this node has a replica"),
             stopped: metrics.gauges("synod_service_stopped", "Whether the replica has stopped, by service"),
+            differs: metrics.gauges(
+                "synod_service_differs",
+                "Whether the replica was found with another state than its leader, by service",
+            ),
             has_leader: metrics.gauges("synod_service_has_leader", "Whether a leader is known, by service"),
             leads: metrics.gauges("synod_service_is_leader", "Whether this node leads, by service"),
             term: metrics.gauges("synod_service_term", "The current term, by service"),
@@ -54,23 +60,33 @@ impl ReplicaGauges {
     pub(crate) fn tell<'a>(
         &self,
         told: impl Iterator<Item = (&'a String, &'a Option<Result<Status, ReplicaError>>)>,
+        has_mismatch: &dyn Fn(&str) -> bool,
     ) {
-        let Self { stopped, has_leader, leads, term, commit, applied, lag, .. } = self;
-        for family in [stopped, has_leader, leads, term, commit, applied, lag] {
+        let Self { stopped, differs, has_leader, leads, term, commit, applied, lag, .. } = self;
+        for family in [stopped, differs, has_leader, leads, term, commit, applied, lag] {
             family.clear();
         }
         for (service, status) in told {
             if let Some(status) = status {
-                self.tell_service(service, status);
+                self.tell_service(service, status, has_mismatch);
             }
         }
     }
 
-    fn tell_service(&self, service: &str, status: &Result<Status, ReplicaError>) {
+    fn tell_service(
+        &self,
+        service: &str,
+        status: &Result<Status, ReplicaError>,
+        has_mismatch: &dyn Fn(&str) -> bool,
+    ) {
         let labels: Labels = vec![("service", service.to_owned())];
         let set = |family: &GaugeFamily, value: i64| _ = family.get_or_create(&labels).set(value);
         set(&self.stopped, status.is_err().into());
         let Ok(status) = status else { return set(&self.has_leader, 0) };
+        if service.starts_with(VOTER_MACHINES) {
+            let is_member = status.membership.member(status.id).is_some();
+            set(&self.differs, (is_member && has_mismatch(service)).into());
+        }
         set(&self.has_leader, status.leader.is_some().into());
         set(&self.leads, (status.role == Role::Leader).into());
         set(&self.term, whole(status.term.0));

@@ -1,4 +1,4 @@
-//! The problems of replicas in words: one that has stopped or has no leader, and members whose vote does not count.
+//! The problems of replicas in words: one that has stopped, differs or has no leader, and members whose vote does not count.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,39 @@ use synod_protocols::raft::Flaw;
 
 use crate::cluster::Links;
 use crate::node::{Problem, ProblemKind};
-use crate::services::replicated::membership::names::group_of;
+use crate::services::replicated::digests::StateMismatch;
+use crate::services::replicated::local::shared::ReplicaStop;
+use crate::services::replicated::membership::names::{VOTER_MACHINES, group_of};
 
 const SERVICE: &str = "replicas";
 
-pub(crate) fn stopped(service: &str) -> Problem {
-    Problem::new(SERVICE, format!("the replica of {service} has stopped: the node's log says why"))
+pub(crate) fn stopped(service: &str, stop: ReplicaStop) -> Problem {
+    Problem::new(SERVICE, format!("the replica of {service} has stopped: {}", stop_reason(stop)))
+}
+
+/// The cause, and the way out.
+pub(crate) fn stop_reason(stop: ReplicaStop) -> String {
+    match stop {
+        ReplicaStop::Panic(index) => format!(
+            "the state machine panicked at the command with index {index}, and the node's log has the message. \
+             A restart applies that command again, so deploy a program that does not panic at it"
+        ),
+        ReplicaStop::UnknownCommand(index) => {
+            format!("this program cannot read the command with index {index}. Deploy one that knows it")
+        }
+        ReplicaStop::Other => "the node's log says why. Mend that, and start the node again".to_owned(),
+    }
+}
+
+pub(crate) fn differs(service: &str, node: &str, StateMismatch { index, leader }: &StateMismatch) -> Problem {
+    let name = service.strip_prefix(VOTER_MACHINES).unwrap_or(service);
+    let other = if leader == node { "before its restart".to_owned() } else { format!("on {leader}") };
+    let text = format!(
+        "the replicas of the state machine {name} differ: at index {index}, the state on {node} is not what it was {other}. \
+         Its `update` has changed, or is not deterministic. Mend that, \
+         then choose the copy to keep with `synod machine adopt {name} --from NODE`"
+    );
+    Problem::new(SERVICE, text)
 }
 
 pub(crate) fn without_snapshots(service: &str, reason: &str) -> Problem {

@@ -19,6 +19,7 @@ use crate::address::{MachineId, node_id};
 use crate::boxed_join::join_all;
 use crate::node::{BackupError, BackupPart, CopySet, Drain, KV, Problem, Service};
 use crate::services::replicated::audience::Audience;
+use crate::services::replicated::digests::StateMismatch;
 use crate::services::replicated::error::ReplicaError;
 use crate::services::replicated::hosting::backup_parts::{VARIANT, part_of_service, service_of_part};
 use crate::services::replicated::hosting::catch_up::CatchUp;
@@ -115,7 +116,9 @@ impl Replicas {
         let services: Vec<String> = others.into_iter().take(MEASURED_MAX).chain(shards).collect();
         let asked = services.iter().map(|service| self.status(service));
         if let Ok(told) = timeout(SCRAPE_TIMEOUT, join_all(asked)).await {
-            gauges.tell(services.iter().zip(&told));
+            let has_mismatch =
+                |service: &str| self.replica(service).is_some_and(|it| it.mismatch().is_some());
+            gauges.tell(services.iter().zip(&told), &has_mismatch);
         }
     }
 
@@ -235,6 +238,13 @@ impl Replicas {
     }
 }
 
+/// A replica that has left its group gets no adopted state, and its own no longer counts.
+async fn mismatch_of(replica: &dyn ErasedReplica) -> Option<StateMismatch> {
+    let mismatch = replica.mismatch()?;
+    let status = replica.status().await.ok()?;
+    status.membership.member(status.id).map(|_| mismatch)
+}
+
 impl Service for Replicas {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         // Pools and groups report their own replicas, because those that come later must not take the node out of service.
@@ -247,15 +257,18 @@ impl Service for Replicas {
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         let opened = self.services.0.lock().clone();
         let report = move |(service, OpenReplica { replica, .. }): (Arc<str>, OpenReplica)| async move {
-            let standing = replica.standing();
-            if standing.has_stopped {
-                return vec![problems::stopped(&service)];
+            if let Some(stop) = replica.stop() {
+                return vec![problems::stopped(&service, stop)];
             }
-            if let Some(reason) = replica.snapshot_refusal() {
-                return vec![problems::without_snapshots(&service, &reason)];
+            let mismatch = mismatch_of(&*replica).await;
+            let mut found =
+                Vec::from_iter(mismatch.map(|it| problems::differs(&service, &self.own_name, &it)));
+            found.extend(replica.snapshot_refusal().map(|it| problems::without_snapshots(&service, &it)));
+            if !found.is_empty() {
+                return found;
             }
             // `/status` has the flaws of the first map, and others mend their own.
-            if standing.role != Role::Leader || *service == *KV || readds_members(&service) {
+            if replica.standing().role != Role::Leader || *service == *KV || readds_members(&service) {
                 return Vec::new();
             }
             let flaws = replica.status().await.map(|status| status.flaws).unwrap_or_default();

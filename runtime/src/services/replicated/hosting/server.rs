@@ -15,10 +15,12 @@ use synod_protocols::{LogIndex, NodeId, Term};
 use crate::actor::{Remote, Served};
 use crate::node::{BackupError, BackupPart};
 use crate::services::replicated::audience::Audience;
+use crate::services::replicated::digests::StateMismatch;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::hosting::backup_parts::part_of;
 use crate::services::replicated::leader_status::LeaderStatus;
 use crate::services::replicated::local::replica::Replica;
+use crate::services::replicated::local::shared::ReplicaStop;
 use crate::services::replicated::membership::names::Names;
 use crate::services::replicated::request::{Executed, LeaderReply, LeaderRequest, Queried};
 use crate::services::replicated::routing::actor_forwarder::{
@@ -42,6 +44,8 @@ pub(crate) trait ErasedReplica: Send + Sync {
     fn answer(&self, from: Audience, request: LeaderRequest) -> LeaderAnswer;
     fn status(&self) -> BoxFuture<'static, Result<Status, ReplicaError>>;
     fn standing(&self) -> LeaderStatus;
+    fn stop(&self) -> Option<ReplicaStop>;
+    fn mismatch(&self) -> Option<StateMismatch>;
     fn snapshot_refusal(&self) -> Option<String>;
     fn follow_early(&self, term: Term, leader: NodeId);
     fn backup(&self, cluster: String, names: Names) -> BoxFuture<'static, Result<BackupPart, BackupError>>;
@@ -79,6 +83,14 @@ impl<S: StateMachine> ErasedReplica for Replica<S> {
 
     fn standing(&self) -> LeaderStatus {
         self.shared.standing().get()
+    }
+
+    fn stop(&self) -> Option<ReplicaStop> {
+        self.shared.stop()
+    }
+
+    fn mismatch(&self) -> Option<StateMismatch> {
+        self.shared.digests.as_ref()?.mismatch()
     }
 
     fn snapshot_refusal(&self) -> Option<String> {

@@ -15,6 +15,8 @@ use synod_protocols::vec_map::VecMap;
 use synod_protocols::{LogIndex, NodeId, Timestamp};
 
 use crate::driver::{Effected, Frozen, Host, Thaw, Thawed};
+use crate::services::replicated::control_entry::ControlEntry;
+use crate::services::replicated::digests::Digests;
 use crate::services::replicated::leader_status::LeaderStatus;
 use crate::services::replicated::local::application::Application;
 use crate::services::replicated::local::shared::{SharedReplica, State};
@@ -63,7 +65,7 @@ impl<S: StateMachine> ReplicaHost<S> {
         let (mut taken, mut is_stuck) = (0, false);
         state.is_torn = true;
         for entry in &entries {
-            let Ok(result) = state.take(entry, most, &mut scratch) else {
+            let Ok(result) = state.take(entry, most, self.shared.digests.as_deref(), &mut scratch) else {
                 let Names { node, service, .. } = &*self.names;
                 tracing::error!(
                     node = &**node, service = &**service, index = %entry.index,
@@ -78,6 +80,7 @@ impl<S: StateMachine> ReplicaHost<S> {
             }
         }
         state.is_torn = false;
+        state.is_stuck = is_stuck;
         let (wake, applied) = (state.application.machine.wake(), state.application.applied);
         drop(state);
         self.shared.reach(applied);
@@ -242,6 +245,9 @@ fn thawed<S: StateMachine>(
     Thawed::new(move || {
         let index = restored.applied;
         let previous = shared.state().replace(restored, sessions);
+        if let Some(digests) = &shared.digests {
+            digests.reset();
+        }
         shared.reach(index);
         previous
     })
@@ -275,11 +281,16 @@ impl<S: StateMachine> State<S> {
         &mut self,
         entry: &Entry,
         most: usize,
+        digests: Option<&Digests>,
         scratch: &'a mut BytesMut,
     ) -> Result<Option<&'a [u8]>, Unreadable> {
         let &Entry { index, time, ref body, .. } = entry;
         self.application.begin(index, time);
         let result = match body {
+            Body::Command { payload, .. } if ControlEntry::is_in(payload) => {
+                self.control(index, payload, digests)?;
+                Some(&scratch[..0])
+            }
             Body::Command { session, payload } => {
                 self.apply(Applied { index, time, session: *session }, payload, most, scratch)?;
                 Some(&scratch[MARK..])
@@ -289,6 +300,34 @@ impl<S: StateMachine> State<S> {
         };
         self.application.settle(index, time);
         Ok(result)
+    }
+
+    /// Applies a control entry. A replica without `digests`, such as that of an offline tool, only adopts states.
+    #[cold]
+    fn control(
+        &mut self,
+        index: LogIndex,
+        payload: &[u8],
+        digests: Option<&Digests>,
+    ) -> Result<(), Unreadable> {
+        match (ControlEntry::unpack(payload).ok_or(Unreadable)?, digests) {
+            (ControlEntry::Check, Some(digests)) => {
+                digests.begin_check(index, &|| self.application.machine.snapshot());
+            }
+            (ControlEntry::Verify(leader), Some(digests)) => digests.set_leaders(leader),
+            (ControlEntry::Adopt { after, state, sessions }, _) if after.next() == index => {
+                let restored = Application::restore(&mut &state[..], index).map_err(|_| Unreadable)?;
+                if let Some(sessions) = sessions {
+                    self.sessions = read_sessions(&mut &sessions[..]).map_err(|_| Unreadable)?;
+                }
+                self.application.replace(restored);
+                if let Some(digests) = digests {
+                    digests.reset();
+                }
+            }
+            (ControlEntry::Check | ControlEntry::Verify(_) | ControlEntry::Adopt { .. }, _) => {}
+        }
+        Ok(())
     }
 
     /// Puts a mark and the result into `scratch`.
@@ -357,7 +396,7 @@ pub(crate) fn write_no_sessions(writer: &mut dyn io::Write) -> io::Result<()> {
     write_sessions(&Sessions::new(SessionLimits::default()).freeze(), writer)
 }
 
-fn write_sessions(sessions: &FrozenSessions, writer: &mut dyn io::Write) -> io::Result<()> {
+pub(crate) fn write_sessions(sessions: &FrozenSessions, writer: &mut dyn io::Write) -> io::Result<()> {
     let mut table = BytesMut::new();
     encode(sessions, Form::Compact, &mut table).map_err(io::Error::other)?;
     writer.write_all(&(table.len() as u64).to_le_bytes())?;

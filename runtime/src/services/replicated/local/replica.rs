@@ -54,6 +54,9 @@ impl<S: StateMachine> Replica<S> {
                 if was_closed && !payload::body(&payload).is_some_and(S::passes_write_closure) {
                     return Err(objected(Objection::Forbidden(CLOSED_FOR_WRITES.to_owned())));
                 }
+                if self.shared.digests.as_ref().is_some_and(|digests| digests.is_adopting()) {
+                    return Err(ReplicaError::not_executed(ReplicaCause::Busy));
+                }
                 Command::Propose { session, payload }
             }
             LeaderRequest::Query(Ask { payload, proof }) => {
@@ -100,6 +103,14 @@ impl<S: StateMachine> Replica<S> {
         payload::body(&payload).ok_or_else(|| objected(Objection::Unreadable))?;
         match self.command(Command::Propose { session: None, payload }).await? {
             Reply::Applied { result, .. } => Ok(result),
+            reply => Err(unexpected(&reply)),
+        }
+    }
+
+    /// Logs a control entry, and gives its index once it is applied.
+    pub(crate) async fn propose_control(&self, payload: Bytes) -> Result<LogIndex, ReplicaError> {
+        match self.command(Command::Propose { session: None, payload }).await? {
+            Reply::Applied { index, .. } => Ok(index),
             reply => Err(unexpected(&reply)),
         }
     }

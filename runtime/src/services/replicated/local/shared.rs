@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 
 use crate::cluster::Greetings;
 use crate::env::Clock;
+use crate::services::replicated::digests::Digests;
 use crate::services::replicated::leader_status::LeaderStatus;
 use crate::services::replicated::local::application::Application;
 use crate::services::replicated::local::readback::unknown_part_reason;
@@ -26,6 +27,19 @@ pub(crate) struct State<S> {
     pub(crate) sessions: Sessions,
     /// Whether the state is in the midst of a change: nobody sees that unless the application panicked there.
     pub(crate) is_torn: bool,
+    /// Whether this version cannot read the next entry.
+    pub(crate) is_stuck: bool,
+}
+
+/// Why a replica has stopped.
+#[derive(Clone, Copy)]
+pub(crate) enum ReplicaStop {
+    /// The state machine panicked in the entry at this index.
+    Panic(LogIndex),
+    /// This version cannot read the entry at this index.
+    UnknownCommand(LogIndex),
+    /// Such as a failed disk.
+    Other,
 }
 
 /// One replica's state and standing.
@@ -47,6 +61,8 @@ pub(crate) struct SharedReplica<S> {
     others: OnceLock<Arc<LeaderCache>>,
     /// Tells whether the cluster is closed for writes. Empty outside a node.
     pub(crate) greetings: OnceLock<Arc<Greetings>>,
+    /// Set if the replicas compare their states.
+    pub(crate) digests: Option<Arc<Digests>>,
 }
 
 impl<S: StateMachine> SharedReplica<S> {
@@ -72,8 +88,8 @@ impl<S: StateMachine> SharedReplica<S> {
 
 impl<S> SharedReplica<S> {
     pub(crate) fn new(machine: S, limits: SessionLimits) -> Self {
-        let state =
-            State { application: Application::new(machine), sessions: Sessions::new(limits), is_torn: false };
+        let (application, sessions) = (Application::new(machine), Sessions::new(limits));
+        let state = State { application, sessions, is_torn: false, is_stuck: false };
         let standing =
             LeaderStatus { role: Role::Follower, term: Term::ZERO, leader: None, has_stopped: false };
         Self {
@@ -87,6 +103,7 @@ impl<S> SharedReplica<S> {
             ended: Notify::new(),
             others: OnceLock::new(),
             greetings: OnceLock::new(),
+            digests: None,
         }
     }
 
@@ -120,6 +137,11 @@ impl<S> SharedReplica<S> {
         // The clock is read second, because this thread may stand still between the two.
         let until = Timestamp(self.current_until.load(Ordering::SeqCst));
         clock.now() < until
+    }
+
+    /// The last entry whose effect the state contains.
+    pub(crate) fn applied(&self) -> LogIndex {
+        self.applied.get()
     }
 
     /// Tells those who wait how far the state is.
@@ -158,6 +180,17 @@ impl<S> SharedReplica<S> {
     /// Whether nothing is applied here any more.
     pub(crate) fn has_stopped(&self) -> bool {
         self.standing.get().has_stopped || self.has_ended.load(Ordering::SeqCst)
+    }
+
+    /// Why the replica cannot go on. `None` while it runs.
+    pub(crate) fn stop(&self) -> Option<ReplicaStop> {
+        let state = self.standing.get().has_stopped.then(|| self.state())?;
+        let next = state.application.applied.next();
+        Some(match (state.is_torn, state.is_stuck) {
+            (true, _) => ReplicaStop::Panic(next),
+            (false, true) => ReplicaStop::UnknownCommand(next),
+            (false, false) => ReplicaStop::Other,
+        })
     }
 
     /// There is no replica any more.

@@ -13,6 +13,7 @@ use synod_protocols::{ClientId, LogIndex, LogTime, Term};
 
 use crate::driver::{Frozen, Host};
 use crate::services::kv::{self, Expect, Map, Operation, Put, Txn};
+use crate::services::replicated::control_entry::ControlEntry;
 use crate::services::replicated::local::host::{KEPT_BYTES, MARK, ReplicaHost};
 use crate::services::replicated::local::shared::SharedReplica;
 use crate::services::replicated::payload::{LogResult, pack, read};
@@ -107,6 +108,22 @@ fn a_repeated_request_gets_the_first_reply_and_takes_effect_once() {
     assert_eq!(replies, [(1, 5), (2, 6), (3, 5), (4, 11)]);
     assert_eq!(shared.state().application.machine.sum, 11);
     assert_eq!(shared.state().application.applied, LogIndex(4));
+}
+
+#[test]
+fn an_adopted_state_never_undoes_a_command() {
+    let adopt = |after, sum: u64| {
+        let state = Bytes::copy_from_slice(&sum.to_le_bytes());
+        let payload = ControlEntry::Adopt { after: LogIndex(after), state, sessions: None }.pack();
+        Body::Command { session: None, payload }
+    };
+    let (mut host, shared) = host();
+    let overtaken =
+        vec![entry(1, 1, command(None, 5)), entry(2, 2, command(None, 1)), entry(3, 3, adopt(1, 50))];
+    host.apply(overtaken.into());
+    assert_eq!(shared.state().application.machine.sum, 6);
+    host.apply(vec![entry(4, 4, adopt(3, 60)), entry(5, 5, command(None, 1))].into());
+    assert_eq!(shared.state().application.machine.sum, 61);
 }
 
 #[test]

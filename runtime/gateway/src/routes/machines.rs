@@ -1,0 +1,33 @@
+//! `/admin/machines`: an operator chooses the copy of a state machine that all its replicas take.
+
+use actix_web::http::StatusCode;
+use actix_web::web::Data;
+use actix_web::{HttpRequest, HttpResponse, Result};
+use serde_json::json;
+use synod::services::replicated::{ReplicaCause, ReplicaError};
+
+use crate::fault::Fault;
+use crate::request::query::Query;
+use crate::routes::entity_admin::required;
+use crate::routing::HttpError;
+use crate::state::gateway_state::GatewayState;
+
+/// `POST /admin/machines/adopt`
+pub(crate) async fn adopt(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["name", "from", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let (name, from) = (required(&query, "name")?, required(&query, "from")?);
+    let node = state.first.node().ok_or(Fault::Elsewhere("this node runs no state machines"))?;
+    let adopted = deadline.finish(node.adopt_machine_state(&name, &from, deadline.left())).await?;
+    let index = adopted.map_err(refusal)?;
+    Ok(HttpResponse::Ok().json(json!({ "name": name, "from": from, "index": index.0 })))
+}
+
+fn refusal(error: ReplicaError) -> HttpError {
+    match error.cause {
+        ReplicaCause::Forbidden(reason) => {
+            HttpError::new(StatusCode::CONFLICT, reason).with_outcome(error.outcome)
+        }
+        _ => error.into(),
+    }
+}

@@ -1,0 +1,165 @@
+//! One replica's record of the latest comparison of states, and the limits on the time that comparisons take.
+//!
+//! It does no I/O. The replica tells it of [control entries](super::control_entry), and a task hashes the copies that it keeps.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use synod_protocols::{LogIndex, Timestamp};
+
+use crate::driver::Frozen;
+use crate::env::Clock;
+use crate::services::replicated::control_entry::LeaderDigest;
+
+/// Minimum time between two checks.
+const PAUSE_MIN: Duration = Duration::from_secs(2);
+/// A leader pauses this many times as long as its last check took, so checks take at most 1 % of one processor.
+const PAUSE_FACTOR: u32 = 100;
+/// A replay meets checks much faster than they were written. A replica skips those that would let copying take over 2 % of its time.
+const COPY_FACTOR: u32 = 50;
+/// The first second of copying is free, so that the replay of a small state reaches its last check.
+const COPY_CREDIT: Duration = Duration::from_secs(COPY_FACTOR as u64);
+
+pub(crate) struct Digests {
+    /// A hash of the state's schema in this program.
+    pub(crate) schema: u64,
+    /// Set while this leader logs its state for the others. It refuses commands meanwhile.
+    pub(crate) is_adopting: AtomicBool,
+    service: Arc<str>,
+    clock: Arc<dyn Clock>,
+    state: Mutex<State>,
+}
+
+/// The latest check at which this replica had another state than the leader.
+#[derive(Clone)]
+pub(crate) struct StateMismatch {
+    pub(crate) index: LogIndex,
+    pub(crate) leader: String,
+}
+
+/// The state at a check, before it is hashed.
+pub(crate) struct StateCopy {
+    pub(crate) index: LogIndex,
+    pub(crate) state: Frozen,
+    /// How long the copying took.
+    pub(crate) cost: Duration,
+}
+
+#[derive(Default)]
+struct State {
+    check: Option<PendingCheck>,
+    /// It stays if the states become equal by chance, because callers may have had wrong replies.
+    mismatch: Option<StateMismatch>,
+    /// False after a start, a snapshot or a skipped check: the log may hold no further check for the present state.
+    expects_check: bool,
+    /// When the time spent on copies is within its share again.
+    copies_paid_at: Timestamp,
+    next_check_at: Timestamp,
+}
+
+struct PendingCheck {
+    index: LogIndex,
+    copy: Option<StateCopy>,
+    own: Option<u64>,
+    leader: Option<LeaderDigest>,
+}
+
+impl Digests {
+    pub(crate) fn new(service: Arc<str>, schema: u64, clock: Arc<dyn Clock>) -> Self {
+        Self { schema, is_adopting: AtomicBool::new(false), service, clock, state: Mutex::default() }
+    }
+
+    /// The replica has reached a `Check`. It replaces an earlier one that is still open.
+    pub(crate) fn begin_check(&self, index: LogIndex, copy: &dyn Fn() -> Frozen) {
+        let begun = self.clock.now();
+        if !self.state.lock().may_copy(begun) {
+            return self.miss_check();
+        }
+        let earlier = self.state.lock().check.take();
+        drop(earlier);
+        let frozen = copy();
+        let cost = self.clock.now().since(begun);
+        let mut state = self.state.lock();
+        state.copies_paid_at = state.copies_paid_at.max(begun).after(cost * COPY_FACTOR);
+        let copy = Some(StateCopy { index, state: frozen, cost });
+        state.check = Some(PendingCheck { index, copy, own: None, leader: None });
+    }
+
+    /// The copy that waits to be hashed.
+    pub(crate) fn take_copy(&self) -> Option<StateCopy> {
+        self.state.lock().check.as_mut()?.copy.take()
+    }
+
+    /// The copy at `index` is hashed, or cannot be encoded. `cost` includes the copying.
+    pub(crate) fn set_own(&self, index: LogIndex, digest: Option<u64>, cost: Duration) {
+        let mut state = self.state.lock();
+        state.next_check_at = self.clock.now().after(PAUSE_MIN.max(cost * PAUSE_FACTOR));
+        if let Some(check) = state.check.as_mut().filter(|check| check.index == index) {
+            check.own = digest;
+            state.compare(&self.service);
+        }
+    }
+
+    /// The replica has reached a `Verify`.
+    pub(crate) fn set_leaders(&self, leader: LeaderDigest) {
+        let mut state = self.state.lock();
+        let Some(check) = state.check.as_mut().filter(|check| check.index == leader.index) else { return };
+        if leader.schema == self.schema {
+            check.leader = Some(leader);
+            state.compare(&self.service);
+        }
+    }
+
+    /// Another state has taken the place of the one that was compared.
+    pub(crate) fn reset(&self) {
+        let mut state = self.state.lock();
+        state.check = None;
+        state.mismatch = None;
+        state.expects_check = false;
+    }
+
+    pub(crate) fn mismatch(&self) -> Option<StateMismatch> {
+        self.state.lock().mismatch.clone()
+    }
+
+    /// Whether the leader has to be asked for a check. It counts as asked from here on, until [`Digests::miss_check`].
+    pub(crate) fn take_need_of_check(&self) -> bool {
+        !std::mem::replace(&mut self.state.lock().expects_check, true)
+    }
+
+    pub(crate) fn miss_check(&self) {
+        self.state.lock().expects_check = false;
+    }
+
+    /// Whether this node, as the leader, may begin a check now.
+    pub(crate) fn may_check(&self) -> bool {
+        let (now, state) = (self.clock.now(), self.state.lock());
+        let has_copy = state.check.as_ref().is_some_and(|check| check.copy.is_some());
+        !has_copy && !self.is_adopting() && state.may_copy(now) && state.next_check_at <= now
+    }
+
+    pub(crate) fn is_adopting(&self) -> bool {
+        self.is_adopting.load(Ordering::Relaxed)
+    }
+}
+
+impl State {
+    fn may_copy(&self, now: Timestamp) -> bool {
+        self.copies_paid_at <= now.after(COPY_CREDIT)
+    }
+
+    fn compare(&mut self, service: &str) {
+        let Some(PendingCheck { own: Some(own), leader: Some(leader), .. }) = &self.check else { return };
+        if *own == leader.digest {
+            return;
+        }
+        let mismatch = StateMismatch { index: leader.index, leader: leader.node.clone() };
+        if self.mismatch.is_none() {
+            let StateMismatch { index, leader } = &mismatch;
+            tracing::error!(service, %index, leader, "this replica has another state than its leader had: see synod status");
+        }
+        self.mismatch = Some(mismatch);
+    }
+}
