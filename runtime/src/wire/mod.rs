@@ -24,7 +24,7 @@ pub use encoding::codec_error::{DecodeError, EncodeError};
 pub(crate) use encoding::decoder::Decoder;
 pub(crate) use encoding::gather::{FIELD_BYTES_MIN, Gathered};
 #[doc(hidden)]
-pub use encoding::json_features::{JSON_NUMBER, json_integer, normalize_json};
+pub use encoding::json_features::{HAS_ARBITRARY_PRECISION, JSON_NUMBER, json_integer, normalize_json};
 pub(crate) use encoding::json_reading::{from_hex, whole_number};
 pub(crate) use encoding::kept_fields::with_unknown_fields;
 pub(crate) use encoding::map_order::{in_order_of, unordered_hash};

@@ -20,6 +20,10 @@ const RESULTS: &[(&str, &str)] = &[
         "return cjson.encode({cjson.decode('{\"a\":[1.5,null]}'), 'x\\n'})",
         "$24\r\n[{\"a\":[1.5,null]},\"x\\n\"]\r\n",
     ),
+    (
+        "local name = '$serde_json::private::Number' return cjson.decode(cjson.encode({[name] = 'x'}))[name]",
+        "$1\r\nx\r\n",
+    ),
     ("return {redis.sha1hex(''):sub(1, 4), bit.bnot(0)}", "*2\r\n$4\r\nda39\r\n:-1\r\n"),
     ("return redis.error_reply('MINE no')", "-MINE no\r\n"),
 ];

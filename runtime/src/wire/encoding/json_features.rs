@@ -12,7 +12,7 @@ use crate::wire::encoding::tokens::Scalar;
 pub const JSON_NUMBER: &str = "$serde_json::private::Number";
 
 /// Whether `arbitrary_precision` is on. Only then does a number own a text.
-pub(crate) const HAS_ARBITRARY_PRECISION: bool = std::mem::needs_drop::<Number>();
+pub const HAS_ARBITRARY_PRECISION: bool = std::mem::needs_drop::<Number>();
 
 const ONE_FIELD: &str = "a number of serde_json has one field";
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 use mlua::{Error, Lua, Table, Value};
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
-use synod::wire::JSON_NUMBER;
+use synod::wire::{HAS_ARBITRARY_PRECISION, JSON_NUMBER};
 
 use crate::redis::script::values::DEPTH_MAX;
 
@@ -142,7 +142,8 @@ impl<'de> Visitor<'de> for Reader<'_> {
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Value, A::Error> {
         let table = self.0.create_table().map_err(de::Error::custom)?;
         while let Some((name, value)) = fields.next_entry_seed(self, self)? {
-            if let (Value::String(name), Value::String(digits)) = (&name, &value)
+            if HAS_ARBITRARY_PRECISION
+                && let (Value::String(name), Value::String(digits)) = (&name, &value)
                 && *name == JSON_NUMBER
             {
                 return digits.to_string_lossy().parse().map(Value::Number).map_err(de::Error::custom);
