@@ -219,6 +219,15 @@ fn a_key_whose_parts_change_places_gets_no_value_of_another_key() {
 }
 
 #[test]
+fn a_slice_finds_the_value_of_its_array() {
+    SimCluster::run(8, &NAMES, start, async |cluster| {
+        let (cache, pair) = (open::<[Origin; 2], u8>(&cluster, "a").await, [Origin(1), Origin(2)]);
+        cache.insert([Origin(1), Origin(2)], 7).await.unwrap();
+        assert_eq!(cache.get::<[Origin]>(&pair[..]).await.unwrap(), Some(7));
+    });
+}
+
+#[test]
 fn values_keep_their_earlier_form_until_the_finish_and_are_loaded_again_after_it() {
     SimCluster::run(7, &NAMES, start_unfinished, async |cluster| {
         let (cache, node) = (open::<Trip, u8>(&cluster, "a").await, cluster.node("a").await);

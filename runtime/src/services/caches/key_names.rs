@@ -1,4 +1,4 @@
-//! Hashes the names that the bytes of a key leave out: those of its fields, and of the newtypes in its tuples.
+//! Hashes the names that the bytes of a key leave out: those of its fields, and of the newtypes in its tuples and lists.
 //!
 //! If two such parts change places, different keys have the same bytes. Only the hash then tells them apart.
 
@@ -21,7 +21,8 @@ struct KeyNames {
     hash: Option<u64>,
     /// The number of fields and elements so far. It places each name.
     position: u64,
-    /// Other newtypes do not count, because a key has to equal its borrowed form.
+    /// Other newtypes do not count, because a key has to equal its borrowed form. A list counts as a tuple, because serde
+    /// writes an array as a tuple, and its slice as a list.
     is_in_tuple: bool,
 }
 
@@ -119,7 +120,7 @@ macro_rules! unnamed_parts {
 }
 
 unnamed_parts! {
-    SerializeSeq: serialize_element => part;
+    SerializeSeq: serialize_element => member;
     SerializeMap: serialize_key, serialize_value => part;
     SerializeTuple: serialize_element => member;
     SerializeTupleStruct: serialize_field => member;

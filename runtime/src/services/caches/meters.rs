@@ -41,7 +41,10 @@ impl CacheFamilies {
             failures: metrics.counters("synod_cache_failures", "Requests to owners that failed"),
             evictions: metrics.counters("synod_cache_evictions", "Owned entries that left for lack of room"),
             gaps: metrics.counters("synod_cache_gaps", "Missed invalidations that dropped an owner's copies"),
-            unreadable: metrics.counters("synod_cache_unreadable", "Misses because a value had another type"),
+            unreadable: metrics.counters(
+                "synod_cache_unreadable",
+                "Misses because a value had another type, which may also count as hits",
+            ),
             entries: metrics.gauges("synod_cache_entries", "Entries on this node, owned or near"),
             bytes: metrics.gauges("synod_cache_bytes", "Memory charged for the entries on this node"),
             hosts: metrics.gauges("synod_cache_hosts", "Nodes that share the cache"),
