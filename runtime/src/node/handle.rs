@@ -295,7 +295,9 @@ impl Node {
     }
 
     /// Whether this start found no log, or a damaged one.
-    pub(crate) fn is_disk_new(&self) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_disk_new(&self) -> bool {
         self.drivers().is_some_and(|drivers| drivers.is_disk_new)
     }
 

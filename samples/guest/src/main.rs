@@ -1,4 +1,4 @@
-//! An axum server that counts the likes of posts in entities. It takes its address, and a node's file for data that lasts.
+//! An axum server that counts the likes of posts in entities. It takes its address, and `--config FILE` for data that lasts.
 //!
 //! It also has the commands of an `App`, such as `check` and `export`.
 
@@ -10,6 +10,8 @@ use axum::http::StatusCode;
 use axum::routing::put;
 use synod_app::prelude::*;
 use uuid::Uuid;
+
+const USAGE: &str = "usage: guest [ADDRESS] [--config FILE]";
 
 #[derive(Default, Serialize, Deserialize)]
 struct Post(BTreeSet<Uuid>);
@@ -45,9 +47,17 @@ async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
     }
 
     let mut arguments = std::env::args().skip(1);
-    let address = arguments.next().unwrap_or_else(|| "127.0.0.1:8000".to_owned());
+    let (mut address, mut config) = ("127.0.0.1:8000".to_owned(), None);
+    while let Some(argument) = arguments.next() {
+        match argument.as_str() {
+            // The service that `guest deploy` writes passes this flag.
+            "--config" => config = Some(arguments.next().ok_or(USAGE)?),
+            flag if flag.starts_with('-') => return Err(USAGE.into()),
+            _ => address = argument,
+        }
+    }
     let listener = tokio::net::TcpListener::bind(&address).await?;
-    let node = match arguments.next() {
+    let node = match config {
         Some(config) => App::start(config, app).await?,
         None => App::start_temporary(app).await?,
     };

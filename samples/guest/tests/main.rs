@@ -9,6 +9,7 @@ mod json_features;
 
 use std::process::Command;
 
+use synod_app::cli::processes::{Place, prepare};
 use synod_testkit::{Ports, Process, Signal, http, until};
 
 /// The runtime of the tests in `guest`.
@@ -39,4 +40,21 @@ fn the_sample_counts_each_user_once() {
     }
     server.signal(Signal::INT);
     assert!(server.finish().status.success());
+}
+
+#[test]
+fn the_sample_keeps_its_likes_with_the_flag_of_a_deployed_service() {
+    let (root, ports) = (tempfile::tempdir().unwrap(), Ports::reserve());
+    let places = Place::all(root.path(), &[ports.address(1)], &[ports.port(2)]);
+    prepare(root.path(), &places).unwrap();
+    for user in 1..=2 {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_guest"));
+        command.arg("--config").arg(places[0].config()).arg(ports.address(0).to_string());
+        let server = Process::spawn(&mut command);
+        let path = format!("/hello/likes/{}", uuid::Uuid::from_u128(user));
+        let like = || http::request(ports.address(0), "PUT", &path, "").filter(|(status, _)| *status == 200);
+        assert_eq!(until("a like is counted", like).1.trim(), user.to_string());
+        server.signal(Signal::INT);
+        assert!(server.finish().status.success());
+    }
 }

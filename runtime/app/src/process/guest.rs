@@ -34,6 +34,8 @@ const DATA_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 const STARTING_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const PANICKED: &str = "the program panicked during its start";
+/// Follows a refusal, whose way out can be a request that needs a majority.
+const AFTER_REFUSAL: &str = "This node has stopped. If no majority runs without it, start the earlier program before you send a request";
 
 /// Why a node of [`App::start`] did not start, or stopped by itself. It has the sentence with which [`App::run`] would end.
 #[derive(Clone, Debug)]
@@ -48,8 +50,9 @@ impl App {
     /// # Errors
     /// A mistake in the file or the program, a port or directory in use, or the error of a hook. The node has stopped then.
     ///
-    /// It also fails if the program would misread its stored data. If no majority of the cluster answers within ten seconds, the node
-    /// starts, and [`ended`](App::ended) gives that error later.
+    /// It also fails if the program would misread its stored data. The node starts before that comparison if no majority of the cluster
+    /// answers within ten seconds, if its pool waits for another node, or if it is one of several founders and has an empty directory.
+    /// Then [`ended`](App::ended) gives that error later.
     pub async fn start(
         config: impl Into<PathBuf>,
         make: impl FnOnce() -> Self + Send + 'static,
@@ -194,7 +197,11 @@ async fn serve(
     };
     let (reply, served) = match stop {
         Ok(reply) => (reply, Ok(())),
-        Err(failure) => {
+        Err(mut failure) => {
+            // Also if a hook has met the refusal first.
+            if matches!(node.data_check(), DataCheck::Refused(_)) {
+                failure = Failure::new(format!("{failure}. {AFTER_REFUSAL}"));
+            }
             tracing::error!(node = %node.name(), %failure, "shutting down");
             guest.failure.get_or_init(|| AppError(failure.to_string()));
             (None, Err(failure))
@@ -216,8 +223,20 @@ async fn serve(
 
 async fn data_accepted(node: &Node) {
     while node.data_check() != DataCheck::Passed {
+        if node.data_check() == DataCheck::Pending && awaits_founders(node) {
+            return;
+        }
         sleep(STARTING_POLL_INTERVAL).await;
     }
+}
+
+/// The caller may start the other founders only after this one. A node that joins has an empty directory too, but its cluster has data.
+fn awaits_founders(node: &Node) -> bool {
+    let Ok(cluster) = node.cluster() else { return false };
+    let founders = cluster.founders();
+    let names = || founders.voters.iter().chain(&founders.witnesses);
+    let is_one_of_several = names().count() > 1 && names().any(|name| name == node.name());
+    is_one_of_several && node.is_disk_new() && cluster.view().number == 0
 }
 
 /// Gives the reason. A node of `App::run` stays unready instead, which a deploy sees. A guest's own server would look healthy.

@@ -39,6 +39,18 @@ async fn two_nodes_share_an_entity() {
     join_all(nodes.iter().map(|node| node.shutdown(Duration::from_millis(200)))).await;
 }
 
+#[tokio::test]
+#[ignore = "slow"]
+async fn founders_start_one_after_the_other() {
+    let (places, _kept) = files(3);
+    let mut nodes = Vec::new();
+    for place in &places {
+        nodes.push(soon(App::start(place.config(), app)).await.unwrap());
+    }
+    assert_eq!(add(nodes[0].clone()).await, 1);
+    join_all(nodes.iter().map(|node| node.shutdown(GRACE))).await;
+}
+
 #[test]
 fn a_node_outlives_its_runtime_and_a_shutdown_frees_its_ports_and_directory() {
     let (places, _kept) = files(1);

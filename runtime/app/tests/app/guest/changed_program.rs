@@ -47,6 +47,7 @@ async fn a_program_that_would_misread_fails_check_and_does_not_start() {
     for make in [misreading, calls_entity] {
         let error = App::start(places[0].config(), make).await.err().unwrap().to_string();
         assert!(error.contains("would misread stored data: counter/"), "{error}");
+        assert!(error.contains("start the earlier program"), "{error}");
     }
     let node = App::start(places[0].config(), app).await.unwrap();
     assert_eq!(add(node.clone()).await, 2);
