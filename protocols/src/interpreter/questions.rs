@@ -59,6 +59,12 @@ impl<A> Questions<A> {
         self.open == 0
     }
 
+    /// How many questions are open.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.open
+    }
+
     /// Gives up all open questions: no answer will come.
     pub fn clear(&mut self) {
         (self.asked, self.open) = (VecDeque::new(), 0);

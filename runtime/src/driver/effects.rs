@@ -8,6 +8,7 @@ use std::mem;
 use synod_protocols::{Effect, Input, LogWork, Protocol, Records, Timestamp, WriteId};
 
 use crate::address::MachineId;
+use crate::driver::applying::ApplyLimit;
 use crate::driver::disk::log_writes::encode_records;
 use crate::driver::input_queue::DriverInput;
 use crate::driver::panic_guard::guard;
@@ -81,11 +82,8 @@ impl<P: Protocol> Driver<P> {
             Effect::Log(LogWork::Apply { entries }) => self.applying.push_back((instance, entries)),
             Effect::Log(LogWork::TakeSnapshot { meta }) => {
                 // Of the state after the last `Apply`.
-                let (own, others): (VecDeque<_>, _) =
-                    mem::take(&mut self.applying).into_iter().partition(|(whose, _)| *whose == instance);
-                self.applying = others;
-                let mut own = own.into_iter().map(|(_, entries)| entries).collect();
-                let applied = self.catch_up(instance, &mut own, usize::MAX);
+                let mut own = self.take_committed(instance).into_iter().map(|(_, entries)| entries).collect();
+                let applied = self.catch_up(instance, &mut own, ApplyLimit::NONE);
                 if !self.broken.contains(&instance) {
                     self.take_snapshot(machine, meta);
                 }

@@ -133,6 +133,7 @@ impl<P: Protocol> DriverHandle<P> {
         match reply.await {
             Ok(Ok(reply)) => Ok(reply),
             Ok(Err(Unanswered::NoSuchMachine)) => Err(CommandError::NoSuchMachine),
+            Ok(Err(Unanswered::Busy)) => Err(CommandError::Busy),
             Ok(Err(Unanswered::Stopped)) => Err(CommandError::Stopped),
             Err(_) => Err(CommandError::Lost),
         }

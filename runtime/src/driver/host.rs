@@ -2,12 +2,15 @@
 //!
 //! Lives on the driver's thread, so it need not be `Send`. Not for protocols without an application; they take [`PlainHost`].
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use synod_protocols::log::Entries;
 use synod_protocols::{LogIndex, LogTime, Protocol};
 
 use crate::driver::snapshot::frozen::Frozen;
 use crate::driver::snapshot::thaw::{Thaw, Thawed};
+use crate::env::Clock;
 
 /// The application side of one machine. By default there is none: entries have no effect, snapshots are empty.
 pub trait Host<P: Protocol>: 'static {
@@ -20,6 +23,18 @@ pub trait Host<P: Protocol>: 'static {
     /// The same when nobody waits for an answer, as at a follower or after a start: there need be none.
     fn apply_unheard(&mut self, entries: Entries) -> Effected {
         self.apply(entries)
+    }
+
+    /// Gets the driver's clock before the first entry, so that `apply` can leave entries when it has used up a turn of the thread.
+    #[doc(hidden)]
+    fn set_clock(&mut self, clock: &Arc<dyn Clock>) {
+        let _ = clock; // The default applies all entries.
+    }
+
+    /// Whether the driver may refuse commands as busy while this application is behind.
+    #[doc(hidden)]
+    fn has_callers_that_retry(&self) -> bool {
+        false
     }
 
     /// The state after the last `apply`. Cheap: the machine waits.
@@ -55,7 +70,7 @@ pub struct Effected {
     pub results: Vec<(LogIndex, Bytes)>,
     /// The log time at which the application wants to be called again.
     pub wake: Option<LogTime>,
-    /// The last of the entries, which did not take effect yet: the answers to those before them are long, and are to leave first.
+    /// The last of the entries, which did not take effect yet. The earlier ones took long, or have long answers that should leave first.
     pub left: Entries,
     /// Whether the application does not understand the first of those that are left: the machine cannot go on.
     pub is_stuck: bool,

@@ -150,6 +150,7 @@ impl<P: Protocol> Driver<P> {
     /// Whether nothing that was promised waits for the disk, and nobody for an application.
     pub(crate) fn is_flushed(&self) -> bool {
         self.applying.is_empty()
+            && self.unfinished.is_none()
             && self.writes.is_idle()
             && self.keys.is_idle()
             && self.machines.values().all(|hosted| hosted.core.installing().is_none())
@@ -180,6 +181,7 @@ impl<P: Protocol> Driver<P> {
         let value = P::restore(config, seed, recovered);
         self.deadlines.set(machine, value.next_deadline());
         let mut hosted = Hosted::new(instance, name, value, host);
+        hosted.host.set_clock(&self.clock);
         if let Some(left) = self.store.snapshots().left(machine) {
             hosted.transfers().resume(left);
         }

@@ -89,6 +89,8 @@ impl<P: Protocol> CommandReplier<P> {
 pub(crate) enum Unanswered {
     /// There is no such machine.
     NoSuchMachine,
+    /// The machine's application has too many entries to apply.
+    Busy,
     /// The driver had stopped before it took the command.
     Stopped,
 }

@@ -9,6 +9,7 @@ use synod_protocols::log::SnapshotMeta;
 use synod_protocols::{NodeId, Protocol, Recovered, WriteId};
 use tokio::sync::{broadcast, oneshot};
 
+use crate::driver::apply_backlog::ApplyBacklog;
 use crate::driver::host::Host;
 use crate::driver::input_queue::{CommandReplier, Uncreated};
 use crate::driver::machine_instance::MachineInstance;
@@ -31,6 +32,7 @@ pub(crate) struct Hosted<P: Protocol> {
     pub(crate) freezing: Option<Box<(WriteId, SnapshotMeta, Frozen)>>,
     /// From the first snapshot on that it sends or receives.
     transfers: Option<Box<Transfers>>,
+    pub(crate) backlog: ApplyBacklog,
 }
 
 impl<P: Protocol> Hosted<P> {
@@ -43,7 +45,15 @@ impl<P: Protocol> Hosted<P> {
             events: None,
             freezing: None,
             transfers: None,
+            backlog: ApplyBacklog::default(),
         }
+    }
+
+    /// Whether the application has time for a command. Only one with a payload becomes an entry.
+    pub(crate) fn admits(&mut self, command: &P::Command) -> bool {
+        P::payload_bytes(command) == 0
+            || !self.host.has_callers_that_retry()
+            || self.backlog.admit(self.core.questions.len())
     }
 
     /// The machine's events from here on.

@@ -8,6 +8,7 @@
 //! An application's own protocol is one `impl Protocol`: [`Node::host`](crate::Node::host) gives it disk, links and metrics, and a [`Host`] is
 //! needed only when it applies entries to something.
 
+mod apply_backlog;
 mod applying;
 mod create_error;
 mod deadlines;

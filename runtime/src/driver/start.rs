@@ -113,6 +113,7 @@ impl<P: Protocol> Driver<P> {
             links: DriverLinks::new(courier, meters.clone()),
             meters,
             inputs,
+            unfinished: None,
             queues,
             machines: BTreeMap::new(),
             coming: VecMap::new(),

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::vec;
 
 use synod_protocols::log::Entries;
 use synod_protocols::vec_map::VecMap;
@@ -15,7 +16,7 @@ use crate::driver::deadlines::Deadlines;
 use crate::driver::disk::key_writes::KeyWrites;
 use crate::driver::disk::log_writes::LogWrites;
 use crate::driver::disk::space::DiskSpace;
-use crate::driver::input_queue::{InputQueue, Uncreated};
+use crate::driver::input_queue::{DriverInput, InputQueue, Uncreated};
 use crate::driver::input_queues::InputQueues;
 use crate::driver::machine_instance::MachineInstance;
 use crate::driver::machines::{Hosted, StartingMachine};
@@ -33,6 +34,8 @@ pub struct Driver<P: Protocol> {
     pub(crate) store: Store,
     pub(crate) meters: ProtocolMeters,
     pub(crate) inputs: Arc<InputQueue<P>>,
+    /// The inputs that the last turn has taken and had no time for, and when it took them.
+    pub(crate) unfinished: Option<(Timestamp, vec::IntoIter<DriverInput<P>>)>,
     /// Those of all drivers of the protocol, `inputs` among them.
     pub(crate) queues: Arc<InputQueues<P>>,
     /// Boxed, so that thousands of them take no more than they need.
@@ -47,7 +50,7 @@ pub struct Driver<P: Protocol> {
     pub(crate) deadlines: Deadlines,
     /// Where the machine that has its turn puts what it wants done; empty between two turns.
     pub(crate) outbox: Outbox<P>,
-    /// Entries that are to take effect before the turn ends, or in the next ones if their answers are long.
+    /// Entries that are to take effect before the turn ends, or in the next ones if they take long or their answers are long.
     pub(crate) applying: VecDeque<(MachineInstance, Entries)>,
     /// Machines that cannot go on; they fail before the turn ends.
     pub(crate) broken: Vec<MachineInstance>,

@@ -3,6 +3,8 @@
 //! What may go before the write is durable leaves before the write begins; what may not leaves in the turn in which it ends. What
 //! was committed takes effect after both: nobody waits for the application who need not.
 
+use std::vec;
+
 use actix::{Actor, ActorContext, AsyncContext, Context, StreamHandler};
 use bytes::Bytes;
 use synod_protocols::{Input, LogIndex, NodeId, Protocol, RequestId, SessionId, Timestamp};
@@ -14,6 +16,7 @@ use crate::driver::machine_instance::MachineInstance;
 use crate::driver::network::frame;
 use crate::driver::state::Driver;
 use crate::driver::wakes::{Wake, Wakes};
+use crate::overload::TURN;
 use crate::storage::{ReadFault, StoreFailure, Write, WriteFault};
 use crate::wire::decode;
 
@@ -40,7 +43,8 @@ impl<P: Protocol> StreamHandler<Wake> for Driver<P> {
 impl<P: Protocol> Drop for Driver<P> {
     /// Also when the whole place goes down: nobody waits for an answer that will not come.
     fn drop(&mut self) {
-        for arrival in self.inputs.close() {
+        let unfinished = self.unfinished.take().into_iter().flat_map(|(_, arrivals)| arrivals);
+        for arrival in unfinished.chain(self.inputs.close()) {
             match arrival {
                 DriverInput::Command { answer, .. } => answer.give(Err(Unanswered::Stopped)),
                 DriverInput::Shutdown { done } => self.stopping.push(done),
@@ -58,13 +62,19 @@ impl<P: Protocol> Drop for Driver<P> {
 
 impl<P: Protocol> Driver<P> {
     fn turn(&mut self) {
-        // Taken before the clock is read: what arrives is never stamped with a time before it came, however long this thread is
-        // held up here, or a lease would end early.
-        let arrivals = self.inputs.take();
-        let now = self.clock.now();
+        let (now, arrivals) = self.unfinished.take().unwrap_or_else(|| {
+            // Taken before the clock is read: what arrives is never stamped with a time before it came, however long this thread is
+            // held up here, or a lease would end early.
+            let arrivals = self.inputs.take().into_iter();
+            (self.clock.now(), arrivals)
+        });
         self.meters.turns.inc();
-        for arrival in arrivals {
-            self.arrive(now, arrival);
+        self.arrive_in_time(now, arrivals);
+        if self.unfinished.is_some() {
+            // No timer may ring yet, because a heartbeat may be among those inputs.
+            self.go_out(now);
+            self.deadline.set(now);
+            return;
         }
         if self.stopping.is_empty() {
             self.expire(now);
@@ -79,6 +89,22 @@ impl<P: Protocol> Driver<P> {
         let retries = [self.writes.retry_at(), self.keys.retry_at(), self.room.probe_at()];
         let deadlines = [machines, others, left].into_iter().chain(retries);
         self.deadline.set(deadlines.flatten().min().unwrap_or(Timestamp::NEVER));
+    }
+
+    /// Handles inputs until the thread's turn is over. The next turn goes on with the same `now`, as if the thread had been interrupted.
+    fn arrive_in_time(&mut self, now: Timestamp, mut arrivals: vec::IntoIter<DriverInput<P>>) {
+        let mut end = None;
+        while let Some(arrival) = arrivals.next() {
+            self.arrive(now, arrival);
+            if arrivals.len() == 0 {
+                return;
+            }
+            let time = self.clock.work_time_lately();
+            if time >= *end.get_or_insert(time.after(TURN)) {
+                self.unfinished = Some((now, arrivals));
+                return;
+            }
+        }
     }
 
     /// Says that a machine is hosted, one in each turn: whoever begins thousands is held up by what these begin with, and goes on as they
@@ -203,6 +229,9 @@ impl<P: Protocol> Driver<P> {
         let Some(hosted) = self.machines.get_mut(&machine) else {
             return answer.give(Err(Unanswered::NoSuchMachine));
         };
+        if !hosted.admits(&command) {
+            return answer.give(Err(Unanswered::Busy));
+        }
         let token = hosted.core.questions.ask(answer);
         let failed = hosted.core.has_failed();
         self.step(now, machine, Input::Command { token, command });

@@ -1,20 +1,23 @@
 //! Wakes a driver for a turn when an input arrives or the earliest deadline passes.
 //!
 //! The driver's one timer lives here; it is armed again only when it has to ring earlier or has rung.
+//! A driver that always has work pauses after each [`TURN`] of it, so that the other drivers of its thread get their timers and frames.
 
 use std::cell::Cell;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_util::Stream;
 use synod_protocols::{Protocol, Timestamp};
+use tokio::task::{JoinHandle, yield_now};
 use tokio::time::{Instant, Sleep};
 
 use crate::driver::input_queue::InputQueue;
-use crate::env::Clock;
+use crate::env::{Clock, spawn_boxed};
+use crate::overload::TURN;
 
 /// It is time for a turn.
 #[derive(Clone, Copy, Debug)]
@@ -28,6 +31,12 @@ pub(crate) struct Wakes<P: Protocol> {
     deadline: Rc<Cell<Timestamp>>,
     armed: Timestamp,
     timer: Pin<Box<Sleep>>,
+    /// When the driver began the turn that has just ended.
+    turn_began: Option<Timestamp>,
+    /// How long its turns have taken since the last pause.
+    worked: Duration,
+    /// Ends when the thread has looked at its timers and sockets.
+    pause: Option<JoinHandle<()>>,
 }
 
 impl<P: Protocol> Wakes<P> {
@@ -37,16 +46,38 @@ impl<P: Protocol> Wakes<P> {
         deadline: Rc<Cell<Timestamp>>,
     ) -> Self {
         let timer = Box::pin(tokio::time::sleep(Duration::ZERO));
-        Self { inputs, clock, deadline, armed: Timestamp::ZERO, timer }
+        Self {
+            inputs,
+            clock,
+            deadline,
+            armed: Timestamp::ZERO,
+            timer,
+            turn_began: None,
+            worked: Duration::ZERO,
+            pause: None,
+        }
     }
-}
 
-impl<P: Protocol> Stream for Wakes<P> {
-    type Item = Wake;
+    fn poll_pause(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if let Some(began) = self.turn_began.take() {
+            self.worked += self.clock.work_time_lately().since(began);
+        }
+        if self.worked >= TURN {
+            self.worked = Duration::ZERO;
+            // It is a task of its own, because an input that wakes the driver would end a plain `yield_now` early.
+            self.pause = Some(spawn_boxed(yield_now()));
+        }
+        if let Some(pause) = &mut self.pause {
+            // It fails only when the thread ends.
+            let _ended = ready!(Pin::new(pause).poll(context));
+            self.pause = None;
+        }
+        Poll::Ready(())
+    }
 
-    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Wake>> {
+    fn poll_work(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if self.inputs.poll(context.waker()) {
-            return Poll::Ready(Some(Wake));
+            return Poll::Ready(());
         }
         loop {
             let deadline = self.deadline.get();
@@ -55,7 +86,7 @@ impl<P: Protocol> Stream for Wakes<P> {
             }
             let now = self.clock.now();
             if deadline <= now {
-                return Poll::Ready(Some(Wake));
+                return Poll::Ready(());
             }
             if deadline < self.armed || self.timer.is_elapsed() {
                 self.armed = deadline;
@@ -67,5 +98,16 @@ impl<P: Protocol> Stream for Wakes<P> {
                 return Poll::Pending;
             }
         }
+    }
+}
+
+impl<P: Protocol> Stream for Wakes<P> {
+    type Item = Wake;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Wake>> {
+        ready!(self.poll_pause(context));
+        ready!(self.poll_work(context));
+        self.turn_began = Some(self.clock.work_time_lately());
+        Poll::Ready(Some(Wake))
     }
 }

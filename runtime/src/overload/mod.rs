@@ -1,9 +1,10 @@
 //! The parts of overload control that actors, shards and HTTP ports share.
 
+mod cut_senders;
 mod detector;
 mod request_mark;
 mod thread_turn;
 
 pub use detector::{OverloadDetector, QueueTrend};
 pub use request_mark::RequestMark;
-pub(crate) use thread_turn::{ThreadTurn, WorkTimer};
+pub(crate) use thread_turn::{TURN, ThreadTurn, WorkTimer};

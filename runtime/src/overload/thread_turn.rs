@@ -3,7 +3,7 @@
 //! Tokio runs up to 61 tasks before it looks at timers, however long they take. A *turn* is the time between two such looks.
 //! Handlers count their time here. Once they have used up a turn, further work waits in line, and each later turn admits one waiter.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -12,12 +12,11 @@ use tokio::sync::Mutex;
 use tokio::task::yield_now;
 
 use crate::env::{Clock, spawn_boxed};
+use crate::overload::cut_senders::CutSenders;
 use crate::scope::thread_turn;
 
 /// After handlers have run for so long, the thread looks at its timers and links.
-const TURN: Duration = Duration::from_millis(10);
-/// An actor reads the clock after its 1st, 2nd, 4th and 8th message in a row, and then once for so many.
-const MESSAGES_PER_READING: u32 = 8;
+pub(crate) const TURN: Duration = Duration::from_millis(10);
 
 /// The account of one thread, or of one simulated process.
 #[derive(Default)]
@@ -25,11 +24,9 @@ pub(crate) struct ThreadTurn {
     used: Cell<Duration>,
     /// Tokio's mutex is fair. Each waiter holds a reference.
     line: Rc<Mutex<()>>,
-    /// The messages that the running actor has begun since its task was polled.
-    messages: Cell<u32>,
-    /// How many of them `used` includes, and until when.
-    measured_messages: Cell<u32>,
-    measured_until: Cell<Timestamp>,
+    /// Until when `used` includes the running actor. `None` if its task has had no message since it was polled.
+    measured_until: Cell<Option<Timestamp>>,
+    pub(crate) cut_senders: RefCell<CutSenders>,
     /// Simulated work whose time has not passed yet.
     #[cfg(feature = "sim")]
     pub(crate) debt: Cell<Duration>,
@@ -38,7 +35,8 @@ pub(crate) struct ThreadTurn {
 /// Adds the time of some work to the thread's turn.
 pub(crate) struct WorkTimer {
     pub(crate) turn: Rc<ThreadTurn>,
-    last: Timestamp,
+    /// The end of the last lap.
+    pub(crate) last: Timestamp,
 }
 
 impl ThreadTurn {
@@ -72,39 +70,22 @@ impl ThreadTurn {
         self.used.set(Duration::ZERO);
     }
 
-    /// Whether the running actor may handle a further message.
+    /// Counts the time of the running actor since the previous call, and returns whether it may handle further messages.
     #[inline]
-    pub(crate) fn allows_message(self: &Rc<Self>, clock: &dyn Clock) -> bool {
-        let messages = self.messages.get();
-        if messages.is_power_of_two() || messages.is_multiple_of(MESSAGES_PER_READING) {
-            self.measure_messages(clock);
+    pub(crate) fn allows_messages(self: &Rc<Self>, clock: &dyn Clock) -> bool {
+        let now = clock.work_time_lately();
+        if let Some(before) = self.measured_until.replace(Some(now)).filter(|before| now > *before) {
+            self.charge(now.since(before));
         }
         self.used.get() < TURN
-    }
-
-    #[inline]
-    pub(crate) fn begin_message(&self, clock: &dyn Clock) {
-        if self.messages.replace(self.messages.get().wrapping_add(1)) == 0 {
-            self.measured_until.set(clock.work_time_lately());
-        }
     }
 
     /// The running actor's task has nothing more to do.
     #[inline]
     pub(crate) fn end_messages(self: &Rc<Self>, clock: &dyn Clock) {
-        self.measure_messages(clock);
-        self.messages.set(0);
-        self.measured_messages.set(0);
-    }
-
-    #[inline]
-    fn measure_messages(self: &Rc<Self>, clock: &dyn Clock) {
-        if self.measured_messages.replace(self.messages.get()) != self.messages.get() {
-            let now = clock.work_time_lately();
-            let before = self.measured_until.replace(now);
-            if now > before {
-                self.charge(now.since(before));
-            }
+        if self.measured_until.get().is_some() {
+            self.allows_messages(clock);
+            self.measured_until.set(None);
         }
     }
 

@@ -37,6 +37,8 @@ use crate::wire::{Decoder, Head, Load, SharedSlice, split_number};
 
 /// How many messages are handled before others get their turn.
 const TURN: usize = 64;
+/// An actor reads the clock before its 1st, 2nd, 3rd, 5th and 9th message of a turn, and then once for so many.
+const MESSAGES_PER_READING: usize = 8;
 
 /// What outlives a restart.
 pub(crate) struct PumpSource {
@@ -78,8 +80,8 @@ struct PumpTurn<'a, A: Remote> {
     last: Option<(AskId, AskEvent)>,
     left: usize,
     spent: Spent,
-    /// `None` for the node's own actors, which never wait for the program's.
-    thread: Option<Rc<ThreadTurn>>,
+    /// The clock is read again when `left` has fallen to this.
+    next_reading: usize,
 }
 
 impl PumpSource {
@@ -148,10 +150,11 @@ impl<A: Remote> ActorFuture<A> for Pump<A> {
         // It is running, so it has refused to stop if it was asked to.
         mailbox.signals.stay();
         ready!(poll_pause(pause, task));
-        let thread = (!mailbox.offer.is_of_the_node()).then(ThreadTurn::current);
+        // The node's own actors never wait for the program's.
+        let next_reading = if mailbox.offer.is_of_the_node() { 0 } else { TURN };
         let buffers = source.buffers.take();
         let mut turn =
-            PumpTurn { source, kind, buffers, last: None, left: TURN, spent: Spent::default(), thread };
+            PumpTurn { source, kind, buffers, last: None, left: TURN, spent: Spent::default(), next_reading };
         while !ctx.waiting() && turn.left > 0 {
             if mailbox.signals.take_stop() {
                 ctx.stop();
@@ -203,17 +206,28 @@ impl<A: Remote> ActorFuture<A> for Pump<A> {
 }
 
 impl<A: Remote> PumpTurn<'_, A> {
-    fn goes_on(&self, ctx: &Context<A>) -> bool {
-        self.left > 0 && !ctx.waiting() && !self.source.is_saturated::<A>() && self.has_time()
+    fn goes_on(&mut self, ctx: &Context<A>) -> bool {
+        !ctx.waiting() && !self.source.is_saturated::<A>() && self.has_time()
     }
 
-    fn has_time(&self) -> bool {
-        self.thread.as_ref().is_none_or(|thread| thread.allows_message(self.source.clock()))
+    /// Whether the turn has room for a further message.
+    #[inline]
+    fn has_time(&mut self) -> bool {
+        self.left > self.next_reading || (self.left > 0 && self.read_clock())
+    }
+
+    fn read_clock(&mut self) -> bool {
+        let has_time = ThreadTurn::current().allows_messages(self.source.clock());
+        if has_time {
+            let handled = TURN - self.left;
+            self.next_reading = self.left.saturating_sub(handled.clamp(1, MESSAGES_PER_READING));
+        }
+        has_time
     }
 
     /// Handles what was taken, until the turn is over or the actor waits. What is left stays for the next one.
     fn run(&mut self, actor: &mut A, ctx: &mut Context<A>) -> Result<(), Panic> {
-        while self.goes_on(ctx) {
+        while !self.is_empty() && self.goes_on(ctx) {
             let Some(item) = self.buffers.as_mut().and_then(|buffers| buffers.batch.pop_front()) else {
                 break;
             };
@@ -222,7 +236,7 @@ impl<A: Remote> PumpTurn<'_, A> {
                 MailboxItem::Remote(mut run) => {
                     let (mut handled, mut load) = (Ok(()), Load::default());
                     let RemoteRun { session, received, messages } = &mut *run;
-                    while handled.is_ok() && self.goes_on(ctx) {
+                    while handled.is_ok() && messages.len() > 0 && self.goes_on(ctx) {
                         let Some(frame) = messages.next() else { break };
                         load += Load::of(frame.bytes.len());
                         handled = self.remote(actor, ctx, session, *received, frame);
@@ -296,9 +310,6 @@ impl<A: Remote> PumpTurn<'_, A> {
     }
 
     fn count(&mut self, bytes: usize) {
-        if let Some(thread) = &self.thread {
-            thread.begin_message(self.source.clock());
-        }
         self.left -= 1;
         self.spent.messages += 1;
         self.spent.bytes += bytes;

@@ -7,6 +7,7 @@
 
 mod bulk;
 mod clients;
+mod machines;
 mod program;
 mod sweep;
 mod targets;

@@ -15,6 +15,8 @@ use synod_protocols::vec_map::VecMap;
 use synod_protocols::{LogIndex, NodeId, Timestamp};
 
 use crate::driver::{Effected, Frozen, Host, Thaw, Thawed};
+use crate::env::Clock;
+use crate::overload::TURN;
 use crate::services::replicated::control_entry::ControlEntry;
 use crate::services::replicated::digests::Digests;
 use crate::services::replicated::leader_status::LeaderStatus;
@@ -42,6 +44,8 @@ pub(crate) struct ReplicaHost<S: StateMachine> {
     names: Arc<Names>,
     /// In a box, because few of a node's thousands of replicas ever reject a message.
     rejected: Option<Box<Rejections>>,
+    /// `None` outside a driver, where nothing else waits for the thread.
+    clock: Option<Arc<dyn Clock>>,
 }
 
 /// Why messages of each peer were rejected last, and how many in a row.
@@ -50,11 +54,12 @@ struct Rejections(VecMap<NodeId, (Rejection, u64)>);
 
 impl<S: StateMachine> ReplicaHost<S> {
     pub(crate) fn new(shared: Arc<SharedReplica<S>>, names: Arc<Names>) -> Self {
-        Self { shared, names, rejected: None }
+        Self { shared, names, rejected: None, clock: None }
     }
 
-    /// Lets entries take effect until `hear` wants no more. It is given the result of each command, or that it is not to be had when it is longer
-    /// than `most`.
+    /// Lets entries take effect until `hear` wants no more, or the thread's turn is over.
+    ///
+    /// `hear` gets the result of each command. In place of one that is longer than `most`, it gets a note that the result was not kept.
     fn run(
         &self,
         entries: Entries,
@@ -63,6 +68,8 @@ impl<S: StateMachine> ReplicaHost<S> {
     ) -> Effected {
         let (mut state, mut scratch) = (self.shared.state(), BytesMut::new());
         let (mut taken, mut is_stuck) = (0, false);
+        let clock = self.clock.as_deref().filter(|_| entries.len() > 1);
+        let turn = clock.map(|clock| (clock, clock.work_time_lately().after(TURN)));
         state.is_torn = true;
         for entry in &entries {
             let Ok(result) = state.take(entry, most, self.shared.digests.as_deref(), &mut scratch) else {
@@ -76,6 +83,9 @@ impl<S: StateMachine> ReplicaHost<S> {
             };
             taken += 1;
             if result.is_some_and(|result| hear(entry.index, result).is_break()) {
+                break;
+            }
+            if turn.is_some_and(|(clock, end)| clock.work_time_lately() >= end) {
                 break;
             }
         }
@@ -105,6 +115,14 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
     /// Of a result only as much is put together as may be remembered.
     fn apply_unheard(&mut self, entries: Entries) -> Effected {
         self.run(entries, KEPT_BYTES, |_, _| ControlFlow::Continue(()))
+    }
+
+    fn set_clock(&mut self, clock: &Arc<dyn Clock>) {
+        self.clock = Some(clock.clone());
+    }
+
+    fn has_callers_that_retry(&self) -> bool {
+        true
     }
 
     fn snapshot(&mut self) -> Frozen {
