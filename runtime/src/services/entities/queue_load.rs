@@ -150,6 +150,14 @@ impl QueueLoad {
         state.detector.is_overloaded()
     }
 
+    /// Takes refusals between two samples.
+    pub(crate) fn note_refusals(&self, refused: u64) {
+        self.refusals.inc_by(refused);
+        if let Some(window) = &mut self.state.lock().window {
+            window.refused += refused;
+        }
+    }
+
     pub(crate) fn note_backlog(&self, shard: u32, sample: &BacklogSample, now: Instant) {
         self.refusals.inc_by(sample.refused);
         let mut state = self.state.lock();

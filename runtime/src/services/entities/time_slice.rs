@@ -11,7 +11,7 @@ use crate::overload::{ThreadTurn, WorkTimer};
 
 /// The slice of a sender that has the thread to itself. The thread is idle during its commit, so a shorter one wastes capacity.
 const SLICE_MAX: Duration = Duration::from_millis(50);
-/// The senders that wait for the thread divide this time among them.
+/// The senders that compete for the thread divide this time among them.
 const SHARED_TIME: Duration = Duration::from_millis(60);
 /// The part of a turn that goes to workflows.
 const WORKFLOW_TIME: Duration = Duration::from_millis(25);
@@ -30,18 +30,24 @@ pub(crate) struct TimeSlice {
 }
 
 impl TimeSlice {
-    pub(crate) fn begin(clock: &dyn Clock) -> Self {
+    pub(crate) fn for_bundle(clock: &dyn Clock, sender: u64) -> Self {
         let timer = WorkTimer::start(clock);
-        let length = match timer.turn.waiting() {
+        let recently_cut = timer.turn.cut_senders.borrow_mut().begin_bundle(sender, timer.last);
+        let length = match timer.turn.waiting().max(recently_cut) {
             0 => SLICE_MAX,
             others => SHARED_TIME / (others as u32 + 1),
         };
-        Self { timer, length, costly: Vec::new(), since_sample: Duration::ZERO }
+        Self::new(timer, length)
+    }
+
+    /// `cut` is the bundle's sender, unless it was handled whole.
+    pub(crate) fn end_bundle(self, cut: Option<u64>) {
+        self.timer.turn.cut_senders.borrow_mut().end_bundle(cut, self.timer.last);
     }
 
     /// The slice of calls that have waited for a read or a round. It outlasts any bundle of this turn, or they might never find time.
     pub(crate) fn for_resumed_calls(clock: &dyn Clock) -> Self {
-        Self { length: SHARED_TIME, ..Self::begin(clock) }
+        Self::new(WorkTimer::start(clock), SHARED_TIME)
     }
 
     pub(crate) fn extend_for_urgent_calls(&mut self) {
@@ -61,6 +67,10 @@ impl TimeSlice {
             self.since_sample = Duration::ZERO;
             self.costly.push(entity);
         }
+    }
+
+    const fn new(timer: WorkTimer, length: Duration) -> Self {
+        Self { timer, length, costly: Vec::new(), since_sample: Duration::ZERO }
     }
 }
 

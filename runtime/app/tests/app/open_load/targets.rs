@@ -63,12 +63,10 @@ fn twelve_shards_are_served_at_the_capacity_of_their_nodes() {
     expect_share(12, 600, 3.0, 0.8);
 }
 
-/// The p99 is about a second here, so this case misses the 600 ms that the others keep.
 #[test]
 #[ignore = "long: 100,000 requests"]
 fn twelve_shards_are_served_under_ten_times_their_capacity() {
-    let (writes, _) = measure(12, Load { ledgers: 600, ..Load::hot(3.0 * 10.0) });
-    assert!(writes.in_time_per_second() >= 0.6 * 600.0 && writes.not_executed_share() >= 0.99, "{writes}");
+    expect_share(12, 600, 10.0, 0.6);
 }
 
 #[test]

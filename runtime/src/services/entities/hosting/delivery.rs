@@ -172,7 +172,8 @@ impl Region {
         let (gathered, was_urgent) = (self.backlog.bytes, self.backlog.is_urgent);
         // A decision frees its locks and answers its caller before it is written.
         let mut may_wait = predecessor.is_some() && !self.locks.table.has_waiting();
-        let mut slice = TimeSlice::begin(&*self.host.system.env().clock);
+        let mut slice = TimeSlice::for_bundle(&*self.host.system.env().clock, sender);
+        let mut has_cut = false;
         for (place, mut call) in bundle.calls().enumerate() {
             may_wait &= traffic_of(call.message) == OutboxTraffic::Decision;
             let ticket = bundle.batch.ticket();
@@ -197,11 +198,13 @@ impl Region {
                 // Each whole bundle makes progress, also if its slice is shorter than one handler.
                 let is_due = place <= usize::from(call.flags.is_urgent) && predecessor.is_none();
                 self.bundle.is_cut = !is_due && slice.is_over_for(&entity) && may_cut(&call);
+                has_cut |= self.bundle.is_cut;
                 bytes += self.receive(letter, ticket, call).held_bytes();
                 self.bundle.is_cut = false;
                 slice.count_call(&*self.host.system.env().clock, entity);
             }
         }
+        slice.end_bundle(has_cut.then_some(sender));
         if predecessor.is_some() {
             self.replies.streams.advance(sender, highest, bytes);
         }

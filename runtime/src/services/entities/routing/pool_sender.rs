@@ -63,7 +63,7 @@ impl PoolSender {
         // Later nobody could tell whether it took effect.
         envelope.until = envelope.until.min(now + RECEIPTS_KEPT / 2);
         let (sender, routed) = self.route(&envelope.entity);
-        if routed.queue.push(envelope, limit_factor(self.placements.shards()), now)? {
+        if routed.queue.push(sender.system(), envelope, limit_factor(self.placements.shards()), now)? {
             sender.schedule(routed, now);
         }
         Ok(())

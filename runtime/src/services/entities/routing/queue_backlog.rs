@@ -15,7 +15,7 @@ use crate::services::entities::queue_load::BacklogSample;
 use crate::services::entities::routing::call_bundle::Queued;
 use crate::services::entities::routing::fair_order::{CallClass, ClassifiedCall, classify, order, renumber};
 use crate::services::entities::routing::packing::{CallResult, take_answer};
-use crate::services::entities::routing::shard_queue::{ShardQueue, State};
+use crate::services::entities::routing::shard_queue::{BacklogState, ShardQueue, State};
 
 /// How long a backlog of tells outlasts a shard that has stopped answering.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(30);
@@ -70,26 +70,30 @@ impl ShardQueue {
             };
             backlog.is_ordinary_behind = calls.iter().any(is_left_over);
         }
-        let rule = SheddingRule {
-            now,
-            bundle_time: backlog.bundle_time,
-            capacity,
-            is_overloaded,
-            is_ordinary_behind: backlog.is_ordinary_behind,
-        };
+        let rule = SheddingRule::of(backlog, now, is_overloaded);
         let mut sample = sample_of(&calls, bundle, now);
         let failed = rule.take_failed(&mut calls);
+        backlog.shed_after = rule.interval(calls.len());
         self.reorder(&mut state, calls, quota);
         drop(state);
 
-        for (queued, cause) in failed {
-            // The end of a short deadline is no sign of overload.
-            let has_waited = now - queued.since >= OverloadDetector::WAIT_OVERLOADED;
-            sample.refused += u64::from(cause == Cause::MailboxFull || has_waited);
-            queued.request.iter().for_each(|request| request.note_refusal());
-            system.finish_envelope(queued.envelope, Err(AskError::not_executed(cause)));
-        }
+        sample.refused = fail(system, failed, now);
         self.load.iter().for_each(|load| load.note_backlog(bundle.shard, &sample, now));
+    }
+
+    /// Refuses the excess while a bundle is under way. Otherwise those requests would fill the port until its answer, and delay all others.
+    #[cold]
+    pub(super) fn shed_excess(&self, system: &ActorSystem, now: Instant) {
+        let is_overloaded = self.load.as_ref().is_some_and(|load| load.is_overloaded(now));
+        let mut state = self.state.lock();
+        let rule = SheddingRule::of(&state.backlog, now, is_overloaded);
+        let mut calls = classify(state.take_waiting());
+        let failed = rule.take_failed(&mut calls);
+        state.backlog.shed_after = rule.interval(calls.len());
+        calls.into_iter().for_each(|call| state.enter(call.queued, VecDeque::push_back));
+        drop(state);
+        let refused = fail(system, failed, now);
+        self.load.iter().for_each(|load| load.note_refusals(refused));
     }
 
     /// How many transactions of a bundle were decided, if others came back because their locks keep changing hands.
@@ -127,6 +131,7 @@ impl ShardQueue {
     pub(super) fn end_backlog(&self) {
         let backlog = &mut self.state.lock().backlog;
         backlog.chosen = None;
+        backlog.shed_after = None;
         backlog.hot_entities.clear();
         backlog.is_ordinary_behind = false;
     }
@@ -154,6 +159,16 @@ impl ShardQueue {
 }
 
 impl SheddingRule {
+    const fn of(backlog: &BacklogState, now: Instant, is_overloaded: bool) -> Self {
+        let BacklogState { bundle_time, capacity, is_ordinary_behind, .. } = *backlog;
+        Self { now, bundle_time, capacity, is_overloaded, is_ordinary_behind }
+    }
+
+    /// After how many requests a queue of this length is examined again. A long queue is examined rarely, so each request pays little.
+    fn interval(&self, length: usize) -> Option<usize> {
+        self.is_overloaded.then_some((length / 2).max(self.capacity + SPARE_REQUESTS))
+    }
+
     /// Keeps only the newest refusable calls. A first call may be cheap, and each that passes brings later ones that cannot be refused.
     fn take_failed(&self, calls: &mut Vec<ClassifiedCall>) -> Vec<(Queued, Cause)> {
         let mut failed = Vec::new();
@@ -192,6 +207,18 @@ impl SheddingRule {
         let until = queued.envelope.until;
         queued.may_fail_early() && until - self.now <= (2 * self.bundle_time).min((until - queued.since) / 2)
     }
+}
+
+/// Returns how many of the failures are a sign of overload. The end of a short deadline is none.
+fn fail(system: &ActorSystem, failed: Vec<(Queued, Cause)>, now: Instant) -> u64 {
+    let mut refused = 0;
+    for (queued, cause) in failed {
+        let has_waited = now - queued.since >= OverloadDetector::WAIT_OVERLOADED;
+        refused += u64::from(cause == Cause::MailboxFull || has_waited);
+        queued.request.iter().for_each(|request| request.note_refusal());
+        system.finish_envelope(queued.envelope, Err(AskError::not_executed(cause)));
+    }
+    refused
 }
 
 fn sample_of(calls: &[ClassifiedCall], bundle: &AnsweredBundle, now: Instant) -> BacklogSample {

@@ -88,6 +88,8 @@ pub(super) struct BacklogState {
     pub(super) hot_entities: Vec<EntityName>,
     /// How long the slower ones of the last bundles took.
     pub(super) bundle_time: Duration,
+    /// During an overload, the excess is refused after so many further requests, without waiting for the bundle's answer.
+    pub(super) shed_after: Option<usize>,
     /// No tell expires before this time. Each answered bundle moves it.
     pub(super) tells_until: Option<Instant>,
 }
@@ -135,11 +137,12 @@ impl ShardQueue {
     /// A tell that finds no room comes back with a later deadline while the shard makes progress, so its sender keeps waiting.
     pub(crate) fn push(
         &self,
+        system: &ActorSystem,
         envelope: EntityEnvelope,
         limit_factor: usize,
         now: Instant,
     ) -> Result<bool, EntityEnvelope> {
-        let state = self.state.lock();
+        let mut state = self.state.lock();
         let mut queued = Queued::new(envelope, state.last + 1, now);
         if !state.has_room_for(&queued, limit_factor) {
             // It may still run, so no other call of its request may be refused.
@@ -153,7 +156,16 @@ impl ShardQueue {
         } else {
             queued.token = self.load.as_ref().map(|load| load.open_tell());
         }
-        Ok(self.queue(state, queued))
+        let mut has_excess = false;
+        if let Some(left) = state.backlog.shed_after.as_mut().filter(|_| queued.request.is_some()) {
+            *left = left.saturating_sub(1);
+            has_excess = *left == 0;
+        }
+        let starts = self.queue(state, queued);
+        if has_excess {
+            self.shed_excess(system, now);
+        }
+        Ok(starts)
     }
 
     /// The same for a message with a number of its own, which may have been sent before.
