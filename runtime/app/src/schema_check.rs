@@ -63,13 +63,24 @@ pub(crate) fn print_differences(differences: &[SchemaDifference]) -> Result<(), 
 }
 
 pub(crate) fn refuse_breaking(differences: &[SchemaDifference]) -> Result<(), Failure> {
-    if differences.iter().any(|it| it.is_breaking()) {
-        return Err(Failure::new("this program would refuse or misread stored data"));
+    let Some(first) = differences.iter().find(|it| it.is_breaking()).map(SchemaDifference::to_json) else {
+        return Ok(());
+    };
+    let kind = first["path"].as_str().and_then(|path| path.split('/').next()).unwrap_or_default();
+    let mut text =
+        "this program would refuse or misread stored data: change it as those lines say".to_owned();
+    // Only the name of a state machine has a space, and its lines say how to forget it.
+    if !kind.contains(' ') {
+        text += &format!(
+            ". If no such data exists, as after a deploy that was rolled back unused, send \
+             `DELETE /admin/entities/schemas?kind={}`, and restart one node, so that the cluster stores its schema again",
+            printable(kind)
+        );
     }
-    Ok(())
+    Err(Failure::new(text))
 }
 
-/// The text of all schemas of a pool, from the first node that gives them.
+/// The text of all schemas of a pool and of their facts, from the first node that gives them.
 fn stored_schemas(connection: &Connection, pool: &str) -> Result<String, Failure> {
     let (agent, mut errors) =
         (connection.agent_with_timeout(connection.timeout.unwrap_or(TIMEOUT))?, Vec::new());
@@ -97,7 +108,8 @@ fn ask(agent: &Agent, url: String) -> Result<String, String> {
     }
     Ok(kinds
         .values()
-        .filter_map(|kind| kind["schemas"].as_array())
+        .flat_map(|kind| [&kind["schemas"], &kind["facts"]])
+        .filter_map(Value::as_array)
         .flatten()
         .filter_map(Value::as_str)
         .collect())

@@ -293,7 +293,7 @@ fn schema_notes(answers: &[Answered]) -> String {
         let way_back = match Vec::from_iter(risks).join(", ").as_str() {
             _ if status["schema"] == 1 => String::new(),
             "" => ". The one before reads all its data".to_owned(),
-            risks => format!(". A roll-back may refuse data such as {risks}"),
+            risks => format!(". A roll-back may refuse or lose data such as {risks}"),
         };
         let text = format!("the kind {kind} runs with its schema number {}{way_back}", status["schema"]);
         let note = format!("note: {}\n", printable(&text));

@@ -16,6 +16,7 @@ use crate::services::kv::{
 pub(crate) const PAGE: usize = 1000;
 
 /// A new value for a row that was last written at `before`, or is absent for `None`.
+#[derive(Clone)]
 pub(crate) struct ConditionalWrite {
     pub(crate) key: String,
     pub(crate) before: Option<LogIndex>,

@@ -39,6 +39,10 @@ pub(crate) use encoding::wide_header::{has_wide_header, widen_header};
 pub use envelope::{Call, Grant, Head, Reserved};
 #[doc(hidden)]
 pub use fields::EnvelopeError;
+pub(crate) use fingerprint::examination::{DefaultFn, ExaminedType};
+pub(crate) use fingerprint::field_facts::{
+    DefaultConflict, FieldFacts, FieldWriting, LEFT_OUT, START, VISITOR, WRITTEN,
+};
 #[doc(hidden)]
 pub use fingerprint::json_type::{JsonType, JsonTypeFn};
 pub(crate) use fingerprint::part_probe::{TraceFn, probe_type};

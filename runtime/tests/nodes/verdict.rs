@@ -139,6 +139,17 @@ fn a_shard_without_its_only_copy_needs_a_backup() {
 }
 
 #[test]
+fn a_program_that_would_misread_comes_first_and_needs_no_backup() {
+    let set = json!({ "name": "shard 0", "pool": "default", "quorums": [[["a"], 1]], "own": "lost" });
+    let problem = json!({ "service": "shards", "text": "this program would misread stored data" });
+    let facts = json!({ "nodes": [{ "name": "a", "facts": { "sets": [set], "problems": [problem] } }] });
+    let verdict = serde_json::from_value::<ClusterFacts>(facts).unwrap().judge();
+    let text = text(&verdict);
+    assert!(verdict.findings[0].what.contains("would misread"), "{text}");
+    assert!(text.contains("run a program on a that reads") && !text.contains("restore a backup"), "{text}");
+}
+
+#[test]
 fn table_of_silent_members_that_others_reach() {
     let set = json!({ "name": "the store", "quorums": [[VOTERS, 2]], "own": "current", "recovery_advice": "Recover." });
     for (linked, broken, is_down, expected, is_lossy) in [

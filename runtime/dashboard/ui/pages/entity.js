@@ -99,7 +99,7 @@ async function readSchema(kind, pool) {
   const { schemas, changes } = found;
   const wayBack = changes.every((change) => change.class === "safe")
     ? "The one before reads all its data."
-    : "A roll-back may refuse the data of each change that is not safe.";
+    : "A roll-back may refuse or lose the data of each change that is not safe.";
   return section(
     `Schema of ${kind}`,
     schemas.length > 1 ? `This is the newest of ${count(schemas.length)}. ${wayBack}` : "The kind has had no other.",

@@ -10,8 +10,8 @@ use crate::services::entities::state_version::{
     PreviousVersion, Rebuilt, StateVersion, VersionTypes, untagged,
 };
 use crate::wire::{
-    Rewriter, StoredJson, StructFinder, StructUpgrade, check_names, decode, encode_named, has_wide_header,
-    probe_type, unknown_in,
+    ExaminedType, Rewriter, StoredJson, StructFinder, StructUpgrade, check_names, decode, encode_named,
+    has_wide_header, probe_type, unknown_in,
 };
 
 impl<E: Entity> StateVersion<E> {
@@ -51,7 +51,8 @@ pub(super) fn versions_of<E: Entity>() -> Vec<VersionTypes> {
     let upgrade = E::STATE_VERSION.previous.map(|previous| previous.upgrade);
     all.push(VersionTypes {
         state: probe_type::<E>,
-        event: probe_type::<E::Event>,
+        default: || encode_named(&E::default(), None),
+        event: ExaminedType::of::<E::Event>(),
         removed: E::REMOVED,
         finder: StructFinder::of::<E>(),
         rewriter: Rewriter::of::<E>(),

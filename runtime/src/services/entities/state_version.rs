@@ -4,7 +4,9 @@ use std::any::Any;
 
 use bytes::Bytes;
 
-use crate::wire::{ProgramValue, Rewriter, StoredJson, StructFinder, StructUpgrade, TraceFn};
+use crate::wire::{
+    DefaultFn, ExaminedType, ProgramValue, Rewriter, StoredJson, StructFinder, StructUpgrade, TraceFn,
+};
 
 /// Begins a state or an event from version 2 on. The number follows. MessagePack never uses this byte, so release 0.2.0 refuses the value.
 const TAG: u8 = 0xC1;
@@ -65,7 +67,8 @@ pub(super) struct PreviousVersion<E> {
 #[derive(Clone, Copy)]
 pub(crate) struct VersionTypes {
     pub(crate) state: TraceFn,
-    pub(crate) event: TraceFn,
+    pub(crate) default: DefaultFn,
+    pub(crate) event: ExaminedType,
     pub(crate) removed: &'static [&'static str],
     pub(crate) finder: StructFinder,
     pub(crate) rewriter: Rewriter,

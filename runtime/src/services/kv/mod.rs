@@ -40,5 +40,5 @@ pub use model::{
     VALUE_LIMIT, Versioned,
 };
 pub use owner::LeaseOwner;
-pub(crate) use snapshot::{find_in_snapshot, visit_snapshot};
+pub(crate) use snapshot::visit_snapshot;
 pub use watch::WatchStream;

@@ -45,19 +45,6 @@ pub(crate) fn read(reader: &mut dyn Read) -> io::Result<Saved> {
     Ok(Saved { rows, leases, applied })
 }
 
-/// The value of one key. It keeps no other row in memory.
-pub(crate) fn find_in_snapshot(reader: &mut dyn Read, key: &str) -> io::Result<Option<Vec<u8>>> {
-    read_head(reader)?;
-    let mut builder = RowBuilder::default();
-    for _ in 0..number(reader)? {
-        let row = read_row(reader, &mut builder)?;
-        if row.key() == key {
-            return Ok(Some(row.value().to_vec()));
-        }
-    }
-    Ok(None)
-}
-
 /// Gives each key with its value. It keeps no row in memory.
 pub(crate) fn visit_snapshot(reader: &mut dyn Read, visit: &mut dyn FnMut(&str, &[u8])) -> io::Result<()> {
     read_head(reader)?;

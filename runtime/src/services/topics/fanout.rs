@@ -155,8 +155,7 @@ impl<M: DeserializeOwned + Clone + Send + 'static> TopicFanout<M> {
                 match decoder.decode_guarded(&payload, limit) {
                     Ok(message) => message,
                     Err(error) => {
-                        tracing::debug!(%error, kind = std::any::type_name::<M>(), "a publication cannot be read");
-                        self.meters.dropped(Dropped::Unreadable).inc();
+                        self.meters.note_unreadable(std::any::type_name::<M>(), &error);
                         return;
                     }
                 }

@@ -1,6 +1,16 @@
 //! The metrics of a node's topics.
 
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
 use crate::telemetry::{Counter, CounterFamily, Gauge, Metrics};
+
+/// Minimum time between two warnings about unreadable publications.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Why a publication did not reach somebody.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +37,7 @@ pub(super) struct TopicMeters {
     node_full: Counter,
     link: Counter,
     unreadable: Counter,
+    warned_at: Arc<Mutex<Option<Instant>>>,
 }
 
 impl TopicMeters {
@@ -44,6 +55,17 @@ impl TopicMeters {
             node_full: reason("node"),
             link: reason("link"),
             unreadable: reason("unreadable"),
+            warned_at: Arc::default(),
+        }
+    }
+
+    /// No `check` knows the type of a topic, so the log has to show that two programs disagree on it.
+    pub(super) fn note_unreadable(&self, kind: &str, error: &dyn Display) {
+        self.unreadable.inc();
+        let mut warned_at = self.warned_at.lock();
+        if warned_at.is_none_or(|it| it.elapsed() >= WARNING_INTERVAL) {
+            *warned_at = Some(Instant::now());
+            tracing::warn!(%error, kind, "a publication cannot be read, and is dropped: give a changed type a new topic");
         }
     }
 

@@ -15,7 +15,7 @@ use crate::services::verdict::copy_findings::{members, of_copies, subject};
 use crate::services::verdict::finding::{Finding, listed};
 use crate::services::verdict::link_graph::LinkGraph;
 use crate::services::verdict::load_findings::of_load;
-use crate::services::verdict::node_findings::of_nodes;
+use crate::services::verdict::node_findings::{blame_misreading, is_misreading, of_nodes};
 use crate::services::verdict::slow_findings::{SYNC_TIME_MAX, of_slow_nodes};
 
 /// A stop may lengthen the syncs of a quorum that is slow already by at most this factor.
@@ -74,6 +74,7 @@ impl ClusterFacts {
         findings.extend(of_slow_nodes(self));
         findings.extend(of_nodes);
         findings.extend(of_load(self));
+        blame_misreading(&mut findings);
         findings.sort_cold_by_key(|it| {
             (!it.needs_operator, causal_rank(it), it.kind, it.service != "cluster", it.pool.is_none())
         });
@@ -221,10 +222,10 @@ impl Verdict {
     }
 }
 
-/// A broken link can cause most other findings, and failing requests can follow from any.
+/// A broken link or a wrong program can cause most other findings, and failing requests can follow from any.
 fn causal_rank(finding: &Finding) -> u8 {
     let is_link = finding.kind == ProblemKind::Network && finding.advice.is_some();
-    u8::from(!is_link) + u8::from(finding.kind == ProblemKind::FailingRequests)
+    u8::from(!is_link && !is_misreading(finding)) + u8::from(finding.kind == ProblemKind::FailingRequests)
 }
 
 fn too_few(sets: &[&MergedSet], absent: &[&str], slow_disks: &VecMap<String, Duration>) -> String {

@@ -50,6 +50,27 @@ pub(super) fn of_nodes(facts: &ClusterFacts, sets: &[MergedSet], links: &LinkGra
     all
 }
 
+/// Whether a node reports that it hosts no shards, because its program would misread them.
+pub(super) fn is_misreading(finding: &Finding) -> bool {
+    finding.service == "shards" && finding.what.contains("would misread")
+}
+
+/// The copies on such a node seem to be missing, but are intact. A recovery or a restore would give up their writes.
+pub(super) fn blame_misreading(findings: &mut [Finding]) {
+    let nodes =
+        Vec::from_iter(findings.iter().filter(|it| is_misreading(it)).flat_map(|it| it.nodes.clone()));
+    for finding in findings {
+        let lacks_copies = matches!(finding.kind, ProblemKind::NoQuorum | ProblemKind::CopyMissing);
+        let blamed = Vec::from_iter(finding.nodes.iter().filter(|it| nodes.contains(it)).cloned());
+        if lacks_copies && finding.pool.is_some() && !blamed.is_empty() {
+            finding.advice = Some(format!(
+                "First run a program on {} that reads the stored data, such as the earlier one.",
+                listed(&blamed)
+            ));
+        }
+    }
+}
+
 fn down(nodes: Vec<String>, sets: &[MergedSet]) -> Finding {
     // A replacement needs the first map, and moves only what has a quorum.
     let is_stuck = |it: &MergedSet| {

@@ -88,6 +88,11 @@ pub(crate) fn probe_type<T: DeserializeOwned>(probe: PartProbe<'_>) -> Probed<()
     T::deserialize(probe).map(drop)
 }
 
+/// A text that the type of this name is likely to accept.
+pub(super) fn sample_text(type_name: &str) -> &'static str {
+    SAMPLES.iter().find(|it| type_name.contains(it.0)).map_or("1", |it| it.1)
+}
+
 impl serde::de::Error for ProbeEnd {
     fn custom<T: Display>(_: T) -> Self {
         Self::Rejected
@@ -114,9 +119,7 @@ impl<'a> PartProbe<'a> {
         match self.goal {
             ProbeGoal::Form if self.path.is_empty() => Err(ProbeEnd::Form(Box::new(found))),
             ProbeGoal::Name(name) => Ok(name),
-            ProbeGoal::Value(_) => {
-                Ok(SAMPLES.iter().find(|it| found.value.contains(it.0)).map_or("1", |it| it.1))
-            }
+            ProbeGoal::Value(_) => Ok(sample_text(found.value)),
             ProbeGoal::Form | ProbeGoal::Identity(_) | ProbeGoal::Fields(_) => Err(ProbeEnd::Rejected),
         }
     }

@@ -6,10 +6,12 @@ use std::fmt;
 
 /// The form of a part that cannot be traced.
 pub(crate) const UNCHECKED: &str = "unchecked";
+/// A part of the type name of each visitor that serde derives.
+pub(super) const DERIVED_VISITOR: &str = "::__Visitor";
 const DEPTH_MAX: usize = 64;
 
-/// A type, or a part of one.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A type, or a part of one. Two are equal if their texts are.
+#[derive(Clone, Debug, Eq)]
 pub(crate) struct SchemaNode {
     /// A bar separates the aliases of a field or variant.
     pub(crate) name: String,
@@ -17,6 +19,10 @@ pub(crate) struct SchemaNode {
     pub(crate) form: String,
     pub(crate) presence: FieldPresence,
     pub(crate) parts: Vec<Self>,
+    /// A name that serde accepts for the field or variant. The text lacks it, so it is empty after `parse`.
+    pub(super) serde_name: &'static str,
+    /// The same for the type name of its visitor.
+    pub(super) visitor: &'static str,
 }
 
 /// Whether a stored value may lack a field.
@@ -29,7 +35,14 @@ pub(crate) enum FieldPresence {
 
 impl SchemaNode {
     pub(crate) fn new(name: &str, form: &str, parts: Vec<Self>) -> Self {
-        Self { name: name.to_owned(), form: form.to_owned(), presence: FieldPresence::Required, parts }
+        Self {
+            name: name.to_owned(),
+            form: form.to_owned(),
+            presence: FieldPresence::Required,
+            parts,
+            serde_name: "",
+            visitor: "",
+        }
     }
 
     /// A name from a program, without the signs that the text uses.
@@ -63,6 +76,11 @@ impl SchemaNode {
         self.form.contains(" of ")
     }
 
+    /// False for a struct such as `SystemTime`, whose fields only make sense together.
+    pub(super) fn is_derived_struct(&self) -> bool {
+        self.base() == "struct" && self.visitor.contains(DERIVED_VISITOR)
+    }
+
     /// The part that has one of these names.
     pub(crate) fn part(&self, names: &str) -> Option<&Self> {
         self.parts.iter().find(|part| names.split('|').any(|name| part.has_name(name)))
@@ -86,6 +104,15 @@ impl SchemaNode {
     fn write(&self, indent: usize, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}{}: {}{}", "  ".repeat(indent), self.name, self.form, self.presence.suffix())?;
         self.parts.iter().try_for_each(|part| part.write(indent + 1, f))
+    }
+}
+
+impl PartialEq for SchemaNode {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name
+            && self.form == other.form
+            && self.presence == other.presence
+            && self.parts == other.parts
     }
 }
 

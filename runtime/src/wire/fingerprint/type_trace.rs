@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::part_probe::{PartProbe, ProbeEnd, ProbeGoal, TraceFn, TracedForm};
-use super::schema_node::{FieldPresence, SchemaNode, UNCHECKED};
+use super::schema_node::{DERIVED_VISITOR, FieldPresence, SchemaNode, UNCHECKED};
 
 /// Parts beyond these limits are unchecked.
 const DEPTH_MAX: usize = 32;
@@ -57,7 +57,8 @@ impl TypeTrace {
             _ => Vec::new(),
         };
         self.open.pop();
-        let mut node = SchemaNode::new(name, &form_of(&found), parts);
+        let mut node =
+            SchemaNode { visitor: found.visitor, ..SchemaNode::new(name, &form_of(&found), parts) };
         if found.form == "struct" && !self.is_key {
             self.find_defaults(&mut node);
         }
@@ -81,15 +82,15 @@ impl TypeTrace {
     }
 
     /// Serde lists the aliases of a field or variant side by side.
-    fn named_parts(&mut self, names: &[&str]) -> Vec<SchemaNode> {
+    fn named_parts(&mut self, names: &[&'static str]) -> Vec<SchemaNode> {
         let (mut parts, mut previous) = (Vec::<SchemaNode>::new(), None::<String>);
-        for (at, name) in names.iter().enumerate() {
-            let name = SchemaNode::escaped(name);
+        for (at, &serde_name) in names.iter().enumerate() {
+            let name = SchemaNode::escaped(serde_name);
             let identity =
                 if let ProbeEnd::Identity(it) = self.ask(ProbeGoal::Identity(at)) { Some(it) } else { None };
             match parts.last_mut().filter(|_| identity.is_some() && identity == previous) {
                 Some(same) => same.name = format!("{}|{name}", same.name),
-                None => parts.push(self.part(at, &name)),
+                None => parts.push(SchemaNode { serde_name, ..self.part(at, &name) }),
             }
             previous = identity;
         }
@@ -120,7 +121,7 @@ impl TypeTrace {
 fn form_of(TracedForm { form, value, visitor, .. }: &TracedForm) -> String {
     let is_of_serde = matches!(*form, "empty" | "ignored")
         || visitor.contains("::de::impls::")
-        || visitor.contains("::__Visitor");
+        || visitor.contains(DERIVED_VISITOR);
     if is_of_serde { (*form).to_owned() } else { format!("{form} of {}", short_name(value)) }
 }
 

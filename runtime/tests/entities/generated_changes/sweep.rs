@@ -125,7 +125,8 @@ impl Operator<'_> {
     async fn check(&self, program: &Program) -> &'static str {
         let report = self.world.entities().stored_schemas().await.unwrap();
         let schemas =
-            ["hall", "nick"].into_iter().flat_map(|kind| report[kind]["schemas"].as_array().unwrap());
+            ["hall", "nick"].into_iter().flat_map(|kind| [&report[kind]["schemas"], &report[kind]["facts"]]);
+        let schemas = schemas.flat_map(|texts| texts.as_array().unwrap());
         let stored: String = schemas.map(|schema| schema.as_str().unwrap()).collect();
         let mut worst = 0;
         for difference in (program.kinds)().schema_differences(&stored).unwrap() {

@@ -8,7 +8,7 @@ use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::stored_schema::pool_schemas::PoolSchemas;
 
 impl Entities {
-    /// For each kind: the texts of its `schemas`, the oldest first, and the `changes` of the newest.
+    /// For each kind: the texts of its `schemas`, the oldest first, their `facts`, and the `changes` of the newest.
     ///
     /// # Errors
     /// The node is in no cluster, or the first map did not answer.
@@ -30,7 +30,7 @@ impl Entities {
         loop {
             let mut schemas = PoolSchemas::read(cluster.map(), &self.placements().pool).await?;
             let had_any = schemas.forget(kind);
-            if schemas.write(cluster.map()).await? {
+            if schemas.write(cluster.map(), Vec::new()).await? {
                 return Ok(had_any);
             }
         }

@@ -17,7 +17,7 @@ use crate::services::entities::persistence::side_records::{FAR_REMINDERS, SideRe
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::stored_schema::pool_schemas::PoolSchemas;
 use crate::services::entities::workflow_steps::name::WorkflowName;
-use crate::services::kv::find_in_snapshot;
+use crate::services::kv::visit_snapshot;
 use crate::services::replicated::{part_of_service, read_sessions};
 use crate::storage::{ArchiveReader, BackupFault, BackupReader, SectionHeader};
 
@@ -88,7 +88,13 @@ fn walk_first_map(
     visit: &mut dyn FnMut(BackupItem<'_>),
 ) -> io::Result<()> {
     read_sessions(state)?;
-    if let Some(text) = find_in_snapshot(state, &PoolSchemas::key(pool))? {
+    let (keys, mut text) = ([PoolSchemas::key(pool), PoolSchemas::facts_key(pool)], Vec::new());
+    visit_snapshot(state, &mut |key, value| {
+        if keys.iter().any(|it| it == key) {
+            text.extend_from_slice(value);
+        }
+    })?;
+    if !text.is_empty() {
         visit(BackupItem::Schemas(&text));
     }
     Ok(())

@@ -26,7 +26,7 @@ use crate::services::entities::stored_schema::declared::{
 use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 use crate::services::entities::turn_rows::RowFault;
-use crate::wire::{ProgramValue, Rewriter, TraceFn, probe_type, with_unknown_fields};
+use crate::wire::{ExaminedType, ProgramValue, Rewriter, with_unknown_fields};
 
 /// Maximum size of an encoded key.
 pub(crate) const KEY_BYTES_MAX: usize = 1_024;
@@ -34,6 +34,7 @@ const EARLIER_VERSIONS_MAX: usize = 15;
 
 /// Reads a stored value that has this version, and may have these removed fields.
 type ReadVersion<V> = fn(&[u8], u8, &[&str]) -> Rebuilt<V>;
+type DescribeVersion = fn() -> ExaminedType;
 
 pub(super) struct StoredForm<V> {
     /// Its name in the program, which differs after a rename.
@@ -42,7 +43,7 @@ pub(super) struct StoredForm<V> {
     version: u8,
     /// From version 1 on.
     earlier: [Option<ReadVersion<V>>; EARLIER_VERSIONS_MAX],
-    earlier_types: [Option<TraceFn>; EARLIER_VERSIONS_MAX],
+    earlier_types: [Option<DescribeVersion>; EARLIER_VERSIONS_MAX],
     pub(super) conversion: Option<RowConversion>,
 }
 
@@ -90,14 +91,19 @@ impl<V: Serialize + DeserializeOwned> StoredForm<V> {
         self.earlier[self.version as usize - 1] = Some(|stored, version, removed| {
             read::<P>(stored, version, removed).map(|(value, unknown)| (value.into(), unknown))
         });
-        self.earlier_types[self.version as usize - 1] = Some(probe_type::<P> as TraceFn);
+        self.earlier_types[self.version as usize - 1] = Some(ExaminedType::of::<P> as DescribeVersion);
         self.version += 1;
         self
     }
 
     /// The types of its values, the oldest first.
-    pub(super) fn types(&self) -> Vec<TraceFn> {
-        self.earlier_types.iter().flatten().copied().chain([probe_type::<V> as TraceFn]).collect()
+    pub(super) fn types(&self) -> Vec<ExaminedType> {
+        self.earlier_types
+            .iter()
+            .flatten()
+            .map(|describe| describe())
+            .chain([ExaminedType::of::<V>()])
+            .collect()
     }
 
     /// Checks that both read back. If the turn has read the row, it keeps the fields that this version does not know.

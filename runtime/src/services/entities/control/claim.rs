@@ -133,13 +133,13 @@ impl KindClaim {
     pub(crate) async fn check(&self) -> Result<(Option<KindDirectory>, PoolSchemas), ClaimObstacle> {
         let pool = &self.placements.pool;
         self.placements.read().await?;
-        let keys = vec![directory::KEY.to_owned(), PoolSchemas::key(pool)];
+        let keys = vec![directory::KEY.to_owned(), PoolSchemas::key(pool), PoolSchemas::facts_key(pool)];
         let read = self.cluster.map().several_within(DEADLINE, keys, Consistency::Linearizable).await;
         let mut rows = read.map_err(PlacementError::Map)?.value.into_iter();
         let mut next = || rows.next().flatten().map(|it| Versioned { value: it.value, index: it.index });
         let (mut directory, mut new) = (KindDirectory::of_row(next())?, Vec::new());
         directory.check_names(&self.kinds, &self.aliases).map_err(ClaimObstacle::Refused)?;
-        let schemas = PoolSchemas::of_row(pool, next());
+        let schemas = PoolSchemas::of_rows(pool, next(), next());
         for kind in &self.kinds {
             match directory.kinds.get(kind) {
                 Some(owner) if owner != pool.as_str() => return Err(self.taken(kind, owner)),
@@ -177,9 +177,7 @@ impl KindClaim {
             .admit(&self.schema)
             .map_err(|text| ClaimObstacle::Refused(pool.label(&text) + WITHOUT_DATA))?;
         let entry = || Vec::from_iter(directory.as_ref().map(KindDirectory::to_write));
-        let mut writes = entry();
-        writes.extend(schemas.to_write());
-        match write_together(map, writes).await {
+        match schemas.write(map, entry()).await {
             Ok(true) => first.add_status(schemas.status(&self.schema)),
             // With a full disk, a host still has to serve reads and deletes.
             Err(error @ KvError { cause: KvCause::TooLarge { .. } | KvCause::NoSpace, .. }) => {

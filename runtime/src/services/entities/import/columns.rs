@@ -38,7 +38,7 @@ impl ImportColumns {
         let (mut content, mut trace) = ("state", declared.present_version().1.state);
         head["kind"] = kind.into();
         if let Some(name) = collection {
-            let row = declared.definitions_of(name).find_map(|it| it.rows.last().copied());
+            let row = declared.definitions_of(name).find_map(|it| Some(it.rows.last()?.trace));
             trace = row.ok_or_else(|| format!("the kind {kind:?} declares no collection {name:?}"))?;
             (content, head["collection"]) = ("value", name.into());
         }

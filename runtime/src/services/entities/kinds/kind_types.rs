@@ -5,7 +5,9 @@ use std::sync::{Arc, OnceLock};
 use serde_json::Value;
 
 use crate::actor::RemoteMessage;
-use crate::wire::{AnswerType, JsonDirection, JsonForm, JsonTypeFn, SchemaBuilder, TraceFn, probe_type};
+use crate::wire::{
+    AnswerType, ExaminedType, JsonDirection, JsonForm, JsonTypeFn, SchemaBuilder, TraceFn, probe_type,
+};
 
 /// Maximum size of the schemas of one kind.
 pub(crate) const SCHEMA_BYTES_MAX: usize = 512 << 10;
@@ -15,7 +17,8 @@ pub(crate) const SCHEMA_BYTES_MAX: usize = 512 << 10;
 pub(crate) struct CallTypes {
     pub(super) id: &'static str,
     pub(super) request: JsonTypeFn,
-    pub(super) trace: TraceFn,
+    pub(super) message: ExaminedType,
+    pub(super) answer_trace: TraceFn,
     pub(super) answer: AnswerType,
     /// Whether it is a method that takes `&mut Live`.
     pub(super) may_write: bool,
@@ -37,7 +40,8 @@ impl CallTypes {
         Self {
             id: M::ID,
             request: M::wire_json_type,
-            trace: probe_type::<M>,
+            message: ExaminedType::of::<M>(),
+            answer_trace: probe_type::<M::Result>,
             answer: AnswerType::of::<M::Result>(),
             may_write: false,
         }

@@ -5,31 +5,38 @@ use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::stored_schema::comparison::compare_schemas;
 use crate::services::entities::stored_schema::declared::{CollectionDefinition, DeclaredKind};
 use crate::services::entities::stored_schema::difference::SchemaDifference;
+use crate::services::entities::stored_schema::kind_facts::KindFacts;
 use crate::wire::{SchemaNode, trace_value};
 
 impl Kinds {
-    /// The differences from the schemas in a text, of which a kind's oldest comes first. `None` if the text is malformed.
+    /// The differences from the schemas and facts in a text, of which a kind's oldest comes first. `None` if the text is malformed.
     #[doc(hidden)]
     #[must_use]
     pub fn schema_differences(&self, stored: &str) -> Option<Vec<SchemaDifference>> {
         Some(compare_schemas(&SchemaNode::parse(stored)?, &self.schema()))
     }
 
-    /// Traces each kind. Any message counts, because a send, a reminder or a workflow may keep it.
+    /// The schema of each kind, and then the facts of each.
     pub(crate) fn schema(&self) -> Vec<SchemaNode> {
-        let mut all = Vec::new();
+        let (mut schemas, mut all_facts) = (Vec::new(), Vec::new());
         for (kind, messages) in &self.message_types {
-            let mut schema =
-                DeclaredKind::find(&self.settings, kind).expect("each kind is declared").schema();
+            let mut facts = KindFacts::default();
+            let declared = DeclaredKind::find(&self.settings, kind).expect("each kind is declared");
+            let mut schema = declared.schema(&mut facts.fields);
+            // Any message counts, because a send, a reminder or a workflow may keep it.
             for call in messages.iter().chain(self.workflows(kind).definitions.values().map(|it| &it.types)) {
-                schema
-                    .parts
-                    .push(trace_value(&format!("message {}", SchemaNode::escaped(call.id)), call.trace));
+                let name = format!("message {}", SchemaNode::escaped(call.id));
+                let message = trace_value(&name, call.message.trace);
+                facts.fields.examine(&name, &message, call.message.rewriter, None);
+                facts.answers.push(trace_value(&format!("{name}/answer"), call.answer_trace));
+                schema.parts.push(message);
             }
             self.add_derived(kind, &mut schema.parts);
-            all.push(schema);
+            all_facts.push(facts.into_tree(&schema));
+            schemas.push(schema);
         }
-        all
+        schemas.extend(all_facts);
+        schemas
     }
 
     /// Adds the indexes and declared unique values of a kind, each with the hash of its method.

@@ -6,31 +6,39 @@ use crate::services::entities::stored_schema::difference::DifferenceClass::{
 };
 use crate::services::entities::stored_schema::difference::{DifferenceClass, SchemaDifference};
 use crate::services::entities::stored_schema::key_comparison::compare_keys;
+use crate::services::entities::stored_schema::kind_facts::{KindFacts, is_facts};
 use crate::wire::{FieldPresence, SchemaNode, UNCHECKED};
 
 const NEW: &str = "it is new: the earlier program refuses the entities that use it";
 const LACKING: &str = "this program lacks it, and refuses the entities that have it";
 const KEEP: &str = "this program lacks it, and refuses the entities that have it: keep it";
 const NOT_LISTED: &str = "this program lacks it: list it in Entity::REMOVED, or hosts keep it, and cannot save a state that has it";
+const KEPT: &str =
+    "this program lacks it, and saves no state that has it: list it in Entity::REMOVED if this program stays";
 const REUSED: &str = "it is new, and Entity::REMOVED has listed its name, so hosts may drop it or read an old value: choose another name";
 const IN_STATE_AND_EVENT: &str = "it is new, and the state has it too, so an event of the earlier program may reset it: set it by an event of its own";
 const IGNORED: &str =
     "it is new, and a host with the earlier program ignores its value: send it only once all hosts have it";
+const IN_LIST_OF_ROW: &str = "it is new in an element of a list, and messages of the earlier program fail if they edit that element: do not roll back once such rows are written";
 const ROUNDED: &str =
     "it is stored as f32, and this program has f64: the earlier program rounds the new values";
+const OLD_MESSAGES: &str = "no caller, send, reminder or workflow may still have the old message";
+const MIXED_ANSWERS: &str =
+    "add a new method instead, unless each program reads the other's answers during the deploy";
 const PARTLY_CONVERTED: &str = "only one program converts it, and the other uses its source too: keep converted_from, and add it only under a new name";
 const MOVED: &str = "rows have moved into it from a collection that this program still uses: keep it with its converted_from, and do not list it in Entity::REMOVED";
 
-/// `program` has one tree for each kind. `stored` may have several, the oldest first.
+/// `program` has one schema for each kind. `stored` may have several, the oldest first. Both may have the facts of their schemas too.
 ///
-/// Against all but a kind's newest schema, only breaking differences count.
+/// Against all but a kind's newest schema, and one that is equal to the program's, only breaking differences count.
 pub(crate) fn compare_schemas(stored: &[SchemaNode], program: &[SchemaNode]) -> Vec<SchemaDifference> {
     let mut all = SchemaComparison::default();
-    for own in program {
+    for own in program.iter().filter(|it| !is_facts(it)) {
         // A roll-back always starts. Each later program was accepted against this one, so it can only fail to decode.
         let worst = if stored.contains(own) { Refuses } else { Misreads };
         for (age, old) in stored.iter().rev().filter(|it| it.name == own.name).enumerate() {
-            for it in compare_among(stored, old, own).iter().filter(|it| age == 0 || it.is_breaking()) {
+            let counts = |it: &&SchemaDifference| age == 0 || old == own || it.is_breaking();
+            for it in compare_with_facts((stored, old), (program, own)).iter().filter(counts) {
                 all.add(it.class.min(worst), &it.path, &it.text);
             }
         }
@@ -38,35 +46,43 @@ pub(crate) fn compare_schemas(stored: &[SchemaNode], program: &[SchemaNode]) -> 
             all.add(OneWay, &own.name, NEW);
         }
     }
-    for old in stored.iter().filter(|old| program.iter().all(|own| own.name != old.name)) {
+    for old in stored.iter().filter(|old| !is_facts(old) && program.iter().all(|own| own.name != old.name)) {
         let text = if old.name.ends_with(".jobs") {
             format!("{LACKING}: add Kinds::with_jobs")
         } else {
-            format!("{LACKING}: write `was = {:?}` in #[entity] if you renamed it", old.name)
+            format!("{LACKING}: keep it, or write `was = {:?}` in #[entity] if you renamed it", old.name)
         };
         all.add(Refuses, &old.name, &text);
     }
     all.found
 }
 
-pub(super) fn compare_kind(stored: &SchemaNode, own: &SchemaNode) -> Vec<SchemaDifference> {
-    compare_among(&[], stored, own)
-}
-
-/// `known` are all stored schemas.
+/// Compares two schemas without facts. `known` are all stored ones.
 pub(crate) fn compare_among(
     known: &[SchemaNode],
     stored: &SchemaNode,
     own: &SchemaNode,
 ) -> Vec<SchemaDifference> {
+    compare_with_facts((known, stored), (&[], own))
+}
+
+/// Each schema comes after the trees that have its facts. Those of the stored one also have the kind's other schemas.
+pub(super) fn compare_with_facts(
+    (known, stored): (&[SchemaNode], &SchemaNode),
+    (program, own): (&[SchemaNode], &SchemaNode),
+) -> Vec<SchemaDifference> {
+    let (stored_facts, own_facts) = (KindFacts::find(known, stored), KindFacts::find(program, own));
     let versions = known.iter().filter(|it| it.name == own.name).chain([stored, own]);
     let mut comparison = SchemaComparison {
         removed: own.part("removed"),
         ever_removed: versions.filter_map(|it| it.part("removed")).collect(),
+        stored_facts: Some(&stored_facts),
+        own_facts: Some(&own_facts),
         is_roll_back: known.contains(own),
         ..SchemaComparison::default()
     };
     comparison.members(&own.name, stored, own);
+    comparison.facts(&own.name, &stored_facts, &own_facts);
     comparison.found
 }
 
@@ -76,30 +92,63 @@ struct SchemaComparison<'a> {
     removed: Option<&'a SchemaNode>,
     /// The same for each version of the kind.
     ever_removed: Vec<&'a SchemaNode>,
+    stored_facts: Option<&'a KindFacts>,
+    own_facts: Option<&'a KindFacts>,
     is_roll_back: bool,
     /// Whether it only asks if one type decodes the values of another.
     is_trial: bool,
+    place: ComparedPlace,
     /// Inside an event, the state to which it is applied.
     state_of_event: Option<&'a SchemaNode>,
-    is_in_message: bool,
     /// Whether another collection is converted from the present one.
     is_in_source: bool,
     /// A row that is converted cannot keep the fields that its type lacks.
     is_in_converted_row: bool,
+    /// A host cannot tell an edited element of a list or tuple from a new one, so it cannot keep its unknown fields.
+    is_in_list: bool,
     found: Vec<SchemaDifference>,
+}
+
+/// Where the values of the present part are. No message or answer stops a host.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum ComparedPlace {
+    #[default]
+    Entity,
+    Row,
+    Message,
+    Answer,
 }
 
 impl<'a> SchemaComparison<'a> {
     fn add(&mut self, class: DifferenceClass, path: &str, text: &str) {
-        let mut difference = SchemaDifference { class, path: path.to_owned(), text: text.to_owned() };
-        if self.is_in_message && difference.is_breaking() {
-            let fact = text.split(": ").next().unwrap_or_default();
-            difference.class = Unchecked;
-            difference.text =
-                format!("{fact}: no caller, send, reminder or workflow may still have the old message");
-        }
+        let fact = if text.starts_with(LACKING) {
+            "this program lacks it"
+        } else {
+            text.split(": ").next().unwrap_or_default()
+        };
+        let (class, text) = match self.place {
+            ComparedPlace::Answer if class == Safe => return,
+            ComparedPlace::Answer => (Unchecked, format!("{fact}: {MIXED_ANSWERS}")),
+            ComparedPlace::Message if class >= Refuses => (Unchecked, format!("{fact}: {OLD_MESSAGES}")),
+            ComparedPlace::Entity | ComparedPlace::Row | ComparedPlace::Message => (class, text.to_owned()),
+        };
+        let difference = SchemaDifference { class, path: path.to_owned(), text };
         if !self.found.contains(&difference) {
             self.found.push(difference);
+        }
+    }
+
+    fn facts(&mut self, kind: &str, stored: &KindFacts, own: &KindFacts) {
+        for (class, path, text) in own.changes(stored, &|name| self.is_removed(name)) {
+            self.place = ComparedPlace::of(path);
+            self.add(class, &format!("{kind}/{path}"), &text);
+        }
+        self.place = ComparedPlace::Answer;
+        self.is_in_converted_row = false;
+        for new in &own.answers {
+            if let Some(old) = stored.answers.iter().find(|old| old.name == new.name && *old != new) {
+                self.value(&format!("{kind}/{}", new.name), old, new);
+            }
         }
     }
 
@@ -117,7 +166,7 @@ impl<'a> SchemaComparison<'a> {
                 self.is_in_source = own.parts.iter().any(|it| it.part(&format!("source {name}")).is_some());
             }
             self.is_in_converted_row = role == "row" && (self.is_in_source || has_later_row(own, part));
-            self.is_in_message = role == "message";
+            self.place = ComparedPlace::of(inside_kind(&path));
             self.state_of_event =
                 part.name.strip_prefix("event").and_then(|it| own.part(&format!("state{it}")));
             match (role, stored.part(&part.name), own.part(&part.name)) {
@@ -201,9 +250,12 @@ impl<'a> SchemaComparison<'a> {
             (("struct", _), ("struct", _)) => self.fields(path, stored, own),
             (("enum", _), ("enum", _)) => self.variants(path, stored, own),
             ((_, old), (_, new)) if stored.form == own.form && old.len() == new.len() => {
+                let was_in_list = self.is_in_list;
+                self.is_in_list |= matches!(own.base(), "list" | "tuple");
                 for (old, new) in old.iter().zip(new) {
                     self.value(&format!("{path}/{}", new.name), old, new);
                 }
+                self.is_in_list = was_in_list;
             }
             (_, ("option", [content])) => {
                 self.retype(OneWay, path, stored, own);
@@ -248,32 +300,38 @@ impl<'a> SchemaComparison<'a> {
             let path = format!("{outer}/{}", part.name);
             match (stored.part(&part.name), own.part(&part.name)) {
                 (Some(old), Some(new)) => self.named(&path, old, new),
-                (None, _) => self.new_field(&path, part, stored, own),
+                (None, _) => self.new_field(outer, part, stored, own),
                 _ if is_exact(own) => {
-                    self.add(Refuses, &path, &format!("{KEEP}, or drop deny_unknown_fields"));
+                    self.add(Refuses, &path, &format!("{KEEP}, or drop deny_unknown_fields"))
                 }
                 _ if self.is_in_converted_row && !self.is_removed(&part.name) => {
                     let text =
                         "the conversion would lose it: add it to the earlier type, or to Entity::REMOVED";
                     self.add(Refuses, &path, text);
                 }
-                _ if part.presence != FieldPresence::Default => {
-                    self.add(OneWay, &path, "it is removed: the earlier program refuses a value without it");
-                    if !(self.is_removed(&part.name) || self.is_in_message || self.is_roll_back) {
-                        self.warn(&path, NOT_LISTED);
-                    }
-                }
-                _ if self.is_removed(&part.name) => {
-                    self.add(Safe, &path, "it is removed, and its values are dropped")
-                }
-                _ if self.is_in_message => {
-                    self.add(Safe, &path, "this program lacks it, and ignores its value")
-                }
-                _ if self.is_roll_back => {
-                    self.add(Safe, &path, "this program lacks it, and keeps its values")
-                }
-                _ => self.warn(&path, NOT_LISTED),
+                _ => self.lacking_field(outer, part, own),
             }
+        }
+    }
+
+    fn lacking_field(&mut self, outer: &str, field: &SchemaNode, own: &SchemaNode) {
+        let path = &format!("{outer}/{}", field.name);
+        let is_listed = self.is_removed(&field.name);
+        let is_harmless =
+            self.is_roll_back || matches!(self.place, ComparedPlace::Message | ComparedPlace::Answer);
+        if field.presence != FieldPresence::Default {
+            self.add(OneWay, path, "it is removed: the earlier program refuses a value without it");
+        }
+        match mistaken_for(self.stored_facts, outer, field, own) {
+            Some(other) if !is_listed => {
+                let text = format!("{LACKING} without {other:?}: keep it, or list it in Entity::REMOVED");
+                self.add(Refuses, path, &text);
+            }
+            _ if !is_listed && !is_harmless => self.warn(path, NOT_LISTED),
+            _ if field.presence != FieldPresence::Default => {}
+            _ if is_listed => self.add(Safe, path, "it is removed, and its values are dropped"),
+            _ if self.place == ComparedPlace::Entity => self.add(Safe, path, KEPT),
+            _ => self.add(Safe, path, "this program lacks it, and ignores its values"),
         }
     }
 
@@ -290,7 +348,8 @@ impl<'a> SchemaComparison<'a> {
         self.value(path, stored, own);
     }
 
-    fn new_field(&mut self, path: &str, field: &SchemaNode, stored: &SchemaNode, own: &SchemaNode) {
+    fn new_field(&mut self, outer: &str, field: &SchemaNode, stored: &SchemaNode, own: &SchemaNode) {
+        let path = &format!("{outer}/{}", field.name);
         let mut is_suspect = false;
         for old in lacking(stored, own) {
             let trial = try_reading(old, field);
@@ -311,28 +370,75 @@ impl<'a> SchemaComparison<'a> {
                 (Unchecked, "it is new, and a host may take it for a renamed field")
             }
             FieldPresence::Default if is_exact(stored) => (OneWay, NEW),
-            FieldPresence::Default => match self.risk_of_new(field) {
-                Some(risk) => return self.warn(path, risk),
-                None => (Safe, "it is new, and has a default"),
-            },
+            FieldPresence::Default => return self.new_field_with_default(outer, field, stored),
         };
         self.add(class, path, text);
     }
 
+    fn new_field_with_default(&mut self, outer: &str, field: &SchemaNode, stored: &SchemaNode) {
+        let path = &format!("{outer}/{}", field.name);
+        // The earlier program keeps the new field in a row that it writes.
+        let earlier_writer = self.stored_facts.filter(|_| self.place == ComparedPlace::Row);
+        let other = [self.own_facts, earlier_writer]
+            .into_iter()
+            .find_map(|it| mistaken_for(it, outer, field, stored));
+        if let Some(other) = other {
+            let when = if self.place == ComparedPlace::Row { "an earlier" } else { "the same" };
+            let text = format!(
+                "it is new, and the earlier program refuses a value that has it without {other:?}: drop that field's skip_serializing_if in {when} deploy"
+            );
+            self.add(OneWay, path, &text);
+        }
+        match self.risk_of_new(path, field) {
+            Some(risk) => self.warn(path, risk),
+            None if other.is_none() => self.add(Safe, path, "it is new, and has a default"),
+            None => {}
+        }
+    }
+
     /// How a new field can lose its value although it has a default.
-    fn risk_of_new(&self, field: &SchemaNode) -> Option<&'static str> {
-        if self.ever_removed.iter().any(|names| names.part(&field.name).is_some()) {
-            Some(REUSED)
-        } else if self.state_of_event.is_some_and(|state| has_field(state, &field.name)) {
-            Some(IN_STATE_AND_EVENT)
-        } else {
-            self.is_in_message.then_some(IGNORED)
+    fn risk_of_new(&self, path: &str, field: &SchemaNode) -> Option<&'static str> {
+        match self.place {
+            ComparedPlace::Answer => None,
+            ComparedPlace::Message => Some(IGNORED),
+            _ if self.ever_removed.iter().any(|names| names.part(&field.name).is_some()) => Some(REUSED),
+            _ if self.state_of_event.is_some_and(|it| has_field(it, &field.name)) => Some(IN_STATE_AND_EVENT),
+            ComparedPlace::Row if self.is_in_list => Some(IN_LIST_OF_ROW),
+            ComparedPlace::Entity | ComparedPlace::Row => self.own_facts?.risk_of_new(inside_kind(path)),
         }
     }
 
     fn is_removed(&self, name: &str) -> bool {
         self.removed.is_some_and(|names| names.part(name).is_some())
     }
+}
+
+impl ComparedPlace {
+    /// That of a path inside a kind.
+    fn of(path: &str) -> Self {
+        match path.split(' ').next() {
+            Some("collection") => Self::Row,
+            Some("message") => Self::Message,
+            Some(_) | None => Self::Entity,
+        }
+    }
+}
+
+fn inside_kind(path: &str) -> &str {
+    path.split_once('/').map_or("", |(_, rest)| rest)
+}
+
+/// A field of the struct `reader` that the writer may leave out. A host then takes `unknown` for its other name, and refuses the value.
+fn mistaken_for<'a>(
+    writer: Option<&KindFacts>,
+    outer: &str,
+    unknown: &SchemaNode,
+    reader: &'a SchemaNode,
+) -> Option<&'a str> {
+    let (writer, outer) = (writer?, inside_kind(outer));
+    let mut left_out = reader.parts.iter().filter(|it| writer.may_leave_out(&format!("{outer}/{}", it.name)));
+    let taker = left_out.find(|field| try_reading(unknown, field).iter().all(|it| it.class != Misreads))?;
+    Some(&taker.name)
 }
 
 /// The differences that keep one field's type from decoding the values of another.

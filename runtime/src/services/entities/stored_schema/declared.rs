@@ -15,8 +15,8 @@ use crate::services::entities::state_version::{Rebuilt, VersionTypes};
 use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::Unhandled;
 use crate::wire::{
-    ProgramValue, SchemaNode, StoredJson, StructFinder, TraceFn, UNCHECKED, check_names_within, trace_key,
-    trace_value,
+    ExaminedType, FieldFacts, ProgramValue, SchemaNode, StoredJson, StructFinder, TraceFn, UNCHECKED,
+    check_names_within, trace_key, trace_value,
 };
 
 /// The form of a kind that may use collections beside those in its schema.
@@ -40,7 +40,7 @@ pub struct CollectionDefinition {
     pub(crate) normal_key: NormalKeyFn,
     pub(crate) json: StoredJson,
     /// The oldest type first.
-    pub(crate) rows: Vec<TraceFn>,
+    pub(crate) rows: Vec<ExaminedType>,
     pub(crate) conversion: Option<RowConversion>,
 }
 
@@ -142,13 +142,16 @@ impl DeclaredKind {
         self.collections.iter().flatten().filter(move |it| it.name == name)
     }
 
-    /// Traces all but its messages.
-    pub(crate) fn schema(&self) -> SchemaNode {
+    /// Traces all but its messages, and adds the facts of their fields.
+    pub(crate) fn schema(&self, facts: &mut FieldFacts) -> SchemaNode {
         let form = if self.collections.iter().all(Option::is_some) { "kind" } else { OPEN_KIND };
         let (mut kind, mut removed) = (SchemaNode::new(&self.name, form, Vec::new()), Vec::new());
         for (at, version) in self.versions.iter().enumerate() {
-            kind.parts.push(trace_version("state", at, version.state));
-            kind.parts.push(trace_version("event", at, version.event));
+            let state = trace_version("state", at, version.state);
+            let event = trace_version("event", at, version.event.trace);
+            facts.examine(&state.name, &state, version.rewriter, Some(version.default));
+            facts.examine(&event.name, &event, version.event.rewriter, None);
+            kind.parts.extend([state, event]);
             for name in version.removed {
                 removed.push(SchemaNode::new(&SchemaNode::escaped(name), "name", Vec::new()));
             }
@@ -157,6 +160,9 @@ impl DeclaredKind {
             let name = format!("collection {}", collection.name);
             if kind.part(&name).is_none() {
                 let mut parts = self.collection_parts(collection.name);
+                for (part, row) in parts.iter().skip(1).zip(&collection.rows) {
+                    facts.examine(&format!("{name}/{}", part.name), part, row.rewriter, None);
+                }
                 for step in self.conversions.iter().filter(|it| it.target.name == collection.name) {
                     parts.push(SchemaNode::new(&format!("source {}", step.source.name), "name", Vec::new()));
                 }
@@ -173,7 +179,8 @@ impl DeclaredKind {
     pub(crate) fn collection_parts(&self, name: &str) -> Vec<SchemaNode> {
         let mut parts = Vec::<SchemaNode>::new();
         for definition in self.collections.iter().flatten().filter(|it| it.name == name) {
-            let rows = definition.rows.iter().enumerate().map(|(at, row)| trace_version("row", at, *row));
+            let rows =
+                definition.rows.iter().enumerate().map(|(at, row)| trace_version("row", at, row.trace));
             for (at, part) in std::iter::once(trace_key(definition.key)).chain(rows).enumerate() {
                 match parts.get_mut(at) {
                     Some(known) if *known == part => {}

@@ -5,6 +5,7 @@ pub(crate) mod comparison;
 pub(crate) mod declared;
 pub(crate) mod difference;
 pub(crate) mod key_comparison;
+pub(crate) mod kind_facts;
 pub(crate) mod pool_schemas;
 pub(crate) mod refusals;
 #[cfg(test)]

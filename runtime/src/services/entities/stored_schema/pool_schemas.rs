@@ -1,108 +1,140 @@
-//! The row of the first map with the schemas that the hosts of a pool have had. It holds after a restore, and earlier releases ignore it.
+//! The two rows of the first map with the schemas that the hosts of a pool have had, and with their facts.
+//!
+//! They hold after a restore, and earlier releases ignore them.
 
 use serde_json::{Value, json};
 use synod_protocols::LogIndex;
 
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::pool::PoolName;
-use crate::services::entities::stored_schema::comparison::{compare_kind, compare_schemas};
+use crate::services::entities::stored_schema::comparison::{compare_schemas, compare_with_facts};
 use crate::services::entities::stored_schema::difference::{DifferenceClass, SchemaDifference};
-use crate::services::kv::{Consistency, Kv, KvError, Versioned};
+use crate::services::entities::stored_schema::kind_facts::{is_facts, name_of_facts};
+use crate::services::kv::{Consistency, Kv, KvCause, KvError, Versioned};
 use crate::services::row_requests::{ConditionalWrite, write_together};
 use crate::wire::SchemaNode;
 
 /// Above this size, the row drops its oldest schemas. The newest of each kind stays.
-const ROW_BYTES_MAX: usize = 256 << 10;
+const SCHEMA_BYTES_MAX: usize = 256 << 10;
+/// The same for facts, of which none has to stay. One transaction of the map writes both rows.
+const FACT_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of differences that a refusal or a status names.
 const NAMED_MAX: usize = 4;
+const WITHOUT_FACTS: &str = "the facts of some kinds are too large to store, so only `assert_schema` compares their defaults and answers";
 
 pub(crate) struct PoolSchemas {
+    /// Those of all kinds.
+    schemas: SchemaRow,
+    /// For each schema, those of the program that has last started with it.
+    facts: SchemaRow,
+}
+
+struct SchemaRow {
     key: String,
     /// Where the row was last written.
     index: Option<LogIndex>,
-    /// Those of all kinds, the oldest first.
-    schemas: Vec<SchemaNode>,
+    /// The oldest first.
+    trees: Vec<SchemaNode>,
     is_changed: bool,
 }
 
 impl PoolSchemas {
     pub(crate) async fn read(map: &Kv, pool: &PoolName) -> Result<Self, PlacementError> {
-        Ok(Self::of_row(pool, map.get(&Self::key(pool), Consistency::Linearizable).await?.value))
+        let schemas = map.get(&Self::key(pool), Consistency::Linearizable).await?.value;
+        let facts = map.get(&Self::facts_key(pool), Consistency::Linearizable).await?.value;
+        Ok(Self::of_rows(pool, schemas, facts))
     }
 
     pub(crate) fn key(pool: &PoolName) -> String {
         format!("synod/entities/schemas/{pool}")
     }
 
-    pub(crate) fn of_row(pool: &PoolName, row: Option<Versioned>) -> Self {
-        // A row that cannot be read must not stop the pool.
-        let schemas = row.as_ref().and_then(|row| SchemaNode::parse(str::from_utf8(&row.value).ok()?));
+    pub(crate) fn facts_key(pool: &PoolName) -> String {
+        format!("synod/entities/facts/{pool}")
+    }
+
+    pub(crate) fn of_rows(pool: &PoolName, schemas: Option<Versioned>, facts: Option<Versioned>) -> Self {
         Self {
-            key: Self::key(pool),
-            index: row.map(|row| row.index),
-            schemas: schemas.unwrap_or_default(),
-            is_changed: false,
+            schemas: SchemaRow::new(Self::key(pool), schemas),
+            facts: SchemaRow::new(Self::facts_key(pool), facts),
         }
     }
 
-    /// Stores the changes, unless the row was written since it was read. Says whether the row has them.
-    pub(crate) async fn write(&self, map: &Kv) -> Result<bool, KvError> {
-        write_together(map, Vec::from_iter(self.to_write())).await
+    /// Stores the changes together with other writes, unless a row was written since it was read. Says whether it did.
+    pub(crate) async fn write(&self, map: &Kv, mut writes: Vec<ConditionalWrite>) -> Result<bool, KvError> {
+        writes.extend(self.schemas.to_write());
+        if let Some(facts) = self.facts.to_write() {
+            match write_together(map, writes.iter().cloned().chain([facts]).collect()).await {
+                Err(KvError { cause: KvCause::TooLarge { .. }, .. }) => tracing::warn!("{WITHOUT_FACTS}"),
+                written => return written,
+            }
+        }
+        write_together(map, writes).await
     }
 
-    /// `None` without changes.
-    pub(crate) fn to_write(&self) -> Option<ConditionalWrite> {
-        let (key, before) = (self.key.clone(), self.index);
-        self.is_changed.then(|| ConditionalWrite { key, before, value: text_of(&self.schemas).into() })
-    }
-
-    /// Adds the schemas of a program, unless it would misread.
+    /// Adds the schemas and facts of a program, unless it would misread.
     pub(crate) fn admit(&mut self, program: &[SchemaNode]) -> Result<(), String> {
-        let differences = compare_schemas(&self.schemas, program);
+        // No fact stops a host.
+        let differences = compare_schemas(&self.schemas.trees, program);
         let misread = differences.iter().filter(|it| it.class == DifferenceClass::Misreads);
         let named = Vec::from_iter(misread.take(NAMED_MAX).map(|it| format!("{}: {}", it.path, it.text)));
         if !named.is_empty() {
             return Err(format!("this program would misread stored data: {}", named.join("; ")));
         }
         for own in program {
-            if !self.schemas.contains(own) {
-                self.schemas.push(own.clone());
-                self.is_changed = true;
+            let row = if is_facts(own) { &mut self.facts } else { &mut self.schemas };
+            if !row.trees.contains(own) {
+                row.trees.retain(|it| !is_facts(it) || it.name != own.name);
+                row.trees.push(own.clone());
+                row.is_changed = true;
             }
         }
-        while text_of(&self.schemas).len() > ROW_BYTES_MAX
-            && let Some(oldest) = self.schemas.iter().position(|it| self.of(&it.name).len() > 1)
+        while text_of(&self.schemas.trees).len() > SCHEMA_BYTES_MAX
+            && let Some(oldest) = self.schemas.trees.iter().position(|it| self.of(&it.name).len() > 1)
         {
-            self.schemas.remove(oldest);
+            self.schemas.trees.remove(oldest);
+        }
+        self.drop_unused_facts();
+        while text_of(&self.facts.trees).len() > FACT_BYTES_MAX {
+            let earlier = self.facts.trees.iter().position(|it| !program.contains(it));
+            if earlier.is_none() {
+                tracing::warn!("{WITHOUT_FACTS}");
+            }
+            self.facts.trees.remove(earlier.unwrap_or(0));
         }
         Ok(())
     }
 
     /// Says whether the kind had a schema.
     pub(crate) fn forget(&mut self, kind: &str) -> bool {
-        self.is_changed = !self.of(kind).is_empty();
-        self.schemas.retain(|it| it.name != kind);
-        self.is_changed
+        let had_any = !self.of(kind).is_empty();
+        self.schemas.trees.retain(|it| it.name != kind);
+        self.schemas.is_changed = had_any;
+        self.facts.is_changed = had_any;
+        self.drop_unused_facts();
+        had_any
     }
 
-    /// For each kind: the texts of its `schemas`, and the `changes` of the newest.
+    /// For each kind: the texts of its `schemas` and of their `facts`, and the `changes` of the newest.
     pub(crate) fn report(&self) -> Value {
         let mut kinds = json!({});
-        for schema in &self.schemas {
+        for schema in &self.schemas.trees {
             let all = self.of(&schema.name);
             if all.last() == Some(&schema) {
                 let kind = &mut kinds[schema.name.as_str()];
                 kind["schemas"] = all.iter().map(|it| it.to_string()).collect();
+                kind["facts"] =
+                    all.iter().filter_map(|it| self.facts_of(it)).map(|it| it.to_string()).collect();
                 kind["changes"] = self.changes_of(schema).iter().map(SchemaDifference::to_json).collect();
             }
         }
         kinds
     }
 
-    /// For each of a program's kinds that has had several schemas: which one it has, and the changes that a roll-back may refuse.
+    /// For each of a program's kinds that has had several schemas: which one it has, and the changes that a roll-back may refuse or lose.
     pub(crate) fn status(&self, program: &[SchemaNode]) -> Option<Value> {
         let mut kinds = Value::Null;
-        for own in program {
+        for own in program.iter().filter(|it| !is_facts(it)) {
             let (all, changes) = (self.of(&own.name), self.changes_of(own));
             let Some(at) = all.iter().position(|it| *it == own).filter(|_| all.len() > 1) else { continue };
             let risks = changes.iter().filter(|it| it.class != DifferenceClass::Safe).take(NAMED_MAX);
@@ -114,13 +146,38 @@ impl PoolSchemas {
     }
 
     fn of(&self, kind: &str) -> Vec<&SchemaNode> {
-        self.schemas.iter().filter(|it| it.name == kind).collect()
+        self.schemas.trees.iter().filter(|it| it.name == kind).collect()
+    }
+
+    fn facts_of(&self, schema: &SchemaNode) -> Option<&SchemaNode> {
+        let name = name_of_facts(schema);
+        self.facts.trees.iter().find(|it| it.name == name)
+    }
+
+    fn drop_unused_facts(&mut self) {
+        let names = Vec::from_iter(self.schemas.trees.iter().map(name_of_facts));
+        self.facts.trees.retain(|it| names.contains(&it.name));
     }
 
     /// The differences from the schema before it.
     fn changes_of(&self, own: &SchemaNode) -> Vec<SchemaDifference> {
         let earlier = self.of(&own.name).into_iter().take_while(|it| *it != own).last();
-        earlier.map(|it| compare_kind(it, own)).unwrap_or_default()
+        earlier
+            .map(|it| compare_with_facts((&self.facts.trees, it), (&self.facts.trees, own)))
+            .unwrap_or_default()
+    }
+}
+
+impl SchemaRow {
+    fn new(key: String, row: Option<Versioned>) -> Self {
+        // A row that cannot be read must not stop the pool.
+        let trees = row.as_ref().and_then(|row| SchemaNode::parse(str::from_utf8(&row.value).ok()?));
+        Self { key, index: row.map(|row| row.index), trees: trees.unwrap_or_default(), is_changed: false }
+    }
+
+    fn to_write(&self) -> Option<ConditionalWrite> {
+        let (key, before) = (self.key.clone(), self.index);
+        self.is_changed.then(|| ConditionalWrite { key, before, value: text_of(&self.trees).into() })
     }
 }
 

@@ -1,17 +1,20 @@
 //! Compares a program with a schema file in its repository.
 
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Write};
 use std::path::Path;
 
 use crate::services::entities::kinds::registry::Kinds;
-use crate::services::entities::stored_schema::difference::SchemaDifference;
+use crate::services::entities::stored_schema::difference::{DifferenceClass, SchemaDifference};
+use crate::services::entities::stored_schema::kind_facts::is_facts;
 use crate::services::entities::stored_schema::pool_schemas::text_of;
+use crate::wire::SchemaNode;
 
 /// Begins the name of a state machine's schema. The name of a kind has no space.
 pub(crate) const MACHINE_SCHEMA: &str = "state machine ";
 
 impl Kinds {
     /// For a test: compares the stored types with the schema in a file. It creates the file, and updates it after a compatible change.
+    /// It prints the changes that are unchecked.
     ///
     /// # Panics
     /// If the program would refuse or misread data of that schema, or the file cannot be read or written.
@@ -26,11 +29,22 @@ impl Kinds {
         let (stored, machines) = read_schema_file(file)?;
         let differences = self.schema_differences(&stored).ok_or("this is no schema")?;
         refuse_in_file(&differences)?;
-        let own = text_of(&self.schema());
+        let trees = self.schema();
+        let own = text_of(&trees);
         if own.lines().eq(stored.lines()) {
             return Ok(());
         }
-        std::fs::write(file, own + &machines).map_err(|error| format!("cannot write the schema: {error}"))
+        for difference in differences.iter().filter(|it| it.class == DifferenceClass::Unchecked) {
+            // A test that passes hides the output of `eprintln!`.
+            let _unshown = writeln!(std::io::stderr(), "{}: {difference}", file.display());
+        }
+        let lacks_only_facts = SchemaNode::parse(&stored)
+            .is_some_and(|it| it.iter().eq(trees.iter().filter(|it| !is_facts(it))));
+        match std::fs::write(file, own + &machines) {
+            // The file of release 0.3.0 may be in a checkout that is read-only.
+            Err(_) if lacks_only_facts => Ok(()),
+            written => written.map_err(|error| format!("cannot write the schema: {error}")),
+        }
     }
 }
 
