@@ -72,6 +72,19 @@ impl Card {
     }
 }
 
+/// A version without the field `credit`.
+#[derive(Default, Serialize, Deserialize)]
+struct Blank {}
+
+#[entity("card", strict)]
+impl Blank {
+    fn apply(&mut self, _spent: i64) {}
+
+    pub(crate) fn spend(card: &mut Live<Self>, amount: i64, times: u64) {
+        (0..times).for_each(|_| card.persist(amount));
+    }
+}
+
 /// Serde refuses to write a tagged number.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "type")]
@@ -208,6 +221,22 @@ fn starting_states_are_stored_only_after_an_upgrade_is_finished() {
         NAMES.iter().for_each(|name| cluster.restart(name));
         assert_eq!(card("before").await.show().deadline(TIMEOUT).await, Ok((115, 2)));
         assert_eq!(card("after").await.show().deadline(TIMEOUT).await, Ok((95, 1)));
+    });
+}
+
+#[test]
+fn the_status_names_a_kind_whose_state_is_not_saved_long_before_its_writes_fail() {
+    with_one_host(kinds::<Card>(), async |world| {
+        let card = cards(&world.node("writer")).get("ann");
+        card.spend(0, 1).deadline(TIMEOUT).await.unwrap();
+        world.restart(Some(kinds::<Blank>())).await;
+        for _ in 0..99 {
+            card.spend(0, 100).deadline(TIMEOUT).await.unwrap();
+        }
+        assert!(!has_problem(world, "d", "cannot save its state").await);
+        card.spend(0, 100).deadline(TIMEOUT).await.unwrap();
+        assert!(has_problem(world, "d", "the kind \"card\" cannot save its state").await);
+        assert!(has_problem(world, "d", "field or variant \"credit\"").await);
     });
 }
 
