@@ -16,6 +16,7 @@ mod duplicates;
 mod erasure;
 mod feed_sink;
 mod feeds;
+mod field_edits;
 mod foreign_keys;
 mod generated_changes;
 mod history;
