@@ -12,7 +12,7 @@ use synod_transport::PeerName;
 use tokio::time::sleep;
 
 use crate::address::node_id;
-use crate::node::{Drain, Problem, ProblemKind, Service};
+use crate::node::{DataCheck, Drain, Problem, ProblemKind, Service};
 use crate::services::error::ServiceError;
 use crate::services::kv::receives_entries;
 use crate::services::members::Cluster;
@@ -136,6 +136,15 @@ impl MachineController {
 }
 
 impl Service for MachineController {
+    fn data_check(&self) -> DataCheck {
+        match self.admission.get() {
+            Some(Err(reason)) => DataCheck::Refused(reason.clone()),
+            // An unfounded machine has no data, and may wait for nodes that start after this one.
+            None if matches!(*self.state.lock(), State::Starting) => DataCheck::Pending,
+            Some(Ok(())) | None => DataCheck::Passed,
+        }
+    }
+
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         Box::pin(ready(match &*self.state.lock() {
             State::Starting => Err(self.problem(STARTING).of_kind(ProblemKind::CopyBehind)),

@@ -59,8 +59,11 @@ impl ProgramMachines {
             return Ok(());
         }
         let text = kinds.lines().chain(own.lines()).flat_map(|line| [line, "\n"]);
-        std::fs::write(file, String::from_iter(text))
-            .map_err(|error| format!("cannot write the schema: {error}"))
+        match std::fs::write(file, String::from_iter(text)) {
+            // Release 0.3.0 wrote no machines, and its file may be in a checkout that is read-only.
+            Err(_) if stored.is_empty() && file.exists() => Ok(()),
+            written => written.map_err(|error| format!("cannot write the schema: {error}")),
+        }
     }
 
     /// The differences from the schemas and the states in a verified backup of a whole cluster. `None` if it has nothing to compare. Blocks.

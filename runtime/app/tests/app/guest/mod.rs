@@ -1,6 +1,7 @@
 //! synod in a program that has a plain tokio runtime, and no actix system.
 
 mod apps;
+mod changed_machine;
 mod changed_program;
 mod nodes;
 mod program;
