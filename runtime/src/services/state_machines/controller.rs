@@ -168,8 +168,8 @@ impl Service for MachineController {
                 State::Running { .. } if !self.replicas.has_leader(&self.service).await => self.problem(
                     "has no leader: start most voters on their volumes, with a program that declares it",
                 ),
-                State::Failed(cause) => self.problem(&format!("did not start on this node: {cause}")),
-                State::Running { .. } => return Vec::new(),
+                // The readiness has the cause of a failure, and is among the node's problems.
+                State::Failed(_) | State::Running { .. } => return Vec::new(),
             }]
         })
     }
