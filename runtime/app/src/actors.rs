@@ -21,8 +21,8 @@ impl App {
 
     /// Replicates a state with Raft on the voters of the cluster. [`Node::state_machine`](synod::Node::state_machine) gives its handle.
     ///
-    /// The cluster stores the first `initial`, and ignores later ones. It also stores the types, with which `check`,
-    /// [`assert_schema`](App::assert_schema) and each start compare a program.
+    /// The cluster stores the first `initial`, up to 256 KiB, and then ignores later ones. It also stores the types, with which
+    /// `check`, [`assert_schema`](App::assert_schema) and each start compare a program.
     pub fn state_machine<S: StateMachine + Sync>(mut self, name: &'static str, initial: S) -> Self {
         self.program.machines.add::<S>(name);
         let action = format!("start the state machine {name}");

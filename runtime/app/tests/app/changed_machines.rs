@@ -1,7 +1,7 @@
 //! A declared state machine while its program changes: deploys, roll-backs, restores and exports.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::marker::PhantomData;
 use std::path::Path;
 use std::rc::Rc;
@@ -21,7 +21,11 @@ use tokio::time::sleep;
 
 const DEADLINE: Duration = Duration::from_secs(20);
 
-trait Payment: Serialize + DeserializeOwned + Clone + Send + Sync + 'static {
+trait Part: Serialize + DeserializeOwned + Clone + Send + Sync + 'static {}
+
+impl<T: Serialize + DeserializeOwned + Clone + Send + Sync + 'static> Part for T {}
+
+trait Payment: Part {
     fn new(from: usize, to: usize) -> Self;
     fn accounts(self) -> (usize, usize);
 }
@@ -211,16 +215,64 @@ fn a_changed_initial_state_is_ignored_also_after_the_schemas_are_forgotten() {
 }
 
 #[test]
-fn a_changed_initial_state_that_is_too_large_to_be_stored_is_refused() {
+fn a_machine_runs_although_its_initial_state_is_too_large_to_be_stored() {
     run(&["a"], &[("a", bank::<First, { 1 << 40 }, 30_000>)], async |site| {
         site.pay::<First>("a").await.unwrap();
-        site.deploy("a", bank::<First, { 1 << 41 }, 30_000>).await;
-        assert!(site.refusal("a").await.contains("exceeds the 256 KiB"));
-        site.deploy("a", bank::<First, { 1 << 40 }, 30_000>).await;
-        site.pay::<First>("a").await.unwrap();
-        site.forget().await;
-        site.deploy("a", bank::<First, { 1 << 41 }, 30_000>).await;
-        site.pay::<First>("a").await.unwrap();
+        site.deploy("a", SWAPPED).await;
+        assert!(site.refusal("a").await.contains("would misread"));
+    });
+}
+
+/// Has a field that no snapshot has.
+#[derive(Clone, Serialize, Deserialize)]
+struct Vouchers<T> {
+    codes: T,
+    #[serde(skip)]
+    fee: u32,
+}
+
+impl<T: Part> SerdeStateMachine for Vouchers<T> {
+    type Command = ();
+    type Reply = u32;
+
+    fn update(&mut self, (): ()) -> u32 {
+        self.fee
+    }
+}
+
+#[test]
+fn the_order_of_a_list_is_part_of_the_initial_state_and_that_of_a_hashed_set_is_not() {
+    fn with(list: [u8; 2]) -> App {
+        let set = Vouchers { codes: HashSet::<u8>::from_iter(0..40), fee: 5 };
+        App::new("test").state_machine("set", set).state_machine("list", Vouchers { codes: list, fee: 0 })
+    }
+    run(&["a"], &[("a", || with([1, 2]))], async |site| {
+        for _ in 0..2 {
+            let node = site.cluster.node("a").await;
+            let set = node.state_machine::<Vouchers<HashSet<u8>>>("set").unwrap();
+            assert_eq!(set.execute(&(), DEADLINE).await, Ok(5));
+            let list = node.state_machine::<Vouchers<[u8; 2]>>("list").unwrap();
+            assert_eq!(list.query(&(), DEADLINE).await.unwrap().0.codes, [1, 2]);
+            site.deploy("a", || with([2, 1])).await;
+        }
+    });
+}
+
+#[test]
+fn a_program_that_cannot_read_the_stored_initial_state_leaves_it_for_a_roll_back() {
+    fn with<T: Part>(codes: T) -> App {
+        App::new("test").state_machine("codes", Vouchers { codes, fee: 0 })
+    }
+    async fn codes<T: Part>(site: &Site) -> T {
+        let machine = site.cluster.node("a").await.state_machine::<Vouchers<T>>("codes").unwrap();
+        machine.query(&(), DEADLINE).await.unwrap().0.codes
+    }
+    run(&["a"], &[("a", || with(300_u16))], async |site| {
+        assert_eq!(codes::<u16>(&site).await, 300);
+        site.deploy("a", || with(3_u8)).await;
+        assert_eq!(codes::<u8>(&site).await, 3);
+        site.deploy("a", || with(4_u16)).await;
+        assert_eq!(codes::<u16>(&site).await, 300);
     });
 }
 

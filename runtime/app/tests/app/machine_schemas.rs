@@ -149,6 +149,7 @@ fn replies_queries_and_answers_go_by_position_and_the_state_by_name() {
     for (found, expected) in [
         (change::<Reply<Pair>, Reply<Swapped>>(), "misreads /reply"),
         (change::<Reply<Pair>, Reply<Longer>>(), "refuses /reply"),
+        (change::<Reply<bool>, Reply<Two<u8>>>(), "refuses /reply"),
         (change::<ByHand<Pair, ()>, ByHand<Swapped, ()>>(), "misreads /query"),
         (change::<ByHand<(), Pair>, ByHand<(), Inserted>>(), "misreads /answer"),
         (change::<State<Pair>, State<Swapped>>(), ""),

@@ -11,16 +11,19 @@ use crate::services::row_requests::{ConditionalWrite, write_together};
 use crate::services::state_machines::comparison::compare_machine;
 use crate::services::state_machines::initial_state::{INITIAL_STATE_KEYS, InitialState};
 use crate::services::state_machines::schema_row::SchemaRow;
-use crate::services::state_machines::types::{MachineTypes, STATE};
-use crate::wire::{SchemaNode, in_order_of};
+use crate::services::state_machines::types::{MachineTypes, ReadState};
+use crate::wire::{SchemaNode, encode_named, in_order_of, unordered_hash};
 
 /// Maximum number of differences that a refusal names.
 const NAMED_MAX: usize = 4;
+/// A hashed set of two items keeps its order in half of the trials.
+const ORDER_TRIALS: usize = 32;
 
 /// What a program brings for one state machine.
 pub(super) struct MachineAdmission {
     name: String,
     schema: SchemaNode,
+    read_state: Option<ReadState>,
     /// The program's own, until the stored one takes its place.
     pub(super) initial: Box<dyn InitialState>,
     /// That of the program's own.
@@ -41,7 +44,13 @@ impl From<KvError> for AdmissionObstacle {
 
 impl MachineAdmission {
     pub(super) fn new(types: &MachineTypes, initial: Box<dyn InitialState>) -> Self {
-        Self { name: types.name.clone(), schema: types.schema(), initial_row: initial.to_row(), initial }
+        Self {
+            name: types.name.clone(),
+            schema: types.schema(),
+            read_state: types.read_state,
+            initial_row: initial.to_row(),
+            initial,
+        }
     }
 
     /// Reads the schemas, and refuses a program that would misread. Changes nothing.
@@ -53,14 +62,17 @@ impl MachineAdmission {
         if named.is_empty() {
             return Ok(row);
         }
-        let cause = format!("this program would misread its data: {}", named.join("; "));
-        Err(self.refusal(&cause, "no such data exists"))
+        Err(AdmissionObstacle::Refused(format!(
+            "this program would misread its data: {}. If no such data exists, send `DELETE /admin/machines/schemas?name={}` and restart this node",
+            named.join("; "),
+            self.name
+        )))
     }
 
     /// Also stores the schema, and agrees on the initial state.
     pub(super) async fn admit(&mut self, map: &Kv) -> Result<(), AdmissionObstacle> {
         let row = self.compare(map).await?;
-        let initial = self.choose_initial_state(map, &row).await?;
+        let initial = self.choose_initial_state(map).await?;
         let writes = row.adding(&self.schema).into_iter().chain(initial).collect();
         match write_together(map, writes).await {
             Ok(true) => Ok(()),
@@ -74,48 +86,49 @@ impl MachineAdmission {
     }
 
     /// Takes the stored one, or gives the write that stores the program's own.
-    async fn choose_initial_state(
-        &mut self,
-        map: &Kv,
-        schemas: &SchemaRow,
-    ) -> Result<Option<ConditionalWrite>, AdmissionObstacle> {
+    async fn choose_initial_state(&mut self, map: &Kv) -> Result<Option<ConditionalWrite>, KvError> {
         let key = format!("{INITIAL_STATE_KEYS}{}", self.name);
         let Read { value: row, index } = map.get(&key, Consistency::Linearizable).await?;
         let before = row.as_ref().map(|row| row.index);
-        let own = self.initial_row.clone().map(|value| ConditionalWrite { key, before, value });
         // A restored machine has a snapshot, and one that the restore skipped begins anew.
-        let Some(stored) = row.filter(|row| !Restoration::parts(row.index, index)) else { return Ok(own) };
-        if self.has_initial_state(&stored.value) {
+        if let Some(stored) = row.filter(|row| !Restoration::parts(row.index, index)) {
+            self.take_initial_state(&stored.value);
             return Ok(None);
         }
-        match self.initial.take_row(&stored.value) {
-            Ok(()) => {
-                tracing::info!(
-                    machine = self.name,
-                    "the state machine keeps its stored initial state, and ignores that of this program"
-                );
-                Ok(None)
-            }
-            // An operator has made the cluster forget the schemas.
-            Err(_) if schemas.schemas.is_empty() => Ok(own),
-            Err(reason) => Err(self.refusal(
-                &format!("its initial state does not fit, because {reason}: write it as it was"),
-                "the new one means the same",
-            )),
+        if self.initial_row.is_none() {
+            tracing::warn!(
+                machine = self.name,
+                "the initial state is too large to be stored, so never change it"
+            );
+        }
+        Ok(self.initial_row.clone().map(|value| ConditionalWrite { key, before, value }))
+    }
+
+    fn take_initial_state(&mut self, stored: &[u8]) {
+        if self.has_initial_state(stored) {
+            return;
+        }
+        match self.initial.take_row(stored) {
+            Ok(()) => tracing::info!(machine = self.name, "the state machine keeps its stored initial state"),
+            // A program may drop an old form once each replica has a newer snapshot. The row stays for a roll-back.
+            Err(error) => tracing::warn!(
+                machine = self.name, %error,
+                "this program cannot read the stored initial state, so its own has to mean the same"
+            ),
         }
     }
 
     /// The program's own value is preferred, because a snapshot lacks the fields with `#[serde(skip)]`.
     fn has_initial_state(&self, stored: &[u8]) -> bool {
         let Some(own) = &self.initial_row else { return false };
-        let is_serde = self.schema.part(STATE).is_some();
-        own == stored || (is_serde && own.len() == stored.len() && in_order_of(own, stored) == stored)
-    }
-
-    fn refusal(&self, cause: &str, condition: &str) -> AdmissionObstacle {
-        AdmissionObstacle::Refused(format!(
-            "{cause}. If {condition}, send `DELETE /admin/machines/schemas?name={}` and restart this node",
-            self.name
-        ))
+        let Some(read) = self.read_state else { return own == stored };
+        let has_order = |value: &[u8]| in_order_of(value, stored) == stored;
+        // A set is encoded as a list. But the order of a hashed one changes when it is read again.
+        let is_reordered = |_| {
+            let rewritten = read(stored).ok().and_then(|state| encode_named(&*state, None));
+            rewritten.is_some_and(|it| !has_order(&it))
+        };
+        has_order(own)
+            || (unordered_hash(own) == unordered_hash(stored) && (0..ORDER_TRIALS).any(is_reordered))
     }
 }

@@ -30,7 +30,7 @@ pub(super) fn compare_machine(stored: &[SchemaNode], own: &SchemaNode) -> Vec<Sc
         }
     }
     if stored.iter().all(|it| it.name != own.name) {
-        found.push(difference(OneWay, &own.name, "it is new: the earlier program does not run it"));
+        found.push(difference(OneWay, &own.name, "it has no stored schema, so nothing is compared"));
     }
     found
 }
@@ -46,8 +46,11 @@ pub(super) fn is_in(difference: &SchemaDifference, part: &str) -> bool {
 
 /// Only commands and states are kept for long. An unreadable reply, query or answer fails a call while two programs run.
 fn outlasts_deploy(difference: &SchemaDifference) -> bool {
-    let is_kept = is_in(difference, COMMAND) || is_in(difference, STATE);
-    difference.class == Misreads || (difference.class == Refuses && is_kept)
+    difference.class == Misreads || (difference.class == Refuses && is_kept(difference))
+}
+
+fn is_kept(difference: &SchemaDifference) -> bool {
+    is_in(difference, COMMAND) || is_in(difference, STATE)
 }
 
 fn compare_pair(known: &[SchemaNode], mut stored: SchemaNode, mut own: SchemaNode) -> Vec<SchemaDifference> {
@@ -64,6 +67,10 @@ fn compare_pair(known: &[SchemaNode], mut stored: SchemaNode, mut own: SchemaNod
         PositionComparison { other_length, found: &mut found }.value(&path, old, new);
     }
     for mut difference in compare_among(known, &stored, &own) {
+        // A value of another type fails to decode, which costs only a call.
+        if !is_kept(&difference) {
+            difference.class = difference.class.min(Refuses);
+        }
         for (of_entities, of_machines) in REWORDINGS {
             difference.text = difference.text.replace(of_entities, of_machines);
         }
