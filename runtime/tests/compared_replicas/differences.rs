@@ -70,6 +70,22 @@ fn a_changed_update_is_named_and_the_chosen_copy_outlasts_restarts() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_replica_that_is_down_takes_the_adopted_state_from_the_log_or_a_snapshot() {
+    for snapshot_entries in [10_000, 1] {
+        run_bank(8, BankSetup { snapshot_entries, ..THREE_VOTERS }, RANDOM, async |bank| {
+            bank.deposit(1, 10).await;
+            assert_eq!(bank.states().await.len(), 3);
+            bank.cluster.kill("c");
+            bank.adopt("b").await.unwrap();
+            bank.deploy("c", RANDOM).await;
+            assert_eq!(bank.alarms().await, NO_ALARMS);
+            assert_eq!(bank.states().await.len(), 1);
+        });
+    }
+}
+
+#[test]
 fn a_lone_replica_notices_that_its_replay_gives_another_state() {
     run_bank(3, BankSetup { nodes: &["a"], voters: &["a"], ..THREE_VOTERS }, PLAIN, async |bank| {
         bank.deposit(1, 10).await;
@@ -137,7 +153,6 @@ fn nothing_is_compared_or_adopted_before_an_upgrade_is_finished() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_refused_adoption_names_its_cause() {
     run_bank(7, BankSetup { nodes: &["a", "b"], voters: &["a"], ..THREE_VOTERS }, PLAIN, async |bank| {
         bank.handle().await.execute(&Command::Pad(8 << 20), DEADLINE).await.unwrap();

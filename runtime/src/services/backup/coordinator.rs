@@ -182,7 +182,8 @@ impl ClusterBackup {
         }
         match (failure, stop) {
             (BackupError::Elsewhere, Some((_, reason))) => Err(BackupError::Failed(reason)),
-            (failure, _) => Err(failure),
+            (failure, Some((_, reason))) => Err(BackupError::Failed(format!("{failure}, and {reason}"))),
+            (failure, None) => Err(failure),
         }
     }
 }

@@ -21,6 +21,8 @@ const PAUSE_FACTOR: u32 = 100;
 const COPY_FACTOR: u32 = 50;
 /// The first second of copying is free, so that the replay of a small state reaches its last check.
 const COPY_CREDIT: Duration = Duration::from_secs(COPY_FACTOR as u64);
+/// Copying holds up Raft's thread. After so many copies in a row that could have caused an election, a replica makes no more.
+const SLOW_COPIES_MAX: u8 = 3;
 
 pub(crate) struct Digests {
     /// A hash of the state's schema in this program.
@@ -29,6 +31,8 @@ pub(crate) struct Digests {
     pub(crate) is_adopting: AtomicBool,
     service: Arc<str>,
     clock: Arc<dyn Clock>,
+    /// A copy that takes longer is slow.
+    copy_time_max: Duration,
     state: Mutex<State>,
 }
 
@@ -57,6 +61,7 @@ struct State {
     /// When the time spent on copies is within its share again.
     copies_paid_at: Timestamp,
     next_check_at: Timestamp,
+    slow_copies: u8,
 }
 
 struct PendingCheck {
@@ -67,8 +72,21 @@ struct PendingCheck {
 }
 
 impl Digests {
-    pub(crate) fn new(service: Arc<str>, schema: u64, clock: Arc<dyn Clock>) -> Self {
-        Self { schema, is_adopting: AtomicBool::new(false), service, clock, state: Mutex::default() }
+    pub(crate) fn new(
+        service: Arc<str>,
+        schema: u64,
+        clock: Arc<dyn Clock>,
+        election_timeout: Duration,
+    ) -> Self {
+        let copy_time_max = election_timeout / 2;
+        Self {
+            schema,
+            is_adopting: AtomicBool::new(false),
+            service,
+            clock,
+            copy_time_max,
+            state: Mutex::default(),
+        }
     }
 
     /// The replica has reached a `Check`. It replaces an earlier one that is still open.
@@ -83,6 +101,14 @@ impl Digests {
         let cost = self.clock.now().since(begun);
         let mut state = self.state.lock();
         state.copies_paid_at = state.copies_paid_at.max(begun).after(cost * COPY_FACTOR);
+        state.slow_copies = if cost > self.copy_time_max { state.slow_copies + 1 } else { 0 };
+        if state.has_given_up() {
+            tracing::warn!(
+                service = &*self.service,
+                ?cost,
+                "this replica is no longer compared, because a clone of its state takes over half of raft.election_timeout_ms"
+            );
+        }
         let copy = Some(StateCopy { index, state: frozen, cost });
         state.check = Some(PendingCheck { index, copy, own: None, leader: None });
     }
@@ -126,7 +152,8 @@ impl Digests {
 
     /// Whether the leader has to be asked for a check. It counts as asked from here on, until [`Digests::miss_check`].
     pub(crate) fn take_need_of_check(&self) -> bool {
-        !std::mem::replace(&mut self.state.lock().expects_check, true)
+        let mut state = self.state.lock();
+        !std::mem::replace(&mut state.expects_check, true) && !state.has_given_up()
     }
 
     pub(crate) fn miss_check(&self) {
@@ -147,7 +174,11 @@ impl Digests {
 
 impl State {
     fn may_copy(&self, now: Timestamp) -> bool {
-        self.copies_paid_at <= now.after(COPY_CREDIT)
+        !self.has_given_up() && self.copies_paid_at <= now.after(COPY_CREDIT)
+    }
+
+    const fn has_given_up(&self) -> bool {
+        self.slow_copies >= SLOW_COPIES_MAX
     }
 
     fn compare(&mut self, service: &str) {
@@ -161,5 +192,76 @@ impl State {
             tracing::error!(service, %index, leader, "this replica has another state than its leader had: see synod status");
         }
         self.mismatch = Some(mismatch);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Default)]
+    struct SetClock(Mutex<Timestamp>);
+
+    impl Clock for SetClock {
+        fn now(&self) -> Timestamp {
+            *self.0.lock()
+        }
+
+        fn wall(&self) -> Duration {
+            Duration::ZERO
+        }
+    }
+
+    struct TimedReplica(Digests, Arc<SetClock>);
+
+    impl TimedReplica {
+        fn new() -> Self {
+            let clock = Arc::<SetClock>::default();
+            Self(Digests::new("bank".into(), 0, clock.clone(), Duration::from_millis(300)), clock)
+        }
+
+        fn wait(&self, millis: u64) {
+            let later = self.1.now().after(Duration::from_millis(millis));
+            *self.1.0.lock() = later;
+        }
+
+        /// Whether it copies its state at a check, which takes so long.
+        fn copies(&self, millis: u64) -> bool {
+            self.0.begin_check(LogIndex(1), &|| {
+                self.wait(millis);
+                Frozen::new(|_| Ok(()))
+            });
+            self.0.take_copy().is_some()
+        }
+    }
+
+    #[test]
+    fn a_leader_pauses_a_hundred_times_as_long_as_a_check_took() {
+        let replica = TimedReplica::new();
+        replica.0.set_own(LogIndex(1), Some(0), Duration::from_millis(500));
+        replica.wait(49_999);
+        assert!(!replica.0.may_check());
+        replica.wait(1);
+        assert!(replica.0.may_check());
+    }
+
+    #[test]
+    fn a_replay_copies_for_a_second_and_then_asks_for_a_check() {
+        let replica = TimedReplica::new();
+        assert!(replica.0.take_need_of_check() && !replica.0.take_need_of_check());
+        assert_eq!((0..1_000).filter(|_| replica.copies(100)).count(), 11);
+        assert!(replica.0.take_need_of_check());
+        replica.wait(5_000);
+        assert!(replica.copies(100));
+    }
+
+    #[test]
+    fn copies_end_once_they_keep_risking_elections() {
+        let replica = TimedReplica::new();
+        for millis in [200, 200, 10, 200, 200, 200] {
+            assert!(replica.copies(millis));
+            replica.wait(60_000);
+        }
+        assert!(!replica.copies(10) && !replica.0.may_check() && !replica.0.take_need_of_check());
     }
 }

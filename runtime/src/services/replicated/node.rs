@@ -160,8 +160,10 @@ impl Node {
         let (system, service) = (self.system(), Arc::<str>::from(name));
         let forwarder = ActorForwarder::new(system.clone(), service.clone(), members.clone());
         let schema = S::SCHEMA_HASH.filter(|_| name.starts_with(VOTER_MACHINES) && !config.witness);
-        let digests =
-            schema.map(|hash| Arc::new(Digests::new(service.clone(), hash(), self.env().clock.clone())));
+        let digests = schema.map(|hash| {
+            let clock = self.env().clock.clone();
+            Arc::new(Digests::new(service.clone(), hash(), clock, config.election_timeout))
+        });
         let start = Start {
             name: service.clone(),
             driver: self.driver()?,

@@ -166,7 +166,7 @@ impl Service for MachineController {
                     "cannot move to the voter {voter}: start it with a program that declares it"
                 )),
                 State::Running { .. } if !self.replicas.has_leader(&self.service).await => self.problem(
-                    "has no leader: start most voters on their volumes, with a program that declares it",
+                    "has no leader: unless a replica has stopped, start most voters on their volumes, with a program that declares it",
                 ),
                 // The readiness has the cause of a failure, and is among the node's problems.
                 State::Failed(_) | State::Running { .. } => return Vec::new(),

@@ -37,8 +37,10 @@ pub(super) async fn adopt(service: ComparedService, until: Instant) -> Result<Lo
         return Err(refusal("an upgrade is not finished: run `synod upgrade finish` first".to_owned()));
     }
     let (mut pauses, mut outcome) = (service.system.pauses(BACKOFF), Outcome::NotExecuted);
+    // It outlasts an attempt, so that the backlog of an overloaded leader shrinks.
+    let mut hold = None;
     loop {
-        let attempt = timeout_at(until, attempt(&service)).await;
+        let attempt = timeout_at(until, attempt(&service, &mut hold)).await;
         let error = match attempt.unwrap_or(Err(ReplicaError::unknown(ReplicaCause::Timeout))) {
             Ok(index) => return Ok(index),
             Err(error) => error,
@@ -58,13 +60,17 @@ pub(super) const fn refusal(reason: String) -> ReplicaError {
     ReplicaError::not_executed(ReplicaCause::Forbidden(reason))
 }
 
-async fn attempt(service: &ComparedService) -> Result<LogIndex, ReplicaError> {
+async fn attempt<'a>(
+    service: &'a ComparedService,
+    hold: &mut Option<CommandHold<'a>>,
+) -> Result<LogIndex, ReplicaError> {
     let ComparedService { system, name, replica, digests } = service;
     if system.core.greetings.is_closed() {
         return Err(refusal(CLOSED_FOR_WRITES.to_owned()));
     }
+    hold.take_if(|_| replica.standing().role != Role::Leader);
     take_leadership(service).await.map_err(|error| ReplicaError::not_executed(error.cause))?;
-    let _hold = CommandHold::begin(digests);
+    hold.get_or_insert_with(|| CommandHold::begin(digests));
     // The commands that were under way are applied before this entry.
     replica.propose(&ControlEntry::Check).await.map_err(|error| ReplicaError::not_executed(error.cause))?;
     let frozen = replica.freeze(name);
@@ -104,7 +110,7 @@ fn entry_of(frozen: FrozenReplica) -> io::Result<ControlEntry> {
     let state = encoded(frozen.state)?;
     let Some(room) = STATE_BYTES_MAX.checked_sub(state.len()) else {
         return Err(io::Error::other(format!(
-            "it has {} bytes, and the limit is 8 MiB. That node leads now, so take a backup, which has its state, and restore it",
+            "it has {} bytes, and the limit is 8 MiB. That node leads now, so take a backup while it does, and restore that",
             state.len()
         )));
     };

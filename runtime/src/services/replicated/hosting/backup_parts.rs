@@ -7,7 +7,7 @@ use futures_util::stream;
 use synod_protocols::raft::Role;
 
 use crate::address::MachineId;
-use crate::node::{BackupError, BackupPart};
+use crate::node::{BackupError, BackupPart, KV};
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::backup::Backup;
 use crate::services::replicated::hosting::problems::stop_reason;
@@ -52,7 +52,10 @@ pub(crate) async fn part_of<S: StateMachine>(
     cluster: String,
     names: Names,
 ) -> Result<BackupPart, BackupError> {
-    if let Some(stop @ (ReplicaStop::Panic(_) | ReplicaStop::UnknownCommand(_))) = replica.shared.stop() {
+    if let Some(stop @ (ReplicaStop::Panic(_) | ReplicaStop::UnknownCommand(_))) = replica.shared.stop()
+        // A backup cannot skip the first map.
+        && *names.service != *KV
+    {
         return Err(stopped_at_command(&names.service, stop));
     }
     if replica.shared.standing().get().role != Role::Leader {

@@ -35,7 +35,8 @@ struct StateComparer {
 #[boxed]
 pub(crate) async fn start_comparison(service: ComparedService) -> Result<(), SpawnError> {
     let is_requested = Arc::<AtomicBool>::default();
-    ComparisonServer { service: service.clone(), is_requested: is_requested.clone() }.start().await?;
+    let server = ComparisonServer { service: service.clone(), is_requested: is_requested.clone() };
+    let server = server.start().await?;
     let (system, replica) = (service.system.clone(), service.replica.clone());
     let comparer = StateComparer { service, is_requested, checked: LogIndex::ZERO };
     system.core.run(0, async move {
@@ -44,6 +45,8 @@ pub(crate) async fn start_comparison(service: ComparedService) -> Result<(), Spa
             () = replica.stopped() => {}
             () = comparer.run() => {}
         }
+        // It would keep the state of a removed replica in memory.
+        server.stop();
     });
     Ok(())
 }

@@ -10,7 +10,7 @@ use synod_macros::{Remote, Wire, boxed, interface};
 use synod_protocols::{LogIndex, NodeId};
 use tokio::time::{Instant, timeout};
 
-use crate::actor::SpawnError;
+use crate::actor::{SpawnError, Spawned};
 use crate::address::node_id;
 use crate::error::Cause;
 use crate::node::Node;
@@ -62,7 +62,7 @@ impl Node {
         let found = timeout(deadline, self.system().find_on::<ComparisonApi>(from, &server)).await;
         let server = found.unwrap_or(Err(Cause::Unreachable)).map_err(|cause| match cause {
             Cause::NoSuchActor => refusal(format!(
-                "{from} has no state of a declared SerdeStateMachine called {name}: check the name, and choose a voter that `synod status` names"
+                "{from} runs no replica of a declared SerdeStateMachine called {name}: check the name, and choose a voter that `synod status` names"
             )),
             _ => refusal(format!("{from} is no member that answers: check the name, or start that node")),
         })?;
@@ -86,9 +86,9 @@ pub(super) async fn request_check(service: &ComparedService, leader: NodeId) -> 
 }
 
 impl ComparisonServer {
-    pub(super) async fn start(self) -> Result<(), SpawnError> {
+    pub(super) async fn start(self) -> Result<Spawned<Self>, SpawnError> {
         let (system, name) = (self.service.system.clone(), server_name(&self.service.name));
-        system.spawn(name, move || self.clone()).await.map(drop)
+        system.spawn(name, move || self.clone()).await
     }
 }
 

@@ -36,8 +36,8 @@ pub(crate) fn differs(service: &str, node: &str, StateMismatch { index, leader }
     let other = if leader == node { "before its restart".to_owned() } else { format!("on {leader}") };
     let text = format!(
         "the replicas of the state machine {name} differ: at index {index}, the state on {node} is not what it was {other}. \
-         Its `update` has changed, or is not deterministic. Mend that, \
-         then choose the copy to keep with `synod machine adopt {name} --from NODE`"
+         Usually `update` has changed, or is not deterministic. A restart computes a copy again, \
+         so first keep one with `synod machine adopt {name} --from NODE`. Then mend `update`, and adopt once more"
     );
     Problem::new(SERVICE, text)
 }
