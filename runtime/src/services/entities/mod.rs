@@ -227,7 +227,9 @@ pub use state_version::StateVersion;
 pub use stored_schema::declared::CollectionDefinition;
 #[doc(hidden)]
 pub use stored_schema::difference::SchemaDifference;
-pub(crate) use stored_schema::{comparison::compare_among, difference::DifferenceClass, pool_schemas::text_of};
+pub(crate) use stored_schema::{
+    comparison::compare_among, difference::DifferenceClass, pool_schemas::text_of,
+};
 pub(crate) use testing::schema_file::{MACHINE_SCHEMA, read_schema_file, refuse_in_file};
 pub use testing::sent_message::SentMessage;
 pub use testing::stored_state::StoredStateError;
