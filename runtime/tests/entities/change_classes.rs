@@ -147,6 +147,25 @@ fn a_new_field_in_a_list_of_a_row_is_unchecked() {
     assert_change!(listed => listed_note, ["unchecked collection rows/row/items/item/note", "safe collection rows/row/first/note"]);
 }
 
+version!(rated { counted!(Event { #[serde(default)] rate: f64 }); });
+version!(ranked removed "rate" { counted!(Event { #[serde(default)] rank: u32 }); });
+
+#[test]
+fn a_new_field_is_unchecked_if_the_earlier_program_may_take_it_for_a_removed_one() {
+    assert_change!(rated => ranked, ["unchecked event/rank", "safe event/rate"]);
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Floor(u8);
+
+version!(keyed { counted!(Key { floor: Floor, #[serde(default)] seat: u8 }); });
+version!(unwritten_key { counted!(Key { floor: Floor, #[serde(default, skip_serializing)] seat: u8 }); });
+
+#[test]
+fn a_part_of_a_key_that_is_no_longer_written_fails_the_check() {
+    assert_change!(keyed => unwritten_key, ["refuses collection rows/key/seat"]);
+}
+
 #[test]
 fn a_removed_name_is_not_safe_for_a_new_field() {
     assert_change!(unnoted => noted_row, ["unchecked collection rows/row/note"]);

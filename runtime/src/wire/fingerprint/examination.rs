@@ -97,7 +97,7 @@ impl FieldFacts {
             let rewrite_part = |value: &[u8]| {
                 let written = rewrite(&with_part(node, at, value)?)?;
                 match node.base() {
-                    "option" => Some(written),
+                    "option" | "newtype" => Some(written),
                     "enum" => parts(&written).nth(1).map(<[u8]>::to_vec),
                     _ => parts(&written).nth(at).map(<[u8]>::to_vec),
                 }

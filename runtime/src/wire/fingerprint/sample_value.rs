@@ -32,6 +32,7 @@ pub(super) fn sample(node: &SchemaNode, fill: SampleFill) -> Option<Vec<u8>> {
         "unit" | "ignored" => vec![NIL],
         "option" if fill == SampleFill::Filled => all_parts()?.concat(),
         "option" => vec![NIL],
+        "newtype" => all_parts()?.concat(),
         "list" | "map" if fill != SampleFill::Filled => container(node, &[]),
         "list" | "map" | "tuple" => container(node, &all_parts()?),
         "struct" => sample_struct(node, fill)?,
@@ -40,13 +41,13 @@ pub(super) fn sample(node: &SchemaNode, fill: SampleFill) -> Option<Vec<u8>> {
     })
 }
 
-/// A value of an option, list, map, tuple or enum that has `value` as its part number `at`.
+/// A value of an option, newtype, list, map, tuple or enum that has `value` as its part number `at`.
 pub(super) fn with_part(node: &SchemaNode, at: usize, value: &[u8]) -> Option<Vec<u8>> {
     let part = |(position, part)| {
         if position == at { Some(value.to_vec()) } else { sample(part, SampleFill::Minimal) }
     };
     Some(match node.base() {
-        "option" => value.to_vec(),
+        "option" | "newtype" => value.to_vec(),
         "enum" => container(node, &[encoded_text(node.parts[at].serde_name), value.to_vec()]),
         _ => container(node, &node.parts.iter().enumerate().map(part).collect::<Option<Vec<_>>>()?),
     })

@@ -28,7 +28,7 @@ use crate::services::entities::stored_schema::declared::{
     CollectionDefinition, ConversionStep, NormalKeyFn, RowConversion,
 };
 use crate::services::entities::turn_rows::RowFault;
-use crate::wire::{StoredJson, TraceFn, probe_type};
+use crate::wire::{Rewriter, StoredJson, TraceFn, probe_type};
 
 /// Rows of one entity, sorted by their keys. They change together with the events of a message, or not at all.
 ///
@@ -62,6 +62,7 @@ use crate::wire::{StoredJson, TraceFn, probe_type};
 pub struct Collection<K, V> {
     form: StoredForm<V>,
     normal_key: NormalKeyFn,
+    key_rewriter: fn() -> Rewriter,
     key: PhantomData<fn() -> K>,
 }
 
@@ -72,7 +73,12 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
     /// Unless the name has 1 to 63 letters, digits, dots, hyphens and underscores. For a constant, the compiler checks that.
     #[must_use]
     pub const fn new(name: &'static str) -> Self {
-        Self { form: StoredForm::new(name), normal_key: normal_key::<K>, key: PhantomData }
+        Self {
+            form: StoredForm::new(name),
+            normal_key: normal_key::<K>,
+            key_rewriter: Rewriter::of::<K>,
+            key: PhantomData,
+        }
     }
 
     /// Renames a collection. Its rows stay under `stored`, its first name, which schemas and reports show too.
@@ -218,6 +224,7 @@ impl<K: DeserializeOwned + 'static, V: Serialize + DeserializeOwned + 'static>
             label: self.0.form.label,
             name: self.0.form.name,
             key: probe_type::<K>,
+            key_rewriter: (self.0.key_rewriter)(),
             read: self.0.form.reader::<K>(),
             normal_key: self.0.normal_key,
             json: StoredJson::of::<V>(),

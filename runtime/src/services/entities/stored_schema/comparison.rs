@@ -362,6 +362,8 @@ impl<'a> SchemaComparison<'a> {
                 return self.add(Misreads, path, &text);
             }
             is_suspect |= trial.iter().all(|it| it.class != Misreads);
+            // After a roll-back, the earlier program may make that mistake.
+            is_suspect |= try_reading(field, old).iter().all(|it| it.class != Misreads);
         }
         let (class, text) = match field.presence {
             FieldPresence::Required => (Misreads, "it is new, and has no default: write #[serde(default)]"),

@@ -15,8 +15,8 @@ use crate::services::entities::state_version::{Rebuilt, VersionTypes};
 use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::Unhandled;
 use crate::wire::{
-    ExaminedType, FieldFacts, ProgramValue, SchemaNode, StoredJson, StructFinder, TraceFn, UNCHECKED,
-    check_names_within, trace_key, trace_value,
+    ExaminedType, FieldFacts, ProgramValue, Rewriter, SchemaNode, StoredJson, StructFinder, TraceFn,
+    UNCHECKED, check_names_within, trace_key, trace_value,
 };
 
 /// The form of a kind that may use collections beside those in its schema.
@@ -36,6 +36,7 @@ pub struct CollectionDefinition {
     pub(crate) label: &'static str,
     pub(crate) name: &'static str,
     pub(crate) key: TraceFn,
+    pub(crate) key_rewriter: Rewriter,
     pub(crate) read: Arc<ReadRowFn>,
     pub(crate) normal_key: NormalKeyFn,
     pub(crate) json: StoredJson,
@@ -160,6 +161,7 @@ impl DeclaredKind {
             let name = format!("collection {}", collection.name);
             if kind.part(&name).is_none() {
                 let mut parts = self.collection_parts(collection.name);
+                facts.examine(&format!("{name}/key"), &parts[0], collection.key_rewriter, None);
                 for (part, row) in parts.iter().skip(1).zip(&collection.rows) {
                     facts.examine(&format!("{name}/{}", part.name), part, row.rewriter, None);
                 }
