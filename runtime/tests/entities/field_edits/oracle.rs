@@ -85,7 +85,9 @@ fn each_field_reads_as_it_was_last_written_after_a_change_that_is_called_safe() 
         // A program that loses a field without any change has no data to keep.
         for old in programs(place).into_iter().filter(|it| deploy_twice(*it, *it).is_ok()) {
             let schema = schema_of(old);
-            for new in programs(place).into_iter().filter(|it| *it != old && is_called_safe(&schema, *it)) {
+            // A new field with `#[serde(skip)]` is in memory only, and changes no stored type.
+            let is_edit = |it: &Program| *it != old && (it.shape != Shape::Skipped || old.shape.has("b"));
+            for new in programs(place).into_iter().filter(|it| is_edit(it) && is_called_safe(&schema, *it)) {
                 safe += 1;
                 failures.extend(deploy_twice(old, new).err().map(|error| format!("{old} to {new}: {error}")));
             }
