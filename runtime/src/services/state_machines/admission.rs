@@ -10,7 +10,7 @@ use crate::services::kv::{Consistency, Kv, KvCause, KvError, Read};
 use crate::services::row_requests::{ConditionalWrite, write_together};
 use crate::services::state_machines::comparison::compare_machine;
 use crate::services::state_machines::initial_state::{INITIAL_STATE_KEYS, InitialState};
-use crate::services::state_machines::schema_row::SchemaRow;
+use crate::services::state_machines::schema_row::MachineSchemas;
 use crate::services::state_machines::types::{MachineTypes, ReadState};
 use crate::wire::{SchemaNode, encode_named, in_order_of, unordered_hash};
 
@@ -54,8 +54,8 @@ impl MachineAdmission {
     }
 
     /// Reads the schemas, and refuses a program that would misread. Changes nothing.
-    pub(super) async fn compare(&self, map: &Kv) -> Result<SchemaRow, AdmissionObstacle> {
-        let row = SchemaRow::read(map, &self.name).await?;
+    pub(super) async fn compare(&self, map: &Kv) -> Result<MachineSchemas, AdmissionObstacle> {
+        let row = MachineSchemas::read(map, &self.name).await?;
         let differences = compare_machine(&row.schemas, &self.schema);
         let misread = differences.iter().filter(|it| it.class == DifferenceClass::Misreads);
         let named = Vec::from_iter(misread.take(NAMED_MAX).map(|it| format!("{}: {}", it.path, it.text)));

@@ -14,7 +14,7 @@ pub(super) const SCHEMA_KEYS: &str = "synod/names/synod-machines/schemas/";
 /// Above this size, the row drops its oldest schemas.
 const ROW_BYTES_MAX: usize = 256 << 10;
 
-pub(super) struct SchemaRow {
+pub(super) struct MachineSchemas {
     key: String,
     /// Where the row was last written.
     index: Option<LogIndex>,
@@ -22,7 +22,7 @@ pub(super) struct SchemaRow {
     pub(super) schemas: Vec<SchemaNode>,
 }
 
-impl SchemaRow {
+impl MachineSchemas {
     pub(super) async fn read(map: &Kv, name: &str) -> Result<Self, KvError> {
         let key = format!("{SCHEMA_KEYS}{name}");
         let row = map.get(&key, Consistency::Linearizable).await?.value;
