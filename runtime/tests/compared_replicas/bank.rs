@@ -130,12 +130,14 @@ pub(crate) struct BankSetup {
     pub(crate) nodes: &'static [&'static str],
     pub(crate) voters: &'static [&'static str],
     pub(crate) snapshot_entries: u64,
+    /// With none, a replica that lags gets its leader's snapshot, and so its state.
+    pub(crate) keep_entries: u64,
     /// The node that imitates an earlier release at its first start.
     pub(crate) outdated: &'static str,
 }
 
 pub(crate) const THREE_VOTERS: BankSetup =
-    BankSetup { nodes: &VOTERS, voters: &VOTERS, snapshot_entries: 10_000, outdated: "" };
+    BankSetup { nodes: &VOTERS, voters: &VOTERS, snapshot_entries: 10_000, keep_entries: 0, outdated: "" };
 
 pub(crate) struct BankCluster {
     pub(crate) cluster: SimCluster,
@@ -155,7 +157,7 @@ pub(crate) fn run_bank(seed: u64, setup: BankSetup, first: BankVersion, test: im
         async move {
             let raft = RaftConfig {
                 snapshot_entries: setup.snapshot_entries,
-                keep_entries: 0,
+                keep_entries: setup.keep_entries,
                 hibernate_after: Some(Duration::from_millis(300)),
                 ..RaftConfig::default()
             };

@@ -150,6 +150,7 @@ impl ClusterBackup {
         let (mut pauses, mut failure) = (node.system().pauses(BACKOFF), BackupError::Elsewhere);
         let mut stop = None::<(Instant, String)>;
         while Instant::now() < until {
+            let mut stopped = 0;
             for source in sources {
                 let is_short = until.saturating_duration_since(Instant::now()) < self.options.timeout / 2;
                 match open_at(&node, source, until).await {
@@ -169,13 +170,14 @@ impl ClusterBackup {
                     }
                     Err(BackupError::Elsewhere) => {}
                     Err(BackupError::Failed(reason)) if is_stop_at_command(&reason) => {
+                        stopped += 1;
                         stop.get_or_insert((Instant::now(), reason));
                     }
                     Err(error) => failure = error,
                 }
             }
             let is_stopped = stop.as_ref().is_some_and(|(since, _)| since.elapsed() >= ELECTION_GRACE);
-            if is_stopped && failure == BackupError::Elsewhere {
+            if 2 * stopped > sources.len() || (is_stopped && failure == BackupError::Elsewhere) {
                 break;
             }
             sleep(pauses.take()).await;
