@@ -130,14 +130,22 @@ pub(crate) struct BankSetup {
     pub(crate) nodes: &'static [&'static str],
     pub(crate) voters: &'static [&'static str],
     pub(crate) snapshot_entries: u64,
+    /// Unlike a number of entries, it also leads to a snapshot that is larger than the log.
+    pub(crate) snapshot_interval: Duration,
     /// With none, a replica that lags gets its leader's snapshot, and so its state.
     pub(crate) keep_entries: u64,
     /// The node that imitates an earlier release at its first start.
     pub(crate) outdated: &'static str,
 }
 
-pub(crate) const THREE_VOTERS: BankSetup =
-    BankSetup { nodes: &VOTERS, voters: &VOTERS, snapshot_entries: 10_000, keep_entries: 0, outdated: "" };
+pub(crate) const THREE_VOTERS: BankSetup = BankSetup {
+    nodes: &VOTERS,
+    voters: &VOTERS,
+    snapshot_entries: 10_000,
+    snapshot_interval: Duration::ZERO,
+    keep_entries: 0,
+    outdated: "",
+};
 
 pub(crate) struct BankCluster {
     pub(crate) cluster: SimCluster,
@@ -158,6 +166,7 @@ pub(crate) fn run_bank(seed: u64, setup: BankSetup, first: BankVersion, test: im
             let raft = RaftConfig {
                 snapshot_entries: setup.snapshot_entries,
                 keep_entries: setup.keep_entries,
+                snapshot_interval: setup.snapshot_interval,
                 hibernate_after: Some(Duration::from_millis(300)),
                 ..RaftConfig::default()
             };
