@@ -101,24 +101,21 @@ fn a_lone_replica_notices_that_its_replay_gives_another_state() {
 
 #[test]
 fn a_restart_from_a_snapshot_does_not_hide_a_difference_in_an_idle_group() {
-    run_bank(
-        4,
-        BankSetup { snapshot_entries: 1, keep_entries: 1_000, ..THREE_VOTERS },
-        PLAIN,
-        async |bank| {
-            bank.deploy("c", RANDOM).await;
-            bank.adopt("a").await.unwrap();
-            bank.deposit(1, 10).await;
-            bank.deposit(1, 10).await;
-            sleep(CHECK_TIME).await;
-            assert_eq!(differing(&bank).await, ["c"]);
-            bank.deploy("c", PLAIN).await;
-            sleep(CHECK_TIME).await;
-            let reported = differing(&bank).await;
-            assert_eq!(bank.states().await.len(), 2, "the snapshot has kept the other state");
-            assert_eq!(reported, ["c"]);
-        },
-    );
+    let setup =
+        BankSetup { snapshot_interval: Duration::from_micros(1), keep_entries: 1_000, ..THREE_VOTERS };
+    run_bank(4, setup, PLAIN, async |bank| {
+        bank.deploy("c", RANDOM).await;
+        bank.adopt("a").await.unwrap();
+        bank.deposit(1, 10).await;
+        bank.deposit(1, 10).await;
+        sleep(CHECK_TIME).await;
+        assert_eq!(differing(&bank).await, ["c"]);
+        bank.deploy("c", PLAIN).await;
+        sleep(CHECK_TIME).await;
+        let reported = differing(&bank).await;
+        assert_eq!(bank.states().await.len(), 2, "the snapshot has kept the other state");
+        assert_eq!(reported, ["c"]);
+    });
 }
 
 #[test]
