@@ -86,7 +86,9 @@ struct Site {
     programs: Programs,
 }
 
-fn run(voters: &'static [&'static str], nodes: &[(&'static str, fn() -> App)], test: impl AsyncFnOnce(Site)) {
+type MakeApp = fn() -> App;
+
+fn run(voters: &'static [&'static str], nodes: &[(&'static str, MakeApp)], test: impl AsyncFnOnce(Site)) {
     let programs = Programs::default();
     programs.borrow_mut().extend(nodes.iter().map(|(name, app)| ((*name).to_owned(), *app)));
     let current = programs.clone();
