@@ -1,7 +1,6 @@
 //! A cluster for development: the program starts itself once for each node, and restarts nodes that die.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::process::ExitStatusExt;
@@ -13,7 +12,8 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde_json::{Value, json};
 use synod::node::{NodeConfig, Override};
-use synod::protocols::small_code::{CollectMap, SortCold};
+use synod::protocols::small_code::SortCold;
+use synod::protocols::vec_map::VecMap;
 use synod::services::entities::EntityOptions;
 use synod::transport::PeerName;
 
@@ -71,11 +71,11 @@ pub(crate) struct DevelopmentOptions {
 struct ProcessPlan {
     places: Vec<Place>,
     /// The options of each node beside `--config`, by its name.
-    options: BTreeMap<String, Vec<String>>,
+    options: VecMap<String, Vec<String>>,
     /// The service of each node by its name, with `--split`.
-    services: BTreeMap<String, &'static str>,
+    services: VecMap<String, &'static str>,
     /// The gateway's address by the node's name, without `--split`.
-    gateways: BTreeMap<String, SocketAddr>,
+    gateways: VecMap<String, SocketAddr>,
 }
 
 impl App {
@@ -177,12 +177,12 @@ impl DevelopmentOptions {
         restrict_hosts(&places)?;
         check_settings(&mut app, &places[0], set)?;
         self.note_shards(&app, &places[0]);
-        let options = places.iter().map(|place| (place.name.clone(), set_options(&app, set))).collect_map();
+        let options = places.iter().map(|place| (place.name.clone(), set_options(&app, set))).collect();
         Ok(ProcessPlan { places, options, gateways, ..ProcessPlan::default() })
     }
 
     /// Adds a port for the program's gateway to the prepared file of each node.
-    fn add_gateways(&self, app: &App, places: &[Place]) -> Result<BTreeMap<String, SocketAddr>, Failure> {
+    fn add_gateways(&self, app: &App, places: &[Place]) -> Result<VecMap<String, SocketAddr>, Failure> {
         let addresses = match (app.has_gateway, &app.server) {
             (false, _) => Vec::new(),
             (true, None) => consecutive_http(self.port, self.nodes)?,
@@ -193,7 +193,7 @@ impl DevelopmentOptions {
             std::fs::write(place.config(), text)
                 .map_err(|error| Failure::at(&place.config(), "write it", error))?;
         }
-        Ok(places.iter().map(|place| place.name.clone()).zip(addresses).collect_map())
+        Ok(places.iter().map(|place| place.name.clone()).zip(addresses).collect())
     }
 
     fn plan_services(
@@ -264,7 +264,7 @@ impl ProcessPlan {
         let mut command = Command::new(binary);
         command.args(["--exit-with-stdin", "--config"]).arg(place.config());
         command.args(self.services.get(&place.name).map(|service| format!("--service={service}")));
-        command.args(&self.options[&place.name]);
+        command.args(self.options.get(&place.name).into_iter().flatten());
         command
     }
 

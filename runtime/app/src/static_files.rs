@@ -7,6 +7,7 @@ use actix_web::web::{Data, Path};
 use actix_web::{HttpRequest, HttpResponse};
 use synod::address::stable_hash;
 use synod::node::{Node, Service};
+use synod::protocols::small_code::SortCold;
 
 use crate::app::App;
 use crate::http::{HttpError, HttpResult};
@@ -101,7 +102,7 @@ impl StaticFiles {
             .chain(files.iter().all(|(name, _)| *name != CLIENT.0).then_some(&CLIENT))
             .map(|&(name, content)| StaticFile { name, content, hash: stable_hash(content) })
             .collect();
-        files.sort_unstable_by_key(|file| file.name);
+        files.sort_cold_by_key(|file| file.name);
         Self(files)
     }
 

@@ -1,6 +1,6 @@
 //! `synod restore`: the directories of a new cluster, made of a backup.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, IsTerminal, Write};
 use std::os::unix::fs::FileTypeExt;
@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde_json::json;
 use synod::node::{KV, NodeConfig, RestoreOptions};
+use synod::protocols::vec_map::VecMap;
 
 use crate::cli::backup::{
     Description, STANDARD_STREAM, StoredBackup, described, left_out, newest_complete, parts_table, utc,
@@ -181,7 +182,7 @@ impl RestoreCommand {
     /// The nodes, which are members of one cluster.
     fn nodes(&self, stored: &StoredBackup<'_>) -> Result<Vec<NodeConfig>, Failure> {
         let mut nodes: Vec<NodeConfig> = Vec::new();
-        let mut told: BTreeMap<String, &Path> = BTreeMap::new();
+        let mut told: VecMap<String, &Path> = VecMap::new();
         for path in &self.config {
             let wrong = |what: String| Failure::new(format!("{}: {what}", path.display()));
             let node = NodeConfig::from_file_skipping(&self.sections, path, &[]).map_err(Failure::of)?;

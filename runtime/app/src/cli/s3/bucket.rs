@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use md5::{Digest, Md5};
 use rusty_s3::{Method, UrlStyle, signing};
+use synod::protocols::small_code::SortCold;
 use ureq::http::{Request, Response};
 use ureq::tls::RootCerts;
 use ureq::{Agent, Body};
@@ -181,8 +182,8 @@ impl Bucket {
         // The signature does not cover the body. With this digest, the store rejects one that was damaged on the way.
         let digest = BASE64_STANDARD.encode(Md5::digest(request.body));
         headers.extend((method == Method::Put).then_some(("content-md5", digest.as_str())));
-        query.sort_unstable();
-        headers.sort_unstable();
+        query.sort_cold_by(Ord::cmp);
+        headers.sort_cold_by(Ord::cmp);
         let credentials = self.credentials.current()?;
         let url = signing::sign(
             &SystemTime::now().try_into().map_err(|_| io::Error::other("the clock is out of range"))?,
