@@ -284,7 +284,7 @@ fn data_of_an_earlier_release_adopts_the_first_program() {
         site.pay::<First>("a").await.unwrap();
         let map = site.cluster.node("a").await.cluster().unwrap().map().clone();
         for row in ["schemas", "initial"] {
-            let key = format!("synod/names/synod-machines/{row}/bank");
+            let key = format!("synod/names/synod-state_machines/{row}/bank");
             map.delete(&key, Expect::Any, Call::default()).await.unwrap();
         }
         site.deploy("a", FIRST).await;

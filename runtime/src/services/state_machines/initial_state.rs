@@ -16,7 +16,7 @@ use crate::services::replicated::Group;
 use crate::services::state_machine::StateMachine;
 
 /// A recovery carries these rows over, and a restore outdates them.
-pub(crate) const INITIAL_STATE_KEYS: &str = "synod/names/synod-machines/initial/";
+pub(crate) const INITIAL_STATE_KEYS: &str = "synod/names/synod-state_machines/initial/";
 const STORED_BYTES_MAX: usize = 256 << 10;
 
 /// Hides the type of the state.

@@ -10,7 +10,8 @@ use crate::services::members::Cluster;
 use crate::services::row_requests::{ConditionalWrite, list};
 use crate::wire::SchemaNode;
 
-pub(super) const SCHEMA_KEYS: &str = "synod/names/synod-machines/schemas/";
+/// The underscore makes it no name of a service, so `Node::rows` cannot reach these rows.
+pub(super) const SCHEMA_KEYS: &str = "synod/names/synod-state_machines/schemas/";
 /// Above this size, the row drops its oldest schemas.
 const ROW_BYTES_MAX: usize = 256 << 10;
 
