@@ -2,23 +2,22 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use synod_macros::boxed;
-use synod_protocols::paxos::registers::{
-    Change, Command, Condition, Refusal, Register, Registers as Machines, Reply, Status,
-};
+use synod_protocols::paxos::registers::{Change, Command, Condition, Refusal, Register, Reply, Status};
 use synod_protocols::{NodeId, Outcome};
 use synod_transport::PeerName;
 use tokio::time::sleep;
 
 use crate::actor::{ActorSystem, CallRules, NamedRef};
 use crate::address::node_id;
-use crate::node::Machine;
 use crate::services::registers::error::{RegisterCause, RegisterError};
 use crate::services::registers::key::{checked, prefix_of};
-use crate::services::registers::server::{AskStore, RegisterApi, StoreReply, execute};
+use crate::services::registers::local_store::LocalStore;
+use crate::services::registers::server::{AskStore, RegisterApi, StoreReply};
 use crate::services::registers::status::{LOST_FOUNDER, StoreStatus};
 
 /// Maximum size of a value in bytes.
@@ -54,7 +53,7 @@ pub struct Registers {
 #[derive(Clone)]
 enum StoreLocation {
     /// This node takes part in the store.
-    Here(Machine<Machines>),
+    Here(Arc<LocalStore>),
     /// Other nodes do.
     Elsewhere(NamedRef<RegisterApi>),
 }
@@ -75,8 +74,8 @@ pub enum Written {
 }
 
 impl Registers {
-    pub(super) const fn here(machine: Machine<Machines>, system: ActorSystem) -> Self {
-        Self { location: StoreLocation::Here(machine), system, prefix: Bytes::new() }
+    pub(super) const fn here(store: Arc<LocalStore>, system: ActorSystem) -> Self {
+        Self { location: StoreLocation::Here(store), system, prefix: Bytes::new() }
     }
 
     pub(super) const fn elsewhere(server: NamedRef<RegisterApi>, system: ActorSystem) -> Self {
@@ -240,9 +239,7 @@ impl Registers {
 
     async fn ask(&self, command: Command) -> Result<Reply, RegisterError> {
         let server = match &self.location {
-            StoreLocation::Here(machine) => {
-                return execute(machine, &self.system.core.greetings, command).await;
-            }
+            StoreLocation::Here(store) => return store.execute(command).await,
             StoreLocation::Elsewhere(server) => server,
         };
         let is_read = matches!(command, Command::Get { .. } | Command::Status);

@@ -11,6 +11,7 @@ mod founding;
 mod handle;
 mod key;
 mod key_server;
+mod local_store;
 mod node;
 mod readiness;
 mod records;
@@ -18,6 +19,7 @@ mod restore;
 mod server;
 mod status;
 mod stores;
+mod window;
 
 pub(crate) use backup::RegisterBackup;
 pub use error::{RegisterCause, RegisterError};

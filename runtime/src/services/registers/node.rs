@@ -23,6 +23,7 @@ use crate::services::registers::export::PART_PREFIX;
 use crate::services::registers::founding::{FoundingRow, StoreFounding};
 use crate::services::registers::handle::Registers;
 use crate::services::registers::key_server::{StoreKeyServer, key_server_name};
+use crate::services::registers::local_store::LocalStore;
 use crate::services::registers::readiness::RegisterReadiness;
 use crate::services::registers::records::StoreRecords;
 use crate::services::registers::restore::StoreRestore;
@@ -219,21 +220,18 @@ impl Node {
             config.introduction = Duration::MAX;
         }
         let machine = self.host::<Machines>(name, config, move || Box::new(host)).await?;
-        let (server, greetings) = (machine.clone(), self.system().core.greetings.clone());
+        let store = Arc::new(LocalStore::new(machine, self.system().core.greetings.clone()));
+        let server = store.clone();
         self.system()
-            .spawn_by_links(server_name(name, false), move || {
-                RegisterServer::<false>(server.clone(), greetings.clone())
-            })
+            .spawn_by_links(server_name(name, false), move || RegisterServer::<false>(server.clone()))
             .await?;
         if self.service::<Replicas>().is_some_and(|replicas| replicas.is_open_to_clients(name)) {
-            let (server, greetings) = (machine.clone(), self.system().core.greetings.clone());
+            let server = store.clone();
             self.system()
-                .spawn_by_links(server_name(name, true), move || {
-                    RegisterServer::<true>(server.clone(), greetings.clone())
-                })
+                .spawn_by_links(server_name(name, true), move || RegisterServer::<true>(server.clone()))
                 .await?;
         }
-        let registers = Registers::here(machine, self.system().clone());
+        let registers = Registers::here(store, self.system().clone());
         let page_bytes_max = self.system().core.settings.limits.message_bytes_max / 4;
         let actor = key_server_name(records.machine(), self.id());
         let server = StoreKeyServer { registers: registers.clone(), records, page_bytes_max };

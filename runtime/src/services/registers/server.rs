@@ -5,14 +5,12 @@ use std::sync::Arc;
 use actix::{Actor, Context, Handler, Message, ResponseFuture, Supervised};
 use serde::{Deserialize, Serialize};
 use synod_macros::{Wire, interface};
-use synod_protocols::Outcome;
-use synod_protocols::paxos::registers::{Command, Registers, Reply};
+use synod_protocols::paxos::registers::{Command, Reply};
 
 use crate::actor::{Remote, Served};
-use crate::cluster::{CLOSED_FOR_WRITES, Greetings};
-use crate::node::Machine;
 use crate::services::registers::error::{RegisterCause, RegisterError};
 use crate::services::registers::key::{check, check_stored};
+use crate::services::registers::local_store::LocalStore;
 
 /// A request to any member of a store.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
@@ -34,10 +32,7 @@ interface!(
 );
 
 /// Answers members of the cluster; with `CLIENTS`, its clients.
-pub(super) struct RegisterServer<const CLIENTS: bool>(
-    pub(super) Machine<Registers>,
-    pub(super) Arc<Greetings>,
-);
+pub(super) struct RegisterServer<const CLIENTS: bool>(pub(super) Arc<LocalStore>);
 
 /// The name of the actors of a store.
 pub(super) fn server_name(store: &str, is_for_clients: bool) -> String {
@@ -66,7 +61,7 @@ impl<const CLIENTS: bool> Handler<AskStore> for RegisterServer<CLIENTS> {
     type Result = ResponseFuture<Result<StoreReply, RegisterError>>;
 
     fn handle(&mut self, question: AskStore, _: &mut Context<Self>) -> Self::Result {
-        let (store, greetings, command) = (self.0.clone(), self.1.clone(), question.command);
+        let (store, command) = (self.0.clone(), question.command);
         Box::pin(async move {
             match &command {
                 Command::Get { key } | Command::Change { key, .. } if CLIENTS => check(key)?,
@@ -77,23 +72,7 @@ impl<const CLIENTS: bool> Handler<AskStore> for RegisterServer<CLIENTS> {
                 }
                 Command::SetMembers { .. } | Command::Status => {}
             }
-            Ok(StoreReply(execute(&store, &greetings, command).await?))
+            Ok(StoreReply(store.execute(command).await?))
         })
     }
-}
-
-/// Runs a command on this node. While the cluster is closed for writes, it neither begins nor acknowledges a change.
-pub(super) async fn execute(
-    store: &Machine<Registers>,
-    greetings: &Greetings,
-    command: Command,
-) -> Result<Reply, RegisterError> {
-    let is_change = matches!(command, Command::Change { .. });
-    let closed =
-        |outcome| RegisterError { cause: RegisterCause::Link(CLOSED_FOR_WRITES.to_owned()), outcome };
-    if is_change && greetings.is_closed() {
-        return Err(closed(Outcome::NotExecuted));
-    }
-    let reply = store.command(command).await?;
-    if is_change && greetings.is_closed() { Err(closed(Outcome::Unknown)) } else { Ok(reply) }
 }

@@ -1,0 +1,123 @@
+//! Limits the requests that one node proposes at a time. The others wait in their order of arrival.
+//!
+//! A proposer repeats each unanswered message. Without a limit, late answers cause repetitions that make the answers later still.
+//! As in TCP Vegas, the window follows the latency, compared with that of a small window. So distant members and slow disks get a large one.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{Instant, timeout};
+
+const SIZE_MIN: usize = 32;
+const SIZE_MAX: usize = 16_384;
+/// Maximum time for which a request waits for room.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+/// The window grows while a request takes at most twice its unloaded time and this.
+const LATENCY_ALLOWANCE: Duration = Duration::from_millis(100);
+/// Beyond this latency, the window always shrinks.
+const LATENCY_MAX: Duration = Duration::from_secs(1);
+
+/// The requests of one node to one store.
+pub(super) struct RequestWindow {
+    room: Semaphore,
+    sizing: Mutex<WindowSizing>,
+}
+
+/// A request's place in the window. Dropping it leaves the size as it is.
+pub(super) struct WindowSlot<'a> {
+    window: &'a RequestWindow,
+    permit: SemaphorePermit<'a>,
+    began: Instant,
+    /// The requests that were under way when it began, with itself.
+    concurrent: usize,
+}
+
+struct WindowSizing {
+    size: usize,
+    /// A moving average over the requests that began beside few others.
+    unloaded_latency: Duration,
+}
+
+impl RequestWindow {
+    pub(super) const fn new() -> Self {
+        let sizing = WindowSizing { size: SIZE_MIN, unloaded_latency: Duration::ZERO };
+        Self { room: Semaphore::const_new(SIZE_MIN), sizing: Mutex::new(sizing) }
+    }
+
+    /// Waits for room. `None` if there was none in time.
+    pub(super) async fn enter(&self) -> Option<WindowSlot<'_>> {
+        let permit = match self.room.try_acquire() {
+            Ok(permit) => permit,
+            Err(_) => timeout(WAIT_MAX, self.room.acquire()).await.ok()?.ok()?,
+        };
+        let size = self.sizing.lock().size;
+        let concurrent = size.saturating_sub(self.room.available_permits());
+        Some(WindowSlot { window: self, permit, began: Instant::now(), concurrent })
+    }
+}
+
+impl WindowSlot<'_> {
+    /// The request has its answer. The window grows or shrinks by one, so it can double in each round trip.
+    pub(super) fn finish(self) {
+        let latency = self.began.elapsed();
+        let mut sizing = self.window.sizing.lock();
+        if self.concurrent <= SIZE_MIN {
+            sizing.unloaded_latency = (sizing.unloaded_latency * 7 + latency) / 8;
+        }
+        let is_late = latency > LATENCY_MAX.min(sizing.unloaded_latency * 2 + LATENCY_ALLOWANCE);
+        let is_full = self.window.room.available_permits() == 0;
+        if is_late && sizing.size > SIZE_MIN {
+            sizing.size -= 1;
+            self.permit.forget();
+        } else if !is_late && is_full && sizing.size < SIZE_MAX {
+            sizing.size += 1;
+            self.window.room.add_permits(1);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use futures_util::future::join_all;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    /// 2,000 callers send ten requests each. Returns the most that were under way at a time, and how many found no room.
+    async fn load(latency_with: fn(u32) -> Duration) -> (u32, u32) {
+        let window = RequestWindow::new();
+        let (open, most, refused) = (Cell::new(0), Cell::new(0), Cell::new(0));
+        let caller = async || {
+            for _ in 0..10 {
+                let Some(slot) = window.enter().await else {
+                    refused.update(|it| it + 1);
+                    continue;
+                };
+                open.update(|it| it + 1);
+                most.update(|it| it.max(open.get()));
+                sleep(latency_with(open.get())).await;
+                open.update(|it| it - 1);
+                slot.finish();
+            }
+        };
+        join_all((0..2000).map(|_| caller())).await;
+        (most.get(), refused.get())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_window_opens_for_distant_members_and_stays_small_for_busy_ones() {
+        let distant = load(|_| Duration::from_millis(300)).await;
+        assert_eq!(distant, (2000, 0));
+
+        let (most, refused) = load(|open| Duration::from_millis(1) * open).await;
+        assert!(most < 500, "{most} were under way");
+        assert_eq!(refused, 0);
+
+        let (most, refused) = load(|_| Duration::from_secs(2)).await;
+        assert_eq!(most, 32);
+        assert!(refused > 0);
+    }
+}
