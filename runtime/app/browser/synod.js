@@ -1,4 +1,4 @@
-// Calls and live reads of a synod program, for browsers. docs/guide/browser-client.md describes it.
+// Calls, live reads and sockets of a synod program, for browsers. docs/guide/browser-client.md describes it.
 
 /** @template T @template K @typedef {K extends keyof T ? NonNullable<T[K]> : never} At */
 /** @template Op, Status @typedef {At<At<At<Op, "responses">, Status>, "content">} Content */
@@ -21,6 +21,7 @@
  * @property {string} [live] The path of a route with `live_reads`. Without it, each read has its own connection.
  * @property {(wasRefused: boolean) => string | undefined | Promise<string | undefined>} [token] Runs for each request.
  * @property {(isLive: boolean) => void} [onLive] Runs when `isLive` changes.
+ * @property {boolean} [whileHidden] Keeps reads open while the page is hidden. Default: they pause.
  * @property {(url: string, init: RequestInit) => Promise<Response>} [fetch]
  * @property {number} [pauseMs] The first pause before a retry. Default 250.
  * @property {number} [silenceMs] A request or stream that is silent for so long counts as lost. Default 35,000.
@@ -33,6 +34,30 @@
  *
  * @typedef {{ name: string, url: string, cursor: string, failures: number, isBehind: boolean, hadAnswer?: true,
  *   user?: string, onAnswer: (answer: any) => void, onError?: (error: CallError) => void }} Read
+ * @typedef {{ reads: Read[], open: Map<string, Read>, isFull: boolean, controller: AbortController }} Stream
+ */
+
+/**
+ * @typedef {object} SocketOptions
+ * @property {() => void} [onOpen] Runs for each connection. Messages and publications since the last one are lost.
+ * @property {(end: SocketEnd) => void} [onClose] Runs when a connection ends or an attempt fails.
+ * @property {(value: any) => void} [onMessage] Gets the values of `Socket::send`.
+ * @property {(data: any, channel: string) => void} [onPublication]
+ * @property {(channel: string) => void} [onMissed] Runs when publications of the channel may have been lost.
+ * @property {(users: Map<string, any>, channel: string) => void} [onPresence] Gets all users, and none after a close.
+ * @property {(data: any, read: string) => void} [onRead] Gets the answers of `Socket::forward`.
+ * @property {(error: CallError, read: string) => void} [onError] Runs when a forwarded read has ended.
+ * @property {(isLive: boolean, read: string) => void} [onLive] Runs when a forwarded read falls behind or is current.
+ * @property {typeof WebSocket} [WebSocket]
+ * @property {(url: string, init: RequestInit) => Promise<Response>} [fetch]
+ * @property {number} [pauseMs] The mean of the first pause before a new connection. Default 500.
+ * @property {number} [silenceMs] A connection that is silent for so long counts as lost. Default 35,000.
+ *
+ * @typedef {object} SocketEnd
+ * @property {number} code The close code. It is 1006 if the connection was lost or never opened.
+ * @property {string} reason
+ * @property {number} status After a failed handshake, the status of a plain GET of the URL. Otherwise 0.
+ * @property {boolean} isFinal Whether the socket stays closed until you call `reconnect`.
  */
 
 const JSON_TYPE = "application/json";
@@ -40,11 +65,18 @@ const READS_MAX = 100;
 const NO_STREAM = { error: "The answer is no stream of events: check its path and route.", cause: "not_live" };
 const OTHER_USER = { error: "The token now belongs to another user.", cause: "other_user", status: 410 };
 const QUERY_BYTES_MAX = 7000; // nginx takes 8 KB in a request's first line
+const CALL_MS = 60_000;
+const STABLE_MS = 10_000; // a connection that ends sooner counts as a failure, so the pauses grow
+const UNSENT_BYTES_MAX = 1 << 20;
+const LOST = { code: 1006, reason: "" };
+const NO_REPLY = { status: 0, retryMs: 0 };
 
 /** A call or live read that failed. */
 export class CallError extends Error {
   /** A fixed word. It is "refused" for an `Err` of the method. */
   cause = "";
+  /** The time that the answer's `Retry-After` asks for, or 0. */
+  retryMs = 0;
   /** @param {number} status 0 without an answer. @param {any} body */
   constructor(status, body) {
     super(typeof body?.error === "string" ? body.error : `The request failed with status ${status}.`);
@@ -63,8 +95,12 @@ export class CallError extends Error {
 export class Client {
   #options;
   #reads = /** @type {Set<Read>} */ (new Set());
-  #connections = new AbortController();
+  #streams = /** @type {Set<Stream>} */ (new Set());
+  #page = /** @type {AbortController | undefined} */ (undefined);
+  #isLeft = false;
   #next = { at: Infinity, timer: 0 };
+  #connectedAt = -Infinity;
+  #mustRenew = false;
   #count = 0;
   #isLive = false;
   #wasRefused = false;
@@ -88,7 +124,8 @@ export class Client {
   async call(method, path, input) {
     const given = /** @type {AnyAddress & CallOptions & { body?: unknown }} */ (input ?? {});
     const [verb, url, body] = [method.toUpperCase(), address(path, given), JSON.stringify(given.body)];
-    const { repeat = verb === "GET" || given.key || given.wait, signal = AbortSignal.timeout(60_000) } = given;
+    const { repeat = verb === "GET" || given.key || given.wait, signal = AbortSignal.timeout(CALL_MS) } = given;
+    const deadline = given.signal ? Infinity : Date.now() + CALL_MS;
     const headers = new Headers({ Accept: `${JSON_TYPE}, */*`, ...(body && { "Content-Type": JSON_TYPE }) });
     if (verb !== "GET") headers.set("Idempotency-Key", given.key ?? newKey());
     let [error, isUnknown, refusals, owner] = [noAnswer(), false, 0, {}];
@@ -100,9 +137,11 @@ export class Client {
       const isRunning = status === 202 && given.wait;
       if (status >= 200 && status < 300 && !isRunning) return answer;
       error = status === 0 || isRunning ? noAnswer() : new CallError(status, answer);
+      error.retryMs = retryMs;
       isUnknown ||= error.isUnknown;
       const mayPass = status === 401 ? this.#options.token && refusals++ === 0 : isPassing(error);
       if (!isRunning && (!mayPass || error.cause === "refused" || (isUnknown && !repeat))) break;
+      if (retryMs > Math.min(deadline - Date.now(), CALL_MS)) break;
       await aborted(newWatchdog(signal, Math.max(retryMs, this.#pause(attempt, 8))).signal);
     }
     throw Object.assign(error, { isUnknown });
@@ -118,12 +157,34 @@ export class Client {
     const [name, url] = [`r${this.#count++}`, address(path, /** @type {AnyAddress} */ (input))];
     const read = { name, url, cursor: "", failures: 0, isBehind: !this.#isLive, onAnswer, onError };
     this.#reads.add(read);
-    this.reconnect();
-    return () => void (this.#reads.delete(read) && this.reconnect());
+    this.#page ??= this.#followPage();
+    this.#connectSoon();
+    return () => void (this.#reads.delete(read) && this.#connectSoon());
   }
 
   /** Opens all reads again, with the present cookie or token. Followers miss and repeat no row. */
   reconnect(delayMs = 0) {
+    this.#mustRenew = true;
+    this.#connectIn(delayMs);
+  }
+
+  /** Browsers have six HTTP/1 connections to a host, for all tabs and the pages that they keep for the back button. */
+  #followPage() {
+    const controller = new AbortController();
+    onPageEvents(["pagehide", "pageshow", "visibilitychange"], controller.signal, (type) => {
+      if (type !== "visibilitychange") this.#isLeft = type === "pagehide";
+      this.#connect(); // a page that is left runs no more timers
+    });
+    return controller;
+  }
+
+  /** The changes of a list that scrolls share one new connection. */
+  #connectSoon() {
+    this.#connectIn(Math.max(0, this.#connectedAt + this.#options.pauseMs - performance.now()));
+  }
+
+  /** @param {number} delayMs */
+  #connectIn(delayMs) {
     const at = performance.now() + delayMs;
     if (at >= this.#next.at) return;
     clearTimeout(this.#next.timer);
@@ -150,28 +211,62 @@ export class Client {
     return this.#options.pauseMs * Math.min(2 ** failures, factorMax) * (1 + Math.random() / 2);
   }
 
+  /** Closes the streams that have to change, and opens streams for all reads that then have none. */
   #connect() {
+    clearTimeout(this.#next.timer);
     this.#next.at = Infinity;
-    this.#connections.abort();
-    this.#connections = new AbortController();
+    const isPaused = this.#isLeft || (globalThis.document?.hidden && !this.#options.whileHidden);
+    const hasStopped = (/** @type {Stream} */ it) => it.reads.some((read) => !this.#reads.has(read));
+    const hasFailed = (/** @type {Stream} */ it) => it.open.size < it.reads.length;
+    this.#closeStreams((it) => isPaused || this.#mustRenew || hasStopped(it) || hasFailed(it));
+    this.#mustRenew = false;
+    if (isPaused) for (const read of this.#reads) read.isBehind = true;
     this.#report();
-    if (this.#reads.size === 0) return;
-    const init = this.#authorize({ headers: new Headers({ Accept: "text/event-stream" }) }, this.#wasRefused);
-    this.#wasRefused = false;
-    const [reads, { live }] = [[...this.#reads], this.#options];
-    for (let first = reads[0]; first; first = reads[0]) {
-      let count = live ? Math.min(reads.length, READS_MAX) : 1;
-      while (count > 1 && sharedQuery(reads.slice(0, count)).length > QUERY_BYTES_MAX) count--;
-      const group = reads.splice(0, count);
-      const resume = first.cursor && `${first.url.includes("?") ? "&" : "?"}last_event_id=${first.cursor}`;
-      this.#listen(live ? `${live}?${sharedQuery(group)}` : first.url + resume, init, group);
+    if (this.#reads.size === 0) {
+      this.#page?.abort();
+      this.#page = undefined;
+      this.#isLeft = false;
+    }
+    if (isPaused || this.#waitingReads().length === 0) return;
+    this.#closeStreams((it) => !it.isFull);
+    this.#openStreams(this.#waitingReads());
+  }
+
+  /** @param {(stream: Stream) => boolean} isChosen */
+  #closeStreams(isChosen) {
+    for (const stream of [...this.#streams].filter(isChosen)) {
+      this.#streams.delete(stream);
+      stream.controller.abort();
     }
   }
 
-  /** @param {string} url @param {Promise<RequestInit>} init @param {Read[]} reads */
-  async #listen(url, init, reads) {
-    const [{ signal }, { live, silenceMs }] = [this.#connections, this.#options];
-    const open = new Map(reads.map((read) => [live ? read.name : "", read]));
+  #waitingReads() {
+    const carried = new Set([...this.#streams].flatMap((it) => it.reads));
+    return [...this.#reads].filter((read) => !carried.has(read));
+  }
+
+  /** @param {Read[]} waiting */
+  #openStreams(waiting) {
+    const { live } = this.#options;
+    const init = this.#authorize({ headers: new Headers({ Accept: "text/event-stream" }) }, this.#wasRefused);
+    this.#wasRefused = false;
+    this.#connectedAt = performance.now();
+    for (let first = waiting[0]; first; first = waiting[0]) {
+      let count = live ? Math.min(waiting.length, READS_MAX) : 1;
+      while (count > 1 && sharedQuery(waiting.slice(0, count)).length > QUERY_BYTES_MAX) count--;
+      const reads = waiting.splice(0, count);
+      const open = new Map(reads.map((read) => [live ? read.name : "", read]));
+      const stream = { reads, open, isFull: !live || waiting.length > 0, controller: new AbortController() };
+      const resume = first.cursor && `${first.url.includes("?") ? "&" : "?"}last_event_id=${first.cursor}`;
+      this.#streams.add(stream);
+      this.#listen(live ? `${live}?${sharedQuery(reads)}` : first.url + resume, init, stream);
+    }
+  }
+
+  /** @param {string} url @param {Promise<RequestInit>} init @param {Stream} stream */
+  async #listen(url, init, stream) {
+    const { open } = stream;
+    const [{ signal }, { live, silenceMs }] = [stream.controller, this.#options];
     const watchdog = newWatchdog(signal, silenceMs);
     let error = noAnswer();
     try {
@@ -199,6 +294,7 @@ export class Client {
     } catch {} // A connection that breaks off is like one that ends.
     watchdog.stop();
     if (signal.aborted) return;
+    this.#streams.delete(stream);
     for (const read of open.values()) if (this.#reads.has(read)) this.#fail(read, error);
     this.#report();
   }
@@ -211,7 +307,7 @@ export class Client {
     const mayPass = isPassing(error) || status >= 500 || cause === "bad_message";
     read.isBehind = read.hadAnswer ?? mayPass;
     if (cause !== "refused" && (mayPass || status === 401 || status === 403)) {
-      this.reconnect(this.#pause(status === 429 ? Infinity : read.failures++, status === 0 ? 16 : 64));
+      this.#connectIn(this.#pause(status === 429 ? Infinity : read.failures++, status === 0 ? 16 : 64));
     } else this.#reads.delete(read);
     if (status > 0) queueMicrotask(() => read.onError?.(Object.assign(error, { isUnknown: false })));
   }
@@ -221,6 +317,197 @@ export class Client {
     const isLive = this.#reads.size > 0 && ![...this.#reads].some((read) => read.isBehind);
     if (isLive !== this.#isLive) queueMicrotask(() => this.#options.onLive?.(isLive));
     this.#isLive = isLive;
+  }
+}
+
+/**
+ * Opens a WebSocket of JSON messages, and opens it again when it is lost. Followers miss and repeat no row.
+ * @param {string | (() => string | Promise<string>)} url A path or URL. A function runs for each attempt.
+ * @param {SocketOptions} [options]
+ */
+export const socket = (url, options = {}) => new Socket(url, options);
+
+/** The result of `socket`. Callbacks run as microtasks, so that an exception in one ends no connection. */
+export class Socket {
+  #url;
+  #options;
+  #cursors = /** @type {Map<string, string>} */ (new Map());
+  #presence = /** @type {Map<string, Map<string, unknown>>} */ (new Map());
+  #connection = /** @type {WebSocket | undefined} */ (undefined);
+  #lifetime = new AbortController();
+  #attempts = new AbortController();
+  #isFinal = false;
+
+  /** @param {string | (() => string | Promise<string>)} url @param {SocketOptions} options */
+  constructor(url, options) {
+    if (typeof url !== "function") httpUrl(url); // a bad URL throws here, and not in each attempt
+    this.#url = typeof url === "function" ? url : () => url;
+    this.#options = { pauseMs: 500, silenceMs: 35_000, WebSocket: globalThis.WebSocket, ...options };
+    if (!this.#options.WebSocket) throw new TypeError("This runtime has no WebSocket: pass one as that option.");
+    onPageEvents(["pagehide", "pageshow", "online"], this.#lifetime.signal, (type) => {
+      if (type === "pagehide") this.#attempts.abort();
+      else if (!this.#isFinal && (type === "online" ? !this.isOpen : this.#attempts.signal.aborted)) this.reconnect();
+    });
+    this.reconnect();
+  }
+
+  get isOpen() {
+    return this.#connection?.readyState === 1;
+  }
+
+  /**
+   * Sends a value as JSON, at most once. Gives false, and drops it, if the socket is not open or 1 MiB is still unsent.
+   * @param {unknown} value
+   */
+  send(value) {
+    if (!this.#connection || !this.isOpen || this.#connection.bufferedAmount > UNSENT_BYTES_MAX) return false;
+    this.#connection.send(JSON.stringify(value));
+    return true;
+  }
+
+  /** Opens a new connection now, with the present cookie. */
+  reconnect() {
+    if (this.#lifetime.signal.aborted) return;
+    this.#attempts.abort();
+    this.#attempts = new AbortController();
+    this.#isFinal = false;
+    this.#run(this.#attempts.signal);
+  }
+
+  /** Closes the socket for good. No callback runs afterwards. */
+  close() {
+    this.#lifetime.abort();
+    this.#attempts.abort();
+  }
+
+  /** @param {AbortSignal} signal */
+  async #run(signal) {
+    let pauseMs = 0;
+    while (!signal.aborted) {
+      const url = await this.#nextUrl(signal);
+      if (signal.aborted) return;
+      const { code, reason, openedAt } = url ? await this.#connect(url, signal) : { ...LOST, openedAt: undefined };
+      const { status, retryMs } = url && openedAt === undefined ? await this.#probe(url, signal) : NO_REPLY;
+      if (signal.aborted) return;
+      this.#isFinal = isFinalCode(code);
+      if (openedAt === undefined) this.#emit((to) => to.onClose?.({ code, reason, status, isFinal: false }));
+      else if (Date.now() - openedAt >= STABLE_MS) pauseMs = 0;
+      if (this.#isFinal) return;
+      const isRefused = openedAt !== undefined || (status > 0 && status < 500);
+      pauseMs = Math.min(2 * pauseMs || this.#options.pauseMs, this.#options.pauseMs * (isRefused ? 32 : 8));
+      await aborted(newWatchdog(signal, retryMs + pauseMs * (0.5 + Math.random())).signal);
+    }
+  }
+
+  /** The URL with the cursors, unless the page's function fails or takes too long. @param {AbortSignal} signal */
+  async #nextUrl(signal) {
+    const watchdog = newWatchdog(signal, this.#options.silenceMs);
+    try {
+      const given = await Promise.race([this.#url(), aborted(watchdog.signal).then(() => Promise.reject())]);
+      const url = httpUrl(given);
+      for (const [name, cursor] of this.#cursors) url.searchParams.set(`after.${name}`, cursor);
+      return url.href;
+    } catch {
+      return undefined;
+    } finally {
+      watchdog.stop();
+    }
+  }
+
+  /**
+   * Completes when the connection ends, without waiting for a dead peer to confirm that.
+   * @param {string} url @param {AbortSignal} signal @returns {Promise<typeof LOST & { openedAt?: number }>}
+   */
+  #connect(url, signal) {
+    const connection = new this.#options.WebSocket(url.replace(/^http/, "ws"));
+    const watchdog = newWatchdog(signal, this.#options.silenceMs);
+    const whileOpen = { signal: watchdog.signal };
+    const end = { ...LOST, openedAt: /** @type {number | undefined} */ (undefined) };
+    const onOpen = () => {
+      end.openedAt = Date.now();
+      watchdog.feed();
+      this.#emit((to) => to.onOpen?.());
+    };
+    const onMessage = (/** @type {MessageEvent} */ { data }) => {
+      watchdog.feed();
+      this.#receive(data);
+    };
+    const onClose = (/** @type {CloseEvent} */ { code, reason }) => {
+      Object.assign(end, { code, reason });
+      watchdog.stop();
+    };
+    this.#connection = connection;
+    connection.addEventListener("open", onOpen, whileOpen);
+    connection.addEventListener("message", onMessage, whileOpen);
+    connection.addEventListener("close", onClose, whileOpen);
+    connection.addEventListener("error", () => {}); // the package ws throws without a listener
+    return new Promise((done) => {
+      watchdog.signal.addEventListener("abort", () => {
+        connection.close(1000);
+        if (end.openedAt !== undefined) this.#reportClose(end.code, end.reason);
+        done(end);
+      });
+    });
+  }
+
+  /** @param {number} code @param {string} reason */
+  #reportClose(code, reason) {
+    for (const channel of this.#presence.keys()) this.#emit((to) => to.onPresence?.(new Map(), channel));
+    this.#presence.clear();
+    this.#emit((to) => to.onClose?.({ code, reason, status: 0, isFinal: isFinalCode(code) }));
+  }
+
+  /** Browsers hide the status of a handshake, so this sends a plain GET. @param {string} url @param {AbortSignal} signal */
+  async #probe(url, signal) {
+    if (signal.aborted) return NO_REPLY;
+    const watchdog = newWatchdog(signal, this.#options.silenceMs);
+    const init = /** @type {const} */ ({ signal: watchdog.signal, credentials: "include", cache: "no-store" });
+    const response = await (this.#options.fetch ?? fetch)(url, init).catch(() => undefined);
+    watchdog.stop();
+    return response ? { status: response.status, retryMs: retryMsOf(response) } : NO_REPLY;
+  }
+
+  /** @param {unknown} text */
+  #receive(text) {
+    const frame = text === "{}" ? undefined : parseJson(text);
+    if (frame === undefined) return;
+    const { channel, read, data } = frame ?? {};
+    if (typeof channel === "string" && data !== undefined) {
+      this.#emit((to) => to.onPublication?.(data, channel));
+    } else if (typeof channel === "string" && frame.missed === true) {
+      this.#emit((to) => to.onMissed?.(channel));
+    } else if (typeof channel === "string" && frame.present instanceof Object) {
+      this.#changePresence(channel, frame.present, frame.left);
+    } else if (typeof read === "string" && data !== undefined) {
+      if (typeof frame.cursor === "string") this.#cursors.set(read, frame.cursor);
+      this.#emit((to) => to.onRead?.(data, read));
+    } else if (typeof read === "string" && frame.error !== undefined) {
+      this.#failRead(read, frame);
+    } else if (typeof read === "string" && typeof frame.live === "boolean") {
+      this.#emit((to) => to.onLive?.(frame.live, read));
+    } else this.#emit((to) => to.onMessage?.(frame));
+  }
+
+  /** With `retry`, the node opens the read again. @param {string} read @param {any} frame */
+  #failRead(read, frame) {
+    const error = Object.assign(new CallError(frame.status ?? 0, frame), { isUnknown: false });
+    if (error.cause === "restored" || error.cause === "bad_cursor") this.#cursors.delete(read);
+    this.#emit((to) => to.onLive?.(false, read));
+    if (!frame.retry) this.#emit((to) => to.onError?.(error, read));
+  }
+
+  /** A whole list has no `left`. @param {string} channel @param {object} present @param {unknown} left */
+  #changePresence(channel, present, left) {
+    const users = new Map(Array.isArray(left) ? this.#presence.get(channel) : []);
+    for (const user of Array.isArray(left) ? left : []) users.delete(user);
+    for (const [user, value] of Object.entries(present)) users.set(user, value);
+    this.#presence.set(channel, users);
+    this.#emit((to) => to.onPresence?.(new Map(users), channel));
+  }
+
+  /** @param {(options: SocketOptions) => void} call */
+  #emit(call) {
+    queueMicrotask(() => this.#lifetime.signal.aborted || call(this.#options));
   }
 }
 
@@ -236,7 +523,39 @@ const isPassing = ({ status, cause }) =>
 /** @param {Response} it */
 async function replyOf(it) {
   const answer = await (it.status !== 204 && it.headers.get("Content-Type")?.includes("json") ? it.json() : it.text());
-  return { status: it.status, answer, retryMs: 1000 * Math.min(Number(it.headers.get("Retry-After")) || 0, 86_400) };
+  return { status: it.status, answer, retryMs: retryMsOf(it) };
+}
+
+/** `Retry-After` has seconds or a date. @param {Response} response */
+function retryMsOf({ headers }) {
+  const text = headers.get("Retry-After") ?? "";
+  const ms = Number.isNaN(Number(text)) ? Date.parse(text) - Date.now() : 1000 * Number(text);
+  return Math.min(Math.max(ms || 0, 0), 86_400_000);
+}
+
+/** Whether the program has ended the socket on purpose. 4401 is the end of a token. @param {number} code */
+const isFinalCode = (code) => code === 1000 || code === 1008 || (code >= 4000 && code !== 4401);
+
+/** @param {string} given A path, or a URL of the scheme ws, wss, http or https. */
+function httpUrl(given) {
+  const url = new URL(String(given).replace(/^ws(s?):/i, "http$1:"), globalThis.location?.href);
+  if (!/^https?:$/.test(url.protocol)) throw new TypeError(`A socket cannot open ${url}: use ws, wss, http or https.`);
+  url.hash = "";
+  return url;
+}
+
+/** Gives `undefined` for anything but a text of JSON. @param {unknown} text */
+function parseJson(text) {
+  try {
+    return typeof text === "string" ? JSON.parse(text) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Does nothing outside a page. @param {string[]} types @param {AbortSignal} signal @param {(type: string) => void} run */
+function onPageEvents(types, signal, run) {
+  for (const type of types) globalThis.addEventListener?.(type, () => run(type), { signal });
 }
 
 /** Keys and cursors belong to the user of the first JWT. @param {{ user?: string }} owner @param {RequestInit} init */

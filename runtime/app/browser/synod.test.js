@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
+import { fakePage } from "./fakes.js";
 import { Client } from "./synod.js";
 
 const OK = [200, "ok"];
@@ -168,6 +169,31 @@ test("many reads take several connections that nginx accepts", async (t) => {
   }
 });
 
-test("the module has at most 300 lines", () => {
-  assert.ok(readFileSync(new URL("synod.js", import.meta.url), "utf8").match(/\n/g).length <= 300);
+for (const [name, retryAfter, input] of [
+  ["an hour", "3600", {}],
+  ["an hour, with a signal of its own", "3600", { signal: new AbortController().signal }],
+  ["a date", new Date(Date.now() + 3_700_000).toUTCString(), {}],
+]) {
+  test(`a call that would have to wait fails at once: ${name}`, async (t) => {
+    const { api, server } = await start(t);
+    server.on("request", (_, response) => response.writeHead(429, { "Retry-After": retryAfter }).end());
+    const error = await api.call("post", "/a", input).catch((it) => it);
+    assert.deepEqual([error.status, error.isUnknown, error.retryMs >= 3_600_000], [429, false, true]);
+  });
+}
+
+test("a follower of a hidden page is not live, and returns at its cursor", async (t) => {
+  const page = fakePage(t);
+  const { api, watch, next } = await start(t);
+  watch("/a");
+  (await next()).send("r0", 1, "r0=r01");
+  await until(() => api.isLive);
+  page("hide");
+  assert.equal(api.isLive, false);
+  page("show");
+  assert.equal((await next()).query.last_event_id, "own&r0=r01");
+});
+
+test("the module has at most 650 lines", () => {
+  assert.ok(readFileSync(new URL("synod.js", import.meta.url), "utf8").match(/\n/g).length <= 650);
 });

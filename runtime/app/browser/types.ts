@@ -1,6 +1,6 @@
 // The client's types, for paths in the form of openapi-typescript. Only tsc reads this file.
 
-import { Client } from "./synod.js";
+import { Client, socket } from "./synod.js";
 
 type Lot = { query?: never; header?: { "Idempotency-Key"?: string }; path: { id: string }; cookie?: never };
 type Json<T> = { content: { "application/json": T } };
@@ -34,3 +34,8 @@ api.call("put", "/lots/{id}", { body: { euros: 1 } });
 api.call("put", "/lots/{id}", { path });
 // @ts-expect-error: a field has another type
 api.call("put", "/lots/{id}", { path, body: { euros: "1" } });
+
+const room = socket(async () => "/rooms/a", { onPresence: (users) => users.size, onClose: (end) => end.isFinal });
+room.send({ text: "hello" }) satisfies boolean;
+// @ts-expect-error: no such callback
+socket("/rooms/a", { onmessage() {} });
