@@ -242,6 +242,7 @@ pub use transactions::typed::Transactable;
 pub use typed::{EntitiesOf, EntityKind, HostedEntity};
 pub use unique_values::admin::ClaimPage;
 pub use unique_values::handle::{Unique, UniqueError};
+pub use workflow_steps::attempt::CallAttempt;
 pub use workflow_steps::context::Workflow;
 pub use workflow_steps::error::{CallError, StepError, WorkflowError};
 pub use workflow_steps::options::{RetryPolicy, WorkflowOptions};

@@ -8,7 +8,7 @@ use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, join_all, select_all};
 use parking_lot::Mutex;
 use synod::prelude::*;
-use synod::services::entities::{WorkflowHandle, WorkflowOptions, WorkflowStatus};
+use synod::services::entities::{CallAttempt, WorkflowHandle, WorkflowOptions, WorkflowStatus};
 use tokio::time::sleep;
 
 use crate::entities::world::{NAMES, TIMEOUT, World, run_cluster, run_with};
@@ -33,6 +33,8 @@ pub(crate) enum Action {
     Join,
     Race,
     Panic,
+    /// A call that a cancel ends.
+    Interruptible,
 }
 
 pub(crate) fn step(name: &str, action: Action) -> Step {
@@ -77,6 +79,10 @@ pub(crate) struct Outside {
     counter: u64,
     /// Each function in memory holds a clone.
     pub(crate) functions: Arc<()>,
+    /// Each running attempt of an interruptible call holds a clone.
+    pub(crate) interruptible: Arc<()>,
+    /// The node of each such attempt.
+    pub(crate) nodes: Vec<String>,
 }
 
 pub(crate) type Shared = Arc<Mutex<Outside>>;
@@ -152,6 +158,15 @@ fn take<'a>(workflow: &'a Workflow<Job>, step: Step, after: &'a [String]) -> Loc
                 let attempt =
                     |key| Attempt { workflow: id.clone(), step: label.clone(), key, after: after.to_vec() };
                 own.call(&name, async |key| call(&outside, attempt(key)).await).await
+            }
+            Action::Interruptible => {
+                let run = async |attempt: CallAttempt| -> Result<String, CallError> {
+                    let _running = outside.lock().interruptible.clone();
+                    outside.lock().nodes.push(attempt.node().name().to_string());
+                    let (workflow, step, key) = (id.clone(), label.clone(), attempt.key().to_owned());
+                    call(&outside, Attempt { workflow, step, key, after: after.to_vec() }).await
+                };
+                own.interruptible().call_with(&name, run).await
             }
             Action::Sleep(ms) => {
                 own.sleep(&name, Duration::from_millis(ms)).await.map(|()| "slept".to_owned())

@@ -5,6 +5,7 @@ mod deploys;
 mod failures;
 mod generated;
 mod inputs;
+mod interruptions;
 pub(crate) mod job;
 mod reused_ids;
 mod route_signals;

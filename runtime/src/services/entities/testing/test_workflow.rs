@@ -199,7 +199,7 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
         self.request(WorkflowOperation::Signal { step: name.to_owned(), value })
     }
 
-    /// Cancels it. Calls that wait for their result count as running, so other steps get the error after them.
+    /// Cancels it. Calls that wait for their result count as running, so other steps get the error after them. Interruptible ones fail at once.
     ///
     /// # Errors
     /// It has ended.

@@ -128,13 +128,16 @@ impl<'a> AwaitedStep<'a> {
         })
     }
 
-    /// Call it before each poll of an attempt. One that had stalled goes on even without a permit, because it may have its result.
-    pub(crate) fn poll_attempt(&self, context: &Context<'_>) -> Poll<()> {
+    /// Call it before each poll of an attempt. Gives `false` once a cancel has interrupted it.
+    ///
+    /// One that had stalled goes on even without a permit, because it may have its result.
+    pub(crate) fn poll_attempt(&self, context: &Context<'_>) -> Poll<bool> {
         self.poll(context, |step| {
-            if step.permit.held.is_none() {
+            let is_running = step.phase == StepPhase::Running;
+            if is_running && step.permit.held.is_none() {
                 step.permit.held = self.scope.resources.calls.clone().try_acquire_owned().ok();
             }
-            Poll::Ready(())
+            Poll::Ready(is_running)
         })
     }
 

@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, ready};
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
@@ -23,6 +23,7 @@ use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::stored_schema::declared::{check_states, upgraded};
 use crate::services::entities::strict::{is_error, is_result};
+use crate::services::entities::workflow_steps::attempt::CallAttempt;
 use crate::services::entities::workflow_steps::awaited::{AwaitedStep, pause};
 use crate::services::entities::workflow_steps::error::{CallError, StepError};
 use crate::services::entities::workflow_steps::options::RetryPolicy;
@@ -114,6 +115,7 @@ impl<E: Entity> Workflow<E> {
     /// Calls anything outside, at least once. Each attempt gets the same idempotency key, of 32 hexadecimal digits.
     ///
     /// The first attempt begins when all earlier results are committed. Attempts run on the shard's thread, so they must not block.
+    /// An attempt is cut off after the [`RetryPolicy::timeout`], by default 60 s. A cancel waits for it, unless the call is [`Workflow::interruptible`].
     ///
     /// # Errors
     /// The workflow was cancelled, an attempt failed permanently, or the retry policy gave up.
@@ -132,10 +134,14 @@ impl<E: Entity> Workflow<E> {
             let mut running =
                 pin!(timeout(self.policy.retry.timeout, TraceSpan::around(span.as_ref(), running)));
             let polled = poll_fn(|context| {
-                ready!(step.poll_attempt(context));
-                running.poll_unpin(&mut Context::from_waker(&waker))
+                if !ready!(step.poll_attempt(context)) {
+                    return Poll::Ready(None);
+                }
+                running.poll_unpin(&mut Context::from_waker(&waker)).map(Some)
             });
-            step.attempted(match polled.await {
+            // After an interruption, this drops the attempt.
+            let Some(ended) = polled.await else { continue };
+            step.attempted(match ended {
                 Ok(Ok(Ok(value))) => stored(&value)
                     .map(|(bytes, _)| bytes)
                     .map_err(|cause| CallError::permanent(format!("its result cannot be stored: {cause}"))),
@@ -147,6 +153,22 @@ impl<E: Entity> Workflow<E> {
             });
         }
         step.value().await
+    }
+
+    /// As [`Workflow::call`], and each attempt also gets its node, on which it can publish its progress.
+    ///
+    /// # Errors
+    /// The workflow was cancelled, an attempt failed permanently, or the retry policy gave up.
+    pub async fn call_with<T: Serialize + DeserializeOwned>(
+        &self,
+        name: impl Into<String>,
+        mut attempt: impl AsyncFnMut(CallAttempt) -> Result<T, CallError>,
+    ) -> Result<T, StepError> {
+        let with_node = async |key: String| -> Result<T, CallError> {
+            let argument = CallAttempt::new(key, &self.scope)?;
+            attempt(argument).await
+        };
+        self.call(name, with_node).await
     }
 
     /// Waits for at least this long. Time in which the shard has no host does not count.
@@ -210,6 +232,14 @@ impl<E> Workflow<E> {
     #[must_use]
     pub fn strict(&self) -> Self {
         Self { policy: StepPolicy { cancel: CancelMode::Strict, ..self.policy }, ..self.clone() }
+    }
+
+    /// As [`Workflow::strict`], and a cancel also ends a running call: it drops the attempt's future, and no host begins another attempt.
+    ///
+    /// The call then fails with an unknown outcome, and you never get its result. Asks, transactions and children still finish first.
+    #[must_use]
+    pub fn interruptible(&self) -> Self {
+        Self { policy: StepPolicy { cancel: CancelMode::Interrupting, ..self.policy }, ..self.clone() }
     }
 
     /// The same workflow, whose steps never get a cancel. Compensate with it, because a cancel may come while you do.

@@ -2,6 +2,7 @@
 //!
 //! Kinds and messages name these types. Nothing here decides about a step or reaches a shard: `workflows` does that.
 
+pub(crate) mod attempt;
 pub(crate) mod awaited;
 pub(crate) mod context;
 pub(crate) mod error;

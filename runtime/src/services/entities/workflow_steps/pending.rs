@@ -135,6 +135,8 @@ pub(crate) enum CancelMode {
     /// A step gets a cancel unless the function entered it after it had learned of that.
     Lenient,
     Strict,
+    /// As `Strict`, and a call gets the cancel even if it runs or may have begun.
+    Interrupting,
     Never,
 }
 
@@ -247,7 +249,7 @@ impl PendingSteps {
     pub(crate) const fn is_cancellable(&self, mode: CancelMode) -> bool {
         match mode {
             CancelMode::Lenient => !self.has_taken_cancel && !self.is_cancel_skipped,
-            CancelMode::Strict => true,
+            CancelMode::Strict | CancelMode::Interrupting => true,
             CancelMode::Never => false,
         }
     }
@@ -272,6 +274,11 @@ impl PendingStep {
     /// Lets it wait for the execution again.
     pub(crate) fn withdraw(&mut self) {
         (self.phase, self.permit) = (StepPhase::Idle, CallPermit::default());
+    }
+
+    /// Whether a cancel ends it without waiting for its result.
+    pub(crate) const fn is_interruptible(&self) -> bool {
+        matches!(self.action, StepAction::Call) && matches!(self.policy.cancel, CancelMode::Interrupting)
     }
 
     /// Whether it has an effect under way, whose result comes without a timer or a signal.

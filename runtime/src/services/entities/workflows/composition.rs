@@ -36,7 +36,7 @@ impl<E: Entity> Workflow<E> {
     ) -> Vec<Result<T, F>> {
         let is_cancellable = match self.policy.cancel {
             CancelMode::Lenient => !self.scope.steps.borrow().has_taken_cancel,
-            CancelMode::Strict => true,
+            CancelMode::Strict | CancelMode::Interrupting => true,
             CancelMode::Never => false,
         };
         let run = async |(index, item)| {

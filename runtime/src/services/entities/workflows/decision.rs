@@ -20,6 +20,8 @@ pub(crate) enum StepDecision {
     /// The same for the error of a cancel, once no step runs.
     OfferCancel,
     CancelChild,
+    /// End the running attempt of a call with the error of a cancel.
+    Interrupt,
     Store(StepResult),
     /// An attempt has failed. Says whether the step may have had its effect.
     Fail(CallError, Outcome),
@@ -55,7 +57,10 @@ pub(crate) fn decide(
         (_, StepState::Child { is_cancelled: false, .. }) if cancel.is_some() => {
             return StepDecision::CancelChild;
         }
-        // A cancel interrupts none of them: the function has to learn what they did.
+        (StepPhase::Running, _) if cancel.is_some() && step.is_interruptible() => {
+            return StepDecision::Interrupt;
+        }
+        // A cancel interrupts no others: the function has to learn what they did.
         (StepPhase::Running, _) | (_, StepState::Asked | StepState::Child { .. }) => {
             return StepDecision::Nothing;
         }
@@ -91,7 +96,7 @@ pub(crate) fn decide(
 
 /// The position of a cancel that applies to the step. Without observations, only one lenient step gets it.
 pub(super) fn cancel_for(step: &PendingStep, history: &WorkflowHistory) -> Option<u64> {
-    let is_for_all = history.run.is_observed || step.policy.cancel == CancelMode::Strict;
+    let is_for_all = history.run.is_observed || step.policy.cancel != CancelMode::Lenient;
     if is_for_all { history.cancelled } else { history.pending_cancel() }.filter(|_| step.is_cancellable)
 }
 
@@ -118,7 +123,7 @@ fn arrival(
     }
 }
 
-/// The outcome with which the step receives a cancel. A call that may have been interrupted is repeated instead, and leaves it to the next step.
+/// The outcome with which the step receives a cancel. A call that may have begun is repeated instead, unless it is interruptible.
 fn cancellable(
     (name, step): (&str, &PendingStep),
     history: &WorkflowHistory,
@@ -133,6 +138,7 @@ fn cancellable(
     };
     match step.action {
         StepAction::Call if record.failure.is_some() => Some(Outcome::Unknown),
+        StepAction::Call if may_have_begun && step.is_interruptible() => Some(Outcome::Unknown),
         // The function may be compensating already.
         StepAction::Call if may_have_begun => steps.has_taken_cancel.then_some(Outcome::Unknown),
         StepAction::Call

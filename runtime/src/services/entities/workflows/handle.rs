@@ -124,7 +124,9 @@ impl RawWorkflow {
         }
     }
 
-    /// Lets running steps finish, and then fails all others that it awaits. That ends a pause, unless a changed program caused it.
+    /// Ends interruptible calls, lets other running steps finish, and then fails all steps that it awaits.
+    ///
+    /// That ends a pause, unless a changed program caused it.
     ///
     /// # Errors
     /// [`WorkflowError::TooLate`] if it has ended without a cancel.

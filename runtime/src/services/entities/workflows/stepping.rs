@@ -246,6 +246,7 @@ impl Execution {
                 self.task.as_mut()?.offer_in_order(name, &self.history)
             }
             StepDecision::CancelChild => self.cancel_child(name),
+            StepDecision::Interrupt => self.interrupt(name, env)?,
             StepDecision::Store(result) => self.store(name, result, env),
             StepDecision::Fail(error, outcome) => self.fail(name, error, outcome, env),
             StepDecision::DropSignal(reason) => self.drop_signal(name, reason),
@@ -263,6 +264,13 @@ impl Execution {
             }
         }
         None
+    }
+
+    /// The function gets the error only when no other step runs, but it drops the attempt at once.
+    fn interrupt(&mut self, name: String, env: &ExecutionEnv<'_>) -> Option<()> {
+        self.store(name.clone(), Err(StepError::cancelled(&name, Outcome::Unknown)), env);
+        self.task.as_ref()?.scope.steps.borrow_mut().wake(name);
+        Some(())
     }
 
     /// Notes that the function awaits a step, unless the history says so. A call begins only after that is committed.

@@ -163,7 +163,7 @@ impl<M: RemoteMessage> WorkflowHandle<M> {
         post(from.turn, self.raw.entity.as_ref().map(|to| &to.name), self.raw.id(), value, &signal);
     }
 
-    /// Lets running steps finish, and then fails all others that the workflow awaits.
+    /// Ends interruptible calls, lets other running steps finish, and then fails all steps that the workflow awaits.
     ///
     /// # Errors
     /// As [`RawWorkflow::cancel`].
