@@ -54,6 +54,8 @@ pub(crate) struct TurnRows {
 pub(crate) struct FollowedPage {
     /// The key of the reader's last row. It only narrows the range that the handler selects.
     pub(crate) after: Option<Bytes>,
+    /// For a reader without a cursor: it begins with so many of the last rows of that range.
+    pub(crate) tail: Option<usize>,
     pub(crate) read: Mutex<PagesRead>,
 }
 
@@ -69,6 +71,10 @@ pub(crate) enum PagesRead {
     Unpaged,
     /// Several, or a descending one.
     Other,
+    /// The first page of a follower with a tail. Without rows, `last` is the row before the tail.
+    Tail {
+        last: Option<Bytes>,
+    },
 }
 
 /// Why a turn fails, and the reason that its host logs.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use synod::prelude::*;
-use synod::services::entities::{LiveRead, LiveReadError};
+use synod::services::entities::{LiveRead, LiveReadError, RowPage};
 use tokio::time::sleep;
 
 use crate::entities::live::rooms::{SECOND, assert_silent, kinds, next, room, room_at, watches, with_rooms};
@@ -161,6 +161,53 @@ fn a_follower_resumes_at_another_node_page_by_page() {
         }
         let selected = room.posts(None).await.unwrap().next;
         assert_eq!(next(&mut room.posts(selected).follow().after(cursor)).await.rows[0], (4, 4));
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_follower_begins_with_the_last_rows_and_then_misses_none() {
+    async fn numbers_up_to(last: u64, read: &mut LiveRead<RowPage<u64, u64>>) -> Vec<u64> {
+        let mut numbers = Vec::new();
+        while numbers.last() != Some(&last) {
+            numbers.extend(next(read).await.rows.into_iter().map(|(number, _)| number));
+        }
+        numbers
+    }
+    // With this seed, rows come from the disk.
+    with_rooms(2, async |world| {
+        let room = room(&world, "one");
+        let tail = |rows| room.posts(None).follow().tail(rows);
+        let mut early = tail(2);
+        assert_eq!(next(&mut early).await.rows, []);
+        let start = early.cursor();
+        for post in 1..=8 {
+            room.post(post).await.unwrap();
+        }
+        world.restart(None).await;
+        let selected = room.posts(None).deadline(TIMEOUT).await.unwrap().next;
+        let mut reads = [
+            (1, early),
+            (1, tail(2).after(start.clone())),
+            (1, room.posts(None).follow().after(start).tail(2)),
+            (8, tail(1)),
+            (4, tail(5)),
+            (1, tail(8)),
+            (1, tail(usize::MAX)),
+            (4, room.posts(selected).follow().tail(7)),
+        ];
+        for (first, read) in &mut reads {
+            assert_eq!(numbers_up_to(8, read).await, Vec::from_iter(*first..=8));
+        }
+        let mut only_new = tail(0);
+        assert_eq!(next(&mut only_new).await.rows, []);
+        let mut resumed = tail(0).after(only_new.cursor());
+        for post in 9..=12 {
+            room.post(post).await.unwrap();
+        }
+        for read in reads.iter_mut().map(|(_, read)| read).chain([&mut only_new, &mut resumed]) {
+            assert_eq!(numbers_up_to(12, read).await, [9, 10, 11, 12]);
+        }
     });
 }
 

@@ -145,15 +145,40 @@ impl RawRowRange {
             (&*followed.read.lock(), self.order),
             (PagesRead::None | PagesRead::Unpaged, RowOrder::Ascending)
         );
+        let after = match followed.tail {
+            Some(count) if is_followable => self.place_before_last(turn, count)?,
+            Some(_) | None => followed.after.clone(),
+        };
         if let Some(cursor) = self.next.as_ref().filter(|_| is_followable) {
-            let last =
-                self.later(self.key_at(cursor.last.as_deref())?, self.key_at(followed.after.as_deref())?);
+            let last = self.later(self.key_at(cursor.last.as_deref())?, self.key_at(after.as_deref())?);
             self.next = Some(RowCursor { last: last.map(|key| self.place_of(key)), era: cursor.era });
         }
         let rows = self.next_page(turn, limit)?;
         let last = rows.last().map(|row| Bytes::from(self.place_of(key_in(row))));
-        *followed.read.lock() = if is_followable { PagesRead::Ascending { last } } else { PagesRead::Other };
+        *followed.read.lock() = match followed.tail {
+            _ if !is_followable => PagesRead::Other,
+            Some(_) => PagesRead::Tail { last: last.or(after) },
+            None => PagesRead::Ascending { last },
+        };
         Ok(rows)
+    }
+
+    /// The place of the row that precedes the last `count` rows. `None` if the range has no more than those.
+    fn place_before_last(&self, turn: &EntityTurn, mut count: usize) -> Result<Option<Bytes>, RowFault> {
+        let mut backwards = Self {
+            selection: self.selection.clone(),
+            order: RowOrder::Descending,
+            next: Some(RowCursor::START),
+            ..*self
+        };
+        while backwards.next.is_some() {
+            let page = backwards.next_page(turn, count.saturating_add(1))?;
+            if let Some(row) = page.get(count) {
+                return Ok(Some(Bytes::from(self.place_of(key_in(row)))));
+            }
+            count -= page.len();
+        }
+        Ok(None)
     }
 
     fn next_page(&mut self, turn: &EntityTurn, limit: usize) -> Result<Vec<SortedRow>, RowFault> {

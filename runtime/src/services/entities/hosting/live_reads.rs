@@ -32,9 +32,9 @@ impl Region {
             // Its reader knows whether it is a `Result`, so no `Ok` is added.
             self.ruled.json_answer = Some((AnswerType::of::<Result<(), ()>>(), JsonForm::Strict));
         }
-        let followed = ask
-            .follows
-            .then(|| Arc::new(FollowedPage { after: ask.after.clone(), read: Default::default() }));
+        let followed = ask.follows.then(|| {
+            Arc::new(FollowedPage { after: ask.after.clone(), tail: ask.tail, read: Default::default() })
+        });
         self.rows.followed.clone_from(&followed);
         let ran = self.run_entity(entity, EntityWork::Message(ask.message, &body));
         let ran = ran.map_err(|failed| self.undo(entity, failed));

@@ -20,6 +20,8 @@ pub struct LiveAnswer {
     pub(super) era: u32,
     /// Whether it is a followed page without rows.
     is_empty_page: bool,
+    /// Whether it is the first page of a follower with a tail.
+    is_tail: bool,
     is_fallible: bool,
     json: OnceLock<Option<Bytes>>,
     pub(super) memory: LiveMemory,
@@ -47,10 +49,17 @@ impl LiveAnswer {
             .as_ref()
     }
 
-    /// The place after its rows, if it is a followed page that has some.
+    /// The place after its rows, if it is a followed page that has some. The first page of a tail always has a cursor.
     #[must_use]
     pub fn cursor(&self) -> Option<RowCursor> {
-        self.last.as_ref().map(|key| RowCursor { last: Some(key.to_vec()), era: Some(self.era) })
+        let last = self.last.as_deref().map(<[u8]>::to_vec);
+        let era = last.is_some().then_some(self.era);
+        self.moves_cursor().then_some(RowCursor { last, era })
+    }
+
+    /// An empty tail does too. A follower that asked for the tail again could skip rows.
+    pub(super) const fn moves_cursor(&self) -> bool {
+        self.last.is_some() || self.is_tail
     }
 
     /// Whether it tells a reader more than its `last` answer. A page without rows adds nothing to another page.
@@ -66,10 +75,11 @@ impl LiveAnswer {
         era: u32,
         total: &MemoryBudget,
     ) -> Result<Self, LiveReadError> {
+        let is_tail = matches!(pages, PagesRead::Tail { .. });
         let page = match pages {
             _ if is_fallible && encoded.starts_with(ERR) => None,
             PagesRead::None => None,
-            PagesRead::Ascending { last } => Some(last),
+            PagesRead::Ascending { last } | PagesRead::Tail { last } => Some(last),
             PagesRead::Unpaged | PagesRead::Other => return Err(LiveReadError::NotFollowable),
         };
         // With room for its JSON.
@@ -77,6 +87,7 @@ impl LiveAnswer {
         Ok(Self {
             encoded,
             is_empty_page: page == Some(None),
+            is_tail: is_tail && page.is_some(),
             last: page.flatten(),
             era,
             is_fallible,
@@ -88,7 +99,10 @@ impl LiveAnswer {
 
 impl PartialEq for LiveAnswer {
     fn eq(&self, other: &Self) -> bool {
-        self.era == other.era && self.last == other.last && self.encoded == other.encoded
+        self.era == other.era
+            && self.is_tail == other.is_tail
+            && self.last == other.last
+            && self.encoded == other.encoded
     }
 }
 

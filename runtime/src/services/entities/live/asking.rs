@@ -22,6 +22,7 @@ use crate::services::entities::messages::live::{LIVE_ASK, LiveAsk, LiveReply, Wa
 use crate::services::entities::name::kind_of;
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::pools::Pools;
+use crate::services::entities::turn_rows::PagesRead;
 use crate::wire::{decode, encode_body, encode_named};
 
 /// Minimum time between two asks, so that a busy entity or many new readers cause few.
@@ -70,6 +71,12 @@ pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, que
             }
         });
         let result = match reply.await {
+            // A host of release 606ea518 has ignored the tail, and begun with the first row.
+            Ok((_, LiveReply::Answer { pages: PagesRead::Ascending { .. }, .. }))
+                if question.key.tail.is_some() =>
+            {
+                Err(LiveReadError::Unsupported)
+            }
             Ok((pool, LiveReply::Answer { encoded, pages, queue: name, era })) => {
                 queue = Some(polled_queue(&all, pool, &question.key.entity, name));
                 LiveAnswer::new((encoded, question.key.is_fallible), pages, era, &all.budget).map(Arc::new)
@@ -132,7 +139,7 @@ async fn ask(
     question: &LiveQuestion,
     watch: WatchId,
 ) -> Result<(Arc<Entities>, LiveReply), Cause> {
-    let QuestionKey { entity, message, body, is_foreign, follows, after, json, is_shown, .. } =
+    let QuestionKey { entity, message, body, is_foreign, follows, after, tail, json, is_shown, .. } =
         question.key.clone();
     let Some(pool) = pools.route(kind_of(&entity)).await.filter(|it| pools.is_ready(it)) else {
         let is_unknown = pools.is_listed(kind_of(&entity)) == Some(false);
@@ -143,8 +150,8 @@ async fn ask(
     if question.is_unwanted() {
         return Err(Cause::Stopped);
     }
-    let ask = LiveAsk { watch, message, body, follows, after, json, is_shown };
-    let body = if ask.json.is_some() || ask.is_shown {
+    let ask = LiveAsk { watch, message, body, follows, after, json, is_shown, tail };
+    let body = if ask.json.is_some() || ask.is_shown || ask.tail.is_some() {
         encode_named(&ask, None).ok_or(Cause::Encode)?
     } else {
         encode_body(&ask)

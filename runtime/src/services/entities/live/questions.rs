@@ -79,6 +79,8 @@ pub(super) struct QuestionKey {
     pub(super) is_shown: bool,
     pub(super) follows: bool,
     pub(super) after: Option<Bytes>,
+    /// Only until the follower has its first page.
+    pub(super) tail: Option<usize>,
 }
 
 pub(super) struct LiveQuestion {

@@ -37,6 +37,8 @@ pub struct RawLiveRead {
     pub(super) key: QuestionKey,
     /// That of the cursor in `key`, if it has one.
     pub(super) era: Option<u32>,
+    /// Whether it has a cursor, which may be the start.
+    has_cursor: bool,
     client: Option<CallerShare>,
 }
 
@@ -88,7 +90,22 @@ impl RawLiveRead {
     pub fn after(mut self, cursor: RowCursor) -> Self {
         self.key.after = cursor.last.filter(|_| self.key.follows).map(Bytes::from);
         self.era = cursor.era.filter(|_| self.key.follows);
+        self.key.tail = None;
+        self.has_cursor = true;
         self
+    }
+
+    /// Lets a follower without a cursor begin with so many of the last rows.
+    pub fn tail(mut self, rows: usize) -> Self {
+        self.key.tail = (self.key.follows && !self.has_cursor).then_some(rows);
+        self
+    }
+
+    /// The kind and id of its entity.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn entity_name(&self) -> &str {
+        &self.key.entity
     }
 
     /// Counts its memory towards the shares of this address and caller.
@@ -135,11 +152,15 @@ impl RawLiveRead {
             is_fallible: true,
             ..QuestionKey::default()
         };
-        Self { system: system.map_err(LiveReadError::of), key, era: None, client: None }
+        Self { system: system.map_err(LiveReadError::of), key, era: None, has_cursor: false, client: None }
     }
 
     /// Moves the cursor behind the rows of an answer.
     pub(super) fn advance(&mut self, answer: &LiveAnswer) {
+        if answer.moves_cursor() {
+            self.key.tail = None;
+            self.has_cursor = true;
+        }
         if answer.last.is_some() {
             (self.key.after, self.era) = (answer.last.clone(), Some(answer.era));
         }
@@ -162,7 +183,7 @@ impl LiveReader {
             Ok(QuestionNews::Answer(answer, _)) if is_restored(&answer) => Err(LiveReadError::Restored),
             Ok(QuestionNews::Answer(answer, ended)) => {
                 self.read.advance(&answer);
-                self.share = answer.last.is_none().then_some(share);
+                self.share = (!answer.moves_cursor()).then_some(share);
                 (self.last, self.since) = (Some(answer.clone()), Some(ended));
                 (self.freshness, self.retries) = (ReadFreshness::Current, UNSUPPORTED_RETRIES.0);
                 Ok(LiveUpdate::Answer(answer))

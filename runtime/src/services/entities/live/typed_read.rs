@@ -62,7 +62,7 @@ impl<T: RemoteValue> LiveRead<T> {
         self.is_live
     }
 
-    /// The place after the last row that a follower has received.
+    /// The place after the last row that a follower has received. Before its first page, that is the start, also with a [`tail`](Self::tail).
     #[must_use]
     pub fn cursor(&self) -> RowCursor {
         RowCursor { last: self.read.key.after.as_deref().map(<[u8]>::to_vec), era: self.read.era }
@@ -71,6 +71,13 @@ impl<T: RemoteValue> LiveRead<T> {
     /// Lets a follower begin after the [`cursor`](Self::cursor) of an earlier one, from any node.
     pub fn after(self, cursor: RowCursor) -> Self {
         Self { read: self.read.after(cursor), answers: None, is_live: false, value: PhantomData }
+    }
+
+    /// Lets a follower begin with the last `rows` rows of the range that its method reads. With 0 it gets only new rows.
+    ///
+    /// A cursor takes precedence, so a follower that resumes misses nothing.
+    pub fn tail(self, rows: usize) -> Self {
+        Self { read: self.read.tail(rows), answers: None, is_live: false, value: PhantomData }
     }
 
     fn decoded(&mut self, answer: &LiveAnswer) -> Result<T, LiveReadError> {

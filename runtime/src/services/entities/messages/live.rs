@@ -33,6 +33,9 @@ pub(crate) struct LiveAsk {
     /// Whether a typed read goes to a page. A strict kind then answers in the strict form. The ask has named fields too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_shown: bool,
+    /// How many of the last rows a follower without a cursor wants. The ask has named fields too, and release 606ea518 ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) tail: Option<usize>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
