@@ -27,7 +27,9 @@ pub trait Interface: Send + Sync + 'static {
 /// An interface that has message `M`.
 #[diagnostic::on_unimplemented(
     message = "the interface `{Self}` has no message `{M}`",
-    note = "write `{M}` between the braces of its `interface!`"
+    note = "an `#[actor]` or `#[entity]` has one message for each public method, such as `MeterAdd` for `Meter::add`: use that type, \
+            also as the type of a topic, and make `{M}` a parameter of the method",
+    note = "for an interface that `interface!` declares, write `{M}` between its braces"
 )]
 pub trait Accepts<M: RemoteMessage>: Interface {
     /// The message's position in [`Interface::messages`].

@@ -134,7 +134,7 @@ pub use lookup::LookupError;
 pub use named::{NamedAsk, NamedRef};
 pub use policy::{Callers, Policy};
 pub use reference::ActorRef;
-pub use remote_message::{RemoteMessage, RemoteValue};
+pub use remote_message::{CloneMessage, RemoteMessage, RemoteValue};
 pub use restarts::{Beyond, Restarts, When};
 pub use sending::ask::Ask;
 pub use settings::{Limits, Settings};

@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 use super::interface::{Accepts, Interface};
 use super::lookup::LookupError;
 use super::reference::ActorRef;
-use super::remote_message::RemoteMessage;
+use super::remote_message::{CloneMessage, RemoteMessage};
 use super::system::ActorSystem;
 use crate::error::{AskError, Cause};
 use crate::retry::{Backoff, Resolver, Retry};
@@ -83,7 +83,7 @@ impl<I: Interface> NamedRef<I> {
     /// effect is not, unless [`NamedAsk::repeatable`] says that this is safe.
     pub fn ask<M>(&self, message: M) -> NamedAsk<I, M>
     where
-        M: RemoteMessage + Clone,
+        M: RemoteMessage + CloneMessage,
         I: Accepts<M>,
     {
         NamedAsk { to: self.clone(), message, deadline: None, is_repeatable: false }

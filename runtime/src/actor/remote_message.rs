@@ -23,6 +23,18 @@ pub trait RemoteValue: Serialize + DeserializeOwned + Wire + Send + 'static {}
 
 impl<T> RemoteValue for T where T: Serialize + DeserializeOwned + Wire + Send + 'static {}
 
+/// A message that can be sent more than once. Every type with `Clone` is one.
+#[diagnostic::on_unimplemented(
+    message = "the message `{Self}` has no `Clone`, but it may be sent more than once",
+    label = "needs `Clone`",
+    note = "for the message of a method, write `#[actor(\"name\", derive(Clone))]` on the `impl` block",
+    note = "for a type of your own, write `#[derive(Clone)]` on it"
+)]
+pub trait CloneMessage: Clone {}
+
+#[diagnostic::do_not_recommend]
+impl<M: Clone> CloneMessage for M {}
+
 /// A [`RemoteMessage`] without its type, so that all messages share the code that sends them.
 pub(crate) trait ErasedMessage: Encodable + Send {
     fn message_id(&self) -> &'static str;

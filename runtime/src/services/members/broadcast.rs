@@ -8,7 +8,7 @@ use std::time::Duration;
 use synod_protocols::small_code::CollectMap;
 use tokio::time::{Instant, timeout};
 
-use crate::actor::{Accepts, Interface, RemoteMessage};
+use crate::actor::{Accepts, CloneMessage, Interface, RemoteMessage};
 use crate::boxed_join::join_all;
 use crate::error::{AskError, Cause};
 use crate::node::Node;
@@ -29,7 +29,7 @@ impl Node {
     ) -> BTreeMap<String, Result<M::Result, AskError>>
     where
         I: Interface + Accepts<M>,
-        M: RemoteMessage + Clone,
+        M: RemoteMessage + CloneMessage,
     {
         let mut asks = Vec::new();
         for member in self.member_names() {

@@ -11,7 +11,7 @@ use synod_transport::PeerName;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::actor::{Accepts, ActorRef, ActorSystem, Interface, RemoteMessage};
+use crate::actor::{Accepts, ActorRef, ActorSystem, CloneMessage, Interface, RemoteMessage};
 use crate::error::{AskError, Cause};
 use crate::retry::{Backoff, Resolver, Retry};
 use crate::services::kv::{Kv, KvCause, KvError};
@@ -115,7 +115,7 @@ impl<I: Interface> NamedActors<I> {
         deadline: Duration,
     ) -> Result<M::Result, AskError>
     where
-        M: RemoteMessage + Clone,
+        M: RemoteMessage + CloneMessage,
         I: Accepts<M>,
     {
         let until = Instant::now() + deadline;
