@@ -22,6 +22,7 @@ mod scale;
 mod served_work;
 mod service;
 mod tell_delivery;
+mod topic_gaps;
 mod topics;
 mod unreachable_peers;
 mod values;

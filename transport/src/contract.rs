@@ -134,6 +134,11 @@ pub trait Link: Send + Sync + 'static {
     /// Bytes waiting in all lanes.
     fn queued(&self) -> usize;
 
+    /// Bytes waiting in one lane. The default counts all lanes.
+    fn queued_in(&self, _lane: Lane) -> usize {
+        self.queued()
+    }
+
     /// Closes the link; the peer is told the reason.
     fn close(&self, reason: CloseReason);
 }

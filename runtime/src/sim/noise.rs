@@ -118,9 +118,12 @@ pub fn gossip(prng: &mut Prng, queue: &str) -> BytesMut {
 
 /// What nodes say about topics.
 fn topic(prng: &mut Prng) -> TopicFrame {
-    match prng.below(3) {
+    match prng.below(6) {
         0 => TopicFrame::Again,
         1 => TopicFrame::Publication(TopicNumber(number(prng, 1)), Bytes::from_static(&[0xA1, 0x61])),
+        2 => TopicFrame::Receipt(TopicNumber(number(prng, 1))),
+        3 => TopicFrame::Lost(TopicNumber(number(prng, 1))),
+        4 => TopicFrame::Value(TopicNumber(number(prng, 1)), Bytes::from_static(b"value")),
         _ => {
             let change = |prng: &mut Prng| Change {
                 topic: format!("topic {}", prng.next_u64()),

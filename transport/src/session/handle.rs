@@ -366,6 +366,10 @@ impl Link for Session {
         self.lanes.iter().map(|batch| batch.queued()).sum()
     }
 
+    fn queued_in(&self, lane: Lane) -> usize {
+        self.batch(lane).queued()
+    }
+
     fn close(&self, reason: CloseReason) {
         {
             let mut note = self.closed_by_us.lock();

@@ -173,6 +173,12 @@ impl Admission {
         members.into_iter().find(|name| !has(name))
     }
 
+    /// Whether both this node and a peer announce a capability.
+    pub(crate) fn shares(&self, capability: Capability, peer: &Peer) -> bool {
+        let theirs = self.greeting_of(peer).map_or(0, |it| it.capabilities);
+        self.capabilities() & theirs & capability.bit() != 0
+    }
+
     /// The latest greeting of this process of a peer.
     pub(crate) fn greeting_of(&self, peer: &Peer) -> Option<&Greeting> {
         let (incarnation, greeting) = self.greetings.get(&peer.name)?;

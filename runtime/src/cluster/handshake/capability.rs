@@ -21,6 +21,8 @@ pub(crate) enum Capability {
     Demotion = 8,
     /// Reads the formats of level 4, such as the entries by which replicas compare their states.
     FormatLevel4 = 9,
+    /// Sends and reads the receipts, losses and values of topics.
+    TopicReceipts = 10,
 }
 
 impl Capability {
@@ -33,7 +35,8 @@ impl Capability {
         | Self::Fences.bit()
         | Self::WritePause.bit()
         | Self::Demotion.bit()
-        | Self::FormatLevel4.bit();
+        | Self::FormatLevel4.bit()
+        | Self::TopicReceipts.bit();
 
     pub(crate) const fn bit(self) -> u64 {
         1 << self as u32

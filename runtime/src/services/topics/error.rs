@@ -35,3 +35,11 @@ pub enum SubscribeError {
     #[error("the actor subscribes to the topic already")]
     Twice,
 }
+
+/// A subscriber may have missed publications: it or a node had no room for them, or a connection between nodes has ended or begun.
+///
+/// The subscription goes on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the subscriber may have missed publications")]
+#[non_exhaustive]
+pub struct Missed;

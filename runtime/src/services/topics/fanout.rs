@@ -1,6 +1,7 @@
 //! Delivers a publication to all subscribers of a node, in order. One task for each topic decodes it once.
 //!
 //! What waits for it is bounded; a subscriber without room misses what is published meanwhile, and nobody waits for it.
+//! Subscribers learn of each gap at its place among the publications.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -15,7 +16,9 @@ use serde::de::DeserializeOwned;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use crate::actor::Core;
+use crate::services::topics::error::Missed;
 use crate::services::topics::meters::{Dropped, TopicMeters};
+use crate::services::topics::peer_values::PeerValues;
 use crate::wire::Decoder;
 
 /// How many publications wait for the task of a topic at most, and how many bytes of those that came from other nodes: how much memory a value
@@ -30,6 +33,14 @@ pub(super) trait ErasedFanout: Any + Send + Sync {
     /// Takes a publication of another node. Does not block.
     fn offer(&self, payload: Bytes);
 
+    /// Tells the subscribers that they may have missed publications, after those that wait. Does not block.
+    fn note_gap(&self);
+
+    fn peer_values(&self) -> &Arc<PeerValues>;
+
+    /// Takes a subscriber out; says whether it was one.
+    fn leave(&self, who: SubscriberId) -> bool;
+
     /// Ends every subscription.
     fn end(&self);
 
@@ -40,8 +51,8 @@ pub(super) trait ErasedFanout: Any + Send + Sync {
     fn as_any(self: Arc<Self>) -> Arc<dyn Any + Send + Sync>;
 }
 
-/// What a subscriber does with a publication; `false` when it has no room.
-pub(super) type SubscriberFn<M> = Arc<dyn Fn(M) -> bool + Send + Sync>;
+/// What a subscriber does with a publication or a gap; `false` when it has no room for the publication.
+pub(super) type SubscriberFn<M> = Arc<dyn Fn(Result<M, Missed>) -> bool + Send + Sync>;
 
 /// Who a subscriber is among those of its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,7 +74,10 @@ pub(super) struct TopicFanout<M> {
     /// How many there are, for those who may not wait.
     count: AtomicUsize,
     waiting: Sender<QueuedPublication<M>>,
+    /// Whether a gap follows all that waits, and has found no room there yet.
+    has_gap: Mutex<bool>,
     bytes: AtomicUsize,
+    peer_values: Arc<PeerValues>,
     /// How many programs have ever subscribed.
     streams: AtomicU64,
 }
@@ -75,6 +89,8 @@ enum QueuedPublication<M> {
     Value(M),
     /// From a bridge on this one.
     Relayed(M),
+    /// Publications may be missing here.
+    Gap,
 }
 
 impl<M: DeserializeOwned + Clone + Send + 'static> TopicFanout<M> {
@@ -87,7 +103,9 @@ impl<M: DeserializeOwned + Clone + Send + 'static> TopicFanout<M> {
             subscribers: Mutex::default(),
             count: AtomicUsize::new(0),
             waiting,
+            has_gap: Mutex::new(false),
             bytes: AtomicUsize::new(0),
+            peer_values: Arc::default(),
             streams: AtomicU64::new(0),
         });
         // It ends with the last handle and the last subscriber: nobody can publish or hears anything then.
@@ -115,25 +133,9 @@ impl<M: DeserializeOwned + Clone + Send + 'static> TopicFanout<M> {
         true
     }
 
-    /// Takes a subscriber out; says whether it was one.
-    pub(super) fn leave(&self, who: SubscriberId) -> bool {
-        let mut subscribers = self.subscribers.lock();
-        if !subscribers.contains_key(&who) {
-            return false;
-        }
-        let gone = Arc::make_mut(&mut subscribers).remove(&who);
-        self.count.store(subscribers.len(), Ordering::Relaxed);
-        drop(subscribers);
-        drop(gone);
-        self.meters.subscribers.dec();
-        true
-    }
-
     /// Takes a publication of this node. Does not block.
     pub(super) fn offer_value(&self, message: M) {
-        if self.waiting.try_send(QueuedPublication::Value(message)).is_err() {
-            self.meters.dropped(Dropped::Node).inc();
-        }
+        self.enqueue(QueuedPublication::Value(message));
     }
 
     /// Takes what a bridge relays, if others than bridges subscribe. Does not block.
@@ -141,8 +143,38 @@ impl<M: DeserializeOwned + Clone + Send + 'static> TopicFanout<M> {
         // Bridges are the last in the order.
         let is_wanted =
             !matches!(self.subscribers.lock().keys().next(), None | Some(SubscriberId::Bridge(_)));
-        if is_wanted && self.waiting.try_send(QueuedPublication::Relayed(message)).is_err() {
-            self.meters.dropped(Dropped::Node).inc();
+        if is_wanted {
+            self.enqueue(QueuedPublication::Relayed(message));
+        }
+    }
+
+    /// Returns `false` if the publication found no room, and is dropped.
+    fn enqueue(&self, publication: QueuedPublication<M>) -> bool {
+        let mut has_gap = self.has_gap.lock();
+        self.enqueue_gap(&mut has_gap);
+        if !*has_gap && let Ok(place) = self.waiting.try_reserve() {
+            place.send(publication);
+            return true;
+        }
+        *has_gap = true;
+        // The message's own `Drop` may publish.
+        drop(has_gap);
+        self.meters.dropped(Dropped::Node).inc();
+        false
+    }
+
+    fn enqueue_gap(&self, has_gap: &mut bool) {
+        if *has_gap && let Ok(place) = self.waiting.try_reserve() {
+            place.send(QueuedPublication::Gap);
+            *has_gap = false;
+        }
+    }
+
+    fn hand_gap(&self) {
+        self.meters.gaps.inc();
+        let subscribers = self.subscribers.lock().clone();
+        for callback in subscribers.values() {
+            callback(Err(Missed));
         }
     }
 
@@ -156,10 +188,11 @@ impl<M: DeserializeOwned + Clone + Send + 'static> TopicFanout<M> {
                     Ok(message) => message,
                     Err(error) => {
                         self.meters.note_unreadable(std::any::type_name::<M>(), &error);
-                        return;
+                        return self.hand_gap();
                     }
                 }
             }
+            QueuedPublication::Gap => return self.hand_gap(),
         };
         let subscribers = self.subscribers.lock().clone();
         let (mut heard, mut missed) = (0, 0);
@@ -167,12 +200,18 @@ impl<M: DeserializeOwned + Clone + Send + 'static> TopicFanout<M> {
             for (_, callback) in
                 subscribers.iter().filter(|(who, _)| !(is_relayed && matches!(who, SubscriberId::Bridge(_))))
             {
-                if callback(message.clone()) { heard += 1 } else { missed += 1 }
+                if callback(Ok(message.clone())) {
+                    heard += 1;
+                } else {
+                    missed += 1;
+                    callback(Err(Missed));
+                }
             }
         }));
         if handed.is_err() {
             tracing::debug!(kind = std::any::type_name::<M>(), "a publication's `Clone` panicked");
             self.meters.dropped(Dropped::Unreadable).inc();
+            self.hand_gap();
         }
         // The last copy of it.
         if catch_unwind(AssertUnwindSafe(|| drop(message))).is_err() {
@@ -187,11 +226,36 @@ impl<M: DeserializeOwned + Clone + Send + 'static> ErasedFanout for TopicFanout<
     fn offer(&self, payload: Bytes) {
         let bytes = payload.len();
         let before = self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        let has_room = before + bytes <= WAITING_BYTES_MAX;
-        if !has_room || self.waiting.try_send(QueuedPublication::Frame(payload)).is_err() {
-            self.bytes.fetch_sub(bytes, Ordering::Relaxed);
+        if before + bytes > WAITING_BYTES_MAX {
             self.meters.dropped(Dropped::Node).inc();
+            self.note_gap();
+        } else if self.enqueue(QueuedPublication::Frame(payload)) {
+            return;
         }
+        self.bytes.fetch_sub(bytes, Ordering::Relaxed);
+    }
+
+    fn note_gap(&self) {
+        let mut has_gap = self.has_gap.lock();
+        *has_gap = true;
+        self.enqueue_gap(&mut has_gap);
+    }
+
+    fn peer_values(&self) -> &Arc<PeerValues> {
+        &self.peer_values
+    }
+
+    fn leave(&self, who: SubscriberId) -> bool {
+        let mut subscribers = self.subscribers.lock();
+        if !subscribers.contains_key(&who) {
+            return false;
+        }
+        let gone = Arc::make_mut(&mut subscribers).remove(&who);
+        self.count.store(subscribers.len(), Ordering::Relaxed);
+        drop(subscribers);
+        drop(gone);
+        self.meters.subscribers.dec();
+        true
     }
 
     fn end(&self) {
@@ -229,6 +293,7 @@ async fn spread<M: DeserializeOwned + Clone + Send + 'static>(
         for publication in batch.drain(..) {
             fanout.hand(publication, &mut decoder, limit);
         }
+        fanout.enqueue_gap(&mut fanout.has_gap.lock());
         drop(fanout);
         tokio::task::yield_now().await;
     }

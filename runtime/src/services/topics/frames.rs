@@ -1,6 +1,7 @@
 //! The frames of the protocol `topics`.
 //!
-//! The first byte says which it is; numbers are little-endian.
+//! The first byte says which it is; numbers are little-endian. Receipts, losses and values go only to peers that announce
+//! `Capability::TopicReceipts`.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,9 @@ const PROTOCOL: &str = "topics";
 const NOTICE: u8 = 1;
 const PUBLICATION: u8 = 2;
 const AGAIN: u8 = 3;
+const RECEIPT: u8 = 4;
+const LOST: u8 = 5;
+const VALUE: u8 = 6;
 
 /// The longest notice that is read.
 const NOTICE_BYTES_MAX: usize = 1 << 20;
@@ -39,6 +43,12 @@ pub(crate) enum TopicFrame {
     Publication(TopicNumber, Bytes),
     /// A notice did not follow what is known: tell the whole.
     Again,
+    /// The sender has applied the receiver's notices up to the one with this topic, and has sent its values for those topics.
+    Receipt(TopicNumber),
+    /// The sender has dropped publications to this topic of the receiver.
+    Lost(TopicNumber),
+    /// The sender's value for this topic of the receiver. An empty one removes it.
+    Value(TopicNumber, Bytes),
 }
 
 impl TopicFrame {
@@ -56,8 +66,11 @@ impl TopicFrame {
     pub(super) fn read(mut frame: Bytes) -> Option<Self> {
         match frame.try_get_u8().ok()? {
             NOTICE => decode(&frame, NOTICE_BYTES_MAX).ok().map(Self::Notice),
-            PUBLICATION => Some(Self::Publication(TopicNumber(frame.try_get_u64_le().ok()?), frame)),
+            PUBLICATION => Some(Self::Publication(read_number(&mut frame)?, frame)),
             AGAIN if frame.is_empty() => Some(Self::Again),
+            RECEIPT => Some(Self::Receipt(read_number(&mut frame)?)),
+            LOST => Some(Self::Lost(read_number(&mut frame)?)),
+            VALUE => Some(Self::Value(read_number(&mut frame)?, frame)),
             _ => None,
         }
     }
@@ -69,14 +82,23 @@ impl TopicFrame {
                 out.put_u8(NOTICE);
                 encode(notice, form, out).expect("a derived Serialize of plain data does not refuse");
             }
-            Self::Publication(number, payload) => {
-                out.put_u8(PUBLICATION);
-                out.put_u64_le(number.0);
-                out.extend_from_slice(payload);
-            }
+            Self::Publication(number, payload) => write_numbered(PUBLICATION, *number, payload, out),
             Self::Again => out.put_u8(AGAIN),
+            Self::Receipt(number) => write_numbered(RECEIPT, *number, &[], out),
+            Self::Lost(number) => write_numbered(LOST, *number, &[], out),
+            Self::Value(number, value) => write_numbered(VALUE, *number, value, out),
         }
     }
+}
+
+fn read_number(frame: &mut Bytes) -> Option<TopicNumber> {
+    frame.try_get_u64_le().ok().map(TopicNumber)
+}
+
+fn write_numbered(kind: u8, number: TopicNumber, payload: &[u8], out: &mut BytesMut) {
+    out.put_u8(kind);
+    out.put_u64_le(number.0);
+    out.extend_from_slice(payload);
 }
 
 #[cfg(test)]
@@ -89,14 +111,23 @@ mod tests {
         let notice = Notice { base: Version(1), version: Version(3), changes: vec![change] };
         let publication = TopicFrame::Publication(TopicNumber(7), Bytes::from_static(b"words"));
         // What an earlier version says and looks for.
-        let kept: [&[u8]; 3] = [
+        let kept: [&[u8]; 6] = [
             b"\x01\x83\xA4base\x01\xA7version\x03\xA7changes\x91\x82\xA5topic\xA6prices\xA6number\x07",
             b"\x02\x07\0\0\0\0\0\0\0words",
             b"\x03",
+            b"\x04\x07\0\0\0\0\0\0\0",
+            b"\x05\x07\0\0\0\0\0\0\0",
+            b"\x06\x07\0\0\0\0\0\0\0value",
         ];
-        for (word, kept) in
-            [TopicFrame::Notice(notice), publication.clone(), TopicFrame::Again].into_iter().zip(kept)
-        {
+        let frames = [
+            TopicFrame::Notice(notice),
+            publication.clone(),
+            TopicFrame::Again,
+            TopicFrame::Receipt(TopicNumber(7)),
+            TopicFrame::Lost(TopicNumber(7)),
+            TopicFrame::Value(TopicNumber(7), Bytes::from_static(b"value")),
+        ];
+        for (word, kept) in frames.into_iter().zip(kept) {
             let mut out = BytesMut::new();
             word.write(Form::Named, &mut out);
             assert_eq!(out, kept);
@@ -105,7 +136,7 @@ mod tests {
         let mut out = BytesMut::new();
         publication.write(Form::Compact, &mut out);
         assert_eq!(&out[..], b"\x02\x07\0\0\0\0\0\0\0words", "golden");
-        for frame in [&b""[..], b"\x00", b"\x01", b"\x01\xc1", b"\x02\x07", b"\x03\x00", b"\x04"] {
+        for frame in [&b""[..], b"\x00", b"\x01", b"\x01\xc1", b"\x02\x07", b"\x03\x00", b"\x04", b"\x07"] {
             assert_eq!(TopicFrame::read(Bytes::copy_from_slice(frame)), None, "{frame:?}");
         }
     }

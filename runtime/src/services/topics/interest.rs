@@ -36,6 +36,8 @@ pub struct Own {
     steps: BTreeMap<Version, Change>,
     /// Where each topic's last step stands.
     at: BTreeMap<String, Version>,
+    /// No step up to this version is an end.
+    forgotten: Version,
 }
 
 /// What one peer has subscribers for, as far as it told.
@@ -71,6 +73,11 @@ impl Own {
         self.version
     }
 
+    /// The number of the topic that began last. Numbers grow with the versions of their steps.
+    pub(super) fn last(&self) -> TopicNumber {
+        self.last
+    }
+
     /// What changed after a version, at most so many steps, and the version that is known with them. From nothing on, what has ended is left
     /// out.
     #[must_use]
@@ -87,12 +94,17 @@ impl Own {
 
     /// Forgets what has ended, up to a version that everybody was told.
     pub fn forget(&mut self, upto: Version) {
-        let ended = self.steps.range(..=upto).filter(|(_, change)| change.number.is_none());
+        if upto <= self.forgotten {
+            return;
+        }
+        let unseen = self.steps.range(self.forgotten..=upto);
+        let ended = unseen.filter(|(_, change)| change.number.is_none());
         for version in ended.map(|(&version, _)| version).collect::<Vec<_>>() {
             if let Some(change) = self.steps.remove(&version) {
                 self.at.remove(&change.topic);
             }
         }
+        self.forgotten = upto.min(self.version);
     }
 
     fn step(&mut self, topic: &str, number: Option<TopicNumber>) {

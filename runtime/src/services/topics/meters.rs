@@ -19,7 +19,7 @@ pub(super) enum Dropped {
     Subscriber,
     /// More waits on this node to be handed to subscribers than it hands on.
     Node,
-    /// The link to a node with subscribers has no room, or is gone.
+    /// The link to a node with subscribers has no room or is gone, or the message cannot be encoded for it.
     Link,
     /// It is none of the subscribers' type, or that type's own code panicked.
     Unreadable,
@@ -31,6 +31,7 @@ pub(super) struct TopicMeters {
     pub(super) published: Counter,
     pub(super) frames: Counter,
     pub(super) delivered: Counter,
+    pub(super) gaps: Counter,
     pub(super) subscribers: Gauge,
     pub(super) topics: Gauge,
     subscriber_full: Counter,
@@ -49,6 +50,8 @@ impl TopicMeters {
             published: metrics.counter("synod_topic_published", "Publications on this node"),
             frames: metrics.counter("synod_topic_frames", "Publications sent to other nodes"),
             delivered: metrics.counter("synod_topic_delivered", "Publications handed to subscribers here"),
+            gaps: metrics
+                .counter("synod_topic_gaps", "Times that a topic on this node may have missed publications"),
             subscribers: metrics.gauge("synod_topic_subscribers", "Subscriptions on this node"),
             topics: metrics.gauge("synod_topics", "Topics that somebody on this node holds or subscribes to"),
             subscriber_full: reason("subscriber"),

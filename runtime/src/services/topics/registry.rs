@@ -1,21 +1,24 @@
 //! The topics of a node: who subscribes here, and which peers have subscribers.
 //!
-//! A table. What it has to tell peers it gives to whoever asks; it sends nothing itself.
+//! Frames are sent while the table is locked, so that each goes over the connection that it was made for.
 
 use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use parking_lot::{RwLock, RwLockReadGuard};
 use serde::de::DeserializeOwned;
 use synod_protocols::vec_map::VecMap;
 use synod_protocols::{NodeId, SessionId};
+use synod_transport::LinkError;
 use tokio::sync::Notify;
+use tokio::time::timeout;
 
 use crate::actor::ActorSystem;
 use crate::address::stable_hash;
-use crate::cluster::Courier;
 use crate::node::Service;
 use crate::services::topics::error::TopicError;
 use crate::services::topics::fanout::{ErasedFanout, TopicFanout};
@@ -24,14 +27,21 @@ use crate::services::topics::interest::{
     Learned, NAME_BYTES_MAX, Own, TOPICS_MAX, Theirs, TopicNumber, Version,
 };
 use crate::services::topics::meters::TopicMeters;
+use crate::services::topics::peer::{Peer, SubscribedTopics};
+use crate::services::topics::sender::FrameSender;
+
+/// Maximum time that a subscriber waits for the receipts of peers.
+const RECEIPT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The topics of a node.
 pub(crate) struct TopicRegistry {
     pub(super) system: ActorSystem,
-    courier: Arc<dyn Courier>,
+    pub(super) sender: FrameSender,
     pub(super) meters: TopicMeters,
     /// Told when there is something to tell a peer, and at the end.
     pub(super) changed: Arc<Notify>,
+    /// Told when `State::ready` changes.
+    ready_changed: Notify,
     state: RwLock<State>,
 }
 
@@ -42,9 +52,10 @@ pub(super) struct Routes(RwLock<VecMap<NodeId, TopicNumber>>);
 struct State {
     own: Own,
     open: BTreeMap<String, OpenTopic>,
-    /// The topics with subscribers here.
-    numbers: BTreeMap<TopicNumber, Arc<dyn ErasedFanout>>,
+    numbers: SubscribedTopics,
     peers: VecMap<NodeId, Peer>,
+    /// The subscribers of the topics up to this one wait for no peer.
+    ready: TopicNumber,
     has_ended: bool,
 }
 
@@ -55,32 +66,22 @@ struct OpenTopic {
     number: Option<TopicNumber>,
     /// How often it was opened and not closed. Only whoever has it open adds subscribers.
     handles: usize,
+    /// Whether a handle was awaited before the first subscriber came. The topic counts as subscribed meanwhile.
+    expects_subscriber: bool,
+    /// This node's value, or nothing.
+    value: Bytes,
 }
-
-/// A peer over one connection.
-struct Peer {
-    session: SessionId,
-    told: Version,
-    theirs: Theirs,
-    /// Whether it has to tell the whole.
-    has_gap: bool,
-}
-
-/// Something to be told to a peer over one connection.
-pub(super) struct PeerFrame {
-    pub(super) to: NodeId,
-    session: SessionId,
-    pub(super) word: TopicFrame,
-}
-
-/// How many changes one notice tells.
-const CHANGES_MAX: usize = 512;
 
 impl TopicRegistry {
     pub(super) fn new(system: ActorSystem) -> Self {
-        let meters = TopicMeters::new(system.metrics());
-        let courier = system.courier();
-        Self { system, courier, meters, changed: Arc::default(), state: RwLock::default() }
+        Self {
+            sender: FrameSender::new(&system),
+            meters: TopicMeters::new(system.metrics()),
+            system,
+            changed: Arc::default(),
+            ready_changed: Notify::new(),
+            state: RwLock::default(),
+        }
     }
 
     /// The subscribers of a topic here, and the way to those elsewhere. Owed: [`TopicRegistry::close`].
@@ -101,14 +102,16 @@ impl TopicRegistry {
         let place = stable_hash(topic.as_bytes()) as usize;
         let fanout = TopicFanout::<M>::start(&self.system.core, place, self.meters.clone());
         let routes = Arc::new(Routes(RwLock::new(state.routes(topic))));
-        let open = OpenTopic { fanout: fanout.clone(), routes: routes.clone(), number: None, handles: 1 };
+        let open = OpenTopic {
+            fanout: fanout.clone(),
+            routes: routes.clone(),
+            number: None,
+            handles: 1,
+            expects_subscriber: false,
+            value: Bytes::new(),
+        };
         state.open.insert(topic.to_owned(), open);
         Ok((fanout, routes))
-    }
-
-    /// The way to peers.
-    pub(super) fn courier(&self) -> &dyn Courier {
-        &*self.courier
     }
 
     /// Whoever opened a topic lets go of it.
@@ -133,7 +136,9 @@ impl TopicRegistry {
         }
         let State { own, open: all, numbers, .. } = &mut *state;
         let Some(open) = all.get_mut(topic) else { return };
-        let is_empty = open.fanout.is_empty();
+        let has_no_subscriber = open.fanout.is_empty();
+        open.expects_subscriber &= has_no_subscriber && open.handles > 0;
+        let is_empty = has_no_subscriber && !open.expects_subscriber;
         let is_news = open.number.is_some() == is_empty;
         match open.number {
             None if !is_empty => {
@@ -144,25 +149,69 @@ impl TopicRegistry {
             Some(number) if is_empty => {
                 own.end(topic);
                 open.number = None;
+                open.fanout.peer_values().clear();
                 numbers.remove(&number);
             }
             Some(_) | None => {}
         }
-        let ended = if is_empty && open.handles == 0 { all.remove(topic) } else { None };
+        let is_unused = is_empty && open.handles == 0 && open.value.is_empty();
+        let ended = if is_unused { all.remove(topic) } else { None };
+        if is_news {
+            // Not left to a task: the notice should leave before the request that makes a peer publish.
+            self.send_or_defer(&mut state);
+        }
         // Messages may go with it, whose own code must not find the registry locked.
         drop(state);
         drop(ended);
-        if is_news {
-            self.changed.notify_one();
+    }
+
+    /// Subscribes this node to an open topic until its first subscriber comes, or its last handle goes.
+    pub(super) fn expect_subscriber(&self, topic: &str) {
+        if let Some(open) = self.state.write().open.get_mut(topic) {
+            open.expects_subscriber = true;
         }
+        self.settle(topic);
+    }
+
+    /// Completes when each connected peer has confirmed this node's subscription, or is overdue.
+    pub(super) fn ready(self: Arc<Self>, topic: &str) -> BoxFuture<'static, ()> {
+        let number = self.state.read().open.get(topic).and_then(|open| open.number).unwrap_or_default();
+        Box::pin(async move {
+            let confirmed: BoxFuture<'_, ()> = Box::pin(async {
+                loop {
+                    let changed = self.ready_changed.notified();
+                    if self.is_ready(number) {
+                        return;
+                    }
+                    changed.await;
+                }
+            });
+            if timeout(RECEIPT_TIMEOUT, confirmed).await.is_err() {
+                self.stop_waiting(number);
+            }
+        })
+    }
+
+    /// Replaces this node's value for an open topic, and sends it to the peers with subscribers.
+    pub(super) fn set_value(&self, topic: &str, value: Bytes) {
+        let mut state = self.state.write();
+        for peer in state.peers.values_mut() {
+            if let Some(number) = peer.theirs.number(topic) {
+                peer.values.insert(number, value.clone());
+            }
+        }
+        if let Some(open) = state.open.get_mut(topic) {
+            open.value = value;
+        }
+        self.send_or_defer(&mut state);
     }
 
     /// A connection to a peer came up: it knows nothing.
     pub(super) fn meet(&self, peer: NodeId, session: SessionId) {
-        let fresh = Peer { session, told: Version(0), theirs: Theirs::default(), has_gap: false };
         let mut state = self.state.write();
+        let fresh = Peer::new(session, &state.own);
         if let Some(before) = state.peers.insert(peer, fresh) {
-            state.reroute(peer, before.theirs.topics());
+            state.end_connection(peer, &before);
         }
         drop(state);
         self.changed.notify_one();
@@ -180,20 +229,16 @@ impl TopicRegistry {
         if state.peers.get(&peer).is_some_and(|known| known.session == session)
             && let Some(gone) = state.peers.remove(&peer)
         {
-            state.reroute(peer, gone.theirs.topics());
+            state.end_connection(peer, &gone);
         }
+        drop(state);
+        self.changed.notify_one();
     }
 
     /// Hears what a peer says.
     pub(super) fn hear(&self, from: NodeId, session: SessionId, frame: Bytes) {
         match TopicFrame::read(frame) {
-            Some(TopicFrame::Publication(number, payload)) => {
-                let fanout = self.state.read().numbers.get(&number).cloned();
-                // It may have been sent before the peer heard that the last subscriber has gone.
-                if let Some(fanout) = fanout {
-                    fanout.offer(payload);
-                }
-            }
+            Some(TopicFrame::Publication(number, payload)) => self.receive(from, number, payload),
             Some(TopicFrame::Notice(notice)) => self.learn(from, session, &notice),
             Some(TopicFrame::Again) => {
                 if let Some(peer) = self.state.write().peers.get_mut(&from) {
@@ -201,68 +246,127 @@ impl TopicRegistry {
                 }
                 self.changed.notify_one();
             }
+            Some(TopicFrame::Receipt(upto)) => self.confirm(from, session, upto),
+            Some(TopicFrame::Lost(number)) => {
+                if let Some(fanout) = self.state.read().numbers.get(&number) {
+                    fanout.note_gap();
+                }
+            }
+            Some(TopicFrame::Value(number, value)) => {
+                let state = self.state.read();
+                if state.peers.get(&from).is_some_and(|peer| peer.session == session)
+                    && let Some(fanout) = state.numbers.get(&number)
+                {
+                    fanout.peer_values().set(from, &value);
+                }
+            }
             None => {
-                let peer = self.courier().name_of(from);
+                let peer = self.sender.courier.name_of(from);
                 tracing::warn!(node = %self.system.name(), peer, "a frame about topics was not understood");
             }
         }
     }
 
-    /// What is to be told to peers now.
-    pub(super) fn pending_frames(&self) -> Vec<PeerFrame> {
-        let mut state = self.state.write();
-        let known = state.peers.values().map(|peer| peer.told).min().unwrap_or(state.own.version());
-        state.own.forget(known);
-        let mut pending_frames = Vec::new();
-        for (&to, peer) in &state.peers {
-            let session = peer.session;
-            if peer.has_gap {
-                pending_frames.push(PeerFrame { to, session, word: TopicFrame::Again });
-            }
-            let base = peer.told;
-            if base < state.own.version() {
-                let (version, changes) = state.own.since(base, CHANGES_MAX);
-                let word = TopicFrame::Notice(Notice { base, version, changes });
-                pending_frames.push(PeerFrame { to, session, word });
-            }
-        }
-        pending_frames
+    /// Sends what is due to all peers. Returns `false` if a link had no room.
+    pub(super) fn retry(&self) -> bool {
+        self.send_due(&mut self.state.write())
     }
 
-    /// A peer was told.
-    pub(super) fn told(&self, outgoing: &PeerFrame) {
-        let mut state = self.state.write();
-        let peer = state.peers.get_mut(&outgoing.to).filter(|peer| peer.session == outgoing.session);
-        match (&outgoing.word, peer) {
-            (TopicFrame::Again, Some(peer)) => peer.has_gap = false,
-            (TopicFrame::Notice(notice), Some(peer)) if peer.told == notice.base => {
-                peer.told = notice.version
-            }
-            // It has asked for the whole meanwhile, or has another connection.
-            (TopicFrame::Notice(_) | TopicFrame::Again | TopicFrame::Publication(..), _) => {}
+    fn send_or_defer(&self, state: &mut State) {
+        if !self.send_due(state) {
+            self.changed.notify_one();
         }
+    }
+
+    /// As [`TopicRegistry::retry`]. It also wakes the subscribers that no longer have to wait.
+    fn send_due(&self, state: &mut State) -> bool {
+        let mut is_done = true;
+        let mut known = state.own.version();
+        let mut ready = TopicNumber(u64::MAX);
+        for (&node, peer) in &mut state.peers {
+            match peer.send_due(node, &state.own, &state.numbers, &self.sender) {
+                Ok(()) if peer.told < state.own.version() => self.changed.notify_one(),
+                // The registry hears that it is gone, and is told when there is another.
+                Ok(()) | Err(LinkError::Closed | LinkError::Broken(_)) => {}
+                Err(LinkError::Full) => is_done = false,
+                // No link refuses so little. One that does costs that peer its topics, not everybody theirs.
+                Err(error @ LinkError::TooLarge { .. }) => {
+                    let peer = self.sender.courier.name_of(node);
+                    tracing::warn!(peer, %error, "a peer cannot be told of subscribers here");
+                }
+            }
+            known = known.min(peer.told);
+            ready = ready.min(peer.confirmed.max(peer.overdue));
+        }
+        state.own.forget(known);
+        if state.ready != ready {
+            state.ready = ready;
+            self.ready_changed.notify_waiters();
+        }
+        is_done
+    }
+
+    fn is_ready(&self, number: TopicNumber) -> bool {
+        number <= self.state.read().ready
+    }
+
+    /// Releases all subscribers that wait for the peers that have not confirmed this topic.
+    fn stop_waiting(&self, number: TopicNumber) {
+        let mut state = self.state.write();
+        let last = state.own.last();
+        for peer in state.peers.values_mut() {
+            if peer.confirmed < number {
+                peer.overdue = last;
+            }
+        }
+        self.send_or_defer(&mut state);
+    }
+
+    fn receive(&self, from: NodeId, number: TopicNumber, payload: Bytes) {
+        let state = self.state.read();
+        // It may have been sent before the peer heard that the last subscriber has gone.
+        let Some(fanout) = state.numbers.get(&number) else { return };
+        // It has overtaken a late receipt, and must not overtake the gap.
+        if state.peers.get(&from).is_some_and(|peer| peer.is_late_for(number)) {
+            fanout.note_gap();
+        }
+        fanout.offer(payload);
+    }
+
+    fn confirm(&self, from: NodeId, session: SessionId, upto: TopicNumber) {
+        let state = &mut *self.state.write();
+        let Some(peer) = state.peers.get_mut(&from).filter(|peer| peer.session == session) else { return };
+        peer.confirm(upto, &state.numbers);
+        self.send_or_defer(state);
     }
 
     fn learn(&self, from: NodeId, session: SessionId, notice: &Notice) {
-        let mut state = self.state.write();
+        let mut guard = self.state.write();
+        let state = &mut *guard;
         let Some(peer) = state.peers.get_mut(&from).filter(|peer| peer.session == session) else { return };
         // The whole takes the place of all that was known.
         let before = if notice.base == Version(0) { mem::take(&mut peer.theirs) } else { Theirs::default() };
         let learned = peer.theirs.learn(notice.base, notice.version, &notice.changes);
         peer.has_gap |= learned == Learned::Gap;
+        for change in &notice.changes {
+            let Some(number) = peer.theirs.number(&change.topic) else { continue };
+            peer.receipt = peer.receipt.max(Some(number));
+            if let Some(open) = state.open.get(&change.topic)
+                && !open.value.is_empty()
+            {
+                peer.values.insert(number, open.value.clone());
+            }
+        }
         let changed = notice.changes.iter().map(|change| change.topic.as_str());
         state.reroute(from, before.topics().chain(changed));
-        drop(state);
-        match learned {
-            Learned::Well => {}
-            Learned::Gap => self.changed.notify_one(),
-            Learned::Cut => {
-                let peer = self.courier().name_of(from);
-                tracing::warn!(
-                    node = %self.system.name(), peer, remembered = TOPICS_MAX,
-                    "it subscribes to more topics than are remembered: what is published to the others does not reach it"
-                );
-            }
+        self.send_or_defer(state);
+        drop(guard);
+        if learned == Learned::Cut {
+            let peer = self.sender.courier.name_of(from);
+            tracing::warn!(
+                node = %self.system.name(), peer, remembered = TOPICS_MAX,
+                "it subscribes to more topics than are remembered: what is published to the others does not reach it"
+            );
         }
     }
 }
@@ -272,6 +376,15 @@ impl State {
     fn routes(&self, topic: &str) -> VecMap<NodeId, TopicNumber> {
         let peers = self.peers.iter();
         peers.filter_map(|(&node, peer)| Some((node, peer.theirs.number(topic)?))).collect()
+    }
+
+    /// The peer's subscriptions and values end with the connection, and publications may have been on their way.
+    fn end_connection(&self, node: NodeId, peer: &Peer) {
+        self.reroute(node, peer.theirs.topics());
+        for fanout in self.numbers.values() {
+            fanout.note_gap();
+            fanout.peer_values().set(node, &[]);
+        }
     }
 
     /// What a peer has subscribers for has changed among these topics, and in no other.

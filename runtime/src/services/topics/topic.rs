@@ -1,25 +1,27 @@
 //! [`Topic`]: a name under which messages of one type are published, and to which actors and programs subscribe.
 
+use std::future::pending;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_protocols::NodeId;
-use synod_transport::LinkError;
-use tokio::sync::mpsc::channel;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
-use crate::actor::{Accepts, ActorRef, CallRules, RemoteMessage};
-use crate::address::{ProtocolId, stable_hash};
+use crate::actor::{Accepts, ActorRef, CallRules, CloneMessage, RemoteMessage};
+use crate::address::stable_hash;
+use crate::error::Cause;
 use crate::node::Node;
-use crate::services::topics::error::{PublishError, SubscribeError, TopicError};
-use crate::services::topics::fanout::{ErasedFanout as _, SubscriberId, TopicFanout};
-use crate::services::topics::frames::TopicFrame;
+use crate::services::topics::error::{Missed, PublishError, SubscribeError, TopicError};
+use crate::services::topics::fanout::{ErasedFanout, SubscriberFn, SubscriberId, TopicFanout};
 use crate::services::topics::meters::Dropped;
+use crate::services::topics::peer_values::PeerValues;
 use crate::services::topics::registry::{Routes, TopicRegistry};
-use crate::services::topics::subscription::{Subscription, UnsubscribeGuard};
+use crate::services::topics::sender::LaneShare;
+use crate::services::topics::subscription::{SubscriberGuard, Subscription};
 use crate::wire::{Form, encode};
 
 /// A topic as one node holds it. Clones are the same topic.
@@ -31,6 +33,7 @@ use crate::wire::{Form, encode};
 /// async fn echo(node: &Node) -> Result<Option<String>, Box<dyn std::error::Error>> {
 ///     let sold = node.topic::<String>("sold")?;
 ///     let mut listener = sold.listen(NonZeroUsize::MIN);
+///     listener.ready().await;
 ///     sold.publish("tea".to_owned())?;
 ///     Ok(listener.next().await)
 /// }
@@ -44,7 +47,6 @@ struct TopicInner<M> {
     name: String,
     fanout: Arc<TopicFanout<M>>,
     routes: Arc<Routes>,
-    protocol: ProtocolId,
 }
 
 /// What became of a publication.
@@ -66,14 +68,13 @@ impl Node {
     ///
     /// # Errors
     /// [`TopicError`].
-    pub fn topic<M: Serialize + DeserializeOwned + Clone + Send + 'static>(
+    pub fn topic<M: Serialize + DeserializeOwned + CloneMessage + Send + 'static>(
         &self,
         name: &str,
     ) -> Result<Topic<M>, TopicError> {
         let registry: Arc<TopicRegistry> = self.service().expect("every node starts with this service");
         let (fanout, routes) = registry.open(name)?;
-        let inner =
-            TopicInner { registry, name: name.to_owned(), fanout, routes, protocol: TopicFrame::protocol() };
+        let inner = TopicInner { registry, name: name.to_owned(), fanout, routes };
         Ok(Topic { inner: Arc::new(inner) })
     }
 }
@@ -109,43 +110,100 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
         sent
     }
 
-    /// Sends a message to other nodes with subscribers.
-    fn send(&self, message: &M, is_meant: &dyn Fn(NodeId) -> bool) -> Result<Publication, PublishError> {
-        let TopicInner { registry, routes, protocol, .. } = &*self.inner;
-        let mut publication = Publication { nodes: 0, missed: 0 };
-        if !routes.nodes().keys().any(|node| is_meant(*node)) {
-            return Ok(publication);
+    /// As [`Topic::publish`], for what clients can cause without bound. It leaves three quarters of a link's room to other protocols,
+    /// and also waits on this node as bytes, which have a limit.
+    ///
+    /// # Errors
+    /// [`PublishError`]. No subscriber gets the message then.
+    #[doc(hidden)]
+    pub fn publish_with_low_priority(&self, message: &M) -> Result<Publication, PublishError> {
+        CallRules::check_write_or(PublishError::Encode)?;
+        let payload = encoded(message)?;
+        let TopicInner { registry, fanout, routes, .. } = &*self.inner;
+        let sent = send_to_peers(registry, routes, Some(&payload), &|_| true, LaneShare::Quarter);
+        registry.meters.published.inc();
+        if !fanout.is_empty() {
+            fanout.offer(payload);
         }
-        // The message's own code runs here: the routes are not locked meanwhile. With names: other nodes may run another version.
-        let mut payload = BytesMut::new();
-        encode(message, Form::Named, &mut payload)
-            .map_err(|error| PublishError::Encode(error.to_string()))?;
-        let bytes = payload.len();
-        if bytes > Publication::BYTES_MAX {
-            return Err(PublishError::TooLarge { bytes });
-        }
-        let payload = payload.freeze();
-        for (&node, &number) in routes.nodes().iter().filter(|(node, _)| is_meant(**node)) {
-            let word = TopicFrame::Publication(number, payload.clone());
-            match registry.courier().send(node, *protocol, &mut |form, out| word.write(form, out)) {
-                Ok(()) => publication.nodes += 1,
-                // One node that cannot have it is no reason for the others to miss it.
-                Err(
-                    LinkError::Full | LinkError::Closed | LinkError::Broken(_) | LinkError::TooLarge { .. },
-                ) => publication.missed += 1,
-            }
-        }
-        registry.meters.frames.inc_by(publication.nodes as u64);
-        registry.meters.dropped(Dropped::Link).inc_by(publication.missed as u64);
-        Ok(publication)
+        Ok(sent)
     }
 
-    /// Lets an actor of this node hear what is published from here on, until it stops or [`Topic::unsubscribe`] is called. Publications are
+    /// Sends a message to other nodes with subscribers.
+    fn send(&self, message: &M, is_meant: &dyn Fn(NodeId) -> bool) -> Result<Publication, PublishError> {
+        let TopicInner { registry, routes, .. } = &*self.inner;
+        if !routes.nodes().keys().any(|node| is_meant(*node)) {
+            return Ok(Publication { nodes: 0, missed: 0 });
+        }
+        // The message's own code runs here: the routes are not locked meanwhile.
+        let payload = encoded(message);
+        let sent = send_to_peers(registry, routes, payload.as_ref().ok(), is_meant, LaneShare::Whole);
+        payload.map(|_| sent)
+    }
+
+    /// Waits until the other nodes publish to this node's subscribers. That takes one round trip for the first subscriber of a topic.
+    ///
+    /// From then on, a subscriber gets each publication or learns that it has [`Missed`] some. You may also call it first, and subscribe
+    /// while you hold this handle. It waits for at most a second, and not for nodes without a connection or of release 0.3.0.
+    pub fn ready(&self) -> BoxFuture<'static, ()> {
+        let TopicInner { registry, name, .. } = &*self.inner;
+        registry.expect_subscriber(name);
+        registry.clone().ready(name)
+    }
+
+    /// Lets an actor of this node hear what is published, until it stops or [`Topic::unsubscribe`] is called. Publications are
     /// told to it as if by [`ActorRef::try_tell`]: with a full mailbox it misses some.
+    ///
+    /// Await [`Topic::ready`] before you make another node publish. The messages of an `#[actor]` have the names of its type and
+    /// method, such as `MeterAdd`.
     ///
     /// # Errors
     /// [`SubscribeError`].
     pub fn subscribe<I>(&self, actor: &ActorRef<I>) -> Result<(), SubscribeError>
+    where
+        I: Accepts<M>,
+        M: RemoteMessage,
+    {
+        self.subscribe_actor(actor, Arc::default(), Box::pin(pending::<()>()))
+    }
+
+    /// As [`Topic::subscribe`]. After the actor may have [`Missed`] publications, it gets the message that `missed` returns.
+    ///
+    /// That message waits for room in the mailbox, so later publications can arrive before it.
+    ///
+    /// # Errors
+    /// [`SubscribeError`].
+    pub fn subscribe_with_missed<I, N>(
+        &self,
+        actor: &ActorRef<I>,
+        missed: impl Fn() -> N + Send + 'static,
+    ) -> Result<(), SubscribeError>
+    where
+        I: Accepts<M> + Accepts<N>,
+        M: RemoteMessage,
+        N: RemoteMessage,
+    {
+        let gap = Arc::new(Notify::new());
+        let (due, listener) = (gap.clone(), actor.clone());
+        let report_gaps = async move {
+            loop {
+                due.notified().await;
+                let message = missed();
+                let told = listener.tell::<N>(message).await;
+                if told.is_err_and(|error| error.cause == Cause::MailboxFull) {
+                    due.notify_one();
+                }
+            }
+        };
+        self.subscribe_actor(actor, gap, Box::pin(report_gaps))
+    }
+
+    /// `gap` is notified of each gap, and `report_gaps` runs for as long as the actor subscribes.
+    fn subscribe_actor<I>(
+        &self,
+        actor: &ActorRef<I>,
+        gap: Arc<Notify>,
+        report_gaps: BoxFuture<'static, ()>,
+    ) -> Result<(), SubscribeError>
     where
         I: Accepts<M>,
         M: RemoteMessage,
@@ -155,7 +213,13 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
         let (leaves, left) = oneshot::channel::<()>();
         let (listener, end) = (actor.clone(), registry.system.bind(actor));
         // Who is taken out takes the sender along, which ends the watch.
-        let callback = move |message: M| !leaves.is_closed() && listener.try_tell(message).is_ok();
+        let callback = move |received: Result<M, Missed>| match received {
+            Ok(message) => !leaves.is_closed() && listener.try_tell(message).is_ok(),
+            Err(Missed) => {
+                gap.notify_one();
+                true
+            }
+        };
         if !fanout.enter(who, Arc::new(callback)) {
             return Err(SubscribeError::Twice);
         }
@@ -164,6 +228,7 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
         let system = registry.system.clone();
         registry.system.core.run(stable_hash(name.as_bytes()) as usize, async move {
             tokio::select! {
+                biased;
                 _stopped = system.watch(&end) => {
                     fanout.leave(who);
                     if let Some(registry) = own.upgrade() {
@@ -171,6 +236,7 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
                     }
                 }
                 _unsubscribed = left => {}
+                () = report_gaps => {}
             }
         });
         Ok(())
@@ -186,7 +252,9 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
         left
     }
 
-    /// What is published from here on, for whoever is no actor. Beyond `room` publications that wait it misses some.
+    /// Subscribes code that is no actor. Beyond `room` publications that wait it misses some.
+    ///
+    /// Await [`Subscription::ready`] before you make another node publish.
     #[must_use]
     pub fn listen(&self, room: NonZeroUsize) -> Subscription<M> {
         self.listen_as(SubscriberId::Stream(self.inner.fanout.newcomer()), room)
@@ -198,21 +266,45 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
         self.listen_as(SubscriberId::Bridge(self.inner.fanout.newcomer()), room)
     }
 
-    fn listen_as(&self, who: SubscriberId, room: NonZeroUsize) -> Subscription<M> {
-        let inner = &self.inner;
-        let (sender, publications) = channel(room.get());
-        inner.fanout.enter(who, Arc::new(move |message| sender.try_send(message).is_ok()));
-        inner.registry.settle(&inner.name);
-        // A subscription keeps nothing of its node in memory. Its topic stays open for as long as it has subscribers.
-        let (registry, fanout) = (Arc::downgrade(&inner.registry), Arc::downgrade(&inner.fanout));
-        let name = inner.name.clone();
-        let leave = move || {
-            if let (Some(registry), Some(fanout)) = (registry.upgrade(), fanout.upgrade()) {
-                fanout.leave(who);
-                registry.settle(&name);
-            }
+    /// Subscribes a function, which the topic's task calls with each publication and gap. It must not block.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn on_receive(&self, receive: impl Fn(Result<M, Missed>) + Send + Sync + 'static) -> SubscriberGuard {
+        let callback = move |received: Result<M, Missed>| {
+            receive(received);
+            true
         };
-        Subscription::new(publications, UnsubscribeGuard(Some(Box::new(leave))))
+        self.enter(SubscriberId::Stream(self.inner.fanout.newcomer()), Arc::new(callback))
+    }
+
+    /// Replaces this node's value for the topic, of at most [`Publication::BYTES_MAX`] bytes. An empty one removes it.
+    ///
+    /// Each node with subscribers gets the latest value, also if it subscribes or connects later.
+    #[doc(hidden)]
+    pub fn set_value(&self, value: Bytes) {
+        assert!(value.len() <= Publication::BYTES_MAX, "the value of a topic fits into a frame");
+        self.inner.registry.set_value(&self.inner.name, value);
+    }
+
+    /// The values of the other nodes. They have arrived when a subscription is ready.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn peer_values(&self) -> &Arc<PeerValues> {
+        self.inner.fanout.peer_values()
+    }
+
+    fn listen_as(&self, who: SubscriberId, room: NonZeroUsize) -> Subscription<M> {
+        Subscription::new(room, &|callback| self.enter(who, callback))
+    }
+
+    /// The topic stays open for as long as it has subscribers.
+    fn enter(&self, who: SubscriberId, callback: SubscriberFn<M>) -> SubscriberGuard {
+        let TopicInner { registry, name, fanout, .. } = &*self.inner;
+        fanout.enter(who, callback);
+        registry.settle(name);
+        let erased: Arc<dyn ErasedFanout> = fanout.clone();
+        let fanout = Arc::downgrade(&erased);
+        SubscriberGuard { registry: Arc::downgrade(registry), fanout, topic: name.clone(), who }
     }
 
     fn who<I: Accepts<M>>(&self, actor: &ActorRef<I>) -> Option<SubscriberId>
@@ -235,4 +327,43 @@ impl<M> Clone for Topic<M> {
     fn clone(&self) -> Self {
         Self { inner: self.inner.clone() }
     }
+}
+
+/// With names: other nodes may run another version.
+fn encoded<M: Serialize>(message: &M) -> Result<Bytes, PublishError> {
+    let mut payload = BytesMut::new();
+    encode(message, Form::Named, &mut payload).map_err(|error| PublishError::Encode(error.to_string()))?;
+    let bytes = payload.len();
+    if bytes > Publication::BYTES_MAX {
+        return Err(PublishError::TooLarge { bytes });
+    }
+    Ok(payload.freeze())
+}
+
+/// Without a payload, the message could not be encoded, and all peers miss it.
+fn send_to_peers(
+    registry: &TopicRegistry,
+    routes: &Routes,
+    payload: Option<&Bytes>,
+    is_meant: &dyn Fn(NodeId) -> bool,
+    share: LaneShare,
+) -> Publication {
+    let mut publication = Publication { nodes: 0, missed: 0 };
+    for (&node, &topic) in routes.nodes().iter() {
+        if !is_meant(node) {
+            continue;
+        }
+        if payload.is_some_and(|it| registry.sender.send_publication(node, topic, it, share).is_ok()) {
+            publication.nodes += 1;
+            continue;
+        }
+        // One node that cannot have it is no reason for the others to miss it.
+        publication.missed += 1;
+        if registry.sender.note_loss(node, topic) {
+            registry.changed.notify_one();
+        }
+    }
+    registry.meters.frames.inc_by(publication.nodes as u64);
+    registry.meters.dropped(Dropped::Link).inc_by(publication.missed as u64);
+    publication
 }
