@@ -188,6 +188,36 @@ fn a_value_whose_fields_change_places_stays_and_one_that_panics_is_a_miss() {
     });
 }
 
+#[test]
+fn a_hit_is_decoded_once_wherever_it_is() {
+    thread_local! {
+        static DECODINGS: Cell<u32> = const { Cell::new(0) };
+    }
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(from = "u8")]
+    struct Counted(u8);
+
+    impl From<u8> for Counted {
+        fn from(number: u8) -> Self {
+            DECODINGS.set(DECODINGS.get() + 1);
+            Self(number)
+        }
+    }
+
+    SimCluster::run(9, &NAMES, start, async |cluster| {
+        let (writer, reader) =
+            (open::<u32, u8>(&cluster, "a").await, open::<u32, Counted>(&cluster, "b").await);
+        for key in 0..KEYS {
+            writer.insert(key, 1).await.unwrap();
+            for hit in join_all((0..3).map(|_| reader.get_with(&key, loaded(Counted(2))))).await {
+                assert_eq!(hit.unwrap().0, 1);
+            }
+            assert_eq!(DECODINGS.take(), 3, "{key}");
+        }
+    });
+}
+
 /// The two keys have the same bytes.
 async fn assert_distinct<A: Serialize, B: Serialize>(cluster: &SimCluster, one: A, other: B) {
     let (old, new) = (open::<A, u8>(cluster, "a").await, open::<B, u8>(cluster, "b").await);

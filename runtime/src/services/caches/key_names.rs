@@ -40,6 +40,15 @@ impl KeyNames {
         value.serialize(self)
     }
 
+    /// A `serde_json::Number` is a struct in some builds.
+    fn field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Hashed {
+        if name == JSON_NUMBER {
+            return Ok(());
+        }
+        self.add(name);
+        self.part(value)
+    }
+
     fn member<T: Serialize + ?Sized>(&mut self, value: &T) -> Hashed {
         self.position += 1;
         self.is_in_tuple = true;
@@ -102,14 +111,14 @@ impl Serializer for &mut KeyNames {
     }
 }
 
-macro_rules! unnamed_parts {
-    ($($serializer:ident: $($method:ident),+ => $step:ident;)+) => {$(
+macro_rules! parts {
+    ($($serializer:ident: $($method:ident($($name:ident)?) => $step:ident),+;)+) => {$(
         impl ser::$serializer for &mut KeyNames {
             type Ok = ();
             type Error = Error;
 
-            $(fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Hashed {
-                self.$step(value)
+            $(fn $method<T: Serialize + ?Sized>(&mut self, $($name: &str,)? value: &T) -> Hashed {
+                self.$step($($name,)? value)
             })+
 
             fn end(self) -> Hashed {
@@ -119,34 +128,12 @@ macro_rules! unnamed_parts {
     )+};
 }
 
-unnamed_parts! {
-    SerializeSeq: serialize_element => member;
-    SerializeMap: serialize_key, serialize_value => part;
-    SerializeTuple: serialize_element => member;
-    SerializeTupleStruct: serialize_field => member;
-    SerializeTupleVariant: serialize_field => member;
+parts! {
+    SerializeSeq: serialize_element() => member;
+    SerializeMap: serialize_key() => part, serialize_value() => part;
+    SerializeTuple: serialize_element() => member;
+    SerializeTupleStruct: serialize_field() => member;
+    SerializeTupleVariant: serialize_field() => member;
+    SerializeStruct: serialize_field(name) => field;
+    SerializeStructVariant: serialize_field(name) => field;
 }
-
-macro_rules! named_parts {
-    ($($serializer:ident)+) => {$(
-        impl ser::$serializer for &mut KeyNames {
-            type Ok = ();
-            type Error = Error;
-
-            fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Hashed {
-                // A `serde_json::Number` is a struct in some builds.
-                if name != JSON_NUMBER {
-                    self.add(name);
-                    self.part(value)?;
-                }
-                Ok(())
-            }
-
-            fn end(self) -> Hashed {
-                Ok(())
-            }
-        }
-    )+};
-}
-
-named_parts!(SerializeStruct SerializeStructVariant);

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
 use synod_protocols::coherence::{
     Life, Mutation, Precondition, Request, Response, Route, Stamp, VALUE_BYTES_MAX,
 };
@@ -17,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use crate::actor::CallRules;
 use crate::services::caches::engine::CacheEngine;
 use crate::services::caches::error::CacheError;
-use crate::services::caches::value_format::ValueFormat;
+use crate::services::caches::value_format::{ValueFormat, decoded};
 
 /// Bounds of the time between two questions while another node loads.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
@@ -56,30 +57,31 @@ struct LoadTicket<'a> {
 
 impl LoadQueues {
     /// A readable value of a key, from its owner or from a loader.
-    pub(super) async fn fetch(
+    pub(super) async fn fetch<V: DeserializeOwned>(
         &self,
         engine: &Arc<CacheEngine>,
         key: &Bytes,
         format: ValueFormat,
         loader: impl Future<Output = LoadResult>,
-    ) -> LoadResult {
+    ) -> Result<V, CacheError> {
         let (queue, _place) = (self.join(key), QueuePlace(self, key));
         let arrival = queue.arrivals.fetch_add(1, Ordering::SeqCst);
         let mut last = queue.last.lock().await;
         if let Some((_, result)) = last.as_ref().filter(|(covered, _)| arrival < *covered)
-            && result.as_ref().ok().is_none_or(|value| format.is_readable(engine, value))
+            && let Some(value) = format.read(engine, result.as_ref().map_err(CacheError::clone)?)
         {
-            return result.clone();
+            return Ok(value);
         }
         // A later caller may have invalidated the key first. It asks the owner again.
         let earlier = queue.arrivals.load(Ordering::SeqCst);
-        let result = acquire(engine, key, format, loader).await;
-        if CallRules::has_refused_reader() {
-            return result;
+        let result = acquire::<V>(engine, key, format, loader).await;
+        if !CallRules::has_refused_reader() {
+            *last = Some(match &result {
+                Ok((stored, _)) => (earlier, Ok(stored.clone())),
+                Err(error) => (queue.arrivals.load(Ordering::SeqCst), Err(error.clone())),
+            });
         }
-        let covered = if result.is_ok() { earlier } else { queue.arrivals.load(Ordering::SeqCst) };
-        *last = Some((covered, result.clone()));
-        result
+        result.map(|(_, value)| value)
     }
 
     fn join(&self, key: &Bytes) -> Arc<LoadQueue> {
@@ -90,18 +92,24 @@ impl LoadQueues {
     }
 }
 
-async fn acquire(
+/// Gives the stored form of the value too.
+async fn acquire<V: DeserializeOwned>(
     engine: &Arc<CacheEngine>,
     key: &Bytes,
     format: ValueFormat,
     loader: impl Future<Output = LoadResult>,
-) -> LoadResult {
+) -> Result<(Bytes, V), CacheError> {
     let time_limit = engine.options.load_timeout;
     let (until, mut pause) = (engine.clock.now().after(time_limit), PAUSE_MIN);
     let mut has_removed = false;
     let stamp = loop {
-        match TicketRequest::send(engine, key, time_limit).await {
-            Ok(Response::Found(hit)) if format.is_readable(engine, &hit.value) => return Ok(hit.value),
+        let response = TicketRequest::send(engine, key, time_limit).await;
+        if let Ok(Response::Found(hit)) = &response
+            && let Some(value) = format.read(engine, &hit.value)
+        {
+            return Ok((hit.value.clone(), value));
+        }
+        match response {
             // Only once, because another version of the program may store its value again.
             Ok(Response::Found(hit)) if !has_removed => {
                 engine.count_unreadable();
@@ -133,7 +141,10 @@ async fn acquire(
         Ok(_) => engine.meters.loads_discarded.inc(),
         Err(_) => engine.meters.loads_failed.inc(),
     };
-    result
+    let stored = result?;
+    let value = decoded(&stored)
+        .ok_or_else(|| CacheError::Encoding("the value has read back only once".to_owned()))?;
+    Ok((stored, value))
 }
 
 /// Removes a value unless the key was written since. It is an eviction, so a request that may only read makes it too.

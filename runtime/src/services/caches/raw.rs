@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
+use serde::de::DeserializeOwned;
 use synod_macros::boxed;
 use synod_protocols::NodeId;
 use synod_protocols::coherence::{
@@ -161,13 +162,13 @@ impl ByteCache {
     }
 
     /// Gets a readable value from the owner or the loader. `nearby` is what [`ByteCache::nearby`] has found and counted.
-    pub(super) async fn load(
+    pub(super) async fn load<V: DeserializeOwned>(
         &self,
         key: &Bytes,
         nearby: Option<Option<Hit>>,
         format: ValueFormat,
         loader: impl Future<Output = Result<Bytes, CacheError>>,
-    ) -> Result<Bytes, CacheError> {
+    ) -> Result<V, CacheError> {
         let is_counted = nearby.is_some();
         let mut counter = &self.engine.meters.remote_hits;
         let loader = async {

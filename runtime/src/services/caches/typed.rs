@@ -14,7 +14,7 @@ use synod_protocols::coherence::Mutation;
 use crate::actor::CallRules;
 use crate::services::caches::error::CacheError;
 use crate::services::caches::raw::ByteCache;
-use crate::services::caches::value_format::{ValueFormat, decoded};
+use crate::services::caches::value_format::ValueFormat;
 use crate::wire::{Form, decode, encode};
 
 /// A cache that the nodes of a cluster share. [`Node::cache`](crate::Node::cache) opens it. Clones are the same.
@@ -60,7 +60,7 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
     {
         let hit = self.bytes.get(&encoded(key, Form::Compact)?).await?;
         let Some(hit) = hit else { return Ok(None) };
-        let value = ValueFormat::of::<Q, V>(key).read(&self.bytes.engine, &hit.value);
+        let value = ValueFormat::of(key).read(&self.bytes.engine, &hit.value);
         if value.is_none() {
             self.bytes.engine.count_unreadable();
         }
@@ -83,7 +83,7 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
         Q: Serialize + ?Sized,
         E: Into<Box<dyn Error + Send + Sync>>,
     {
-        let (engine, format) = (&self.bytes.engine, ValueFormat::of::<Q, V>(key));
+        let (engine, format) = (&self.bytes.engine, ValueFormat::of(key));
         let key = encoded(key, Form::Compact)?;
         let nearby = self.bytes.nearby(&key);
         if let Some(Some(hit)) = &nearby
@@ -95,8 +95,7 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
             let value = loader.await.map_err(|error| CacheError::Load(error.into().into()))?;
             Ok(format.stored(engine, verified(&value)?))
         };
-        let stored = self.bytes.load(&key, nearby, format, loader).await?;
-        decoded(&stored).ok_or_else(|| CacheError::Encoding("the value has read back only once".to_owned()))
+        self.bytes.load(&key, nearby, format, loader).await
     }
 
     /// Stores a value at the key's owner, with the time to live of the options.
@@ -104,9 +103,7 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
     /// # Errors
     /// [`CacheError`]; the earlier value may still be read then.
     pub async fn insert(&self, key: K, value: V) -> Result<(), CacheError> {
-        let format = ValueFormat::of::<K, V>(&key);
-        let (key, value) = (encoded(&key, Form::Compact)?, verified(&value)?);
-        store(&self.bytes, key, value, format, self.bytes.engine.options.time_to_live).await
+        self.store(key, value, self.bytes.engine.options.time_to_live).await
     }
 
     /// Stores a value with a time to live of its own.
@@ -114,9 +111,7 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
     /// # Errors
     /// As [`ClusterCache::insert`].
     pub async fn insert_for(&self, key: K, value: V, time_to_live: Duration) -> Result<(), CacheError> {
-        let format = ValueFormat::of::<K, V>(&key);
-        let (key, value) = (encoded(&key, Form::Compact)?, verified(&value)?);
-        store(&self.bytes, key, value, format, Some(time_to_live)).await
+        self.store(key, value, Some(time_to_live)).await
     }
 
     /// Removes a key and its copies. A load that is under way stores nothing.
@@ -145,6 +140,21 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
     pub async fn count(&self) -> Result<u64, CacheError> {
         self.bytes.count().await
     }
+
+    async fn store(&self, key: K, value: V, time_to_live: Option<Duration>) -> Result<(), CacheError> {
+        let (cache, format) = (&self.bytes, ValueFormat::of(&key));
+        let (key, value) = (encoded(&key, Form::Compact)?, verified(&value)?);
+        // A request that may only read can fill a key that it has missed. That stores nothing.
+        if CallRules::of_reader().is_some()
+            && cache
+                .latest(&key)
+                .await?
+                .is_some_and(|hit| format.read::<V>(&cache.engine, &hit.value).is_none())
+        {
+            return Ok(());
+        }
+        set(cache, key, Some(format.stored(&cache.engine, value)), time_to_live).await
+    }
 }
 
 impl<K, V> Clone for ClusterCache<K, V> {
@@ -157,22 +167,6 @@ impl<K, V> fmt::Debug for ClusterCache<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("ClusterCache").field(&self.bytes.engine.name).finish()
     }
-}
-
-async fn store(
-    cache: &ByteCache,
-    key: Bytes,
-    value: Bytes,
-    format: ValueFormat,
-    time_to_live: Option<Duration>,
-) -> Result<(), CacheError> {
-    // A request that may only read can fill a key that it has missed. That stores nothing.
-    if CallRules::of_reader().is_some()
-        && cache.latest(&key).await?.is_some_and(|hit| !format.is_readable(&cache.engine, &hit.value))
-    {
-        return Ok(());
-    }
-    set(cache, key, Some(format.stored(&cache.engine, value)), time_to_live).await
 }
 
 async fn set(

@@ -18,12 +18,11 @@ const HASH_MARKER: u8 = 0xC1;
 #[derive(Clone, Copy)]
 pub(super) struct ValueFormat {
     key_names: Option<u64>,
-    is_decodable: fn(&[u8]) -> bool,
 }
 
 impl ValueFormat {
-    pub(super) fn of<K: Serialize + ?Sized, V: DeserializeOwned>(key: &K) -> Self {
-        Self { key_names: hash_of_names(key), is_decodable: |stored| decoded::<V>(stored).is_some() }
+    pub(super) fn of<K: Serialize + ?Sized>(key: &K) -> Self {
+        Self { key_names: hash_of_names(key) }
     }
 
     /// The stored form of an encoded value.
@@ -39,11 +38,6 @@ impl ValueFormat {
     /// `None` if the value is of another key, or does not fit the type.
     pub(super) fn read<V: DeserializeOwned>(self, engine: &CacheEngine, stored: &[u8]) -> Option<V> {
         if self.is_of_key(engine, stored) { decoded(stored) } else { None }
-    }
-
-    /// Whether [`ValueFormat::read`] gives a value.
-    pub(super) fn is_readable(self, engine: &CacheEngine, stored: &[u8]) -> bool {
-        self.is_of_key(engine, stored) && (self.is_decodable)(stored)
     }
 
     fn is_of_key(self, engine: &CacheEngine, stored: &[u8]) -> bool {
