@@ -18,7 +18,7 @@ use synod::services::members::DepartureError;
 use synod::services::names::NameError;
 use synod::services::queues::{QueueError, ReceiveError, SendError};
 use synod::services::registers::RegisterError;
-use synod::services::replicated::ReplicaError;
+use synod::services::replicated::{ReplicaCause, ReplicaError};
 use synod::services::topics::{PublishError, SubscribeError, TopicError};
 
 use crate::fault::Fault;
@@ -201,9 +201,17 @@ impl From<SpawnError> for HttpError {
     }
 }
 
+/// Status 422 if a retry with the same tag cannot do better, as for `/kv`.
 impl From<ReplicaError> for HttpError {
     fn from(error: ReplicaError) -> Self {
-        unavailable(&error).with_outcome(error.outcome)
+        let status = match error.cause {
+            ReplicaCause::TagReused | ReplicaCause::SessionExpired | ReplicaCause::ReplyNotKept => {
+                StatusCode::UNPROCESSABLE_ENTITY
+            }
+            ReplicaCause::TooLarge { .. } => StatusCode::BAD_REQUEST,
+            _ => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Self::new(status, &error).with_outcome(error.outcome)
     }
 }
 
@@ -243,4 +251,29 @@ fn internal(error: impl Display) -> HttpError {
 
 fn unavailable(error: impl Display) -> HttpError {
     HttpError::new(StatusCode::SERVICE_UNAVAILABLE, error)
+}
+
+#[cfg(test)]
+mod tests {
+    use actix_web::ResponseError;
+
+    use super::*;
+
+    #[test]
+    fn a_state_machine_invites_a_retry_only_if_it_may_help() {
+        for (cause, status) in [
+            (ReplicaCause::TagReused, 422),
+            (ReplicaCause::SessionExpired, 422),
+            (ReplicaCause::ReplyNotKept, 422),
+            (ReplicaCause::TooLarge { size: 2, limit: 1 }, 400),
+            (ReplicaCause::NoLeader, 503),
+        ] {
+            let answer = HttpError::from(ReplicaError::unknown(cause));
+            assert_eq!(
+                (answer.status_code().as_u16(), answer.outcome()),
+                (status, Outcome::Unknown),
+                "{answer}"
+            );
+        }
+    }
 }
