@@ -1,10 +1,10 @@
 //! `synod machine`
 
 use clap::{Args, Subcommand};
-use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use ureq::http::Method;
 
-use crate::client::{Client, Connection, Path, TimeLimit};
+use crate::client::{Client, Connection, Path, Request, TimeLimit};
 use crate::failure::Failure;
 use crate::nodes::{change, read};
 use crate::output::{Form, print, print_json};
@@ -18,6 +18,16 @@ pub(crate) struct MachineCommand {
 
 #[derive(Subcommand, Debug)]
 enum MachineAction {
+    /// Prints the state that one node has, as JSON.
+    Show {
+        /// The name that the program gives to `App::state_machine`.
+        name: String,
+        /// The voter whose state to print.
+        #[arg(long, value_name = "NODE")]
+        from: String,
+        #[command(flatten)]
+        connection: Connection,
+    },
     /// Replaces the state of all replicas by the one on a node. The other states are lost.
     Adopt {
         /// The name that the program gives to `App::state_machine`.
@@ -30,30 +40,35 @@ enum MachineAction {
     },
 }
 
-#[derive(Serialize, Deserialize)]
-struct AdoptedState {
-    name: String,
-    from: String,
-    index: u64,
-}
-
 impl MachineCommand {
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        let MachineAction::Adopt { name, from, connection } = self.action;
-        let path = Path::new("/admin/machines/adopt").with("name", &name).with("from", &from);
-        let answer =
-            Client::new(&connection)?.call(&change(Method::POST, path), TimeLimit::of(&connection))?;
-        if answer.status == 404 {
-            return Err(Failure::new(
-                "the node runs an earlier release, which compares no replicas: upgrade it first",
-            ));
-        }
-        let adopted: AdoptedState = read(&answer)?;
-        match form {
-            Form::People => {
-                print(format!("{name} has the state of {from} from index {} on\n", adopted.index))
+        let (answer, text) = match self.action {
+            MachineAction::Show { name, from, connection } => {
+                let path = Path::new("/admin/machines/state").with("name", &name).with("from", &from);
+                let answer = call(&connection, &Request::read(path))?;
+                let text = format!("{answer:#}\n");
+                (answer, text)
             }
-            Form::Programs => print_json(&adopted),
+            MachineAction::Adopt { name, from, connection } => {
+                let path = Path::new("/admin/machines/adopt").with("name", &name).with("from", &from);
+                let answer = call(&connection, &change(Method::POST, path))?;
+                let text = format!("{name} has the state of {from} from index {} on\n", answer["index"]);
+                (answer, text)
+            }
+        };
+        match form {
+            Form::People => print(text),
+            Form::Programs => print_json(&answer),
         }
     }
+}
+
+fn call(connection: &Connection, request: &Request) -> Result<Value, Failure> {
+    let answer = Client::new(connection)?.call(request, TimeLimit::of(connection))?;
+    if answer.status == 404 {
+        return Err(Failure::new(
+            "the node runs an earlier release, which compares no replicas: upgrade it first",
+        ));
+    }
+    read(&answer)
 }

@@ -27,6 +27,9 @@ pub(crate) struct MayStopCommand {
     /// Their disks will be given up, so they must also hold no last copy.
     #[arg(long)]
     for_good: bool,
+    /// Agree although the replicas of a state machine differ. A restart may lose their copies.
+    #[arg(long)]
+    allow_differing: bool,
     /// Ask again until they may, for --timeout or 10 minutes.
     #[arg(long)]
     wait: bool,
@@ -77,6 +80,8 @@ impl MayStopCommand {
     fn ask(&self, client: &Client, left: Duration) -> Result<StopAnswer, Failure> {
         let path =
             Path::new("/status/may-stop").with("nodes", self.nodes.join(",")).with("for_good", self.for_good);
+        // Earlier releases refuse the parameter.
+        let path = if self.allow_differing { path.with("allow_differing", true) } else { path };
         let time_limit =
             if self.wait { TimeLimit(left.max(3 * POLL_INTERVAL)) } else { TimeLimit::of(&self.connection) };
         let answer = client.call(&Request::read(path), time_limit)?;

@@ -37,6 +37,9 @@ pub struct CopySet {
     pub(crate) variant: u64,
     /// The pool, if it is a shard.
     pub(crate) pool: Option<String>,
+    /// The name of the state machine, if this node's replica was found with another state than its leader.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) differing_machine: Option<String>,
     /// The nodes that should have a copy by the placement, whether or not they vote.
     #[serde(skip)]
     pub(crate) expected: BTreeSet<String>,

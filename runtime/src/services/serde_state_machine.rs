@@ -6,10 +6,9 @@ use bytes::BytesMut;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::address::stable_hash;
 use crate::driver::Frozen;
 use crate::services::state_machine::{Applied, StateMachine};
-use crate::wire::{Form, decode, encode, probe_type, trace_value};
+use crate::wire::{Form, decode, encode};
 
 /// A [`StateMachine`] with one method. Its only query is `()`, which gives a copy of the state.
 ///
@@ -37,8 +36,6 @@ impl<S: SerdeStateMachine> StateMachine for S {
 
     const VERIFIES_SNAPSHOTS: bool = true;
     const REMOVED: &'static [&'static str] = <S as SerdeStateMachine>::REMOVED;
-    const SCHEMA_HASH: Option<fn() -> u64> =
-        Some(|| stable_hash(trace_value("state", probe_type::<Self>).to_string().as_bytes()));
     // During a deploy, the caller may have other fields than the leader.
     const ANSWER_FORM: Form = Form::Named;
 

@@ -75,10 +75,6 @@ pub trait StateMachine: Sized + Send + 'static {
     #[doc(hidden)]
     const FILE_BACKING: Option<FileBacking<Self>> = None;
 
-    /// Set if snapshots are MessagePack, so that replicas can compare their states. It gives a hash of the state's schema.
-    #[doc(hidden)]
-    const SCHEMA_HASH: Option<fn() -> u64> = None;
-
     /// How answers to queries travel.
     #[doc(hidden)]
     const ANSWER_FORM: Form = Form::Compact;

@@ -3,17 +3,18 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::error::Error;
+use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use synod::Node;
 use synod::node::RaftConfig;
-use synod::services::backup::{BackupError, ClusterBackupOptions};
+use synod::services::backup::{ArchiveReader, BackupError, ClusterBackupOptions};
 use synod::services::members::Cluster;
 use synod::services::replicated::{Remote, ReplicaError};
 use synod::services::{SerdeStateMachine, ServiceError};
-use synod::sim::{Boot, SimCluster};
+use synod::sim::{Boot, SimCluster, spend};
 use tokio::time::sleep;
 
 pub(crate) const VOTERS: [&str; 3] = ["a", "b", "c"];
@@ -34,6 +35,11 @@ pub(crate) const RANDOM: BankVersion = |node| node.host_state_machine("bank", Ba
 pub(crate) const FRAGILE: BankVersion = |node| node.host_state_machine("bank", Bank::<PANIC>::default());
 /// Its state has one more field.
 pub(crate) const WITH_FIELD: BankVersion = |node| node.host_state_machine("bank", AuditedBank::default());
+/// A clone of its state takes over half of the election timeout.
+pub(crate) const SLOW_CLONE: BankVersion = |node| {
+    let clone_time = CloneTime(Duration::from_millis(160));
+    node.host_state_machine("bank", Bank::<NO_RULE> { _clone_time: clone_time, ..Bank::default() })
+};
 
 const NO_RULE: u8 = 0;
 const FEE: u8 = 1;
@@ -69,6 +75,20 @@ pub(crate) type Contents = (BTreeMap<u32, u64>, BTreeSet<u32>);
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Bank<const RULE: u8> {
     accounts: Accounts,
+    #[serde(skip)]
+    _clone_time: CloneTime,
+}
+
+#[derive(Default)]
+struct CloneTime(Duration);
+
+impl Clone for CloneTime {
+    fn clone(&self) -> Self {
+        if !self.0.is_zero() {
+            spend(self.0);
+        }
+        Self(self.0)
+    }
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -252,11 +272,15 @@ impl BankCluster {
         self.cluster.any_node().await.adopt_machine_state("bank", from, DEADLINE).await.map(drop)
     }
 
-    pub(crate) async fn back_up(&self, skip: &[&str]) -> Result<(), BackupError> {
+    /// Gives the state machines of which the backup says that their replicas differed.
+    pub(crate) async fn back_up(&self, skip: &[&str]) -> Result<Vec<String>, BackupError> {
         let mut options = ClusterBackupOptions::default();
         options.skip = skip.iter().map(ToString::to_string).collect();
         let mut backup = self.cluster.any_node().await.backup_all(options).await?;
-        while backup.next().await?.is_some() {}
-        Ok(())
+        let mut file = Vec::new();
+        while let Some(piece) = backup.next().await? {
+            file.extend_from_slice(&piece);
+        }
+        Ok(ArchiveReader::open(&file[..], Path::new("backup")).unwrap().verify().unwrap().differing)
     }
 }

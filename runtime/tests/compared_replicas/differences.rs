@@ -4,12 +4,14 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use synod::services::entities::json_of;
 use synod::services::replicated::idempotency_tag;
+use synod::services::verdict::{Absence, Verdict};
 use tokio::time::sleep;
 
 use crate::compared_replicas::bank::{
-    BankCluster, BankSetup, CHECK_TIME, Command, Contents, DEADLINE, PLAIN, RANDOM, SERVICE, THREE_VOTERS,
-    VOTERS, WITH_FEE, WITH_FIELD, run_bank,
+    BankCluster, BankSetup, CHECK_TIME, Command, Contents, DEADLINE, PLAIN, RANDOM, SERVICE, SLOW_CLONE,
+    THREE_VOTERS, VOTERS, WITH_FEE, WITH_FIELD, run_bank,
 };
 
 const NO_ALARMS: [&str; 0] = [];
@@ -24,6 +26,57 @@ async fn differing(bank: &BankCluster) -> Vec<&'static str> {
         names.extend(node.metrics().render().contains(&line).then_some(name));
     }
     names
+}
+
+/// The nodes that must not stop, because they may have the only right copy.
+fn needed(verdict: &Verdict, absence: Absence) -> Vec<&'static str> {
+    let reasons = |name: &str| verdict.may_stop(&[name], absence).err().unwrap_or_default().concat();
+    VOTERS.into_iter().filter(|name| reasons(name).contains("only right copy")).collect()
+}
+
+#[test]
+fn copies_that_differ_are_shown_and_none_is_given_up_without_the_operator() {
+    run_bank(9, THREE_VOTERS, PLAIN, async |bank| {
+        bank.deploy("c", WITH_FEE).await;
+        bank.adopt("a").await.unwrap();
+        bank.deposit(1, 10).await;
+        assert!(bank.alarms().await.concat().contains("synod machine show bank --from NODE"));
+        let node = bank.cluster.node("b").await;
+        for (name, balance) in [("a", 10), ("b", 10), ("c", 9)] {
+            let copy = node.read_machine_state("bank", name, DEADLINE).await.unwrap();
+            assert_eq!(json_of(&copy.answer).unwrap()["accounts"]["balances"]["1"], balance, "{name}");
+        }
+        let mut verdict = node.verdict().await;
+        assert_eq!(needed(&verdict, Absence::Temporary), VOTERS);
+        assert_eq!(needed(&verdict, Absence::Permanent), VOTERS);
+        verdict.allow_differing();
+        assert_eq!(needed(&verdict, Absence::Temporary), NO_ALARMS);
+        assert!(node.replace_member("a", "b").await.unwrap().concat().contains("only right copy"));
+        assert_eq!(bank.back_up(&[]).await.unwrap(), ["bank"]);
+
+        bank.adopt("a").await.unwrap();
+        assert_eq!(bank.alarms().await, NO_ALARMS);
+        assert_eq!(needed(&node.verdict().await, Absence::Permanent), NO_ALARMS);
+        assert_eq!(bank.back_up(&[]).await.unwrap(), NO_ALARMS);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_replica_whose_clones_are_too_slow_for_comparisons_is_reported() {
+    run_bank(10, THREE_VOTERS, PLAIN, async |bank| {
+        bank.deploy("c", SLOW_CLONE).await;
+        for _ in 0..3 {
+            bank.deposit(1, 10).await;
+            // As the leader, it would pause for 16 s between checks.
+            sleep(3 * CHECK_TIME).await;
+        }
+        let status = bank.status().await.join("\n");
+        assert!(
+            status.contains("c: the replica of the state machine bank is no longer compared"),
+            "{status}"
+        );
+    });
 }
 
 #[test]
@@ -170,6 +223,8 @@ fn a_refused_adoption_names_its_cause() {
             let error = node.adopt_machine_state(name, from, DEADLINE).await.unwrap_err().to_string();
             assert!(error.contains(cause), "{error}");
         }
+        let error = node.read_machine_state("bank", "a", DEADLINE).await.unwrap_err().to_string();
+        assert!(error.contains("at most 8 MiB"), "{error}");
         assert_eq!(bank.deposit(1, 10).await, 10);
     });
 }

@@ -42,5 +42,7 @@ fn a_panic_of_one_replica_does_not_fail_a_backup() {
         let _unknown = handle.execute(&Command::Deposit(1, 0), Duration::from_millis(100)).await;
         bank.back_up(&[]).await.unwrap();
         assert!(bank.status().await.concat().contains("panicked"));
+        let error = bank.adopt("a").await.unwrap_err().to_string();
+        assert!(error.contains("panicked") && error.contains("deploy a program"), "{error}");
     });
 }

@@ -8,7 +8,7 @@ use synod::services::entities::{ExportFilter, ExportReport};
 
 use crate::app::App;
 use crate::backup_check::{limit_panic_messages, refuse_pipe, verify_for_program};
-use crate::cli::backup::{Destination, STANDARD_STREAM, StoredBackup};
+use crate::cli::backup::{Destination, STANDARD_STREAM, StoredBackup, warn_of_differing};
 use crate::cli::connection::Connection;
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print_json, warn};
@@ -24,6 +24,9 @@ pub(crate) struct ExportCommand {
     /// Read this backup file or `s3://BUCKET/NAME` in place of a cluster.
     #[arg(long, value_name = "FILE", conflicts_with = "addr")]
     backup: Option<PathBuf>,
+    /// Leave this part out of the backup that the command takes, such as service/stock. Repeat this option for each part.
+    #[arg(long, value_name = "PART", conflicts_with = "backup")]
+    skip: Vec<String>,
     /// Only these kinds. Default: all.
     #[arg(long, value_name = "KIND,…", value_delimiter = ',')]
     kind: Vec<String>,
@@ -76,9 +79,10 @@ impl ExportCommand {
     fn write(&self, app: &App, destination: &mut Destination) -> Result<ExportReport, Failure> {
         let stored = match &self.backup {
             Some(place) => refuse_pipe(place).map(|()| StoredBackup::new(place, self.config.as_deref()))?,
-            None => StoredBackup::take(&self.connection)?,
+            None => StoredBackup::take(&self.connection, &self.skip)?,
         };
         let (contents, kinds) = verify_for_program(app, &stored)?;
+        warn_of_differing(&contents.differing);
         let filter = ExportFilter::new(self.kind.clone(), self.from.clone(), self.before.clone());
         let machines = &app.program.machines;
         match &kinds {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use actix_web::http::Method;
+use actix_web::http::{Method, StatusCode};
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use serde::{Deserialize, Serialize};
@@ -14,6 +14,7 @@ use synod::transport::PeerName;
 use crate::fault::Fault;
 use crate::request::deadline::Deadline;
 use crate::request::query::{Query, malformed};
+use crate::routing::HttpError;
 use crate::state::gateway_state::GatewayState;
 
 /// The cluster as one node knows it.
@@ -78,6 +79,11 @@ pub(crate) async fn list(request: HttpRequest, state: Data<GatewayState>) -> Res
 pub(crate) async fn drain(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
     let deadline = deadline_of(&request, &state)?;
     let name = named(&request);
+    if let Some(node) = state.first.node().filter(|node| node.cluster().is_ok())
+        && let Some(reason) = node.verdict_within(deadline.left() / 4).await.differing_copy(&name)
+    {
+        return Ok(HttpResponse::from_error(HttpError::new(StatusCode::CONFLICT, reason)));
+    }
     let member = deadline.finish(state.first.drain_node(name.clone())).await??;
     Ok(HttpResponse::Ok().json(MemberNode::of(&name, &member)))
 }

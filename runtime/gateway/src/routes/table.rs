@@ -52,6 +52,7 @@ pub(crate) fn built_in() -> Vec<Route> {
     let repair = Right::admin("lets entities be repaired");
     routes.push(Route::new(POST, "/admin/entities/call", repair, entity_repair::call));
     routes.push(Route::new(POST, "/admin/entities/patch", repair, entity_repair::patch));
+    routes.push(Route::new(GET, "/admin/machines/state", Right::INSPECT, machines::show));
     let adopt = Right::admin("lets the state of a state machine be replaced");
     routes.push(Route::new(POST, "/admin/machines/adopt", adopt, machines::adopt));
     routes.extend(of_workflows());

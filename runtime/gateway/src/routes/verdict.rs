@@ -22,12 +22,9 @@ pub(crate) async fn get(request: HttpRequest, state: Data<GatewayState>) -> Resu
 
 /// `GET /status/may-stop`. A no has status 409, so that `curl --fail` is a safe check.
 pub(crate) async fn may_stop(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
-    let query = Query::of(&request, &["nodes", "for_good", "timeout_ms"])?;
-    let absence = match query.text("for_good")?.as_deref() {
-        None | Some("false") => Absence::Temporary,
-        Some("true") => Absence::Permanent,
-        Some(_) => return Err(malformed("for_good", "give true or false")),
-    };
+    let query = Query::of(&request, &["nodes", "for_good", "allow_differing", "timeout_ms"])?;
+    let absence = if is_set(&query, "for_good")? { Absence::Permanent } else { Absence::Temporary };
+    let allows_differing = is_set(&query, "allow_differing")?;
     let nodes = query.text("nodes")?.unwrap_or_default();
     let mut nodes: Vec<&str> = nodes.split(',').collect();
     nodes.sort_unstable();
@@ -35,7 +32,10 @@ pub(crate) async fn may_stop(request: HttpRequest, state: Data<GatewayState>) ->
     if nodes.contains(&"") {
         return Err(malformed("nodes", "give the names of members, with commas between them"));
     }
-    let verdict = judge(&request, &query, &state).await?;
+    let mut verdict = judge(&request, &query, &state).await?;
+    if allows_differing {
+        verdict.allow_differing();
+    }
     if let Some(unknown) = nodes.iter().find(|node| !verdict.has_node(node)) {
         return Err(DepartureError::Unknown((*unknown).to_owned()).into());
     }
@@ -53,6 +53,13 @@ pub(crate) async fn may_stop(request: HttpRequest, state: Data<GatewayState>) ->
         reasons = vec!["a token with `--administer` or `--read ''` shows the reasons".to_owned()];
     }
     Ok(HttpResponse::Conflict().json(json!({ "may_stop": false, "reasons": reasons })))
+}
+
+fn is_set(query: &Query<'_>, name: &str) -> Result<bool, Fault> {
+    let text = query.text(name)?;
+    text.map_or(Ok(false), |text| {
+        text.parse::<bool>().map_err(|_other| malformed(name, "give true or false"))
+    })
 }
 
 async fn judge(request: &HttpRequest, query: &Query<'_>, state: &GatewayState) -> Result<Verdict, Fault> {

@@ -126,6 +126,7 @@ async fn each_request_needs_its_rights() {
         ("GET /admin/actors?limit=10001", "", [403, 403, 403, 403, 400, 403]),
         ("GET /admin/entities", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/index?kind=cart&index=by_item", "", [403, 403, 403, 403, 503, 403]),
+        ("GET /admin/machines/state?name=m&from=n", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/machines/schemas", "", [403, 403, 403, 403, 503, 403]),
         ("DELETE /admin/machines/schemas?name=bank", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/schemas", "", [403, 403, 403, 403, 503, 403]),

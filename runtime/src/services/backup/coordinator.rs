@@ -18,7 +18,7 @@ use crate::services::backup::listing::{PartListing, PartSource, ambiguous, is_li
 use crate::services::backup_parts::exports::Exports;
 use crate::services::backup_parts::messages::{ExportPiece, OpenExport};
 use crate::services::backup_parts::remote_export::{RemoteExports, server};
-use crate::services::replicated::is_stop_at_command;
+use crate::services::replicated::{VOTER_MACHINES, is_stop_at_command, service_of_part};
 use crate::storage::{ArchiveEncoder, ArchiveHeader, SectionHeader};
 
 /// The pauses between two rounds of the nodes that know a part.
@@ -112,6 +112,12 @@ impl ClusterBackup {
                     left_out.retain(|part| !encoder.contains(part));
                     return Ok(Some(encoder.finish(left_out, silent)));
                 };
+                // Before the snapshot, because an adoption after it would hide that it may be wrong.
+                if let Some(machine) = service_of_part(&part).and_then(|it| it.strip_prefix(VOTER_MACHINES))
+                    && self.node.verdict().await.differs(machine)
+                {
+                    encoder.differing.push(machine.to_owned());
+                }
                 let pieces = self.open(&sources).await.map_err(|error| failed(&part, &error))?;
                 self.reading = Some((part, pieces));
                 continue;

@@ -33,7 +33,7 @@ pub(crate) struct LeaderDigest {
     /// The index of the `Check`.
     pub(crate) index: LogIndex,
     pub(crate) node: String,
-    /// A hash of the state's schema. The digests of different schemas cannot be compared.
+    /// The hash of the state's encoding. The digests of different encodings cannot be compared.
     pub(crate) schema: u64,
     pub(crate) digest: u64,
 }

@@ -12,6 +12,7 @@ use synod_protocols::{LogIndex, Timestamp};
 use crate::driver::Frozen;
 use crate::env::Clock;
 use crate::services::replicated::control_entry::LeaderDigest;
+use crate::services::replicated::state_encoding::StateEncoding;
 
 /// Minimum time between two checks.
 const PAUSE_MIN: Duration = Duration::from_secs(2);
@@ -25,8 +26,9 @@ const COPY_CREDIT: Duration = Duration::from_secs(COPY_FACTOR as u64);
 const SLOW_COPIES_MAX: u8 = 3;
 
 pub(crate) struct Digests {
-    /// A hash of the state's schema in this program.
-    pub(crate) schema: u64,
+    pub(crate) encoding: StateEncoding,
+    /// Set when a replica asks this leader for a check.
+    pub(crate) is_requested: AtomicBool,
     /// Set while this leader logs its state for the others. It refuses commands meanwhile.
     pub(crate) is_adopting: AtomicBool,
     service: Arc<str>,
@@ -74,17 +76,17 @@ struct PendingCheck {
 impl Digests {
     pub(crate) fn new(
         service: Arc<str>,
-        schema: u64,
+        encoding: StateEncoding,
         clock: Arc<dyn Clock>,
         election_timeout: Duration,
     ) -> Self {
-        let copy_time_max = election_timeout / 2;
         Self {
-            schema,
+            encoding,
+            is_requested: AtomicBool::new(false),
             is_adopting: AtomicBool::new(false),
             service,
             clock,
-            copy_time_max,
+            copy_time_max: election_timeout / 2,
             state: Mutex::default(),
         }
     }
@@ -97,18 +99,12 @@ impl Digests {
         }
         let earlier = self.state.lock().check.take();
         drop(earlier);
+        let before = self.clock.work_time();
         let frozen = copy();
-        let cost = self.clock.now().since(begun);
+        let cost = self.clock.work_time().since(before);
         let mut state = self.state.lock();
         state.copies_paid_at = state.copies_paid_at.max(begun).after(cost * COPY_FACTOR);
         state.slow_copies = if cost > self.copy_time_max { state.slow_copies + 1 } else { 0 };
-        if state.has_given_up() {
-            tracing::warn!(
-                service = &*self.service,
-                ?cost,
-                "this replica is no longer compared, because a clone of its state takes over half of raft.election_timeout_ms"
-            );
-        }
         let copy = Some(StateCopy { index, state: frozen, cost });
         state.check = Some(PendingCheck { index, copy, own: None, leader: None });
     }
@@ -132,7 +128,7 @@ impl Digests {
     pub(crate) fn set_leaders(&self, leader: LeaderDigest) {
         let mut state = self.state.lock();
         let Some(check) = state.check.as_mut().filter(|check| check.index == leader.index) else { return };
-        if leader.schema == self.schema {
+        if leader.schema == self.encoding.hash {
             check.leader = Some(leader);
             state.compare(&self.service);
         }
@@ -148,6 +144,11 @@ impl Digests {
 
     pub(crate) fn mismatch(&self) -> Option<StateMismatch> {
         self.state.lock().mismatch.clone()
+    }
+
+    /// Whether this replica is no longer compared, because its copies were too slow.
+    pub(crate) fn has_given_up(&self) -> bool {
+        self.state.lock().has_given_up()
     }
 
     /// Whether the leader has to be asked for a check. It counts as asked from here on, until [`Digests::miss_check`].
@@ -186,18 +187,18 @@ impl State {
         if *own == leader.digest {
             return;
         }
-        let mismatch = StateMismatch { index: leader.index, leader: leader.node.clone() };
+        let (index, leader) = (leader.index, leader.node.clone());
         if self.mismatch.is_none() {
-            let StateMismatch { index, leader } = &mismatch;
             tracing::error!(service, %index, leader, "this replica has another state than its leader had: see synod status");
         }
-        self.mismatch = Some(mismatch);
+        self.mismatch = Some(StateMismatch { index, leader });
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::ExaminedType;
 
     #[derive(Default)]
     struct SetClock(Mutex<Timestamp>);
@@ -217,7 +218,8 @@ mod tests {
     impl TimedReplica {
         fn new() -> Self {
             let clock = Arc::<SetClock>::default();
-            Self(Digests::new("bank".into(), 0, clock.clone(), Duration::from_millis(300)), clock)
+            let encoding = StateEncoding::of(ExaminedType::of::<u8>(), &[]);
+            Self(Digests::new("bank".into(), encoding, clock.clone(), Duration::from_millis(300)), clock)
         }
 
         fn wait(&self, millis: u64) {

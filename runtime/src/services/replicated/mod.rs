@@ -24,6 +24,7 @@ mod proof;
 mod request;
 mod routing;
 mod session_pool;
+mod state_encoding;
 mod summary;
 #[cfg(test)]
 mod tests;

@@ -32,8 +32,10 @@ use crate::services::replicated::hosting::replicas::Replicas;
 use crate::services::replicated::membership::group::Group;
 use crate::services::replicated::membership::names::{Names, VOTER_MACHINES};
 use crate::services::replicated::routing::actor_forwarder::ActorForwarder;
+use crate::services::replicated::state_encoding::StateEncoding;
 use crate::services::state_machine::StateMachine;
 use crate::storage::RecoverError;
+use crate::wire::{ExaminedType, Form};
 
 /// Bytes of entries that each replica keeps in memory for members that are a little behind; they read older ones from the log, whose newest
 /// part the system has in memory too. Memory that comes back soon is still in the processor's cache.
@@ -159,11 +161,16 @@ impl Node {
         config.validate().map_err(|error| ServiceError::Settings(error.to_string()))?;
         let (system, service) = (self.system(), Arc::<str>::from(name));
         let forwarder = ActorForwarder::new(system.clone(), service.clone(), members.clone());
-        let schema = S::SCHEMA_HASH.filter(|_| name.starts_with(VOTER_MACHINES) && !config.witness);
-        let digests = schema.map(|hash| {
+        // Only a `SerdeStateMachine` answers in this form, with its state. The constant keeps the code out of other services.
+        let mut digests = None;
+        if const { matches!(S::ANSWER_FORM, Form::Named) }
+            && name.starts_with(VOTER_MACHINES)
+            && !config.witness
+        {
+            let encoding = StateEncoding::of(ExaminedType::of::<S::Answer>(), S::REMOVED);
             let clock = self.env().clock.clone();
-            Arc::new(Digests::new(service.clone(), hash(), clock, config.election_timeout))
-        });
+            digests = Some(Arc::new(Digests::new(service.clone(), encoding, clock, config.election_timeout)));
+        }
         let start = Start {
             name: service.clone(),
             driver: self.driver()?,
@@ -188,8 +195,7 @@ impl Node {
         self.watch_for_strangers(&service, &replicated.names().members);
         let audience = if replicas.is_open_to_clients(name) { Audience::Clients } else { Audience::Members };
         replicas.open(&service, replicated.replica().clone(), audience).await?;
-        // The constant keeps this code out of other services.
-        if const { S::SCHEMA_HASH.is_some() }
+        if const { matches!(S::ANSWER_FORM, Form::Named) }
             && let Some(digests) = digests
         {
             let replica = Arc::new(replicated.replica().clone());

@@ -164,6 +164,7 @@ impl MergedSet {
         let set = &mut self.set;
         set.replace_command = set.replace_command.take().or_else(|| report.replace_command.clone());
         set.recovery_advice = set.recovery_advice.take().or_else(|| report.recovery_advice.clone());
+        set.differing_machine = set.differing_machine.take().or_else(|| report.differing_machine.clone());
         let rank = |set: &CopySet| (!set.quorums.is_empty(), set.epoch);
         if rank(report) < rank(set) {
             return;

@@ -113,6 +113,7 @@ impl Verdict {
     /// Whether everything that these nodes keep has a connected quorum of current copies without them. It reserves nothing.
     ///
     /// That quorum must not need a disk whose syncs take over a second, unless the present one needs a similar disk.
+    /// The nodes must have no replica of a state machine whose replicas differ, because a restart computes it again.
     /// For [`Absence::Temporary`], the nodes must know of nothing that keeps them from starting again.
     /// For [`Absence::Permanent`], everything else needs its quorum too, and the nodes must report that they hold no last copy.
     ///
@@ -124,6 +125,9 @@ impl Verdict {
         for node in nodes.iter().filter(|_| !is_final) {
             let obstacle = self.start_obstacles.lookup(*node);
             reasons.extend(obstacle.map(|it| format!("{node} would not start again: {it}")));
+        }
+        for reason in nodes.iter().filter_map(|node| self.differing_copy(node)) {
+            reasons.push(format!("{reason}. To deploy the mend after that, give --allow-differing"));
         }
         let mut weak = VecMap::<_, Vec<&MergedSet>>::new();
         for merged in &self.sets {
@@ -145,6 +149,29 @@ impl Verdict {
         }
         reasons.extend(self.slow_quorums(nodes, &|it| self.is_slowed_by_stop(it, nodes)));
         if reasons.is_empty() { Ok(()) } else { Err(reasons) }
+    }
+
+    /// Why a stop or a drain of a node may lose the only right copy of a state machine.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn differing_copy(&self, node: &str) -> Option<String> {
+        let is_kept =
+            |it: &&MergedSet| it.reported.lookup(node).is_some() && !it.set.witnesses.contains(node);
+        let name = self.sets.iter().filter(is_kept).find_map(|it| it.set.differing_machine.as_ref())?;
+        Some(format!(
+            "the replicas of the state machine {name} differ, and {node} may have the only right copy: first keep one, as `synod status` says"
+        ))
+    }
+
+    /// Lets [`Verdict::may_stop`] give up such copies.
+    #[doc(hidden)]
+    pub fn allow_differing(&mut self) {
+        self.sets.iter_mut().for_each(|it| it.set.differing_machine = None);
+    }
+
+    /// Whether the replicas of this declared state machine differ.
+    pub(crate) fn differs(&self, machine: &str) -> bool {
+        self.sets.iter().any(|it| it.set.differing_machine.as_deref() == Some(machine))
     }
 
     /// What an operator should know although these nodes may stop. A refusal would keep a rollout on slow disks from ever ending.

@@ -59,6 +59,9 @@ impl Node {
             )]);
         }
         if old != new && matches!(state, MemberState::Joining | MemberState::Up) {
+            if let Some(reason) = verdict.differing_copy(old.as_str()) {
+                return Ok(vec![reason]);
+            }
             let hosts = |it: &Placement| it.hosts.values().filter(|host| host.is_wanted()).count();
             let short = pools.iter().find(|(_, it)| is_host(it, &old) && hosts(it) == REPLICAS);
             let short = short.map(|(pool, _)| format!("the pool {pool} would have only two hosts"));

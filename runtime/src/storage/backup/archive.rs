@@ -65,6 +65,9 @@ pub struct ArchiveContents {
     /// Whether its cluster was a copy for trying, which drops reminders.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_trial_copy: bool,
+    /// The declared state machines whose replicas differed. It has the leader's copy of each, which may be a wrong one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differing: Vec<String>,
 }
 
 /// One part of such a backup.
@@ -94,6 +97,7 @@ pub(crate) struct ArchiveEncoder {
     pub(crate) is_moment: bool,
     pub(crate) is_final: bool,
     pub(crate) is_trial_copy: bool,
+    pub(crate) differing: Vec<String>,
 }
 
 impl ArchiveEncoder {
@@ -135,8 +139,10 @@ impl ArchiveEncoder {
     /// Gives the last bytes.
     pub(crate) fn finish(mut self, left_out: Vec<String>, silent: Vec<String>) -> Bytes {
         let parts = std::mem::take(&mut self.parts);
+        let differing = std::mem::take(&mut self.differing);
         let Self { is_moment, is_final, is_trial_copy, .. } = self;
-        let contents = ArchiveContents { parts, left_out, silent, is_moment, is_final, is_trial_copy };
+        let contents =
+            ArchiveContents { parts, left_out, silent, is_moment, is_final, is_trial_copy, differing };
         let mut out = BytesMut::new();
         self.frame(kind::CONTENTS, &named(&contents), &mut out);
         out.freeze()

@@ -23,5 +23,5 @@ pub(crate) use location::BackupLocation;
 pub(crate) use newest::newest_complete;
 pub(crate) use progress::bar;
 pub use report::utc;
-pub(crate) use report::{described, left_out, parts_table, warn_of_gaps};
+pub(crate) use report::{described, left_out, parts_table, warn_of_differing, warn_of_gaps};
 pub(crate) use stored::StoredBackup;

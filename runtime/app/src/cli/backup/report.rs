@@ -57,10 +57,14 @@ pub(super) fn report(
             Description::Cluster(ArchiveHeader { cluster, node, program, taken_ms, .. }, contents),
             Form::People,
         ) => {
+            let state = match (is_complete, contents.differing.is_empty()) {
+                (true, true) => "whole",
+                (true, false) => "intact but in doubt",
+                (false, _) => "intact but incomplete",
+            };
             format!(
-                "{}: {}, {}, the cluster {cluster} at {}\n  given by {node}, written by synod {program}\n{}",
+                "{}: {state}, {}, the cluster {cluster} at {}\n  given by {node}, written by synod {program}\n{}",
                 file.display(),
-                if is_complete { "whole" } else { "intact but incomplete" },
                 HumanBytes(bytes),
                 utc(taken_ms / 1000),
                 parts_table(&contents.parts).trim_end()
@@ -69,7 +73,7 @@ pub(super) fn report(
         (
             Description::Cluster(
                 header,
-                ArchiveContents { parts, left_out, silent, is_moment, is_final, .. },
+                ArchiveContents { parts, left_out, silent, is_moment, is_final, differing, .. },
             ),
             Form::Programs,
         ) => {
@@ -77,7 +81,7 @@ pub(super) fn report(
                 "file": file.display().to_string(), "bytes": bytes, "id": format!("{:016x}", header.id),
                 "cluster": header.cluster, "node": header.node, "program": header.program,
                 "taken_ms": header.taken_ms, "parts": parts, "left_out": left_out, "silent": silent,
-                "complete": is_complete, "moment": is_moment, "final": is_final,
+                "complete": is_complete, "moment": is_moment, "final": is_final, "differing": differing,
             });
             report.to_string()
         }
@@ -86,10 +90,12 @@ pub(super) fn report(
 
 /// Warns on standard error of what a backup of a whole cluster lacks, or may lack.
 pub(crate) fn warn_of_gaps(description: &Description) {
-    let Description::Cluster(_, ArchiveContents { parts, left_out, silent, is_moment, .. }) = description
+    let Description::Cluster(_, ArchiveContents { parts, left_out, silent, is_moment, differing, .. }) =
+        description
     else {
         return;
     };
+    warn_of_differing(differing);
     if !is_moment && parts.iter().any(|part| part.name.starts_with("entities/")) {
         warn("the entities are not of one moment: nodes ran an earlier release, or answered too slowly");
     }
@@ -105,6 +111,15 @@ pub(crate) fn warn_of_gaps(description: &Description) {
         };
         warn(&format!(
             "{members} did not answer during the backup: a service that runs only there may be missing{stores}"
+        ));
+    }
+}
+
+/// Warns of the state machines whose replicas differed during a backup.
+pub(crate) fn warn_of_differing(machines: &[String]) {
+    for name in machines {
+        warn(&format!(
+            "the replicas of the state machine {name} differed: the backup has the leader's copy, which may be wrong"
         ));
     }
 }

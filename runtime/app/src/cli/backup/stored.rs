@@ -31,7 +31,7 @@ impl<'a> StoredBackup<'a> {
     }
 
     /// A new backup of a whole cluster, in a temporary file.
-    pub(crate) fn take(connection: &Connection) -> Result<Self, Failure> {
+    pub(crate) fn take(connection: &Connection, skip: &[String]) -> Result<Self, Failure> {
         let unkept =
             |error: io::Error| Failure::at(&std::env::temp_dir(), "keep a backup there (TMPDIR)", error);
         let folder = tempfile::tempdir().map_err(unkept)?;
@@ -39,7 +39,7 @@ impl<'a> StoredBackup<'a> {
         let downloaded = OnceCell::from(File::open(&destination.name).map_err(unkept)?);
         // The file loses its name before it gets data, so a kill leaves none behind.
         drop(folder);
-        cluster::take(connection, &[], &mut destination)?;
+        cluster::take(connection, skip, &mut destination)?;
         Ok(Self { place: PathBuf::from("the cluster's backup"), config: None, downloaded })
     }
 

@@ -3,6 +3,7 @@
 mod apps;
 mod changed_machine;
 mod changed_program;
+mod differing_machine;
 mod nodes;
 mod program;
 pub(crate) mod usual_types;

@@ -3,28 +3,26 @@
 //! Refilling the other replicas would not do, because they would apply the same log again.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::convert::identity;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bytes::Bytes;
 use synod_protocols::raft::Role;
 use synod_protocols::{LogIndex, Outcome};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::cluster::CLOSED_FOR_WRITES;
-use crate::driver::Frozen;
 use crate::retry::Backoff;
 use crate::services::replicated::control_entry::ControlEntry;
 use crate::services::replicated::digests::Digests;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
-use crate::services::replicated::hosting::compared_replica::{ComparedService, FrozenReplica};
+use crate::services::replicated::hosting::compared_replica::{
+    ComparedService, FrozenReplica, STATE_BYTES_MAX, refusal,
+};
 use crate::services::replicated::request::LeaderRequest;
 use crate::services::replicated::routing::actor_forwarder::ActorForwarder;
 use crate::services::replicated::routing::forward::Forward;
 
-/// What an entry of Raft holds by default, less room for the rest of the entry.
-const STATE_BYTES_MAX: usize = (8 << 20) - 256;
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_millis(500));
 
@@ -56,10 +54,6 @@ pub(super) async fn adopt(service: ComparedService, until: Instant) -> Result<Lo
     }
 }
 
-pub(super) const fn refusal(reason: String) -> ReplicaError {
-    ReplicaError::not_executed(ReplicaCause::Forbidden(reason))
-}
-
 async fn attempt<'a>(
     service: &'a ComparedService,
     hold: &mut Option<CommandHold<'a>>,
@@ -73,13 +67,17 @@ async fn attempt<'a>(
     hold.get_or_insert_with(|| CommandHold::begin(digests));
     // The commands that were under way are applied before this entry.
     replica.propose(&ControlEntry::Check).await.map_err(|error| ReplicaError::not_executed(error.cause))?;
-    let frozen = replica.freeze(name);
-    let after = frozen.index;
-    let entry = service.on_worker(move || entry_of(frozen)).await;
-    let entry = entry.unwrap_or_else(|| Err(io::Error::other("its encoding failed")));
-    let node = system.name();
-    let entry = entry.map_err(|error| refusal(format!("the state on {node} cannot be adopted: {error}")))?;
-    let index = replica.propose(&entry).await?;
+    let FrozenReplica { index: after, state, sessions } = replica.freeze(name);
+    let (node, state) = (system.name(), service.encode(state, identity).await?);
+    let Some(room) = STATE_BYTES_MAX.checked_sub(state.len()) else {
+        return Err(refusal(format!(
+            "the state on {node} has {} bytes, and at most 8 MiB can be adopted. That node leads now, so take a backup while it does, and restore that",
+            state.len()
+        )));
+    };
+    // The remembered replies go with the state, so that a retry gets the reply that fits it.
+    let sessions = Some(service.encode(sessions, identity).await?).filter(|it| it.len() <= room);
+    let index = replica.propose(&ControlEntry::Adopt { after, state, sessions }).await?;
     if index != after.next() {
         return Err(ReplicaError::not_executed(ReplicaCause::Busy));
     }
@@ -89,9 +87,6 @@ async fn attempt<'a>(
 
 async fn take_leadership(service: &ComparedService) -> Result<(), ReplicaError> {
     let node = service.system.name();
-    if service.replica.standing().has_stopped {
-        return Err(refusal(format!("the replica on {node} has stopped: see `synod status`")));
-    }
     let status = service.replica.status().await?;
     if status.role == Role::Leader {
         return Ok(());
@@ -103,25 +98,6 @@ async fn take_leadership(service: &ComparedService) -> Result<(), ReplicaError> 
     let forwarder = ActorForwarder::new(service.system.clone(), service.name.clone(), BTreeMap::new());
     let request = LeaderRequest::Transfer(Some(status.id));
     forwarder.ask(leader, request, TRANSFER_TIMEOUT).await.map(drop)
-}
-
-/// The remembered replies go with the state, so that a retry gets the reply that fits it.
-fn entry_of(frozen: FrozenReplica) -> io::Result<ControlEntry> {
-    let state = encoded(frozen.state)?;
-    let Some(room) = STATE_BYTES_MAX.checked_sub(state.len()) else {
-        return Err(io::Error::other(format!(
-            "it has {} bytes, and the limit is 8 MiB. That node leads now, so take a backup while it does, and restore that",
-            state.len()
-        )));
-    };
-    let sessions = Some(encoded(frozen.sessions)?).filter(|sessions| sessions.len() <= room);
-    Ok(ControlEntry::Adopt { after: frozen.index, state, sessions })
-}
-
-fn encoded(frozen: Frozen) -> io::Result<Bytes> {
-    let mut bytes = Vec::new();
-    frozen.write_to(&mut bytes)?;
-    Ok(bytes.into())
 }
 
 impl<'a> CommandHold<'a> {

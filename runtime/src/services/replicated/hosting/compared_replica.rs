@@ -1,7 +1,9 @@
 //! A replica whose state is compared, without its type. Other replicas do not compile these methods.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use synod_protocols::LogIndex;
 use tokio::sync::oneshot;
@@ -10,11 +12,14 @@ use crate::actor::ActorSystem;
 use crate::driver::Frozen;
 use crate::services::replicated::control_entry::ControlEntry;
 use crate::services::replicated::digests::Digests;
-use crate::services::replicated::error::ReplicaError;
+use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::hosting::server::ErasedReplica;
 use crate::services::replicated::local::host::write_sessions;
 use crate::services::replicated::local::replica::Replica;
 use crate::services::state_machine::StateMachine;
+
+/// What an entry of Raft holds by default, less room for the rest of the entry.
+pub(super) const STATE_BYTES_MAX: usize = (8 << 20) - 256;
 
 /// What the comparison and the adoption of one service work with on one node.
 #[derive(Clone)]
@@ -41,18 +46,31 @@ pub(crate) trait ComparedReplica: ErasedReplica {
 }
 
 impl ComparedService {
-    /// Runs a job on a thread of its own. `None` if the job panics, or the system gives no thread.
-    pub(crate) async fn on_worker<T: Send + 'static>(
+    /// Encodes a copy on a thread of its own, and lets `finish` work on the bytes there.
+    pub(super) async fn encode<T: Send + 'static>(
         &self,
-        job: impl FnOnce() -> T + Send + 'static,
-    ) -> Option<T> {
-        let worker = self.system.env().spawner.worker("digests").ok()?;
+        copy: Frozen,
+        finish: impl FnOnce(Bytes) -> T + Send + 'static,
+    ) -> Result<T, ReplicaError> {
+        let failure = |cause: &dyn std::fmt::Display| {
+            refusal(format!("the state on {} cannot be encoded: {cause}", self.system.name()))
+        };
+        let worker = self.system.env().spawner.worker("digests").map_err(|error| failure(&error))?;
+        let job = AssertUnwindSafe(move || {
+            let mut bytes = Vec::new();
+            copy.write_to(&mut bytes).map(|()| finish(bytes.into()))
+        });
         let (sender, done) = oneshot::channel();
-        let job = std::panic::AssertUnwindSafe(job);
         // The caller may have stopped waiting.
-        worker.submit(Box::new(move || drop(sender.send(std::panic::catch_unwind(job).ok()))));
-        done.await.ok()?
+        worker.submit(Box::new(move || drop(sender.send(catch_unwind(job).ok()))));
+        let encoded = done.await.ok().flatten().ok_or_else(|| failure(&"its code panicked"))?;
+        encoded.map_err(|error| failure(&error))
     }
+}
+
+/// An error with a sentence for the operator.
+pub(super) const fn refusal(reason: String) -> ReplicaError {
+    ReplicaError::not_executed(ReplicaCause::Forbidden(reason))
 }
 
 impl<S: StateMachine> ComparedReplica for Replica<S> {

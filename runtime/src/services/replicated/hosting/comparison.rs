@@ -2,10 +2,10 @@
 //!
 //! A leader checks only if the log has grown or a replica has asked, so an idle group can sleep.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bytes::Bytes;
 use synod_macros::boxed;
 use synod_protocols::LogIndex;
 use synod_protocols::raft::Role;
@@ -16,17 +16,14 @@ use crate::services::replicated::audience::Audience;
 use crate::services::replicated::control_entry::{ControlEntry, LeaderDigest};
 use crate::services::replicated::digests::StateCopy;
 use crate::services::replicated::hosting::compared_replica::ComparedService;
-use crate::services::replicated::hosting::comparison_server::{ComparisonServer, request_check};
+use crate::services::replicated::hosting::comparison_server::{request_check, start_server};
 use crate::services::replicated::proof::Proof;
 use crate::services::replicated::request::LeaderRequest;
-use crate::wire::unordered_hash;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 struct StateComparer {
     service: ComparedService,
-    /// Set when a replica asks for a check.
-    is_requested: Arc<AtomicBool>,
     /// Up to this index, the log has no command that this node's last check lacked.
     checked: LogIndex,
 }
@@ -34,19 +31,19 @@ struct StateComparer {
 /// Compares the replica with the others for as long as it runs.
 #[boxed]
 pub(crate) async fn start_comparison(service: ComparedService) -> Result<(), SpawnError> {
-    let is_requested = Arc::<AtomicBool>::default();
-    let server = ComparisonServer { service: service.clone(), is_requested: is_requested.clone() };
-    let server = server.start().await?;
+    let server = start_server(service.clone()).await?;
     let (system, replica) = (service.system.clone(), service.replica.clone());
-    let comparer = StateComparer { service, is_requested, checked: LogIndex::ZERO };
+    let comparer = StateComparer { service, checked: LogIndex::ZERO };
     system.core.run(0, async move {
         tokio::select! {
             biased;
             () = replica.stopped() => {}
             () = comparer.run() => {}
         }
-        // It would keep the state of a removed replica in memory.
-        server.stop();
+        // The server would keep the state of a removed replica in memory. For one that has failed, it gives the cause.
+        if replica.stop().is_none() {
+            server.stop();
+        }
     });
     Ok(())
 }
@@ -68,15 +65,13 @@ impl StateComparer {
 
     /// Gives the index of the check and the digest, if a copy was waiting.
     async fn hash_copy(&self) -> Option<(LogIndex, u64)> {
-        let StateCopy { index, state, cost } = self.service.digests.take_copy()?;
-        let clock = self.service.system.env().clock.clone();
-        let hashed = self.service.on_worker(move || {
-            let (begun, mut encoded) = (clock.now(), Vec::new());
-            let digest = state.write_to(&mut encoded).ok().map(|()| unordered_hash(&encoded));
-            (digest, clock.now().since(begun))
-        });
-        let (digest, hash_cost) = hashed.await.unwrap_or_default();
-        self.service.digests.set_own(index, digest, cost + hash_cost);
+        let ComparedService { system, digests, .. } = &self.service;
+        let StateCopy { index, state, cost } = digests.take_copy()?;
+        let (clock, own) = (system.env().clock.clone(), digests.clone());
+        let begun = clock.now();
+        let hash = move |bytes: Bytes| (Some(own.encoding.digest(&bytes)), clock.now().since(begun));
+        let (digest, hash_cost) = self.service.encode(state, hash).await.unwrap_or_default();
+        digests.set_own(index, digest, cost + hash_cost);
         Some((index, digest?))
     }
 
@@ -91,7 +86,7 @@ impl StateComparer {
     /// An election also lets the log grow.
     fn is_check_due(&self) -> bool {
         let ComparedService { replica, digests, .. } = &self.service;
-        let is_wanted = replica.applied() > self.checked || self.is_requested.load(Ordering::Relaxed);
+        let is_wanted = replica.applied() > self.checked || digests.is_requested.load(Ordering::Relaxed);
         is_wanted && replica.standing().role == Role::Leader && digests.may_check()
     }
 
@@ -101,14 +96,15 @@ impl StateComparer {
         // A new leader first ends its replay, and compares the last check that it finds there.
         replica.answer(Audience::Members, LeaderRequest::ReadIndex(Proof::Either)).await.ok()?;
         digests.may_check().then_some(())?;
-        self.is_requested.store(false, Ordering::Relaxed);
+        digests.is_requested.store(false, Ordering::Relaxed);
         self.checked = LogIndex::ZERO;
         let check = replica.propose(&ControlEntry::Check).await.ok()?;
         let Some((index, digest)) = self.hash_copy().await else {
             self.checked = check;
             return None;
         };
-        let own = LeaderDigest { index, node: system.name().to_string(), schema: digests.schema, digest };
+        let own =
+            LeaderDigest { index, node: system.name().to_string(), schema: digests.encoding.hash, digest };
         let verify = replica.propose(&ControlEntry::Verify(own)).await.ok()?;
         self.checked = if verify == index.next() { verify } else { index };
         Some(())

@@ -1,49 +1,65 @@
-//! The actor through which other members ask a compared replica for a check, or for its state.
+//! The actor through which members ask a compared replica for a check, for its state, or to give that state to all replicas.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::convert::identity;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Message, ResponseFuture};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::{Remote, Wire, boxed, interface};
 use synod_protocols::{LogIndex, NodeId};
 use tokio::time::{Instant, timeout};
 
-use crate::actor::{SpawnError, Spawned};
+use crate::actor::{ActorSystem, SpawnError, Spawned};
 use crate::address::node_id;
 use crate::error::Cause;
 use crate::node::Node;
 use crate::services::replicated::error::ReplicaError;
-use crate::services::replicated::hosting::adoption::{adopt, refusal};
-use crate::services::replicated::hosting::compared_replica::ComparedService;
+use crate::services::replicated::hosting::adoption::adopt;
+use crate::services::replicated::hosting::compared_replica::{
+    ComparedService, FrozenReplica, STATE_BYTES_MAX, refusal,
+};
+use crate::services::replicated::hosting::problems::stop_reason;
 use crate::services::replicated::membership::names::VOTER_MACHINES;
+use crate::services::replicated::request::Queried;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
-#[rtype(result = "()")]
-#[wire(id = "synod.comparison.RequestCheck")]
-pub(super) struct RequestCheck;
-
-/// Asks a node to give its state to all replicas.
-#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
-#[rtype(result = "Result<LogIndex, ReplicaError>")]
-#[wire(id = "synod.comparison.Adopt")]
-pub(super) struct AdoptState {
-    timeout_ms: u32,
+#[rtype(result = "Result<Queried, ReplicaError>")]
+#[wire(id = "synod.comparison.Request")]
+pub(super) enum ComparisonRequest {
+    /// The leader is to write a check.
+    Check,
+    /// The answer is the encoded state of this replica. That of the other requests is empty.
+    Read,
+    /// All replicas are to take the state of this one.
+    Adopt { timeout_ms: u32 },
 }
 
-interface!(pub(super) ComparisonApi = "synod.comparison" { RequestCheck, AdoptState });
+interface!(pub(super) ComparisonApi = "synod.comparison" { ComparisonRequest });
 
-#[derive(Clone, Remote)]
+#[derive(Remote)]
 #[remote(ComparisonApi)]
-pub(super) struct ComparisonServer {
-    pub(super) service: ComparedService,
-    pub(super) is_requested: Arc<AtomicBool>,
-}
+pub(super) struct ComparisonServer(ComparedService);
 
 impl Node {
+    /// The encoded state of a declared state machine, as the replica on the node `from` has it now.
+    ///
+    /// # Errors
+    /// The cause `Forbidden` has a sentence for the operator.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn read_machine_state(
+        &self,
+        name: &str,
+        from: &str,
+        deadline: Duration,
+    ) -> Result<Queried, ReplicaError> {
+        ask(self.system(), name, from, ComparisonRequest::Read, deadline).await
+    }
+
     /// Replaces the state of all replicas of a declared state machine by the one on the node `from`, which becomes their leader.
     /// Gives the index from which they have it.
     ///
@@ -57,19 +73,15 @@ impl Node {
         from: &str,
         deadline: Duration,
     ) -> Result<LogIndex, ReplicaError> {
-        let name = name.strip_prefix(VOTER_MACHINES).unwrap_or(name);
-        let server = server_name(&format!("{VOTER_MACHINES}{name}"));
-        let found = timeout(deadline, self.system().find_on::<ComparisonApi>(from, &server)).await;
-        let server = found.unwrap_or(Err(Cause::Unreachable)).map_err(|cause| match cause {
-            Cause::NoSuchActor => refusal(format!(
-                "{from} runs no replica of a declared SerdeStateMachine called {name}: check the name, and choose a voter that `synod status` names"
-            )),
-            _ => refusal(format!("{from} is no member that answers: check the name, or start that node")),
-        })?;
         // The node's own error has to arrive before the deadline.
         let timeout_ms = u32::try_from(deadline.as_millis() * 9 / 10).unwrap_or(u32::MAX);
-        server.ask(AdoptState { timeout_ms }).deadline(deadline).await?
+        Ok(ask(self.system(), name, from, ComparisonRequest::Adopt { timeout_ms }, deadline).await?.index)
     }
+}
+
+pub(super) async fn start_server(service: ComparedService) -> Result<Spawned<ComparisonServer>, SpawnError> {
+    let (system, name) = (service.system.clone(), server_name(&service.name));
+    system.spawn(name, move || ComparisonServer(service.clone())).await
 }
 
 /// Asks the leader for a check. `None` means to try again.
@@ -77,42 +89,71 @@ pub(super) async fn request_check(service: &ComparedService, leader: NodeId) -> 
     let system = &service.system;
     let is_own = leader == node_id(system.name());
     let leader = if is_own { system.name().clone() } else { system.core.links.name_of(leader)? };
-    let ask = async {
-        let server =
-            system.find_on::<ComparisonApi>(leader.as_str(), &server_name(&service.name)).await.ok()?;
-        server.ask(RequestCheck).deadline(REQUEST_TIMEOUT).await.ok()
-    };
-    timeout(REQUEST_TIMEOUT, ask).await.ok()?
+    ask(system, &service.name, leader.as_str(), ComparisonRequest::Check, CHECK_TIMEOUT).await.ok().map(drop)
 }
 
-impl ComparisonServer {
-    pub(super) async fn start(self) -> Result<Spawned<Self>, SpawnError> {
-        let (system, name) = (self.service.system.clone(), server_name(&self.service.name));
-        system.spawn(name, move || self.clone()).await
-    }
+async fn ask(
+    system: &ActorSystem,
+    name: &str,
+    node: &str,
+    request: ComparisonRequest,
+    deadline: Duration,
+) -> Result<Queried, ReplicaError> {
+    let server = server_name(name);
+    let found = timeout(deadline, system.find_on::<ComparisonApi>(node, &server)).await;
+    let server = found.unwrap_or(Err(Cause::Unreachable)).map_err(|cause| match cause {
+        Cause::NoSuchActor => refusal(format!(
+            "{node} runs no replica of a declared SerdeStateMachine called {name}: see `synod status` for the name, and for problems of that node"
+        )),
+        _ => refusal(format!("{node} is no member that answers: check the name, or start that node")),
+    })?;
+    server.ask(request).deadline(deadline).await?
+}
+
+/// `name` is that of the state machine, or of its service.
+fn server_name(name: &str) -> String {
+    format!("{VOTER_MACHINES}{}/comparison", name.strip_prefix(VOTER_MACHINES).unwrap_or(name))
 }
 
 impl Actor for ComparisonServer {
     type Context = Context<Self>;
 }
 
-impl Handler<RequestCheck> for ComparisonServer {
-    type Result = ();
+impl Handler<ComparisonRequest> for ComparisonServer {
+    type Result = ResponseFuture<Result<Queried, ReplicaError>>;
 
-    fn handle(&mut self, _: RequestCheck, _: &mut Context<Self>) {
-        self.is_requested.store(true, Ordering::Relaxed);
+    fn handle(&mut self, request: ComparisonRequest, _: &mut Context<Self>) -> Self::Result {
+        Box::pin(answer(self.0.clone(), request))
     }
 }
 
-impl Handler<AdoptState> for ComparisonServer {
-    type Result = ResponseFuture<Result<LogIndex, ReplicaError>>;
-
-    fn handle(&mut self, request: AdoptState, _: &mut Context<Self>) -> Self::Result {
-        let until = Instant::now() + Duration::from_millis(request.timeout_ms.into());
-        Box::pin(adopt(self.service.clone(), until))
+async fn answer(service: ComparedService, request: ComparisonRequest) -> Result<Queried, ReplicaError> {
+    if let Some(stop) = service.replica.stop() {
+        let node = service.system.name();
+        return Err(refusal(format!("the replica on {node} has stopped: {}", stop_reason(stop))));
     }
+    let index = match request {
+        ComparisonRequest::Check => {
+            service.digests.is_requested.store(true, Ordering::Relaxed);
+            service.replica.applied()
+        }
+        ComparisonRequest::Read => return read(&service).await,
+        ComparisonRequest::Adopt { timeout_ms } => {
+            adopt(service, Instant::now() + Duration::from_millis(timeout_ms.into())).await?
+        }
+    };
+    Ok(Queried { index, answer: Bytes::new() })
 }
 
-fn server_name(service: &str) -> String {
-    format!("{service}/comparison")
+async fn read(service: &ComparedService) -> Result<Queried, ReplicaError> {
+    let FrozenReplica { index, state, .. } = service.replica.freeze(&service.name);
+    let answer = service.encode(state, identity).await?;
+    if answer.len() > STATE_BYTES_MAX {
+        let way_out = "Your program's `export` writes the state of the leader";
+        return Err(refusal(format!(
+            "the state has {} bytes, and at most 8 MiB are shown. {way_out}",
+            answer.len()
+        )));
+    }
+    Ok(Queried { index, answer })
 }

@@ -13,7 +13,7 @@ use crate::address::stable_hash;
 use crate::node::{CopySet, CopyState, KV};
 use crate::services::replicated::hosting::catch_up::CatchUp;
 use crate::services::replicated::hosting::server::ErasedReplica;
-use crate::services::replicated::membership::names::{group_of, readds_members, shard_of};
+use crate::services::replicated::membership::names::{VOTER_MACHINES, group_of, readds_members, shard_of};
 
 /// The pauses in which a handover can end, and followers can store what was committed at the first look.
 const PAUSES_MS: [u64; 4] = [10, 40, 150, 300];
@@ -46,6 +46,9 @@ pub(crate) async fn of_replica(
     for members in [status.membership.members()].into_iter().chain(status.membership.outgoing()) {
         set.add_majority(members.iter().filter(|(_, it)| it.votes()).map(|(id, _)| name(*id)).collect());
         set.witnesses.extend(members.iter().filter(|(_, it)| !it.duty.holds_data()).map(|(id, _)| name(*id)));
+    }
+    if replica.digests().is_some_and(|it| it.mismatch().is_some()) {
+        set.differing_machine = service.strip_prefix(VOTER_MACHINES).map(str::to_owned);
     }
     set.epoch = (status.term.0, status.membership_index.0);
     if status.role == Role::Leader {

@@ -7,7 +7,7 @@ use synod_protocols::raft::Flaw;
 
 use crate::cluster::Links;
 use crate::node::{Problem, ProblemKind};
-use crate::services::replicated::digests::StateMismatch;
+use crate::services::replicated::digests::{Digests, StateMismatch};
 use crate::services::replicated::local::shared::ReplicaStop;
 use crate::services::replicated::membership::names::{VOTER_MACHINES, group_of};
 
@@ -31,15 +31,26 @@ pub(crate) fn stop_reason(stop: ReplicaStop) -> String {
     }
 }
 
-pub(crate) fn differs(service: &str, node: &str, StateMismatch { index, leader }: &StateMismatch) -> Problem {
+/// The replica differs from its leader, or is no longer compared.
+pub(crate) fn of_comparison(service: &str, node: &str, digests: &Digests) -> Option<Problem> {
     let name = service.strip_prefix(VOTER_MACHINES).unwrap_or(service);
-    let other = if leader == node { "before its restart".to_owned() } else { format!("on {leader}") };
-    let text = format!(
-        "the replicas of the state machine {name} differ: at index {index}, the state on {node} is not what it was {other}. \
-         Usually `update` has changed, or is not deterministic. A restart computes a copy again, \
-         so first keep one with `synod machine adopt {name} --from NODE`. Then mend `update`, and adopt once more"
-    );
-    Problem::new(SERVICE, text)
+    let text = match digests.mismatch() {
+        Some(StateMismatch { index, leader }) => {
+            let other = if leader == node { "before its restart".to_owned() } else { format!("on {leader}") };
+            format!(
+                "the replicas of the state machine {name} differ: at index {index}, the state on {node} is not what it was {other}. \
+                 Usually `update` has changed, or is not deterministic. Before you restart a node, look at each copy with \
+                 `synod machine show {name} --from NODE`, and keep one with `synod machine adopt {name} --from NODE`. \
+                 Then mend `update`, and adopt once more"
+            )
+        }
+        None if digests.has_given_up() => format!(
+            "the replica of the state machine {name} is no longer compared, because a clone of its state takes over half of \
+             raft.election_timeout_ms. Raise that setting or make the clone cheaper, and restart the node"
+        ),
+        None => return None,
+    };
+    Some(Problem::new(SERVICE, text))
 }
 
 pub(crate) fn without_snapshots(service: &str, reason: &str) -> Problem {

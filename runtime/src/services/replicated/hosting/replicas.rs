@@ -19,7 +19,6 @@ use crate::address::{MachineId, node_id};
 use crate::boxed_join::join_all;
 use crate::node::{BackupError, BackupPart, CopySet, Drain, KV, Problem, Service};
 use crate::services::replicated::audience::Audience;
-use crate::services::replicated::digests::StateMismatch;
 use crate::services::replicated::error::ReplicaError;
 use crate::services::replicated::hosting::backup_parts::{VARIANT, part_of_service, service_of_part};
 use crate::services::replicated::hosting::catch_up::CatchUp;
@@ -117,7 +116,7 @@ impl Replicas {
         let asked = services.iter().map(|service| self.status(service));
         if let Ok(told) = timeout(SCRAPE_TIMEOUT, join_all(asked)).await {
             let has_mismatch =
-                |service: &str| self.replica(service).is_some_and(|it| it.mismatch().is_some());
+                |service: &str| self.replica(service).and_then(|it| it.digests()?.mismatch()).is_some();
             gauges.tell(services.iter().zip(&told), &has_mismatch);
         }
     }
@@ -239,10 +238,10 @@ impl Replicas {
 }
 
 /// A replica that has left its group gets no adopted state, and its own no longer counts.
-async fn mismatch_of(replica: &dyn ErasedReplica) -> Option<StateMismatch> {
-    let mismatch = replica.mismatch()?;
+async fn comparison_problem(service: &str, node: &str, replica: &dyn ErasedReplica) -> Option<Problem> {
+    let problem = problems::of_comparison(service, node, replica.digests()?)?;
     let status = replica.status().await.ok()?;
-    status.membership.member(status.id).map(|_| mismatch)
+    status.membership.member(status.id).map(|_| problem)
 }
 
 impl Service for Replicas {
@@ -260,9 +259,7 @@ impl Service for Replicas {
             if let Some(stop) = replica.stop() {
                 return vec![problems::stopped(&service, stop)];
             }
-            let mismatch = mismatch_of(&*replica).await;
-            let mut found =
-                Vec::from_iter(mismatch.map(|it| problems::differs(&service, &self.own_name, &it)));
+            let mut found = Vec::from_iter(comparison_problem(&service, &self.own_name, &*replica).await);
             found.extend(replica.snapshot_refusal().map(|it| problems::without_snapshots(&service, &it)));
             if !found.is_empty() {
                 return found;

@@ -15,7 +15,7 @@ use synod_protocols::{LogIndex, NodeId, Term};
 use crate::actor::{Remote, Served};
 use crate::node::{BackupError, BackupPart};
 use crate::services::replicated::audience::Audience;
-use crate::services::replicated::digests::StateMismatch;
+use crate::services::replicated::digests::Digests;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::hosting::backup_parts::part_of;
 use crate::services::replicated::leader_status::LeaderStatus;
@@ -45,7 +45,7 @@ pub(crate) trait ErasedReplica: Send + Sync {
     fn status(&self) -> BoxFuture<'static, Result<Status, ReplicaError>>;
     fn standing(&self) -> LeaderStatus;
     fn stop(&self) -> Option<ReplicaStop>;
-    fn mismatch(&self) -> Option<StateMismatch>;
+    fn digests(&self) -> Option<&Digests>;
     fn snapshot_refusal(&self) -> Option<String>;
     fn follow_early(&self, term: Term, leader: NodeId);
     fn backup(&self, cluster: String, names: Names) -> BoxFuture<'static, Result<BackupPart, BackupError>>;
@@ -89,8 +89,8 @@ impl<S: StateMachine> ErasedReplica for Replica<S> {
         self.shared.stop()
     }
 
-    fn mismatch(&self) -> Option<StateMismatch> {
-        self.shared.digests.as_ref()?.mismatch()
+    fn digests(&self) -> Option<&Digests> {
+        self.shared.digests.as_deref()
     }
 
     fn snapshot_refusal(&self) -> Option<String> {
