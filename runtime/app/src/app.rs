@@ -329,7 +329,8 @@ impl App {
 
     /// Serves `listen.app` with a server of your own, such as axum, instead of routes. The listener is non-blocking.
     ///
-    /// The future runs on the main thread, and is dropped when the node stops. If it completes, the node stops with an error.
+    /// The future runs on the main thread. After [`Node::stopping`], it should accept no more connections, finish the open requests, and return.
+    /// It is dropped five seconds after that moment. If it completes while the node runs, the node stops with an error.
     pub fn serve(
         mut self,
         serve: impl AsyncFnOnce(Node, TcpListener) -> Result<(), Box<dyn Error>> + 'static,

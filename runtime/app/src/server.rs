@@ -23,6 +23,7 @@ use synod::overload::RequestMark;
 use synod::telemetry::{Gauge, TraceSpan};
 use synod_gateway::{ConnectionLimit, LoadShedder, ReloadingTls, end_request_span, request_span};
 use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
 
 use crate::cli::failure::Failure;
 use crate::http::HttpError;
@@ -36,6 +37,8 @@ use crate::token_end::keep_private;
 
 /// Maximum time for open requests after a stop.
 const GRACE_SECONDS: u64 = 5;
+/// For the last requests of a program's own server that has accepted connections until it was dropped.
+const LAST_REQUESTS_GRACE: Duration = Duration::from_secs(1);
 /// Maximum number of connections that wait to be accepted.
 const BACKLOG: i32 = 1024;
 
@@ -54,6 +57,7 @@ pub(crate) struct Serving {
     task: Option<JoinHandle<Result<(), String>>>,
     /// `None` for the program's own server.
     handle: Option<ServerHandle>,
+    node: Node,
 }
 
 /// Counts a connection until it closes.
@@ -95,10 +99,11 @@ impl Server {
                 let served = serve(node.clone(), listener);
                 let task =
                     actix_rt::spawn(async { served.await.map_err(|error| error.to_string()) }.boxed_local());
-                return Ok(Serving { task: Some(task), handle: None });
+                return Ok(Serving { task: Some(task), handle: None, node: node.clone() });
             }
         };
         tls.iter().for_each(|tls| tls.watch(node.metrics(), Some(node)));
+        let served = node.clone();
         let (metrics, node) = (RequestMetrics::register(node), Data::new(node.clone()));
         let shedder = LoadShedder::of(&node);
         let open = node.metrics().gauge("synod_app_connections", "Open connections to the program's port");
@@ -129,7 +134,7 @@ impl Server {
         let server = server.map_err(failed)?.run();
         let handle = server.handle();
         let task = actix_rt::spawn(async { server.await.map_err(|error| error.to_string()) }.boxed_local());
-        Ok(Serving { task: Some(task), handle: Some(handle) })
+        Ok(Serving { task: Some(task), handle: Some(handle), node: served })
     }
 }
 
@@ -149,18 +154,27 @@ impl Serving {
             Err(panic) => panic.to_string(),
         };
         self.task = None;
+        // The program's own server ends by itself when the node stops.
+        if self.node.stopping().now_or_never().is_some() {
+            return std::future::pending().await;
+        }
         Failure::new(format!("listen.app: cannot serve: {reason}"))
     }
 
-    /// Lets open requests to routes finish. Drops the program's own server.
+    /// Lets open requests finish. Only the program's own server knows when they have, so it gets the whole time unless it ends.
     pub(crate) async fn stop(self) {
-        let Some(task) = self.task else { return };
-        match self.handle {
-            Some(handle) => handle.stop(true).await,
-            None => task.abort(),
+        let Some(mut task) = self.task else { return };
+        if let Some(handle) = self.handle {
+            handle.stop(true).await;
+            // The node ends in any case.
+            let _ = task.await;
+        } else if timeout(Duration::from_secs(GRACE_SECONDS), &mut task).await.is_err() {
+            tracing::info!(
+                "the server of App::serve is dropped: to stop sooner, end it after Node::stopping"
+            );
+            task.abort();
+            sleep(LAST_REQUESTS_GRACE).await;
         }
-        // The node ends in any case.
-        let _ = task.await;
     }
 }
 

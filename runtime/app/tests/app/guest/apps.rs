@@ -1,6 +1,7 @@
 //! `App::start`, and the ways in which its node ends.
 
 use std::future::pending;
+use std::io::{self, Read};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -123,6 +124,40 @@ fn a_shutdown_outlives_the_runtime_that_began_it() {
     let stopping = node.clone();
     in_task(async move { stopping.shutdown(GRACE).now_or_never() });
     in_task(async move { soon(App::ended(&node)).await.unwrap() });
+}
+
+/// Begins an answer, and ends it with a write to an entity when the node stops.
+async fn answer_at_the_stop(node: Node, listener: std::net::TcpListener) -> io::Result<()> {
+    let (stream, _) = tokio::net::TcpListener::from_std(listener)?.accept().await?;
+    stream.writable().await?;
+    stream.try_write(b"count ")?;
+    node.stopping().await;
+    let count = add(node).await;
+    stream.try_write(count.to_string().as_bytes()).map(drop)
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_server_of_the_program_finishes_its_requests_whether_or_not_it_returns() {
+    for returns in [true, false] {
+        let (places, _kept) = files(1);
+        let make = move || {
+            app().serve(async move |node, listener| {
+                answer_at_the_stop(node, listener).await?;
+                if !returns {
+                    pending::<()>().await;
+                }
+                Ok(())
+            })
+        };
+        let node = App::start(places[0].config(), make).await.unwrap();
+        add(node.clone()).await;
+        let mut client = http::send_raw(places[0].app.unwrap(), "").unwrap();
+        client.read_exact(&mut [0; 6]).unwrap();
+        soon(node.shutdown(GRACE)).await;
+        assert_eq!(io::read_to_string(client).unwrap(), "2");
+        soon(App::ended(&node)).await.unwrap();
+    }
 }
 
 #[tokio::test]
