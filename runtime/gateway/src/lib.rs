@@ -37,6 +37,8 @@ mod tests;
 
 pub use auth::authenticator::TokensError;
 #[doc(hidden)]
+pub use auth::authenticator::is_other_scheme;
+#[doc(hidden)]
 pub use auth::clients::{Client, Clients, Rights, TOKEN_PREFIX, token_hash};
 #[doc(hidden)]
 pub use auth::token_file::TokenFile;

@@ -237,7 +237,7 @@ const NO_CLIENTS: &str =
 fn find(clients: &Clients, request: &ServiceRequest) -> Result<Arc<Client>, Fault> {
     let unless_empty = |reason| if clients.clients.is_empty() { NO_CLIENTS } else { reason };
     let no_token = || Fault::Unauthenticated(unless_empty(NO_TOKEN));
-    let authorization = request.headers().get(AUTHORIZATION);
+    let authorization = request.headers().get_all(AUTHORIZATION).find(|it| !is_other_scheme(it.as_bytes()));
     let consul_token = request.headers().get(CONSUL_TOKEN).and_then(|value| value.to_str().ok());
     let token = authorization.and_then(bearer_token).or(consul_token.filter(|token| !token.is_empty()));
     let found = match token {
@@ -257,6 +257,13 @@ fn find(clients: &Clients, request: &ServiceRequest) -> Result<Arc<Client>, Faul
         },
     };
     Ok(Arc::new(found.clone()))
+}
+
+/// Whether a value of `Authorization` has the credentials of another scheme than `Bearer`. Those are meant for a proxy in front.
+#[must_use]
+pub fn is_other_scheme(authorization: &[u8]) -> bool {
+    let end = authorization.iter().position(u8::is_ascii_whitespace);
+    end.is_some_and(|end| !authorization[..end].eq_ignore_ascii_case(b"bearer"))
 }
 
 fn bearer_token(authorization: &HeaderValue) -> Option<&str> {

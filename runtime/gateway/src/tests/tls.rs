@@ -110,6 +110,7 @@ async fn a_client_may_prove_itself_by_a_certificate_of_the_client_authority() {
     let port = gateway.address().port();
     for (shown, path, status) in [
         (Some(known.clone()), "kv?prefix=a", Some(200)),
+        (Some(known.clone()), "kv?prefix=a/", Some(200)),
         (Some(known), "kv?prefix=b", Some(403)),
         (Some(unknown), "kv?prefix=a", Some(401)),
         (Some(forged), "kv?prefix=a", None),
@@ -121,11 +122,12 @@ async fn a_client_may_prove_itself_by_a_certificate_of_the_client_authority() {
             let config =
                 ureq::Agent::config_builder().tls_config(tls).proxy(None).http_status_as_error(false);
             let agent = config.timeout_global(Some(Duration::from_secs(20))).build().new_agent();
-            agent
-                .get(format!("https://localhost:{port}/{path}"))
-                .call()
-                .ok()
-                .map(|answer| answer.status().as_u16())
+            let mut request = agent.get(format!("https://localhost:{port}/{path}"));
+            if path.ends_with("=a/") {
+                // The password of a proxy in front hides no certificate.
+                request = request.header("Authorization", "Basic YTpi");
+            }
+            request.call().ok().map(|answer| answer.status().as_u16())
         };
         assert_eq!(block(ask).await.unwrap(), status, "{path}");
     }

@@ -9,7 +9,7 @@ use hyper::{Method, Response, StatusCode};
 use synod::Node;
 use synod::error::Outcome;
 use synod::services::entities::Principal;
-use synod_gateway::{TOKEN_PREFIX, TokenFile};
+use synod_gateway::{TOKEN_PREFIX, TokenFile, is_other_scheme};
 use tokio::time::{sleep, timeout};
 
 use crate::auth::node_login::NodeLogin;
@@ -58,6 +58,9 @@ impl Authentication {
         route: &str,
         tokens: Option<&TokenFile>,
     ) -> Result<Option<ClientIdentity>, ProxyError> {
+        if matches!(self, Self::Token | Self::Jwt(_)) {
+            remove_other_schemes(head);
+        }
         match self {
             Self::None => Ok(None),
             Self::Token => check_file_token(tokens.ok_or_else(no_token_file)?, head, route).map(Some),
@@ -161,6 +164,7 @@ pub(super) async fn check_login(
     route: &str,
 ) -> Result<ClientIdentity, ProxyError> {
     let login = NodeLogin::of(node)?;
+    remove_other_schemes(head);
     let is_of_file =
         login.issuer.is_none() || bearer_token(head).is_ok_and(|it| it.starts_with(TOKEN_PREFIX));
     let identity = match (login.tokens.as_ref().filter(|_| is_of_file), &login.issuer) {
@@ -218,6 +222,19 @@ fn client_of_token(
         return Err(ProxyError::new(StatusCode::FORBIDDEN, "forbidden", message));
     }
     Ok(client.name.clone())
+}
+
+/// Behind a proxy's password prompt, a browser sends `Authorization: Basic` beside the cookie. An instance must not trust it either.
+fn remove_other_schemes(head: &mut Parts) {
+    let values = || head.headers.get_all(AUTHORIZATION).iter();
+    if !values().any(|value| is_other_scheme(value.as_bytes())) {
+        return;
+    }
+    let kept: Vec<HeaderValue> = values().filter(|it| !is_other_scheme(it.as_bytes())).cloned().collect();
+    head.headers.remove(AUTHORIZATION);
+    for value in kept {
+        head.headers.append(AUTHORIZATION, value);
+    }
 }
 
 /// A second header is refused, because an instance could read the one that was not checked.

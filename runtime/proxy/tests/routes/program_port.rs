@@ -119,6 +119,9 @@ async fn a_trial_cookie_and_the_files_are_the_same_at_both_ports_of_all_nodes() 
         cookie_of(&request(first.own, "POST /sign-in?trial=secret-of-the-test", &[LOCAL], NAME).await);
     assert_eq!(request(second.gateway, "GET /me", &[LOCAL, &cookie], "").await.status, 200);
     assert_eq!(request(first.own, "GET /who", &[LOCAL, &cookie], "").await.json, "synod:trial <b>Zoë 0");
+    for (port, line) in [(second.gateway, "GET /me"), (first.own, "GET /who")] {
+        assert_eq!(request(port, line, &[LOCAL, &cookie, "authorization: Basic YTpi"], "").await.status, 200);
+    }
     let private = request(first.own, "GET /who", &[LOCAL, &cookie], "").await;
     assert_eq!(private.header("cache-control"), Some("private, no-store"));
     let forwarded = request(first.own, "GET /who", &[LOCAL, &cookie, "x-forwarded-proto: https"], "").await;
