@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use actix_web::http::StatusCode;
+use actix_web::http::header::{HeaderValue, VARY};
 use actix_web::web::{Data, Path};
 use actix_web::{HttpRequest, HttpResponse};
 use synod::address::stable_hash;
@@ -84,13 +85,23 @@ fn serve(node: &Node, name: &str, fallback: Option<&str>, request: &HttpRequest)
     let header = |name: &str| request.headers().get_all(name).filter_map(|it| it.to_str().ok()).collect();
     let uri = (request.uri().path(), request.uri().query());
     let found = node.service::<StaticFiles>().and_then(|it| it.answer(name, fallback, uri, &header));
-    let FileResponse { status, headers, body } =
-        found.ok_or_else(|| HttpError::new(StatusCode::NOT_FOUND, "there is no such file"))?;
+    let mut response = response_with(found);
+    if fallback.is_some() {
+        // `Accept` decides between the fallback and 404.
+        response.headers_mut().insert(VARY, HeaderValue::from_static("Accept"));
+    }
+    Ok(response)
+}
+
+fn response_with(found: Option<FileResponse>) -> HttpResponse {
+    let Some(FileResponse { status, headers, body }) = found else {
+        return HttpResponse::from_error(HttpError::new(StatusCode::NOT_FOUND, "there is no such file"));
+    };
     let mut response = HttpResponse::build(StatusCode::from_u16(status).unwrap_or_default());
     for header in headers {
         response.insert_header(header);
     }
-    Ok(response.body(body))
+    response.body(body)
 }
 
 impl StaticFiles {

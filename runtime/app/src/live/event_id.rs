@@ -23,8 +23,8 @@ pub(super) fn id_of(cursors: &[(&str, &str)]) -> String {
     }
     let mut packed = String::new();
     for (name, cursor) in cursors {
-        // A read without a cursor begins at the start too.
-        let Some(cursor) = cursor.strip_prefix('r') else { continue };
+        // The start has neither key nor era.
+        let cursor = cursor.strip_prefix('r').unwrap_or_default();
         let (digits, era) = cursor.split_at(cursor.find('.').unwrap_or(cursor.len()));
         let mut record = hash_of(name);
         for at in 0..digits.len() / 2 {
@@ -49,6 +49,9 @@ pub(super) fn cursor_in(id: &str, name: &str) -> Option<String> {
         let Some((of_name, key)) = record.split_at_checked(HASH_BYTES) else {
             return Some(String::new());
         };
+        if hash == of_name && key.is_empty() && era.is_empty() {
+            return Some("start".to_owned());
+        }
         if hash == of_name {
             let mut cursor = "r".to_owned();
             key.iter().try_for_each(|byte| write!(cursor, "{byte:02x}")).ok()?;

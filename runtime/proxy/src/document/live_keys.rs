@@ -8,13 +8,18 @@ use crate::document::syntax::{Key, TargetSyntax};
 pub(crate) enum LiveMode {
     /// The whole answer.
     Latest,
-    /// The page after the reader's last row.
-    Follow,
+    /// The page after the reader's last row. A reader without a cursor begins with the last `tail` rows.
+    Follow { tail: Option<usize> },
 }
 
 impl LiveMode {
     pub(super) fn of(syntax: &TargetSyntax) -> Option<Self> {
-        is_set(&syntax.live).then_some(if is_set(&syntax.follow) { Self::Follow } else { Self::Latest })
+        let tail = syntax.tail.as_ref().map(|it| *it.get_ref());
+        is_set(&syntax.live).then_some(if is_set(&syntax.follow) {
+            Self::Follow { tail }
+        } else {
+            Self::Latest
+        })
     }
 }
 
@@ -25,6 +30,9 @@ pub(super) fn carries_reads(syntax: &TargetSyntax) -> Checked<bool> {
     }
     if !is_set(&syntax.live) {
         absent(syntax.follow.as_ref(), "follow needs live = true")?;
+    }
+    if !is_set(&syntax.follow) {
+        absent(syntax.tail.as_ref(), "tail needs follow = true")?;
     }
     let names = [&syntax.service, &syntax.actor, &syntax.entity, &syntax.redirect, &syntax.file];
     if names.iter().any(|it| it.is_some())

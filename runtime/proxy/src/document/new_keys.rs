@@ -1,8 +1,22 @@
 //! Finds the keys that earlier versions cannot read. Their gateway would keep its earlier routes, and admit clients that the new ones refuse.
 
+use crate::document::live_keys::LiveMode;
+use crate::document::route::ProxyRoute;
 use crate::document::syntax::{DocumentSyntax, JwtSyntax, RouteSyntax, TargetSyntax};
+use crate::document::target::{EntityTarget, RouteTarget};
 use crate::document::values::OneOrMany;
 use crate::login::jwt_keys::JwtKey;
+
+/// For version 0.3.0.
+pub(super) fn first_level_4_key(routes: &[ProxyRoute]) -> Option<&'static str> {
+    let has_tail = |target: &RouteTarget| {
+        matches!(
+            target,
+            RouteTarget::Entity(EntityTarget { live: Some(LiveMode::Follow { tail: Some(_) }), .. })
+        )
+    };
+    first_set(&[("tail", routes.iter().flat_map(|it| &it.targets).any(|it| has_tail(&it.target)))])
+}
 
 /// For version 0.2.1.
 pub(super) fn first_newest_key(document: &DocumentSyntax) -> Option<&'static str> {

@@ -73,6 +73,7 @@ pub(super) struct TargetSyntax {
     pub(super) error_status: Key<u16>,
     pub(super) live: Key<bool>,
     pub(super) follow: Key<bool>,
+    pub(super) tail: Key<usize>,
     pub(super) live_reads: Key<bool>,
     pub(super) index: Key<String>,
     pub(super) prefix: Key<Vec<Text>>,

@@ -12,7 +12,7 @@ use crate::document::error::{Checked, Mistake, RoutesError, absent};
 use crate::document::header_edits::IdentityHeaders;
 use crate::document::issuer::issuer;
 use crate::document::matcher::{Candidate, Mismatch};
-use crate::document::new_keys::{first_new_key, first_newest_key, uses_caller};
+use crate::document::new_keys::{first_level_4_key, first_new_key, first_newest_key, uses_caller};
 use crate::document::route::{Issuers, ProxyRoute};
 use crate::document::syntax::{DocumentSyntax, RouteSyntax};
 use crate::document::target::RouteTarget;
@@ -38,6 +38,8 @@ pub struct RouteTable {
     pub(crate) new_key: Option<&'static str>,
     /// One that version 0.2.1 cannot read.
     pub(crate) newest_key: Option<&'static str>,
+    /// One that version 0.3.0 cannot read.
+    pub(crate) level_4_key: Option<&'static str>,
     /// The reasons for which a strict document would be refused, and that need no program.
     pub(crate) mismatches: Vec<String>,
     pub(super) syntax: Box<DocumentSyntax>,
@@ -139,6 +141,7 @@ impl RouteTable {
             issuers: issuers.into_values().collect(),
             new_key: first_new_key(syntax),
             newest_key: first_newest_key(syntax),
+            level_4_key: first_level_4_key(&routes),
             mismatches,
             syntax: Box::new(syntax.clone()),
             ..Self::of(routes)
@@ -159,6 +162,7 @@ impl RouteTable {
             issuers: Vec::new(),
             new_key: None,
             newest_key: None,
+            level_4_key: None,
             mismatches: Vec::new(),
             syntax: Box::default(),
         }

@@ -57,7 +57,7 @@ impl<'a> OperationWriter<'a> {
         } else if let RouteTarget::LiveReads = target {
             self.operation["summary"] = "Carries many live reads on one connection.".into();
             self.parameters.add(self.envelopes["live_reads"].clone());
-            self.events(LiveMode::Follow);
+            self.events(LiveMode::Follow { tail: None });
         }
         self.operation["parameters"] = self.parameters.all.into();
         Some(self.operation)
@@ -138,7 +138,7 @@ impl<'a> OperationWriter<'a> {
     }
 
     fn events(&mut self, mode: LiveMode) {
-        if matches!(mode, LiveMode::Follow) {
+        if matches!(mode, LiveMode::Follow { .. }) {
             self.parameters.add(self.envelopes["last_event_id"].clone());
         }
         let response = &mut self.operation["responses"]["200"];

@@ -30,11 +30,15 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// After this time a node decides by itself, from its own share.
 const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 const EXPIRED_PER_ROUND: usize = 10_000;
+/// How long a node remembers a live read after it has last admitted it.
+const READS_KEPT: Duration = Duration::from_secs(3_600);
 
 /// The rate limits of one node of the gateway. Clones are the same.
 #[derive(Clone)]
 pub struct ClientLimiter {
     server: LimiterServer,
+    /// The live reads that this node has admitted.
+    reads: Arc<Mutex<DueTimes>>,
     unanswered: Counter,
     clients: Gauge,
 }
@@ -64,6 +68,7 @@ impl ClientLimiter {
         let metrics = node.metrics();
         let limiter = Self {
             server,
+            reads: Arc::default(),
             unanswered: metrics
                 .counter("synod_proxy_limit_unanswered", "Counts that another node did not answer"),
             clients: metrics.gauge("synod_proxy_limited_clients", "Clients whose requests this node counts"),
@@ -111,6 +116,17 @@ impl ClientLimiter {
     pub(crate) fn acquire_here(&self, route: &str, client: &str, quota: Quota) -> Result<(), Duration> {
         let (LimiterServer { state, clock }, key) = (&self.server, key_of(route, client, quota));
         state.lock().counts.take(clock.now(), key, quota, Share { held: 1, total: 1 })
+    }
+
+    /// Whether this node has admitted a live read lately. `read` names it and its client.
+    pub(crate) fn knows_read(&self, route: &str, read: &str) -> bool {
+        let (now, key) = (self.server.clock.now(), key_of_read(route, read));
+        !self.reads.lock().ahead(now, key).is_zero()
+    }
+
+    pub(crate) fn remember_read(&self, route: &str, read: &str) {
+        let (now, key) = (self.server.clock.now(), key_of_read(route, read));
+        self.reads.lock().set(now, key, now.after(READS_KEPT));
     }
 
     /// The nodes that share the limits, those in reach, and the clients that this one counts.
@@ -176,6 +192,10 @@ fn registered(registry: &Registry, own: &PeerName) -> BTreeMap<PeerName, ActorRe
 
 fn id_of(node: &PeerName) -> u64 {
     stable_hash(node.as_str().as_bytes())
+}
+
+fn key_of_read(route: &str, read: &str) -> ClientKey {
+    key_of(route, read, Quota::new(1, READS_KEPT, 1))
 }
 
 /// A cryptographic hash, so that no client can choose a name that counts against another. A changed quota begins afresh.

@@ -24,6 +24,7 @@ use crate::message::body::Body;
 use crate::message::cutoff::Cutoff;
 use crate::message::error::ProxyError;
 use crate::message::path::{has_encoded_slash, normalise_path};
+use crate::routing::carried_counts::{CarriedCounts, CarriedRead};
 use crate::routing::handler::{RouteHandler, RoutedRequest};
 use crate::targets::live::EVENT_STREAM;
 
@@ -102,8 +103,11 @@ impl RouteHandler {
         paths.retain(|(name, _)| name != LAST_EVENT_ID);
         let names: Vec<&str> = paths.iter().map(|(name, _)| name.as_str()).collect();
         check_names(&names).map_err(|rule| ProxyError::bad_request("bad_value", rule))?;
+        let counts = &CarriedCounts::default();
         let opened = join_all(paths.into_iter().map(|(name, path)| async move {
-            match self.open_carried(carrier, head, &path).await {
+            let opened =
+                self.open_carried(carrier, head, CarriedRead { name: &name, path: &path, counts }).await;
+            match opened {
                 Ok((read, cutoff)) => (EventRead { name: Some(name), ..read }, cutoff),
                 Err(error) => (
                     EventRead {
@@ -124,9 +128,9 @@ impl RouteHandler {
         &self,
         carrier: &RoutedRequest<'_>,
         head: &Parts,
-        path: &str,
+        read: CarriedRead<'_>,
     ) -> Result<(EventRead, Option<Cutoff>), ProxyError> {
-        let (head, table) = (carried_head(head, path)?, &carrier.table.table);
+        let (head, table) = (carried_head(head, read.path)?, &carrier.table.table);
         let no_route = || {
             ProxyError::new(StatusCode::NOT_FOUND, "no_route", "no route with live = true matches the read")
         };
@@ -147,6 +151,7 @@ impl RouteHandler {
         let error = {
             let mut routed = RoutedRequest::begin(carrier.table, position, &head, carrier.facts);
             routed.carried = Some(&mut opened);
+            routed.read = Some(read);
             let error = Box::pin(self.serve(&mut routed, head, Body::default())).await.err();
             let mut counted = error.clone().map(ProxyError::into_response).unwrap_or_default();
             routed.record.finish(&mut counted, error.as_ref().map(|it| it.cause));

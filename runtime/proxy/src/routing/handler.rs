@@ -35,6 +35,7 @@ use crate::message::error::ProxyError;
 use crate::message::scheme::Scheme;
 use crate::openapi;
 use crate::routing::access_log::{RequestRecord, log_unrouted};
+use crate::routing::carried_counts::CarriedRead;
 use crate::routing::live_table::{LiveRoute, LiveTable};
 use crate::routing::service::Routing;
 use crate::routing::{caching, client_limits, trace_headers};
@@ -62,6 +63,8 @@ pub(super) struct RoutedRequest<'a> {
     pub(super) facts: &'a RequestFacts,
     /// Takes its live read in place of a response, if the connection of another request carries it.
     pub(super) carried: Option<&'a mut Option<(EventRead, Option<Cutoff>)>>,
+    /// The read that it then is, for the rate limit.
+    pub(super) read: Option<CarriedRead<'a>>,
     pub(super) route: &'a ProxyRoute,
     live: &'a LiveRoute,
     address: IpAddr,
@@ -128,7 +131,8 @@ impl RouteHandler {
         let variables = Variables { head: &head, identity: identity.as_ref(), address };
         routed.response_values = Some(route.response_headers.values(variables)?);
         let permit = if route.is_limited() {
-            Box::pin(client_limits::admit(route, &self.routing.limiter, &routed.live.open, variables)).await?
+            let (limiter, open) = (&self.routing.limiter, &routed.live.open);
+            Box::pin(client_limits::admit(route, limiter, open, variables, routed.read)).await?
         } else {
             None
         };
@@ -267,6 +271,7 @@ impl Handler for RouteHandler {
         if let Some(cors) = &route.cors {
             cors.add_to(origin, response.headers_mut());
         }
+        caching::vary_by_accept(route, response.headers_mut());
         if let Some(metrics) = routed.target.and_then(|position| live.target_metrics.get(position)) {
             metrics.record(response.status().as_u16());
         }
@@ -291,8 +296,8 @@ impl<'a> RoutedRequest<'a> {
     ) -> Self {
         let (route, live) = (&table.table.routes[position], &table.routes[position]);
         let (record, address) = (RequestRecord::begin(route, &live.metrics, head, facts), facts.client);
-        let (carried, response_values, target, sticky) = Default::default();
-        Self { table, facts, carried, route, live, address, record, response_values, target, sticky }
+        let (carried, read, response_values, target, sticky) = Default::default();
+        Self { table, facts, carried, read, route, live, address, record, response_values, target, sticky }
     }
 
     /// Sets the sticky cookie if another instance has answered. After one that gave no answer, the balancer chooses again.

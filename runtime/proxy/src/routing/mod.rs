@@ -3,6 +3,7 @@
 mod access_log;
 pub(crate) mod admin;
 mod caching;
+mod carried_counts;
 mod client_limits;
 mod event_streams;
 pub(crate) mod handler;

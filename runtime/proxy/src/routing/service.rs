@@ -96,7 +96,8 @@ async fn check_version(cluster: Cluster, document: Document) -> Result<(), Strin
     let node = cluster.node().ok_or("the node has ended")?;
     let is_finished = upgrade::is_finished(&cluster);
     check_readable(table.new_key, "0.2.0", is_finished)?;
-    check_readable(table.newest_key, "0.2.1", is_finished.map(|_| node.fixes_awaiting_upgrade().is_empty()))?;
+    check_readable(table.newest_key, "0.2.1", is_finished.map(|_| node.format_level() >= 3))?;
+    check_readable(table.level_4_key, "0.3.0", is_finished.map(|_| node.format_level() >= 4))?;
     program_check::before_storing(&node, &table, document.text()).await
 }
 

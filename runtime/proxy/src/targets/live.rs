@@ -44,7 +44,11 @@ async fn raw_read(
     let mut read = read.with_json(call.route.json_form());
     read.count_for(variables.address, variables.identity.map(|it| &it.principal));
     let read = if access.is_outsider() { read.for_outsider() } else { read };
-    Ok(if target.live == Some(LiveMode::Follow) { read.following() } else { read })
+    Ok(match target.live {
+        Some(LiveMode::Follow { tail: Some(rows) }) => read.following().tail(rows),
+        Some(LiveMode::Follow { tail: None }) => read.following(),
+        Some(LiveMode::Latest) | None => read,
+    })
 }
 
 impl From<ProxyError> for ReadFailure {

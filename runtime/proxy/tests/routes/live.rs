@@ -232,9 +232,69 @@ fn each_read_of_a_connection_passes_its_own_route() {
             ("live = true, follow", "follow", "follow needs live"),
             ("to.live_reads", "to.live", "live needs an entity"),
             ("follow", "live_reads", "a target of its own"),
+            ("follow = true", "tail = 1", "tail needs follow"),
         ] {
             assert_has(&gateway.store(&routes().replace(old, new)).await.unwrap_err().to_string(), &[reason]);
         }
+    });
+}
+
+#[test]
+fn a_route_with_a_tail_begins_with_the_last_rows_unless_the_client_has_an_id() {
+    with_chats(async |gateway| {
+        gateway.apply(&routes().replace("follow = true", "follow = true, tail = 1")).await;
+        // So many names make a packed id.
+        let name = |number| format!("lines-of-the-chat-with-the-number-{number}");
+        let reads = Vec::from_iter((0..100).map(|it| format!("{}=/lines/1", name(it)))).join("&");
+        let mut many = Source::open(gateway, &format!("/live?{reads}"), "").await;
+        many.take(100).await;
+        assert!(many.last_id.starts_with('~'), "{}", many.last_id);
+        let mut single = Source::open(gateway, "/lines/1", "").await;
+        assert_eq!(single.next().await.1, json!([]));
+        say(gateway, "1", "one").await;
+        say(gateway, "1", "two").await;
+        for (path, id, expected) in [
+            ("/lines/1".to_owned(), "", json!(["two"])),
+            ("/lines/1".to_owned(), single.last_id.as_str(), json!(["one", "two"])),
+            (format!("/live?{}=/lines/1", name(7)), many.last_id.as_str(), json!(["one", "two"])),
+        ] {
+            let header = if id.is_empty() { String::new() } else { format!("last-event-id: {id}") };
+            assert_eq!(Source::open(gateway, &path, &header).await.next().await.1, expected, "{path} {id}");
+        }
+    });
+}
+
+#[test]
+fn a_read_that_is_opened_again_counts_once() {
+    with_chats(async |gateway| {
+        let limit = "rate_limit = { requests = 6, per = '1h' }";
+        gateway.apply(&routes().replace("max_concurrent = 1", limit)).await;
+        // They count as 3, 1, 1 and 1 requests.
+        for (rows, refused) in [(0..3, 0), (1..4, 0), (2..5, 0), (2..4, 0), (2..4, 2), (5..6, 1)] {
+            let reads = Vec::from_iter(rows.clone().map(|it| format!("r{it}=/count/{it}")));
+            let mut source = Source::open(gateway, &format!("/live?{}", reads.join("&")), "").await;
+            let events = source.take(reads.len()).await.to_string();
+            assert_eq!(events.matches("rate_limited").count(), refused, "{rows:?}: {events}");
+        }
+    });
+}
+
+#[test]
+fn a_cache_keeps_the_json_of_a_live_route_apart_from_its_events() {
+    with_chats(async |gateway| {
+        let rules = "cors.origins = ['https://a.test'], response_headers.set.cache-control = 'max-age=9'";
+        gateway.apply(&routes().replace("max_concurrent = 1", rules)).await;
+        for (line, vary) in [
+            ("GET /count/1", Some("Origin, Accept")),
+            ("HEAD /lines/1", Some("Accept")),
+            ("GET /own", Some("Accept")),
+            ("POST /shout", None),
+        ] {
+            assert_eq!(gateway.send(line, &[]).await.header("vary"), vary, "{line}");
+        }
+        assert_eq!(gateway.send("GET /count/1", &[]).await.header("cache-control"), Some("max-age=9"));
+        let request = "GET /count/1 HTTP/1.0\r\naccept: text/event-stream\r\n\r\n";
+        assert_has(&Wire::connect(gateway.address, request).await.head().await, &["no-store", "Accept"]);
     });
 }
 

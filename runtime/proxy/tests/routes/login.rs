@@ -59,6 +59,9 @@ fn a_cookie_counts_only_for_pages_of_allowed_origins() {
         let bearer = format!("authorization: Bearer {}", token(&json!({})));
         let answer = gateway.send("GET /a", &[&bearer, "cookie: a=1; id=unchecked; b=2"]).await;
         assert_eq!(answer.json["headers"]["cookie"], "a=1; b=2");
+        let answer = gateway.send("GET /a", &[&cookie, "authorization: Basic YTpi"]).await;
+        assert_eq!((answer.status, answer.json["headers"].get("authorization")), (200, None));
+        assert_eq!(gateway.send("GET /a", &["authorization: Basic YTpi", &bearer]).await.status, 200);
         for (method, headers, status) in [
             ("GET", "", 200),
             ("POST", "", 403),
@@ -79,6 +82,9 @@ fn a_cookie_counts_only_for_pages_of_allowed_origins() {
             ("GET", "upgrade: websocket|connection: upgrade|origin: http://evil.test", 403),
             ("GET", "cookie: id=second", 401),
             ("GET", "authorization: Bearer wrong", 401),
+            ("GET", "authorization: Basic YTpi|authorization: bearer wrong", 401),
+            ("POST", "authorization: Negotiate YTpi|origin: http://gateway", 200),
+            ("POST", "authorization: Basic YTpi|origin: http://evil.test", 403),
         ] {
             let headers: Vec<_> = [&*cookie].into_iter().chain(headers.split_terminator('|')).collect();
             assert_eq!(
@@ -195,6 +201,8 @@ fn what_an_earlier_version_cannot_read_waits_for_the_end_of_the_upgrade() {
         ];
         let mut documents = rules.map(|rule| old.clone() + rule).to_vec();
         documents.push("strict = true".to_owned());
+        let tail = "to = { entity = 'a', id = 'a', message = 'a.B', live = true, follow = true, tail = 1 }";
+        documents.push(old.replace("to.service = 'api'", tail));
         documents.push(old.replace("'jwt.a'", "'login'"));
         documents.extend(
             ["to.status = 403", "to.file = 'a'", "to.sign_in = true", "to = [{ redirect = '/' }]"]

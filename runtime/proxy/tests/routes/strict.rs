@@ -195,6 +195,7 @@ fn caches_keep_no_private_answer_and_no_missing_file() {
         ] {
             let answer = gateway.send(&format!("GET /{path}"), &[header]).await;
             assert_eq!((answer.status, answer.header("cache-control")), (status, caching), "{path} {header}");
+            assert_eq!(answer.header("vary"), path.starts_with("app/").then_some("Accept"), "{path}");
         }
         assert_eq!(gateway.send("GET /app/a.mp4", &[]).await.header("content-type"), Some("video/mp4"));
     });
