@@ -123,6 +123,11 @@ impl CallRules {
         Self::current().filter(|rules| rules.is_read_only())
     }
 
+    /// The effect under which the handler of a local ask runs, if the request may only read or has a share to pass on.
+    pub(crate) fn inherited() -> Option<CallEffect> {
+        with_state(|(rules, _, share)| rules.restriction().or(share.map(|_| CallEffect::Write)))?
+    }
+
     /// Call it before a write.
     ///
     /// # Errors
@@ -170,7 +175,12 @@ impl CallRules {
 impl CallEffect {
     /// Applies it to this thread's calls. Do not hold the guard across an `await`.
     pub(crate) fn enter(self) -> EffectGuard {
-        let state: RequestState = (CallRules { effect: self, ..CallRules::default() }, None, None);
+        self.enter_with(None)
+    }
+
+    /// The same, and counts those calls towards a caller's share.
+    pub(crate) fn enter_with(self, share: Option<CallerShare>) -> EffectGuard {
+        let state: RequestState = (CallRules { effect: self, ..CallRules::default() }, None, share);
         EffectGuard(with_rules_slot(|slot| slot.replace(Box::new(state))))
     }
 }

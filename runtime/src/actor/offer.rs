@@ -79,9 +79,10 @@ impl Offer {
         Self { type_name: "", interfaces, limits, is_of_the_program }
     }
 
-    /// Fails if the current request must not send the message with this id. Gives the restriction of its handler.
+    /// Fails if the current request must not send the message with this id. Gives the effect that its handler inherits.
     pub(crate) fn check_rules(&self, id: &str) -> Result<Option<CallEffect>, AskError> {
-        let Some(rules) = CallRules::of_reader() else { return Ok(None) };
+        let Some(inherited) = CallRules::inherited() else { return Ok(None) };
+        let Some(rules) = CallRules::of_reader() else { return Ok(Some(inherited)) };
         let is_refused = |it: &UntypedEntry| it.id == id && rules.refuses(it.ruled.as_ref());
         if self.interfaces.iter().any(|it| it.named_asks.iter().any(is_refused)) {
             return Err(CallRefusal::of_write().reported());

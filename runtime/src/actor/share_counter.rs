@@ -62,7 +62,11 @@ impl CallerShare {
     /// That of a caller at any address.
     #[must_use]
     pub const fn of(caller: &str) -> Self {
-        Self { caller: stable_hash(caller.as_bytes()), is_of_strict_route: false, address: None }
+        Self::of_hash(stable_hash(caller.as_bytes()))
+    }
+
+    pub(crate) const fn of_hash(caller: u64) -> Self {
+        Self { caller, is_of_strict_route: false, address: None }
     }
 
     /// All anonymous clients of an address are one caller.

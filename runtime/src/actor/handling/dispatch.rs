@@ -169,7 +169,7 @@ where
         arrival.refuse(core, AskError::not_executed(Cause::Denied));
         return Ok(());
     }
-    let sender = SenderContext { parent: arrival.parent(core), restriction: None };
+    let sender = SenderContext { parent: arrival.parent(core), restriction: None, caller: None };
     let panicked = |_: &Panic| arrival.refuse(core, AskError::unknown(Cause::Panicked));
     let Head::Ask(correlation, call) = &arrival.head else {
         if let Some(later) = tell(actor, ctx, around, message, sender).inspect_err(panicked)? {

@@ -1,4 +1,4 @@
-//! Keeps a handler in the span and under the restriction of its message, also if it answers later.
+//! Keeps a handler in the span, under the restriction and in the share of its message, also if it answers later.
 //!
 //! actix hides the futures of `AtomicResponse`, `Response` and `ActorResponse`, so these run outside both.
 
@@ -13,12 +13,14 @@ use actix::{Actor, ActorFuture, ResponseActFuture, ResponseFuture};
 
 use crate::actor::call_rules::{CallEffect, CallRules};
 use crate::actor::mailbox::local_message::SenderContext;
+use crate::actor::share_counter::CallerShare;
 use crate::telemetry::{TraceContext, TraceSpan};
 
 #[derive(Clone)]
 pub(super) struct HandlerScope {
     span: Option<TraceSpan>,
     restriction: Option<CallEffect>,
+    caller: Option<u64>,
 }
 
 struct ScopedActorFuture<A: Actor, R> {
@@ -30,18 +32,20 @@ impl HandlerScope {
     /// `None` if the handler inherits nothing.
     #[inline]
     pub(super) fn of(sender: SenderContext, message: &str, actor: &str) -> Option<Self> {
-        let SenderContext { parent, restriction } = sender;
+        let SenderContext { parent, restriction, caller } = sender;
         let span = parent.and_then(|parent| TraceSpan::handler(parent, message, actor));
-        (span.is_some() || restriction.is_some()).then_some(Self { span, restriction })
+        (span.is_some() || restriction.is_some()).then_some(Self { span, restriction, caller })
     }
 
     pub(super) fn current() -> Self {
-        let restriction = CallRules::current().and_then(CallRules::restriction);
-        Self { span: TraceContext::current().map(TraceSpan::passing), restriction }
+        let restriction = CallRules::inherited();
+        let caller = CallerShare::current().map(|share| share.caller);
+        Self { span: TraceContext::current().map(TraceSpan::passing), restriction, caller }
     }
 
     pub(super) fn enter(&self) -> impl Sized {
-        (self.span.as_ref().map(TraceSpan::enter), self.restriction.map(CallEffect::enter))
+        let enter = |effect: CallEffect| effect.enter_with(self.caller.map(CallerShare::of_hash));
+        (self.span.as_ref().map(TraceSpan::enter), self.restriction.map(enter))
     }
 
     pub(super) fn around<F: Future + Unpin>(self, mut future: F) -> impl Future<Output = F::Output> {

@@ -9,6 +9,7 @@ use actix::Message;
 use tokio::sync::oneshot;
 
 use crate::actor::call_rules::CallEffect;
+use crate::actor::share_counter::CallerShare;
 use crate::telemetry::TraceContext;
 use crate::wire::WireId;
 
@@ -22,14 +23,23 @@ pub(crate) trait LocalMessage: Any + Send {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct SenderContext {
     pub(crate) parent: Option<TraceContext>,
-    /// Set if the sender may only read.
+    /// Set if the sender may only read, or has a share.
     pub(crate) restriction: Option<CallEffect>,
+    /// The hash of the caller whose share the sender has. A whole share would make each message larger to dispatch.
+    pub(crate) caller: Option<u64>,
+}
+
+impl SenderContext {
+    fn of(parent: Option<TraceContext>, restriction: Option<CallEffect>) -> Self {
+        let share = restriction.and(CallerShare::current());
+        Self { parent, restriction, caller: share.map(|share| share.caller) }
+    }
 }
 
 /// A message, and later its answer.
 pub(crate) enum LocalCall<M: Message> {
     Message(M),
-    /// A message from a sampled span or a reader. In a box, so that other messages are no larger for it.
+    /// A message from a sampled span, a reader or a caller with a share. In a box, so that other messages are no larger for it.
     WithContext(Box<(M, SenderContext)>),
     Answer(M::Result),
     /// Where the answer will come.
@@ -43,7 +53,7 @@ impl<M: Message> LocalCall<M> {
     pub(crate) fn new(message: M, restriction: Option<CallEffect>) -> Self {
         match TraceContext::current() {
             None if restriction.is_none() => Self::Message(message),
-            parent => Self::WithContext(Box::new((message, SenderContext { parent, restriction }))),
+            parent => Self::WithContext(Box::new((message, SenderContext::of(parent, restriction)))),
         }
     }
 
