@@ -3,4 +3,6 @@
 pub use synod_gateway::{HttpError, HttpResult, Right, Route, RouteRequest};
 
 #[doc(hidden)]
+pub use crate::origin::is_allowed_origin;
+#[doc(hidden)]
 pub use crate::token_end::{TokenEnd, private_caching};

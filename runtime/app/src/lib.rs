@@ -73,6 +73,7 @@
 //! | feature | adds |
 //! |---|---|
 //! | `sim` | `App::start_simulated` and `SimClient`, which test the whole program in virtual time, with faults |
+//! | `ws` | the module `sockets`: WebSockets whose messages go to actors, with channels and presence |
 //! | `otlp` | the export of traces to an OpenTelemetry collector |
 //! | `dns` | a DNS server for the service registry |
 //! | `redis-scripts` | `EVAL` on the Redis port. It needs a C++ compiler. |
@@ -100,6 +101,7 @@ mod long_responses;
 mod machine_check;
 mod methods;
 mod microservice;
+mod origin;
 mod pool;
 pub mod prelude;
 #[doc(hidden)]
@@ -114,6 +116,8 @@ mod settings;
 mod sim;
 #[cfg(feature = "sim")]
 mod sim_client;
+#[cfg(feature = "ws")]
+pub mod sockets;
 mod startup;
 mod static_files;
 mod token_end;

@@ -57,10 +57,7 @@ fn refuse(response: ServiceResponse) -> ServiceResponse {
     // A live read begins with its body. The handler of another stream may have begun its work.
     let is_live_read = response.response().extensions().contains::<EndlessBody>();
     let outcome = if is_live_read { Outcome::NotExecuted } else { Outcome::Unknown };
-    let error = HttpError::new(StatusCode::SERVICE_UNAVAILABLE, ConnectionLimit::REFUSAL);
-    let mut refusal = HttpResponse::from_error(error.with_outcome(outcome));
-    refusal.head_mut().set_connection_type(ConnectionType::Close);
-    refusal.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("5"));
+    let mut refusal = refusal(outcome);
     // A page of another origin needs these to read the refusal.
     for (name, value) in response.headers() {
         if name.as_str().starts_with("access-control-") {
@@ -68,6 +65,15 @@ fn refuse(response: ServiceResponse) -> ServiceResponse {
         }
     }
     response.into_response(refusal)
+}
+
+/// The answer of a port without room.
+pub(crate) fn refusal(outcome: Outcome) -> HttpResponse {
+    let error = HttpError::new(StatusCode::SERVICE_UNAVAILABLE, ConnectionLimit::REFUSAL);
+    let mut refusal = HttpResponse::from_error(error.with_outcome(outcome));
+    refusal.head_mut().set_connection_type(ConnectionType::Close);
+    refusal.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("5"));
+    refusal
 }
 
 impl MessageBody for LongBody {

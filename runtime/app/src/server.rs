@@ -125,6 +125,8 @@ impl Server {
                 open.inc();
                 kept.insert(CountedConnection(open.clone()));
             })
+            // A small message of a socket or a live read must not wait for the client's delayed acknowledgement.
+            .tcp_nodelay(true)
             .disable_signals()
             .shutdown_timeout(GRACE_SECONDS);
         let server = match tls {

@@ -5,12 +5,16 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
+use actix_web::HttpResponse;
 use actix_web::body::{BoxBody, MessageBody, to_bytes};
-use actix_web::dev::{Service as _, ServiceResponse};
+use actix_web::dev::{Payload, Service as _};
 use actix_web::http::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use actix_web::http::{Method, Uri};
 use actix_web::test::{TestRequest, init_service};
 use actix_web::web::{Bytes, Data};
+use futures_util::future::LocalBoxFuture;
+#[cfg(feature = "ws")]
+use futures_util::stream::{BoxStream, StreamExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod::error::{AskError, Cause};
@@ -40,13 +44,23 @@ pub struct SimResponse {
     body: Bytes,
 }
 
-struct SimRequest {
+pub(crate) struct SimRequest {
     method: Method,
     uri: Uri,
-    headers: HeaderMap,
-    body: Bytes,
-    reply: oneshot::Sender<SimResponse>,
+    pub(crate) headers: HeaderMap,
+    body: SimBody,
+    read: AnswerReader,
 }
+
+pub(crate) enum SimBody {
+    Whole(Bytes),
+    /// The bytes of an upgraded connection.
+    #[cfg(feature = "ws")]
+    Open(BoxStream<'static, Bytes>),
+}
+
+/// It runs in the node's process, because a response cannot leave its thread.
+pub(crate) type AnswerReader = Box<dyn FnOnce(HttpResponse) -> LocalBoxFuture<'static, ()> + Send>;
 
 struct SimListener(mpsc::UnboundedSender<SimRequest>);
 
@@ -100,16 +114,31 @@ impl SimClient {
     /// If the method or the path is not valid.
     #[boxed]
     pub async fn request(&self, method: &str, path: &str, body: &[u8]) -> Result<SimResponse, AskError> {
-        let method = method.parse().expect("bad method");
-        let uri = path.parse().expect("bad path: percent-encode it");
-        let (mut headers, (reply, response)) = (self.headers.clone(), oneshot::channel());
-        headers.insert(CONTENT_LENGTH, body.len().into());
-        if !body.is_empty() && !headers.contains_key(CONTENT_TYPE) {
-            headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        let method: Method = method.parse().expect("bad method");
+        let (reply, response) = oneshot::channel();
+        let read = SimResponse::reader(method.clone(), reply);
+        let mut request = self.new_request(method, path, SimBody::Whole(Bytes::copy_from_slice(body)), read);
+        request.headers.insert(CONTENT_LENGTH, body.len().into());
+        if !body.is_empty() && !request.headers.contains_key(CONTENT_TYPE) {
+            request.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         }
-        let request = SimRequest { method, uri, headers, body: Bytes::copy_from_slice(body), reply };
-        self.requests.send(request).map_err(|_| AskError::not_executed(Cause::Unreachable))?;
+        self.submit(request)?;
         response.await.map_err(|_| AskError::unknown(Cause::Unreachable))
+    }
+
+    pub(crate) fn new_request(
+        &self,
+        method: Method,
+        path: &str,
+        body: SimBody,
+        read: AnswerReader,
+    ) -> SimRequest {
+        let uri = path.parse().expect("bad path: percent-encode it");
+        SimRequest { method, uri, headers: self.headers.clone(), body, read }
+    }
+
+    pub(crate) fn submit(&self, request: SimRequest) -> Result<(), AskError> {
+        self.requests.send(request).map_err(|_| AskError::not_executed(Cause::Unreachable))
     }
 }
 
@@ -148,9 +177,20 @@ impl SimResponse {
         value.unwrap_or_else(|error| panic!("{error} in the answer {} {}", self.status, self.text()))
     }
 
+    fn reader(method: Method, reply: oneshot::Sender<Self>) -> AnswerReader {
+        Box::new(move |answer| {
+            Box::pin(async move {
+                if let Some(response) = Self::read(answer, method).await {
+                    // The client may have stopped waiting.
+                    let _ = reply.send(response);
+                }
+            })
+        })
+    }
+
     /// `None` if the body breaks off.
-    async fn read(answer: actix_web::Result<ServiceResponse>, method: Method) -> Option<Self> {
-        let (head, body) = answer.map_or_else(|it| it.error_response(), |it| it.into_parts().1).into_parts();
+    async fn read(answer: HttpResponse, method: Method) -> Option<Self> {
+        let (head, body) = answer.into_parts();
         let body = if method == Method::HEAD {
             Bytes::new()
         } else if head.extensions().contains::<EndlessBody>() {
@@ -159,6 +199,16 @@ impl SimResponse {
             to_bytes(body).await.ok()?
         };
         Some(Self { status: head.status().as_u16(), headers: head.headers().clone(), body })
+    }
+}
+
+impl SimBody {
+    fn into_payload(self) -> Payload {
+        match self {
+            Self::Whole(bytes) => bytes.into(),
+            #[cfg(feature = "ws")]
+            Self::Open(chunks) => Payload::Stream { payload: chunks.map(Ok).boxed_local() },
+        }
     }
 }
 
@@ -180,16 +230,14 @@ pub(crate) fn serve(node: &Node, routes: Vec<Routes>, settings: Arc<dyn Settings
         let mut next = requests.recv().await;
         let (metrics, shedder) = (RequestMetrics::register(&node), LoadShedder::of(&node));
         let service = init_service(application(&routes, node, &*settings, metrics, shedder)).await;
-        while let Some(SimRequest { method, uri, headers, body, reply }) = next {
-            let request = TestRequest::with_uri(&uri.to_string()).method(method.clone());
+        while let Some(SimRequest { method, uri, headers, body, read }) = next {
+            let request = TestRequest::with_uri(&uri.to_string()).method(method);
             let request = headers.into_iter().fold(request, TestRequest::insert_header);
-            let request = request.peer_addr(([127, 0, 0, 1], 0).into()).set_payload(body);
-            let answering = service.call(request.to_request());
+            let mut request = request.peer_addr(([127, 0, 0, 1], 0).into()).to_request();
+            *request.payload() = body.into_payload();
+            let answering = service.call(request);
             actix_rt::spawn(async move {
-                if let Some(response) = SimResponse::read(answering.await, method).await {
-                    // The client may have stopped waiting.
-                    let _ = reply.send(response);
-                }
+                read(answering.await.map_or_else(|it| it.error_response(), |it| it.into_parts().1)).await;
             });
             next = requests.recv().await;
         }

@@ -381,8 +381,7 @@ impl Node {
         self.inner.system.announce_shutdown();
     }
 
-    /// Completes when a shutdown begins. Endless responses end then, so that the ports need not wait for them.
-    #[doc(hidden)]
+    /// Completes when a shutdown begins, while the ports are open and the actors run. End an endless response of your own with it.
     pub fn stopping(&self) -> impl Future<Output = ()> + use<> {
         let stopping = self.inner.services.stopping();
         async move { *stopping.wait().await }

@@ -8,9 +8,9 @@ use actix_web::web::{Bytes, Data};
 use actix_web::{FromRequest, HttpMessage, HttpRequest, HttpResponse, http};
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use hyper::header::{HOST, HeaderValue};
+use hyper::header::{HOST, HeaderValue, UPGRADE};
 use hyper::http::request::Parts;
-use hyper::{Request, Response, Version};
+use hyper::{Method, Request, Response, Version};
 use synod::Node;
 use synod::actor::{CallRules, CallerShare};
 use synod::services::entities::Principal;
@@ -83,7 +83,10 @@ impl SignedIn {
         if !identity.may_write(ROUTE) {
             CallRules::forbid_writes();
         }
-        let mut cutoff = identity.end(&head.method, ROUTE);
+        // The actor of a socket goes on writing, so the socket ends with that right.
+        let keeps_writing = head.headers.contains_key(UPGRADE) && identity.may_write(ROUTE);
+        let method = if keeps_writing { Method::POST } else { head.method.clone() };
+        let mut cutoff = identity.end(&method, ROUTE);
         let end = TokenEnd(
             std::future::poll_fn(move |task| cutoff.poll_reached(task).map(drop)).boxed_local().shared(),
         );

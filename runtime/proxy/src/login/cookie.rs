@@ -1,5 +1,7 @@
 //! A token in a cookie. A browser also sends it with the requests of other sites' pages, so each request has its origin checked.
 
+use synod_app::http::is_allowed_origin;
+
 /// The cookie of one issuer.
 #[derive(Debug)]
 pub(crate) struct TokenCookie {
@@ -18,28 +20,18 @@ pub(crate) struct BrowserRequest<'a> {
 }
 
 impl TokenCookie {
-    /// Pages can set neither `Origin` nor `Sec-Fetch-*`. Browsers send the latter only to HTTPS and loopback.
+    /// A request that names no page may only read.
     pub(crate) fn allows(&self, request: &BrowserRequest<'_>) -> bool {
         let header = request.header;
-        let only_reads = request.is_safe && header("upgrade").is_none();
-        match (header("origin"), header("sec-fetch-site")) {
-            (_, Some(b"same-origin")) => true,
-            (Some(origin), _) if self.origins.iter().any(|known| known.as_bytes() == origin) => true,
-            (Some(origin), None) => request.is_own(origin),
-            (Some(_), Some(_)) => false,
-            (None, None | Some(b"none")) => only_reads,
-            // The user follows a link. The other site cannot read the answer.
-            (None, Some(_)) => only_reads && matches!(header("sec-fetch-dest"), Some(b"document")),
+        if let Some(is_allowed) = is_allowed_origin(request.scheme, header, &self.origins) {
+            return is_allowed;
         }
-    }
-}
-
-impl BrowserRequest<'_> {
-    fn is_own(&self, origin: &[u8]) -> bool {
-        let Some(host) = (self.header)("host") else { return false };
-        let default_port = if self.scheme == "https" { ":443" } else { ":80" };
-        let host = host.strip_suffix(default_port.as_bytes()).unwrap_or(host);
-        origin.eq_ignore_ascii_case(&[self.scheme.as_bytes(), b"://", host].concat())
+        let only_reads = request.is_safe && header("upgrade").is_none();
+        match header("sec-fetch-site") {
+            None | Some(b"none") => only_reads,
+            // The user follows a link. The other site cannot read the answer.
+            Some(_) => only_reads && matches!(header("sec-fetch-dest"), Some(b"document")),
+        }
     }
 }
 

@@ -1,0 +1,1 @@
+//! An echo of any text and binary message on a real port, for the cases of Autobahn.
