@@ -33,6 +33,10 @@
 //!
 //! The manual's page "Sockets" lists the limits and the close codes.
 
+mod channel;
+mod channel_error;
+mod channel_hub;
+mod channel_members;
 mod close;
 mod codec;
 mod config;
@@ -41,6 +45,7 @@ mod connection;
 mod echo_tests;
 mod frame;
 mod handshake;
+mod presence;
 mod queue;
 mod reader;
 mod receiver;
@@ -51,6 +56,8 @@ mod socket;
 mod statistics;
 mod upgrade;
 
+pub use channel::Channel;
+pub use channel_error::ChannelError;
 pub use config::SocketConfig;
 pub use receiver::ReceiveAnswer;
 pub use response::SocketResponse;

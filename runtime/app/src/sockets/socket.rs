@@ -100,6 +100,18 @@ impl Socket {
         self.replace_guard(name, Some(Box::new(guard)));
     }
 
+    /// The shared guard with this name, which the first call creates. `None` once the socket has ended.
+    pub(crate) fn kept<T: Any + Default + Send + Sync>(&self, name: &str) -> Option<Arc<T>> {
+        let mut attachments = self.0.attachments.lock();
+        let guards = &mut attachments.as_mut()?.guards;
+        if let Some((_, guard)) = guards.iter().find(|(other, _)| other == name) {
+            return guard.downcast_ref::<Arc<T>>().cloned();
+        }
+        let guard = Arc::<T>::default();
+        guards.push((name.to_owned(), Box::new(guard.clone())));
+        Some(guard)
+    }
+
     /// Drops the guard or ends the task with this name.
     pub(crate) fn release(&self, name: &str) {
         self.replace_guard(name, None);

@@ -1,0 +1,158 @@
+//! The presence of one channel: the entries of this node, their merge with those of peers, and the lists that clients get.
+//!
+//! Users and values are JSON text throughout, so a node passes on what another version of the program has written.
+
+use std::collections::BTreeMap;
+
+use actix_web::web::{Bytes, BytesMut};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use synod::wire::{Form, decode, encode};
+
+use crate::sockets::channel_error::{ChannelError, ENTRY_BYTES_MAX, PRESENCE_BYTES_MAX};
+
+/// What MessagePack adds to an entry, at most.
+const ENTRY_OVERHEAD_BYTES: usize = 16;
+
+/// One socket in a channel's presence. Nodes send each other arrays of these.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct PresenceEntry {
+    user: String,
+    /// Microseconds since 1970. A user's latest entry counts.
+    time: u64,
+    value: String,
+}
+
+/// The entries of this node's sockets.
+#[derive(Default)]
+pub(crate) struct LocalPresence {
+    entries: BTreeMap<u64, PresenceEntry>,
+    bytes: usize,
+    latest_time: u64,
+    has_changed: bool,
+}
+
+/// The users of all nodes, each once.
+#[derive(Default)]
+pub(crate) struct PresenceList(BTreeMap<String, PresenceEntry>);
+
+impl PresenceEntry {
+    /// `value` is JSON already.
+    pub(crate) fn new(user: &str, value: String, time: u64) -> Result<Self, ChannelError> {
+        let user = serde_json::to_string(user)?;
+        let bytes = user.len() + value.len();
+        if bytes > ENTRY_BYTES_MAX {
+            return Err(ChannelError::EntryTooLarge(bytes));
+        }
+        Ok(Self { user, time, value })
+    }
+
+    fn bytes(&self) -> usize {
+        self.user.len() + self.value.len() + ENTRY_OVERHEAD_BYTES
+    }
+}
+
+impl LocalPresence {
+    /// Replaces a socket's entry. One that does not grow always fits.
+    pub(crate) fn set(
+        &mut self,
+        id: u64,
+        mut entry: PresenceEntry,
+        peers: &[Bytes],
+    ) -> Result<(), ChannelError> {
+        let bytes = self.bytes - self.entries.get(&id).map_or(0, PresenceEntry::bytes) + entry.bytes();
+        let peer_bytes: usize = peers.iter().map(Bytes::len).sum();
+        if bytes > self.bytes && bytes + peer_bytes > PRESENCE_BYTES_MAX {
+            return Err(ChannelError::PresenceFull);
+        }
+        entry.time = entry.time.max(self.latest_time + 1);
+        self.latest_time = entry.time;
+        self.entries.insert(id, entry);
+        self.bytes = bytes;
+        self.has_changed = true;
+        Ok(())
+    }
+
+    /// Returns whether the socket had an entry.
+    pub(crate) fn remove(&mut self, id: u64) -> bool {
+        let Some(entry) = self.entries.remove(&id) else { return false };
+        self.bytes -= entry.bytes();
+        self.has_changed = true;
+        true
+    }
+
+    /// The value for peers, if it has changed since the last call. It is empty without entries.
+    pub(crate) fn take_change(&mut self) -> Option<Bytes> {
+        if !std::mem::take(&mut self.has_changed) {
+            return None;
+        }
+        let mut encoded = BytesMut::with_capacity(self.bytes);
+        if !self.entries.is_empty() {
+            encode(&self.entries(), Form::Compact, &mut encoded).expect("entries are plain data");
+        }
+        Some(encoded.freeze())
+    }
+
+    pub(crate) fn entries(&self) -> Vec<PresenceEntry> {
+        self.entries.values().cloned().collect()
+    }
+}
+
+impl PresenceList {
+    /// All nodes come to the same list from the same entries.
+    pub(crate) fn merge(mut entries: Vec<PresenceEntry>, peers: &[Bytes]) -> Self {
+        for peer in peers {
+            match decode::<Vec<PresenceEntry>>(peer, peer.len()) {
+                Ok(theirs) => entries.extend(theirs),
+                Err(error) => tracing::debug!(%error, "the presence of a peer cannot be read"),
+            }
+        }
+        let mut users: BTreeMap<String, PresenceEntry> = BTreeMap::new();
+        for entry in entries {
+            let known = users.get(&entry.user);
+            if known.is_none_or(|known| (known.time, &known.value) < (entry.time, &entry.value)) {
+                users.insert(entry.user.clone(), entry);
+            }
+        }
+        Self(users)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The field `present` with all users.
+    pub(crate) fn whole(&self) -> String {
+        self.changed_since(&Self::default())
+    }
+
+    /// The fields `present` and `left`, with what differs from `before`.
+    pub(crate) fn difference(&self, before: &Self) -> Option<String> {
+        let present = self.changed_since(before);
+        let left = before.0.keys().filter(|user| !self.0.contains_key(*user));
+        let left: Vec<&str> = left.map(String::as_str).collect();
+        let is_same = left.is_empty() && present == Self::default().whole();
+        (!is_same).then(|| format!(r#"{present},"left":[{}]"#, left.join(",")))
+    }
+
+    pub(crate) fn parse(&self) -> BTreeMap<String, Value> {
+        let mut users = BTreeMap::new();
+        for PresenceEntry { user, value, .. } in self.0.values() {
+            if let Ok(user) = serde_json::from_str::<String>(user) {
+                // It fails only for a value that is nested too deeply for the parser.
+                users.insert(user, serde_json::from_str::<Value>(value).unwrap_or_default());
+            }
+        }
+        users
+    }
+
+    fn changed_since(&self, before: &Self) -> String {
+        let mut pairs = Vec::new();
+        for PresenceEntry { user, value, .. } in self.0.values() {
+            if before.0.get(user).is_none_or(|known| known.value != *value) {
+                pairs.push(format!("{user}:{value}"));
+            }
+        }
+        format!(r#""present":{{{}}}"#, pairs.join(","))
+    }
+}
