@@ -16,7 +16,7 @@ use synod::services::entities::{LiveAnswer, LiveReadError, LiveUpdate, RawLiveRe
 use tokio::time::{Sleep, sleep};
 
 use crate::live::event_id::{cursor_in, id_of};
-use crate::live::read_failure::ReadFailure;
+use crate::live::read_failure::{ReadFailure, json_of};
 
 /// The headers of the response. The last one keeps nginx from buffering it.
 pub const EVENT_HEADERS: [(&str, &str); 3] = [
@@ -29,12 +29,12 @@ pub const LAST_EVENT_ID: &str = "last_event_id";
 
 /// Begins the last id of a client that keeps all cursors itself. Each id then has only the cursor of its event's read.
 const OWN_CURSORS: &str = "own&";
-const READS_MAX: usize = 100;
+pub(crate) const READS_MAX: usize = 100;
 const NAME_BYTES_MAX: usize = 64;
 const RESERVED_NAMES: [&str; 4] = ["end", "error", "open", LAST_EVENT_ID];
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// How long the other reads go on after one has had a passing failure. The client then connects again.
-const RECONNECT_DELAY: Duration = Duration::from_secs(5);
+pub(crate) const RECONNECT_DELAY: Duration = Duration::from_secs(5);
 const LATE_RECONNECT_DELAY: Duration = Duration::from_secs(30);
 /// Tells a browser to wait as long before it connects again.
 const LATE_RETRY: &str = "retry: 30000\n\n";
@@ -159,8 +159,7 @@ impl EventStream {
     fn write(&mut self, position: usize, result: ReadResult) -> Result<(), ReadFailure> {
         let (update, read) = (result?, &mut self.reads[position]);
         if matches!(update, LiveUpdate::Unreachable) {
-            let error = "this node cannot reach the entity: connect again".into();
-            return Err(ReadFailure { status: 503, cause: "unavailable", error });
+            return Err(ReadFailure::unreachable());
         }
         let is_stale = matches!(update, LiveUpdate::Stale);
         if std::mem::replace(&mut read.is_stale, is_stale) != is_stale {
@@ -172,16 +171,8 @@ impl EventStream {
     }
 
     fn write_answer(&mut self, position: usize, answer: &LiveAnswer) -> Result<(), ReadFailure> {
-        let no_json = || ReadFailure {
-            status: 502,
-            cause: "bad_response",
-            error: "the answer has no JSON form".into(),
-        };
-        let (json, read) = (answer.json().ok_or_else(no_json)?, &mut self.reads[position]);
-        if answer.is_err() {
-            let error = serde_json::from_slice(json).unwrap_or_default();
-            return Err(ReadFailure { status: read.error_status, cause: "refused", error });
-        }
+        let read = &mut self.reads[position];
+        let json = json_of(answer, read.error_status)?;
         let mut head = read.name.as_ref().map(|name| format!("event: {name}\n")).unwrap_or_default();
         if let Some(cursor) = answer.cursor() {
             read.cursor = Some(cursor.to_string());

@@ -23,7 +23,8 @@ pub(super) async fn permitted(mut events: EventStream, permissions: Vec<RawLiveR
     events
 }
 
-async fn withdrawal(mut updates: PermissionUpdates) -> ReadFailure {
+/// Completes when the right is lost, or can no longer be checked.
+pub(crate) async fn withdrawal(mut updates: PermissionUpdates) -> ReadFailure {
     loop {
         if let Some(failure) = next_refusal(&mut updates).await {
             return failure;
@@ -32,7 +33,7 @@ async fn withdrawal(mut updates: PermissionUpdates) -> ReadFailure {
 }
 
 /// `None` if the next update confirms the right.
-async fn next_refusal(updates: &mut PermissionUpdates) -> Option<ReadFailure> {
+pub(crate) async fn next_refusal(updates: &mut PermissionUpdates) -> Option<ReadFailure> {
     let (status, cause, error) = match updates.next().await {
         Some(Ok(LiveUpdate::Answer(answer))) if answer.json().is_some_and(|it| *it == "true") => return None,
         Some(Ok(LiveUpdate::Answer(_))) => (403, "refused", "the caller has no right to this read"),

@@ -1,8 +1,9 @@
 //! The content of the event `end`, which tells a page that one of its reads has failed.
 
+use actix_web::web::Bytes;
 use serde_json::{Value, json};
 use synod::error::Cause;
-use synod::services::entities::LiveReadError;
+use synod::services::entities::{LiveAnswer, LiveReadError};
 
 /// Why a read has ended.
 pub struct ReadFailure {
@@ -15,19 +16,27 @@ pub struct ReadFailure {
 }
 
 impl ReadFailure {
+    pub(crate) fn unreachable() -> Self {
+        let error = "this node cannot reach the entity: connect again".into();
+        Self { status: 503, cause: "unavailable", error }
+    }
+
     /// Whether a new connection may fare better.
-    pub(super) const fn is_passing(&self) -> bool {
+    pub(crate) const fn is_passing(&self) -> bool {
         matches!(self.status, 503 | 504)
     }
 
     /// Whether it may pass with a deploy, with a burst of requests, or with another cookie.
-    pub(super) fn may_pass_later(&self) -> bool {
+    pub(crate) fn may_pass_later(&self) -> bool {
         matches!(self.status, 401 | 403 | 429 | 502) || self.cause == "bad_message"
     }
 
+    pub(crate) fn fields(&self, read: Option<&str>) -> Value {
+        json!({ "read": read, "status": self.status, "cause": self.cause, "error": self.error })
+    }
+
     pub(super) fn event(&self, read: Option<&str>) -> String {
-        let data = json!({ "read": read, "status": self.status, "cause": self.cause, "error": self.error });
-        format!("event: end\ndata: {data}\n\n")
+        format!("event: end\ndata: {}\n\n", self.fields(read))
     }
 }
 
@@ -53,4 +62,17 @@ impl From<LiveReadError> for ReadFailure {
         };
         Self { status, cause, error: error.to_string().into() }
     }
+}
+
+/// The JSON of an answer. An `Err` of the method is a failure with `error_status`.
+pub(crate) fn json_of(answer: &LiveAnswer, error_status: u16) -> Result<&Bytes, ReadFailure> {
+    let Some(json) = answer.json() else {
+        let error = "the answer has no JSON form".into();
+        return Err(ReadFailure { status: 502, cause: "bad_response", error });
+    };
+    if answer.is_err() {
+        let error = serde_json::from_slice(json).unwrap_or_default();
+        return Err(ReadFailure { status: error_status, cause: "refused", error });
+    }
+    Ok(json)
 }

@@ -48,6 +48,7 @@ mod handshake;
 mod presence;
 mod queue;
 mod reader;
+mod reads;
 mod receiver;
 mod response;
 #[cfg(feature = "sim")]

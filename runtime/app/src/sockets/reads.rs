@@ -1,0 +1,219 @@
+//! Live reads on a socket: those whose answers go to the client, and those that say whether the socket may stay open.
+//!
+//! A read is pulled only while the queue has room, so nothing gathers for a slow client. The node itself reopens a read after a
+//! passing failure, because a new socket would also interrupt the client's channels and presence.
+
+use std::time::Duration;
+
+use actix_web::http::StatusCode;
+use futures_util::StreamExt;
+use serde_json::{Value, json};
+use synod::address::stable_hash;
+use synod::retry::{Backoff, Pauses};
+use synod::services::entities::{LiveAnswer, LiveRead, LiveUpdate, RawLiveRead, RowCursor};
+use synod_macros::boxed;
+use tokio::time::{sleep, timeout};
+
+use crate::http::{HttpError, HttpResult};
+use crate::live::event_stream::{READS_MAX, RECONNECT_DELAY, check_names, query_pairs};
+use crate::live::permission::{next_refusal, withdrawal};
+use crate::live::read_failure::{ReadFailure, json_of};
+use crate::sockets::close::TRY_AGAIN_LATER;
+use crate::sockets::frame::TextFrame;
+use crate::sockets::socket::Socket;
+
+/// The close code of a client that has lost a right.
+const FORBIDDEN: u16 = 4403;
+/// Begins the names of the tasks that forward reads.
+const TASK_PREFIX: &str = "read/";
+/// The pauses before a read is opened again.
+const BACKOFF: Backoff = Backoff::between(Duration::from_secs(1), Duration::from_secs(30));
+
+/// One read that a socket forwards.
+struct ForwardedRead {
+    socket: Socket,
+    name: String,
+    read: RawLiveRead,
+    /// Ends each of its cursors, and differs for another entity or name.
+    tag: String,
+    /// After the last row that the client has, or that is in the queue.
+    cursor: Option<RowCursor>,
+    is_live: bool,
+    pauses: Pauses,
+}
+
+impl Socket {
+    /// Sends the answers of a live read or a follower as `{"read": NAME, "data": …}`, until the socket ends.
+    ///
+    /// A follower's frames have a `cursor`. A client that reconnects with the last one in the query parameter `after.NAME` gets each
+    /// row once. A second read with the same name replaces the first, and begins without that cursor.
+    ///
+    /// A name has 1 to 64 letters, digits, `-`, `_` and `.`, and a socket has at most 100 reads. The client gets any failure as
+    /// `{"read": NAME, "error": …}`, as the manual's page "Events of live reads" describes.
+    pub fn forward<T>(&self, name: &str, read: LiveRead<T>) {
+        self.forward_raw(name, read.into());
+    }
+
+    /// Ends the read with this name, if there is one. Answers that are in the queue still reach the client.
+    pub fn stop_forwarding(&self, name: &str) {
+        self.release(&[TASK_PREFIX, name].concat());
+    }
+
+    /// Keeps the socket open only while `permission` gives `true`, for a right that an entity keeps. If you add several, all must hold.
+    ///
+    /// It waits for the first answer, so await it before you join a channel or forward a read. The socket closes with 4403 a moment
+    /// after the answer becomes `false`, and with 1013 once the read is no longer [live](LiveRead::is_live).
+    ///
+    /// # Errors
+    /// 403 if the first answer is `false`, and 503 if the entity does not answer. The socket is closed then.
+    #[boxed]
+    pub async fn only_while(&self, permission: LiveRead<bool>) -> HttpResult<()> {
+        let mut updates = self.counted(permission.into()).into_updates();
+        if let Some(failure) = next_refusal(&mut updates).await {
+            self.close_for(&failure);
+            let status = StatusCode::from_u16(failure.status).unwrap_or(StatusCode::FORBIDDEN);
+            return Err(HttpError::new(status, failure.error.as_str().unwrap_or_default()));
+        }
+        // No other permission has this address while the task lives, so none replaces it.
+        let task = format!("permission/{:p}", &*updates);
+        let socket = self.clone();
+        self.spawn(&task, move || Box::pin(async move { socket.close_for(&withdrawal(updates).await) }));
+        Ok(())
+    }
+
+    fn forward_raw(&self, name: &str, read: RawLiveRead) {
+        self.stop_forwarding(name);
+        let tag = format!("{:08x}", stable_hash([name, "/", read.entity_name()].concat().as_bytes()) as u32);
+        let cursor = match self.check_new_read(name).and_then(|()| self.take_cursor(name, &tag)) {
+            Ok(cursor) => cursor,
+            Err(failure) => return self.send(&failure_frame(name, &failure)),
+        };
+        let seed = self.queue().statistics().random_delay(BACKOFF.most).subsec_nanos();
+        let forwarded = ForwardedRead {
+            socket: self.clone(),
+            name: name.to_owned(),
+            read: self.counted(read),
+            tag,
+            cursor,
+            is_live: true,
+            pauses: BACKOFF.pauses(seed.into()),
+        };
+        self.spawn(&[TASK_PREFIX, name].concat(), move || Box::pin(forwarded.run()));
+    }
+
+    fn check_new_read(&self, name: &str) -> Result<(), ReadFailure> {
+        let refusal = |rule: String| ReadFailure { status: 400, cause: "bad_value", error: rule.into() };
+        if self.count_kept(&|kept| kept.starts_with(TASK_PREFIX)) >= READS_MAX {
+            return Err(refusal(format!("a socket forwards at most {READS_MAX} live reads: stop one first")));
+        }
+        check_names(&[name]).map_err(refusal)
+    }
+
+    /// The cursor with which the client has connected. It counts only for the first read of its name.
+    fn take_cursor(&self, name: &str, tag: &str) -> Result<Option<RowCursor>, ReadFailure> {
+        let parameter = format!("after.{name}");
+        let given = query_pairs(&self.request().query).into_iter().find(|(key, _)| *key == parameter);
+        let Some((_, text)) = given else { return Ok(None) };
+        if text.is_empty() || self.count_kept(&|kept| kept == parameter) > 0 {
+            return Ok(None);
+        }
+        self.keep(&parameter, ());
+        // The cursor of a page or of a server-sent event has no tag.
+        let (place, given_tag) = text.split_once('-').unwrap_or((text.as_str(), tag));
+        let mistake = match place.parse::<RowCursor>() {
+            Ok(cursor) if given_tag == tag => return Ok(Some(cursor)),
+            Ok(_) => "is the cursor of another read",
+            Err(_) => "is no cursor",
+        };
+        let error = format!("{parameter} {mistake}: drop the rows that you have, and connect without it");
+        Err(ReadFailure { status: 400, cause: "bad_cursor", error: error.into() })
+    }
+
+    /// Counts the read's memory towards the shares of the client.
+    fn counted(&self, mut read: RawLiveRead) -> RawLiveRead {
+        if let Some(peer) = self.request().peer {
+            read.count_for(peer, self.request().principal.get());
+        }
+        read
+    }
+
+    fn close_for(&self, failure: &ReadFailure) {
+        let code = if failure.status == 403 { FORBIDDEN } else { TRY_AGAIN_LATER };
+        self.close(code, failure.error.as_str().unwrap_or_default());
+    }
+}
+
+impl ForwardedRead {
+    async fn run(mut self) {
+        while let Err(failure) = self.relay().await {
+            self.socket.ready().await;
+            self.socket.send(&failure_frame(&self.name, &failure));
+            if !is_retried(&failure) {
+                return;
+            }
+            self.is_live = false;
+            sleep(self.pauses.take()).await;
+        }
+    }
+
+    /// Opens the read at its cursor, and sends its updates until it fails or has closed the socket.
+    async fn relay(&mut self) -> Result<(), ReadFailure> {
+        let read = self.cursor.clone().into_iter().fold(self.read.clone(), RawLiveRead::after);
+        let mut updates = read.into_updates();
+        let mut is_unreachable = false;
+        loop {
+            self.socket.ready().await;
+            let next = if is_unreachable {
+                timeout(RECONNECT_DELAY, updates.next()).await
+            } else {
+                Ok(updates.next().await)
+            };
+            let Ok(next) = next else {
+                // Another node may reach the entity.
+                self.socket.close_for(&ReadFailure::unreachable());
+                return Ok(());
+            };
+            let update = next.ok_or_else(ReadFailure::unreachable)??;
+            is_unreachable = matches!(update, LiveUpdate::Unreachable);
+            // Other reads may have taken the room meanwhile.
+            self.socket.ready().await;
+            self.set_live(!is_unreachable && !matches!(update, LiveUpdate::Stale));
+            if let LiveUpdate::Answer(answer) = update {
+                self.send_answer(&answer)?;
+            }
+        }
+    }
+
+    fn set_live(&mut self, is_live: bool) {
+        if std::mem::replace(&mut self.is_live, is_live) != is_live {
+            self.socket.send(&json!({ "read": self.name, "live": is_live }));
+        }
+    }
+
+    /// It does not decode the answer, so a variant that this version lacks still reaches the client.
+    fn send_answer(&mut self, answer: &LiveAnswer) -> Result<(), ReadFailure> {
+        let data = json_of(answer, 400)?;
+        // Neither a name nor a cursor has a character that JSON escapes.
+        let head = format!(r#"{{"read":"{}","data":"#, self.name);
+        let mut end = "}".to_owned();
+        if let Some(cursor) = answer.cursor() {
+            end = format!(r#","cursor":"{cursor}-{}"}}"#, self.tag);
+            self.cursor = Some(cursor);
+        }
+        self.socket.queue().push(&TextFrame::from_json(&[head.as_bytes(), &data[..], end.as_bytes()]));
+        self.pauses.reset();
+        Ok(())
+    }
+}
+
+fn failure_frame(name: &str, failure: &ReadFailure) -> Value {
+    let mut frame = failure.fields(Some(name));
+    frame["retry"] = is_retried(failure).into();
+    frame
+}
+
+/// The deploy that mends a mistake in a method also gives the client a new socket.
+fn is_retried(failure: &ReadFailure) -> bool {
+    let is_mistake = matches!(failure.cause, "not_read_only" | "not_followable");
+    (failure.is_passing() || failure.may_pass_later()) && !is_mistake
+}
