@@ -16,7 +16,7 @@ use bytes::Bytes;
 
 thread_local! {
     static SCOPE: RefCell<CallScope> =
-        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, may_have_ignored: false, expectations: None, successor: None, spare: None, trace: None, work: None, rules: None, request: None, turn: None }) };
+        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, may_have_ignored: false, spells_numbers: false, expectations: None, successor: None, spare: None, trace: None, work: None, rules: None, request: None, turn: None }) };
 }
 
 struct CallScope {
@@ -24,6 +24,7 @@ struct CallScope {
     frame: Option<Bytes>,
     refusals: DecodeRefusals,
     may_have_ignored: bool,
+    spells_numbers: bool,
     expectations: Option<Vec<String>>,
     successor: Option<Box<dyn Any>>,
     spare: Option<Box<dyn Any>>,
@@ -82,6 +83,16 @@ pub(crate) fn note_untyped() {
 /// Whether that has happened since the last [`DecodeRefusals::enter`].
 pub(crate) fn may_have_ignored() -> bool {
     SCOPE.with_borrow(|scope| scope.may_have_ignored)
+}
+
+/// Whether numbers of `serde_json` are written and read as the maps that hold their digits.
+pub(crate) fn spells_numbers() -> bool {
+    SCOPE.try_with(|scope| scope.try_borrow().is_ok_and(|it| it.spells_numbers)).unwrap_or(false)
+}
+
+/// Sets that, and gives the previous setting.
+pub(crate) fn replace_spells_numbers(spells: bool) -> bool {
+    SCOPE.with_borrow_mut(|scope| mem::replace(&mut scope.spells_numbers, spells))
 }
 
 /// Sets the list of what a decode has expected in place of a probe, and gives the previous one.

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 use bytes::BytesMut;
 use serde_json::Value;
-use synod::wire::{Form, decode, encode};
+use synod::wire::{Form, JSON_NUMBER, decode, encode, normalize_json};
 use synod_app::cli::processes::{Place, prepare};
 use synod_app::prelude::*;
 use synod_proxy::GatewayApp;
@@ -89,6 +89,22 @@ fn a_number_is_stored_as_a_scalar_and_keeps_its_digits() {
         assert_eq!(decode::<Value>(&encoded(&long, form), 1_000).unwrap(), long);
         assert_eq!(synod::services::entities::json_of(&encoded(&long, form)).unwrap(), long);
     }
+}
+
+#[test]
+fn a_number_with_its_digits_is_read_as_a_number_with_and_without_the_feature() {
+    let spelt = |digits| encoded(&BTreeMap::from([(JSON_NUMBER, digits)]), Form::Named);
+    assert_eq!(decode::<Value>(&spelt("7"), 1_000).unwrap(), json!(7));
+    assert_eq!(decode::<Value>(&spelt("1.50"), 1_000).unwrap().as_f64(), Some(1.5));
+    assert_eq!(decode::<u8>(&spelt("7"), 1_000).unwrap(), 7);
+    assert!(decode::<u8>(&spelt("seven"), 1_000).is_err());
+    assert_eq!(decode::<BTreeMap<String, String>>(&spelt("7"), 1_000).unwrap()[JSON_NUMBER], "7");
+
+    let long: Value = serde_json::from_str("0.50000000000000000001").unwrap();
+    let mut request = long.clone();
+    normalize_json(&mut request);
+    assert_eq!(request, long);
+    assert_eq!(decode::<f32>(&encoded(&request, Form::Named), 1_000).unwrap(), 0.5);
 }
 
 #[tokio::test]

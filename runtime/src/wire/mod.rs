@@ -25,6 +25,7 @@ pub(crate) use encoding::decoder::Decoder;
 pub(crate) use encoding::gather::{FIELD_BYTES_MIN, Gathered};
 #[doc(hidden)]
 pub use encoding::json_features::{HAS_ARBITRARY_PRECISION, JSON_NUMBER, json_integer, normalize_json};
+pub(crate) use encoding::json_features::{SpeltNumbers, round_json};
 pub(crate) use encoding::json_reading::{from_hex, whole_number};
 pub(crate) use encoding::kept_fields::with_unknown_fields;
 pub(crate) use encoding::map_order::{in_order_of, unordered_hash};

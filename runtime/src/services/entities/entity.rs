@@ -22,7 +22,7 @@ use crate::services::entities::strict::{is_error, is_strict};
 use crate::services::entities::turn_rows::TurnRows;
 use crate::services::entities::unique_ids::UniqueIds;
 use crate::wire::{
-    Form, JsonAnswer, Rewriter, Unwritten, check_decoded, decode, encode_within, widen_header,
+    Form, JsonAnswer, Rewriter, SpeltNumbers, Unwritten, check_decoded, decode, encode_within, widen_header,
 };
 
 /// Maximum size of an encoded event, and of the encoded state of an entity, in bytes. One message may change three times as much.
@@ -379,7 +379,7 @@ pub(super) fn stored_record<T: Serialize + DeserializeOwned>(value: &T) -> Resul
     read_back(bytes.freeze())
 }
 
-/// The same for a starting state. Without one the entity works too, so a failure is not logged.
+/// The same for a starting state. Without one the entity works too, and its host reports that.
 fn stored_start<E: Entity>(state: &E) -> Option<Bytes> {
     let bytes = encoded(state).ok()?;
     decode::<E>(&bytes, usize::MAX).ok()?;
@@ -397,8 +397,9 @@ fn read_back<T: DeserializeOwned>(bytes: Bytes) -> Result<(Bytes, T), Cause> {
     Ok((bytes, read))
 }
 
-/// An event or a state as it is kept: with the names of its fields, which later versions may add to.
+/// A message or a state as it is kept: with the names of its fields, which later versions may add to.
 pub(crate) fn encoded<T: Serialize>(value: &T) -> Result<Bytes, Cause> {
+    let _spelling = SpeltNumbers::enter();
     buffer_of(value).map(BytesMut::freeze)
 }
 

@@ -12,6 +12,7 @@ use serde::ser::{
 
 use super::hollow::Hollow;
 use super::json_features::{HAS_ARBITRARY_PRECISION, JSON_NUMBER, JsonNumberWriter};
+use crate::scope::spells_numbers;
 use crate::wire::form::{Form, JsonForm};
 
 /// Why a value cannot be written as arrays; as a map it can.
@@ -117,7 +118,7 @@ impl<S: Serializer> Serializer for Exact<S> {
 
     #[inline]
     fn serialize_struct(self, name: &'static str, length: usize) -> Result<Self::SerializeStruct, S::Error> {
-        if HAS_ARBITRARY_PRECISION && name == JSON_NUMBER {
+        if HAS_ARBITRARY_PRECISION && name == JSON_NUMBER && !spells_numbers() {
             return Ok(Exact::new(StructWriter::Number(JsonNumberWriter::new(self.inner)), self.form));
         }
         let writer = match self.form.0 {

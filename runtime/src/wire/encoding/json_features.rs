@@ -1,11 +1,12 @@
 //! Undoes two features of `serde_json`, which any crate of a program can turn on.
 //!
 //! With `arbitrary_precision`, a number keeps its digits, and serde sees a struct with one text. With `preserve_order`, an object keeps the
-//! order of its keys. Neither may change the bytes of a message, because nodes with other features read and compare them.
+//! order of its keys. Nodes with other features read the same bytes.
 
 use serde::ser::{Error as _, Serialize, SerializeStruct, Serializer};
 use serde_json::{Number, Value};
 
+use crate::scope::replace_spells_numbers;
 use crate::wire::encoding::tokens::Scalar;
 
 /// The name of the struct that stands for a number, and of its field.
@@ -15,19 +16,52 @@ pub const JSON_NUMBER: &str = "$serde_json::private::Number";
 pub const HAS_ARBITRARY_PRECISION: bool = std::mem::needs_drop::<Number>();
 
 const ONE_FIELD: &str = "a number of serde_json has one field";
+/// No `f64` needs more significant digits.
+const F64_DIGITS_MAX: usize = 17;
 
-/// Makes parsed JSON what it is without the two features: keys are sorted, and a number is an integer of 64 bits or an `f64`.
+/// While it lives, each [`JSON_NUMBER`] stays a map with its digits, as in release 0.3.0. The stored fingerprints of messages have that form.
+pub(crate) struct SpeltNumbers(bool);
+
+impl SpeltNumbers {
+    pub(crate) fn enter() -> Self {
+        Self(HAS_ARBITRARY_PRECISION && replace_spells_numbers(true))
+    }
+}
+
+impl Drop for SpeltNumbers {
+    fn drop(&mut self) {
+        if HAS_ARBITRARY_PRECISION {
+            replace_spells_numbers(self.0);
+        }
+    }
+}
+
+/// Makes a request what it is without the two features: keys are sorted, and a number is an integer of 64 bits or an `f64`.
+///
+/// A number with more digits than an `f64` has keeps them, because a `Value` may take it.
 pub fn normalize_json(value: &mut Value) {
+    normalize(value, F64_DIGITS_MAX);
+}
+
+/// The same for numbers of any length.
+pub(crate) fn round_json(value: &mut Value) {
+    normalize(value, usize::MAX);
+}
+
+fn normalize(value: &mut Value, digits_max: usize) {
     match value {
         Value::Number(number) if HAS_ARBITRARY_PRECISION => {
-            if let Some(rounded) = rounded(number) {
+            let mantissa =
+                number.to_string().split(['e', 'E']).next().unwrap_or_default().replace(['-', '.'], "");
+            if let Some(rounded) = rounded(number).filter(|_| mantissa.trim_matches('0').len() <= digits_max)
+            {
                 *number = rounded;
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(normalize_json),
+        Value::Array(items) => items.iter_mut().for_each(|it| normalize(it, digits_max)),
         Value::Object(fields) => {
             fields.sort_keys();
-            fields.values_mut().for_each(normalize_json);
+            fields.values_mut().for_each(|it| normalize(it, digits_max));
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
@@ -76,7 +110,12 @@ impl<S: Serializer> JsonNumberWriter<S> {
 
 /// The scalar that reads back with the same digits. `1.50` has none.
 fn exact_scalar(digits: &str) -> Option<Scalar> {
-    let number = rounded(&digits.parse().ok()?).filter(|it| it.to_string() == digits)?;
+    let is_exact = rounded(&digits.parse().ok()?)?.to_string() == digits;
+    nearest_scalar(digits).filter(|_| is_exact)
+}
+
+pub(super) fn nearest_scalar(digits: &str) -> Option<Scalar> {
+    let number = rounded(&digits.parse().ok()?)?;
     let integer = number.as_u64().map(Scalar::U64).or_else(|| number.as_i64().map(Scalar::I64));
     integer.or_else(|| number.as_f64().map(Scalar::F64))
 }

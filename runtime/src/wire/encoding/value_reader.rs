@@ -5,8 +5,10 @@
 
 use rmp_serde::MSGPACK_EXT_STRUCT_NAME;
 
+use crate::scope::spells_numbers;
 use crate::wire::encoding::codec_error::{over_budget, wrong_length, wrong_marker};
 use crate::wire::encoding::declaration::DeclarationSink;
+use crate::wire::encoding::json_features::{HAS_ARBITRARY_PRECISION, JSON_NUMBER, nearest_scalar};
 use crate::wire::encoding::json_reading::JsonReading;
 use crate::wire::encoding::tokens::{Hint, NIL, SHORT_BYTES, Scalar, Token, Tokens};
 use crate::wire::encoding::value_error::Error;
@@ -94,15 +96,29 @@ impl<'de> ValueReader<'de> {
             {
                 Ok(self.tokens.expand_bytes(bytes))
             }
+            Some(Token::Map(1)) if hint == Hint::Any && !HAS_ARBITRARY_PRECISION => {
+                Ok(self.spelt_number().map_or(Token::Map(1), Token::Scalar))
+            }
             Some(token) => Ok(token),
             None => Err(wrong_marker(marker)),
         }
+    }
+
+    /// Takes the only entry of a map, if a program with `arbitrary_precision` has written a number so.
+    fn spelt_number(&mut self) -> Option<Scalar> {
+        let mut ahead = Tokens::new(self.tokens.unread());
+        ahead.take_short_text().filter(|key| *key == JSON_NUMBER && !spells_numbers())?;
+        let Token::Text(digits) = ahead.take()? else { return None };
+        let number = nearest_scalar(digits)?;
+        self.tokens = ahead;
+        Some(number)
     }
 
     /// Reads a scalar that is not on the fast path.
     pub(super) fn scalar(&mut self) -> Result<Scalar, Error> {
         let (marker, is_key) = (self.tokens.marker(), self.tokens.address() == self.key_address);
         match self.token(Hint::Other)? {
+            Token::Map(1) => self.spelt_number().ok_or_else(|| wrong_marker(marker)),
             Token::Scalar(scalar) => Ok(scalar),
             Token::Text(text) if is_key => Scalar::of_json_key(text).ok_or_else(|| wrong_marker(marker)),
             _ => Err(wrong_marker(marker)),

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::wire::encoding::codec::{Encodable, encode_body, encode_named_in};
-use crate::wire::encoding::json_features::{HAS_ARBITRARY_PRECISION, normalize_json};
+use crate::wire::encoding::json_features::{HAS_ARBITRARY_PRECISION, round_json};
 use crate::wire::encoding::json_reading::JsonReading;
 use crate::wire::encoding::map_order::unordered_hash;
 use crate::wire::encoding::probe::Rewriter;
@@ -68,7 +68,7 @@ impl StoredJson {
         }
         // A `Value` keeps the digits of `1.50`, but an `f64` takes it only as `1.5`.
         let mut rounded = json.clone();
-        normalize_json(&mut rounded);
+        round_json(&mut rounded);
         self.read_as_spelt(name, &rounded, removed)
     }
 

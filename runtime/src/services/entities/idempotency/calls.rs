@@ -11,7 +11,7 @@ use crate::services::entities::messages::idempotency::{KeyedMessage, KeyedReply}
 use crate::services::entities::name::{is_kind, name_of};
 use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
 use crate::services::entities::routing::handle::Entities;
-use crate::wire::{Decoder, Form, encode};
+use crate::wire::{Decoder, Form, SpeltNumbers, encode};
 
 /// Why a message with an idempotency key has no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -46,7 +46,9 @@ impl<I: Accepts<M>, M: RemoteMessage> Invocation<I, M> {
     pub async fn idempotent(self, key: &str) -> Result<M::Result, IdempotencyError> {
         let entity = self.to.entity_target().ok_or(AskError::not_executed(Cause::Unsupported))?;
         let (core, mut body) = (entity.core()?, BytesMut::new());
+        let spelling = SpeltNumbers::enter();
         encode(&self.message, Form::Named, &mut body).map_err(|_| AskError::not_executed(Cause::Encode))?;
+        drop(spelling);
         let answer = ask_once(entity, key, M::ID, body.freeze(), core.settings.limits.ask_timeout).await?;
         let answer = Decoder::new(core.clone()).decode(&answer, core.settings.limits.message_bytes_max);
         Ok(answer.map_err(|_| AskError::unknown(Cause::Decode))?)

@@ -17,6 +17,7 @@ use crate::services::entities::persistence::side_records::{
 };
 use crate::services::entities::repetition::equivalence::{is_repetition, kept_request};
 use crate::services::entities::repetition::fingerprint::fingerprint;
+use crate::services::entities::repetition::spelt_numbers::kept_form;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
 use crate::services::entities::turn_failure::Unhandled;
 use crate::wire::{decode, encode_body};
@@ -74,11 +75,12 @@ impl IdempotencyKeys {
             let answer = encode_body(&KeyedReply::OverShare);
             return Ok(turn.reply(keyed, SideTurn { answer, ..SideTurn::default() }));
         }
+        let first = kept_form(&body, &|| turn.shard().kinds.find(kind_of(keyed.entity))?.rewriter(message));
         let mut kept = KeptAnswer {
             message,
-            fingerprint: fingerprint(&body),
+            fingerprint: fingerprint(&first),
             answer: None,
-            request: kept_request(&body),
+            request: kept_request(&first),
         };
         let bytes_max = KEPT_BYTES_MAX.min(turn.shard().round_bytes_max / 4);
         let least_ms = if keyed.call.message == VISIT { VISIT_KEPT_MS } else { 0 };

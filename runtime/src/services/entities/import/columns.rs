@@ -4,7 +4,7 @@ use serde_json::{Map, Number, Value};
 
 use crate::services::entities::import::line::declared_kind;
 use crate::services::entities::kinds::registry::Kinds;
-use crate::wire::{SchemaNode, UNCHECKED, json_integer, normalize_json, trace_value};
+use crate::wire::{SchemaNode, UNCHECKED, json_integer, round_json, trace_value};
 
 /// The header of a table with the states of one kind, or the rows of one collection.
 pub struct ImportColumns {
@@ -182,7 +182,7 @@ fn value_of(node: &SchemaNode, cell: Option<&str>) -> Option<Value> {
         // A decimal such as 1.50 keeps its digits.
         (UNCHECKED, _) => {
             let mut value = serde_json::from_str(word).ok();
-            value.iter_mut().for_each(normalize_json);
+            value.iter_mut().for_each(round_json);
             value.filter(|it| it.to_string().as_str() == word)
         }
         _ => None,

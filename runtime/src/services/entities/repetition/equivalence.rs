@@ -7,6 +7,7 @@ use bytes::Bytes;
 use synod_protocols::small_code::CollectMap;
 
 use crate::services::entities::repetition::fingerprint::fingerprint;
+use crate::services::entities::repetition::spelt_numbers::repeats_spelt;
 use crate::wire::{
     Edit, Rewriter, Rewritten, check_names_within, check_nesting, edited, entries, is_map, parts, rename,
     text,
@@ -30,7 +31,7 @@ pub(crate) fn is_repetition(
     (stored, first): (u64, &[u8]),
     rewriter: Option<Rewriter>,
 ) -> bool {
-    if fingerprint(request) == stored {
+    if fingerprint(request) == stored || repeats_spelt(request, (stored, first)) {
         return true;
     }
     let Some(rewriter) = rewriter else { return false };

@@ -24,7 +24,8 @@ use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::typed::EntityKind;
 use crate::services::entities::workflow_steps::pending::TaskScope;
 use crate::wire::{
-    Decoder, Encodable, Form, Rewriter, StructFinder, Wire, check_decoded, encode_body, encode_erased,
+    Decoder, Encodable, Form, Rewriter, SpeltNumbers, StructFinder, Wire, check_decoded, encode_body,
+    encode_erased,
 };
 
 /// The messages of a transaction: one call of an entity's method, or a tuple, `Vec` or `Option` of such messages.
@@ -122,6 +123,7 @@ impl TransactionCalls {
         let failed = |cause| TransactionError::Failed { position, cause };
         let to = to.ok_or(failed(Cause::Unsupported))?;
         let entity = name_of(kind_of(&to.name), id_of(&to.name)).ok_or(failed(Cause::TooLarge))?;
+        let _spelling = SpeltNumbers::enter();
         encode_erased(value, Form::Named, &mut body).map_err(|_| failed(Cause::Encode))?;
         self.core = self.core.take().or_else(|| to.core().ok().cloned());
         self.is_foreign |= to.is_foreign;

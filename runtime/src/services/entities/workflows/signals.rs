@@ -6,6 +6,7 @@ use crate::address::stable_hash;
 use crate::error::Cause;
 use crate::services::entities::messages::workflows::WorkflowReply;
 use crate::services::entities::repetition::fingerprint::fingerprint;
+use crate::services::entities::repetition::spelt_numbers::repeats_spelt;
 use crate::services::entities::turn_failure::TurnRefusal;
 use crate::services::entities::workflow_steps::history::{HistoryEntry, WorkflowHistory};
 use crate::services::entities::workflow_steps::pending::StepAction;
@@ -25,8 +26,8 @@ impl Execution {
         env: &ExecutionEnv<'_>,
     ) -> Result<WorkflowReply, TurnRefusal> {
         let (history, options) = (&self.history, &env.workflows.options);
-        let repeat =
-            |first, other| Ok(if first == fingerprint(&value) { WorkflowReply::Accepted } else { other });
+        let is_same = |first: u64| first == fingerprint(&value) || repeats_spelt(&value, (first, &[]));
+        let repeat = |first, other| Ok(if is_same(first) { WorkflowReply::Accepted } else { other });
         if let Some(first) = history.counted_signal(&step) {
             return repeat(first, WorkflowReply::TooLate);
         }

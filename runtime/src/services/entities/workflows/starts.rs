@@ -11,6 +11,7 @@ use crate::services::entities::persistence::annotations::count_in;
 use crate::services::entities::persistence::erasure::ErasureTombstone;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::repetition::fingerprint::fingerprint;
+use crate::services::entities::repetition::spelt_numbers::kept_form;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::Unhandled;
@@ -106,7 +107,9 @@ fn start(
         turn.warn(name.entity(), "a workflow does not start", "its #[caller] needs `synod upgrade finish`");
         return Err(Cause::Unsupported.into());
     }
-    (history.fingerprint, history.bytes) = (fingerprint(&history.input), history.input.len());
+    let rewriter = || env.workflows.definitions.lookup(history.workflow.as_str()).map(|it| it.rewriter);
+    let first = kept_form(&history.input, &rewriter);
+    (history.fingerprint, history.bytes) = (fingerprint(&first), history.input.len());
     history.trace = TraceContext::current().map(|parent| parent.to_string().into());
     history.nonce = turn.draw();
     if is_strict(env.settings, name.entity()) {
