@@ -9,6 +9,7 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::put;
 use synod_app::prelude::*;
+use tokio::signal::unix::{SignalKind, signal};
 use uuid::Uuid;
 
 const USAGE: &str = "usage: guest [ADDRESS] [--config FILE]";
@@ -61,12 +62,15 @@ async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
         Some(config) => App::start(config, app).await?,
         None => App::start_temporary(app).await?,
     };
+    // A service manager stops the program with SIGTERM.
+    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let router = axum::Router::new().route("/{post}/likes/{user}", put(like));
     println!("try: curl -X PUT http://{address}/hello/likes/{}", Uuid::max());
     tokio::select! {
         served = axum::serve(listener, router.with_state(node.entities_of::<Post>()?)) => served?,
         ended = App::ended(&node) => ended?,
-        signal = tokio::signal::ctrl_c() => signal?,
+        _ = terminate.recv() => {}
+        _ = interrupt.recv() => {}
     }
     node.shutdown(std::time::Duration::from_secs(2)).await;
     Ok(ExitCode::SUCCESS)

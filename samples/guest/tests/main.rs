@@ -1,11 +1,13 @@
 //! The tests that need further features of tokio, serde_json and synod: `cargo test -p guest --features full`.
 
 mod foreign_json;
+mod foreign_keys;
 mod foreign_types;
 #[path = "../../../runtime/app/tests/app/guest/mod.rs"]
 mod guest;
 #[path = "../../../runtime/proxy/tests/json_features.rs"]
 mod json_features;
+mod released_numbers;
 
 use std::process::Command;
 
@@ -54,7 +56,7 @@ fn the_sample_keeps_its_likes_with_the_flag_of_a_deployed_service() {
         let path = format!("/hello/likes/{}", uuid::Uuid::from_u128(user));
         let like = || http::request(ports.address(0), "PUT", &path, "").filter(|(status, _)| *status == 200);
         assert_eq!(until("a like is counted", like).1.trim(), user.to_string());
-        server.signal(Signal::INT);
+        server.signal(Signal::TERM);
         assert!(server.finish().status.success());
     }
 }

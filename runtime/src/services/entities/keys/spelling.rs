@@ -9,7 +9,7 @@ use crate::services::entities::keys::decoding::{KeyReading, RewriteKeyFn};
 use crate::services::entities::keys::parts::{KeyPart, last_parts};
 
 /// A missing part is the first of these that its type accepts. Numbers, booleans and bytes are converted from texts.
-const MADE_UP_TEXTS: [&str; 10] = [
+const MADE_UP_TEXTS: [&str; 12] = [
     "1",
     "2000-01-01",
     "2000-01-01T00:00:00",
@@ -18,6 +18,8 @@ const MADE_UP_TEXTS: [&str; 10] = [
     "00:00:00.0",
     "2000-01-01T00:00:00Z",
     "2000-01-01 00:00:00.0",
+    "2000-01-01T00:00:00+01:00[+01:00]",
+    "PT1S",
     "127.0.0.1",
     "name@example.com",
 ];
