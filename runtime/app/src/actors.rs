@@ -24,7 +24,7 @@ impl App {
     /// The cluster stores the first `initial`, up to 256 KiB, and then ignores later ones. It also stores the types, with which
     /// `check`, [`assert_schema`](App::assert_schema) and each start compare a program.
     pub fn state_machine<S: StateMachine + Sync>(mut self, name: &'static str, initial: S) -> Self {
-        self.program.machines.add::<S>(name);
+        self.program.machines.add_with_initial(name, &initial);
         let action = format!("start the state machine {name}");
         self.step(action, async move |node| Ok(node.host_state_machine(name, initial)?))
     }

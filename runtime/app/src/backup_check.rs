@@ -17,7 +17,6 @@ use crate::cli::backup::{Description, StoredBackup, newest_complete};
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print, print_json};
 use crate::cli::table::printable;
-use crate::machine_check::differences_in_backup;
 use crate::schema_check::{print_differences, refuse_breaking};
 use crate::settings::Source;
 
@@ -43,7 +42,10 @@ impl BackupCheck {
     pub(crate) fn run(&self, app: &App, place: &Path, sections: &[&str], form: Form) -> Result<(), Failure> {
         let stored = self.choose(place, sections)?;
         let mut trial = self.try_program(app, &stored)?;
-        if let Some(found) = differences_in_backup(app, &stored)? {
+        let (mut backup, bar) = stored.open("checking")?;
+        let of_machines = app.program.machines.try_backup((&mut backup, stored.place.as_path()));
+        bar.finish_and_clear();
+        if let Some(found) = of_machines.map_err(|error| Failure::at(&stored.place, "read it", error))? {
             trial.differences.get_or_insert_default().extend(found);
         }
         let differences = trial.differences.as_deref().unwrap_or_default();

@@ -98,7 +98,6 @@ pub mod http;
 #[doc(hidden)]
 pub mod live;
 mod long_responses;
-mod machine_check;
 mod methods;
 mod microservice;
 mod origin;

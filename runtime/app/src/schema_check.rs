@@ -13,10 +13,16 @@ use crate::cli::connection::Connection;
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print, print_json};
 use crate::cli::table::printable;
-use crate::machine_check::differences_in_cluster;
 
 /// How long each node may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Whose schemas a node is asked for.
+#[derive(Clone, Copy)]
+enum SchemaOwner<'a> {
+    Pool(&'a str),
+    Machines,
+}
 
 impl App {
     /// For a test: compares the stored types with the schema in a file. It creates the file, and updates it after a compatible change.
@@ -34,17 +40,17 @@ impl App {
 
 /// The command `check`.
 pub(crate) fn check_cluster(app: &App, connection: &Connection, form: Form) -> Result<(), Failure> {
-    let mut differences = match &app.program.kinds {
-        Some(kinds) => {
-            let stored =
-                stored_schemas(connection, app.program.pool.as_ref().map_or("default", |it| it.name))?;
-            kinds
-                .schema_differences(&stored)
-                .ok_or_else(|| Failure::new("the cluster's schemas cannot be read"))?
-        }
-        None => Vec::new(),
-    };
-    differences.extend(differences_in_cluster(app, connection)?);
+    let (program, mut differences) = (&app.program, Vec::new());
+    let unreadable = || Failure::new("the cluster's schemas cannot be read");
+    if let Some(kinds) = &program.kinds {
+        let pool = SchemaOwner::Pool(program.pool.as_ref().map_or("default", |it| it.name));
+        differences = kinds.schema_differences(&stored_schemas(connection, pool)?).ok_or_else(unreadable)?;
+    }
+    // A program with neither stores nothing, so its check needs no cluster.
+    if program.kinds.is_some() || !program.machines.is_empty() {
+        let stored = stored_schemas(connection, SchemaOwner::Machines)?;
+        differences.extend(program.machines.schema_differences(&stored).ok_or_else(unreadable)?);
+    }
     match form {
         Form::People => print_differences(&differences)?,
         Form::Programs => {
@@ -66,51 +72,61 @@ pub(crate) fn refuse_breaking(differences: &[SchemaDifference]) -> Result<(), Fa
     let Some(first) = differences.iter().find(|it| it.is_breaking()).map(SchemaDifference::to_json) else {
         return Ok(());
     };
-    let kind = first["path"].as_str().and_then(|path| path.split('/').next()).unwrap_or_default();
-    let mut text =
-        "this program would refuse or misread stored data: change it as those lines say".to_owned();
-    // Only the name of a state machine has a space, and its lines say how to forget it.
-    if !kind.contains(' ') {
-        text += &format!(
-            ". If no such data exists, as after a deploy that was rolled back unused, send \
-             `DELETE /admin/entities/schemas?kind={}`, and restart one node, so that the cluster stores its schema again",
-            printable(kind)
-        );
-    }
-    Err(Failure::new(text))
+    let owner = printable(first["path"].as_str().and_then(|path| path.split('/').next()).unwrap_or_default());
+    let route = match owner.strip_prefix("state machine ") {
+        Some(name) => format!("machines/schemas?name={name}"),
+        None => format!("entities/schemas?kind={owner}"),
+    };
+    Err(Failure::new(format!(
+        "this program would refuse or misread stored data: change it as those lines say. If no such data exists, as after a deploy that \
+         was rolled back unused, send `DELETE /admin/{route}`, and restart one node, so that the cluster stores its schema again"
+    )))
 }
 
-/// The text of all schemas of a pool and of their facts, from the first node that gives them.
-fn stored_schemas(connection: &Connection, pool: &str) -> Result<String, Failure> {
-    let (agent, mut errors) =
-        (connection.agent_with_timeout(connection.timeout.unwrap_or(TIMEOUT))?, Vec::new());
+/// The text of all schemas and of their facts, from the first node that gives them.
+fn stored_schemas(connection: &Connection, owner: SchemaOwner<'_>) -> Result<String, Failure> {
+    let agent = connection.agent_with_timeout(connection.timeout.unwrap_or(TIMEOUT))?;
+    let (path, field) = match owner {
+        SchemaOwner::Pool(pool) => (format!("/admin/entities/schemas?pool={pool}"), "kinds"),
+        SchemaOwner::Machines => ("/admin/machines/schemas".to_owned(), "machines"),
+    };
+    let (mut errors, mut lacks_route) = (Vec::new(), false);
     for endpoint in &connection.addr.0 {
-        match ask(&agent, endpoint.url(&format!("/admin/entities/schemas?pool={pool}"))) {
-            Ok(text) => return Ok(text),
-            Err(error) => errors.push(format!("{endpoint}: {}", printable(&error))),
-        }
+        let error = match ask(&agent, endpoint.url(&path)) {
+            Ok((_, body)) if body[field].is_object() => return Ok(schema_text(&body[field], owner)),
+            Ok((status, body)) => {
+                lacks_route |= status == 404;
+                let hint = if status == 404 { " (an earlier release keeps no schemas)" } else { "" };
+                format!("status {status}: {}{hint}", body["error"].as_str().unwrap_or("no schemas"))
+            }
+            Err(error) => error,
+        };
+        errors.push(format!("{endpoint}: {}", printable(&error)));
+    }
+    // Release 0.3.0 has no schemas of state machines.
+    if lacks_route && matches!(owner, SchemaOwner::Machines) {
+        return Ok(String::new());
     }
     Err(Failure::new(format!("no node gave the schemas: {}", errors.join("; "))))
 }
 
-fn ask(agent: &Agent, url: String) -> Result<String, String> {
+/// The status and the JSON of the answer.
+fn ask(agent: &Agent, url: String) -> Result<(u16, Value), String> {
     let request = Request::get(url).body(()).map_err(|error| error.to_string())?;
     let mut answer = agent.run(request).map_err(|error| error.to_string())?;
     let body = answer.body_mut().read_to_string().map_err(|error| error.to_string())?;
-    let body: Value = serde_json::from_str(&body).unwrap_or_default();
-    let Some(kinds) = body["kinds"].as_object() else {
-        let (status, error) = (answer.status().as_u16(), body["error"].as_str().unwrap_or("no schemas"));
-        let hint = if status == 404 { " (an earlier release keeps no schemas)" } else { "" };
-        return Err(format!("status {status}: {error}{hint}"));
-    };
-    if kinds.is_empty() {
+    Ok((answer.status().as_u16(), serde_json::from_str(&body).unwrap_or_default()))
+}
+
+fn schema_text(by_name: &Value, owner: SchemaOwner<'_>) -> String {
+    let mut text = String::new();
+    for stored in by_name.as_object().into_iter().flat_map(|all| all.values()) {
+        for trees in [&stored["schemas"], &stored["facts"]] {
+            trees.as_array().into_iter().flatten().for_each(|it| text += it.as_str().unwrap_or_default());
+        }
+    }
+    if text.is_empty() && matches!(owner, SchemaOwner::Pool(_)) {
         note("note: the pool has no schemas yet, so nothing is compared");
     }
-    Ok(kinds
-        .values()
-        .flat_map(|kind| [&kind["schemas"], &kind["facts"]])
-        .filter_map(Value::as_array)
-        .flatten()
-        .filter_map(Value::as_str)
-        .collect())
+    text
 }

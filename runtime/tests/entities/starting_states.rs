@@ -85,6 +85,30 @@ impl Blank {
     }
 }
 
+/// A version that computes a new field from the same events.
+#[derive(Default, Serialize, Deserialize)]
+struct CountedCard {
+    credit: i64,
+    #[serde(default)]
+    uses: u64,
+}
+
+#[entity("card", strict)]
+impl CountedCard {
+    fn apply(&mut self, spent: i64) {
+        self.credit -= spent;
+        self.uses += 1;
+    }
+
+    pub(crate) fn spend(card: &mut Live<Self>, amount: i64, times: u64) {
+        (0..times).for_each(|_| card.persist(amount));
+    }
+
+    pub(crate) fn uses(&self) -> u64 {
+        self.uses
+    }
+}
+
 /// Serde refuses to write a tagged number.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "type")]
@@ -237,6 +261,35 @@ fn the_status_names_a_kind_whose_state_is_not_saved_long_before_its_writes_fail(
         card.spend(0, 100).deadline(TIMEOUT).await.unwrap();
         assert!(has_problem(world, "d", "the kind \"card\" cannot save its state").await);
         assert!(has_problem(world, "d", "field or variant \"credit\"").await);
+    });
+}
+
+#[test]
+fn after_a_roll_back_the_events_stay_from_which_the_later_program_computes_a_field() {
+    with_one_host(kinds::<Card>(), async |world| {
+        let card = cards(&world.node("writer")).get("ann");
+        for (times, next) in
+            [(1_u64, kinds::<CountedCard>()), (1, kinds::<Card>()), (100, kinds::<CountedCard>())]
+        {
+            for _ in 0..times {
+                card.spend(0, times).deadline(TIMEOUT).await.unwrap();
+            }
+            assert_eq!(has_problem(world, "d", "may lose a field of a later program").await, times > 1);
+            world.restart(Some(next)).await;
+        }
+        let counted = world.node("writer").entities_of::<CountedCard>().unwrap().get("ann");
+        assert_eq!(counted.uses().deadline(TIMEOUT).await, Ok(10_002));
+    });
+}
+
+#[test]
+fn the_status_names_a_kind_whose_starting_state_cannot_be_stored() {
+    with_one_host(kinds::<Card>().entity::<Unwritable>(), async |world| {
+        let node = world.node("writer");
+        cards(&node).get("ann").spend(1, 1).deadline(TIMEOUT).await.unwrap();
+        assert!(!has_problem(world, "d", "store no starting state").await);
+        node.entities_of::<Unwritable>().unwrap().get("one").add(1).deadline(TIMEOUT).await.unwrap();
+        assert!(has_problem(world, "d", "the kind \"unwritable\" store no starting state").await);
     });
 }
 

@@ -225,6 +225,34 @@ fn a_machine_runs_although_its_initial_state_is_too_large_to_be_stored() {
     });
 }
 
+#[test]
+fn a_cluster_and_its_backup_have_the_facts_of_the_state() {
+    run(&["a"], &[("a", FIRST)], async |site| {
+        site.pay::<First>("a").await.unwrap();
+        let stored = site.cluster.node("a").await.cluster().unwrap().machine_schemas().await.unwrap();
+        assert!(stored["bank"]["facts"].to_string().contains("state/balances: written=always"), "{stored}");
+        let mut machines = ProgramMachines::default();
+        machines.add::<Forgetful>("bank");
+        let found = machines.try_backup((&mut &site.backup().await[..], Path::new("file"))).unwrap().unwrap();
+        assert!(found.iter().any(|it| it.to_string().contains("no longer writes it")), "{found:?}");
+    });
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Forgetful {
+    #[serde(default, skip_serializing)]
+    balances: Vec<i64>,
+}
+
+impl SerdeStateMachine for Forgetful {
+    type Command = First;
+    type Reply = ();
+
+    fn update(&mut self, _: First) {
+        self.balances.clear();
+    }
+}
+
 /// Has a field that no snapshot has.
 #[derive(Clone, Serialize, Deserialize)]
 struct Vouchers<T> {

@@ -77,6 +77,9 @@ types! {
     struct Renamed { from: u32, payee: u32 }
     struct Aliased { from: u32, #[serde(rename = "to")] payee: u32 }
     struct Longer { from: u32, to: u32, #[serde(default)] fee: u32 }
+    #[allow(dead_code, reason = "its field is not written")]
+    struct Unwritten { from: u32, to: u32, #[serde(default, skip_serializing)] fee: u32 }
+    struct OtherDefault { from: u32, to: u32, #[serde(default = "ten")] fee: u32 }
     struct Required { from: u32, to: u32, fee: u32 }
     struct Inserted { from: u32, #[serde(default)] fee: u32, to: u32 }
     struct Shorter { from: u32 }
@@ -85,6 +88,10 @@ types! {
     enum Two<T> { #[default] Open, Pay(T) }
     enum Reversed<T> { Pay(T), #[default] Open }
     enum Three<T> { #[default] Open, Audit, Pay(T) }
+}
+
+const fn ten() -> u32 {
+    10
 }
 
 fn program<S: StateMachine>() -> ProgramMachines {
@@ -129,8 +136,8 @@ fn the_fields_of_a_command_keep_their_positions_at_any_depth() {
         (change::<Command<Pair>, Command<Shorter>>(), "misreads /command"),
         (change::<Command<Pair>, Command<Retyped>>(), "misreads /command/from"),
         (change::<Command<Pair>, Command<Wider>>(), "one-way /command/from"),
-        (change::<Command<Pair>, Command<Option<Swapped>>>(), "misreads /command, one-way /command"),
-        (change::<Command<Option<Pair>>, Command<Swapped>>(), "misreads /command, refuses /command"),
+        (change::<Command<Pair>, Command<Option<Swapped>>>(), "one-way /command, misreads /command"),
+        (change::<Command<Option<Pair>>, Command<Swapped>>(), "refuses /command, misreads /command"),
         (change::<Command<(u8, u8)>, Command<(u8, u8, u8)>>(), "misreads /command"),
         (
             change::<Command<Nested<Pair>>, Command<Nested<Swapped>>>(),
@@ -156,6 +163,9 @@ fn replies_queries_and_answers_go_by_position_and_the_state_by_name() {
         (change::<State<Pair>, State<Inserted>>(), "safe /state/fee"),
         (change::<State<Pair>, State<Required>>(), "misreads /state/fee"),
         (change::<State<Pair>, State<Retyped>>(), "misreads /state/from"),
+        (change::<State<Longer>, State<Unwritten>>(), "refuses /state/fee"),
+        (change::<State<Longer>, State<OtherDefault>>(), "unchecked /state/fee"),
+        (change::<State<Pair>, State<Unwritten>>(), "unchecked /state/fee"),
         (change::<State<Pair>, ByHand<Pair, Pair>>(), "unchecked "),
     ] {
         assert_eq!(found, expected);
@@ -175,6 +185,15 @@ fn each_earlier_schema_counts_and_a_roll_back_starts() {
     assert_eq!(differences(&deployed, &program::<Reply<Longer>>()), "");
     assert_eq!(differences("", &program::<Reply<Pair>>()), "one-way ");
     assert_eq!(differences(&deployed, &ProgramMachines::default()), "unchecked ");
+}
+
+#[test]
+fn an_initial_state_that_is_too_large_to_be_stored_is_unchecked() {
+    for (bytes, expected) in [(100, ""), (256 << 10, "unchecked ")] {
+        let mut machines = ProgramMachines::default();
+        machines.add_with_initial("bank", &State { state: "x".repeat(bytes), types: PhantomData });
+        assert_eq!(differences(&schema_of::<State<String>>(), &machines), expected);
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]

@@ -228,9 +228,12 @@ pub use stored_schema::declared::CollectionDefinition;
 #[doc(hidden)]
 pub use stored_schema::difference::SchemaDifference;
 pub(crate) use stored_schema::{
-    comparison::compare_among, difference::DifferenceClass, pool_schemas::text_of,
+    comparison::{MACHINE_SCHEMA, UNDECLARED, compare_schemas},
+    difference::DifferenceClass,
+    kind_facts::KindFacts,
+    schema_rows::{SchemaRows, trees_in},
 };
-pub(crate) use testing::schema_file::{MACHINE_SCHEMA, read_schema_file, refuse_in_file};
+pub(crate) use testing::schema_file::{SchemaSection, compare_with_file};
 pub use testing::sent_message::SentMessage;
 pub use testing::stored_state::StoredStateError;
 pub use testing::test_entity::TestEntity;

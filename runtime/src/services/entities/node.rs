@@ -145,6 +145,7 @@ impl Node {
         let resources = self.host_resources(&pools, store).await?;
         let shares = KeptShares::new(&kinds.settings, kinds.keys_kept());
         let kinds = kinds.with_settings(UniqueIds::new(self.env().seed, name)).with_settings(shares);
+        let kinds = kinds.with_settings(claim.as_ref().map(|it| it.later_fields.clone()).unwrap_or_default());
         let kinds = host_jobs(self, &pools, ClaimBackfills::add(self, kinds));
         Projections::host(self, &kinds);
         HostedHistories::add(self, &kinds.settings);

@@ -198,6 +198,8 @@ pub(crate) struct Changed {
     pub(crate) state: Vec<ShardChange>,
     /// Why the state is not saved although that is due.
     pub(crate) unsaved: Option<String>,
+    /// Whether a new entity could not store its starting state.
+    pub(crate) lacks_start: bool,
     /// Set if an `Err` of a strict kind has dropped all changes.
     pub(crate) undone: Option<UndoneTurn>,
     /// The declared unique values that are new, and so need a claim in the same transaction.

@@ -17,8 +17,10 @@ const ROUND_PARTS: usize = 8;
 pub(crate) enum StartingState {
     /// The cluster's format level is below 4, or the turn is not stored.
     Disabled,
-    /// The entity has a record, or its state cannot be stored.
+    /// The entity has a record.
     Unneeded,
+    /// Its state is too large, or does not read back.
+    Unstorable,
     /// The entity is new or deleted, and has no event yet.
     Awaited,
     /// With the tag of its version.
@@ -37,7 +39,7 @@ impl StartingState {
     pub(crate) fn note(&mut self, encode: &dyn Fn() -> Option<Bytes>) {
         if matches!(self, Self::Awaited) {
             *self =
-                catch_unwind(AssertUnwindSafe(encode)).ok().flatten().map_or(Self::Unneeded, Self::Encoded);
+                catch_unwind(AssertUnwindSafe(encode)).ok().flatten().map_or(Self::Unstorable, Self::Encoded);
         }
     }
 
@@ -45,6 +47,11 @@ impl StartingState {
     pub(crate) fn bytes(&self, round_bytes_max: usize) -> Option<&Bytes> {
         let Self::Encoded(state) = self else { return None };
         (state.len() <= round_bytes_max / ROUND_PARTS).then_some(state)
+    }
+
+    /// Whether the entity began in this turn, and has to do without.
+    pub(crate) fn is_lost(&self, round_bytes_max: usize) -> bool {
+        matches!(self, Self::Unstorable | Self::Encoded(_)) && self.bytes(round_bytes_max).is_none()
     }
 
     /// Puts it before the actions that follow the turn's last deletion.

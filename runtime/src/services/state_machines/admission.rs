@@ -1,29 +1,26 @@
 //! Decides whether this program may run a state machine, by the schemas and the initial state in the first map.
 //!
-//! Both rows are written by compare-and-set. Of two programs that start at the same time, the second is compared with the first.
+//! The rows are written by compare-and-set. Of two programs that start at the same time, the second is compared with the first.
 
 use bytes::Bytes;
 use synod_protocols::raft::Restoration;
 
-use crate::services::entities::DifferenceClass;
+use crate::services::entities::SchemaRows;
 use crate::services::kv::{Consistency, Kv, KvCause, KvError, Read};
-use crate::services::row_requests::{ConditionalWrite, write_together};
-use crate::services::state_machines::comparison::compare_machine;
+use crate::services::row_requests::ConditionalWrite;
 use crate::services::state_machines::initial_state::{INITIAL_STATE_KEYS, InitialState};
-use crate::services::state_machines::schema_row::MachineSchemas;
-use crate::services::state_machines::types::{MachineTypes, ReadState};
-use crate::wire::{SchemaNode, encode_named, in_order_of, unordered_hash};
+use crate::services::state_machines::schema_row::schema_keys;
+use crate::services::state_machines::types::MachineTypes;
+use crate::wire::{Rewriter, SchemaNode, in_order_of, unordered_hash};
 
-/// Maximum number of differences that a refusal names.
-const NAMED_MAX: usize = 4;
 /// A hashed set of two items keeps its order in half of the trials.
 const ORDER_TRIALS: usize = 32;
 
 /// What a program brings for one state machine.
 pub(super) struct MachineAdmission {
     name: String,
-    schema: SchemaNode,
-    read_state: Option<ReadState>,
+    trees: [SchemaNode; 2],
+    rewriter: Option<Rewriter>,
     /// The program's own, until the stored one takes its place.
     pub(super) initial: Box<dyn InitialState>,
     /// That of the program's own.
@@ -46,35 +43,30 @@ impl MachineAdmission {
     pub(super) fn new(types: &MachineTypes, initial: Box<dyn InitialState>) -> Self {
         Self {
             name: types.name.clone(),
-            schema: types.schema(),
-            read_state: types.read_state,
+            trees: types.trees(),
+            rewriter: types.state.map(|(_, rewriter)| rewriter),
             initial_row: initial.to_row(),
             initial,
         }
     }
 
-    /// Reads the schemas, and refuses a program that would misread. Changes nothing.
-    pub(super) async fn compare(&self, map: &Kv) -> Result<MachineSchemas, AdmissionObstacle> {
-        let row = MachineSchemas::read(map, &self.name).await?;
-        let differences = compare_machine(&row.schemas, &self.schema);
-        let misread = differences.iter().filter(|it| it.class == DifferenceClass::Misreads);
-        let named = Vec::from_iter(misread.take(NAMED_MAX).map(|it| format!("{}: {}", it.path, it.text)));
-        if named.is_empty() {
-            return Ok(row);
+    /// Reads the schemas, and adds the program's own unless it would misread. Stores nothing.
+    pub(super) async fn compare(&self, map: &Kv) -> Result<SchemaRows, AdmissionObstacle> {
+        let mut rows = SchemaRows::read(map, schema_keys(&self.name)).await?;
+        match rows.admit(&self.trees) {
+            Ok(()) => Ok(rows),
+            Err(reason) => Err(AdmissionObstacle::Refused(format!(
+                "{reason}. If no such data exists, send `DELETE /admin/machines/schemas?name={}` and restart this node",
+                self.name
+            ))),
         }
-        Err(AdmissionObstacle::Refused(format!(
-            "this program would misread its data: {}. If no such data exists, send `DELETE /admin/machines/schemas?name={}` and restart this node",
-            named.join("; "),
-            self.name
-        )))
     }
 
     /// Also stores the schema, and agrees on the initial state.
     pub(super) async fn admit(&mut self, map: &Kv) -> Result<(), AdmissionObstacle> {
-        let row = self.compare(map).await?;
+        let rows = self.compare(map).await?;
         let initial = self.choose_initial_state(map).await?;
-        let writes = row.adding(&self.schema).into_iter().chain(initial).collect();
-        match write_together(map, writes).await {
+        match rows.write(map, Vec::from_iter(initial)).await {
             Ok(true) => Ok(()),
             // With a full disk, the replicas still have to serve reads.
             Err(error @ KvError { cause: KvCause::TooLarge { .. } | KvCause::NoSpace, .. }) => {
@@ -121,13 +113,10 @@ impl MachineAdmission {
     /// The program's own value is preferred, because a snapshot lacks the fields with `#[serde(skip)]`.
     fn has_initial_state(&self, stored: &[u8]) -> bool {
         let Some(own) = &self.initial_row else { return false };
-        let Some(read) = self.read_state else { return own == stored };
+        let Some(rewriter) = self.rewriter else { return own == stored };
         let has_order = |value: &[u8]| in_order_of(value, stored) == stored;
         // A set is encoded as a list. But the order of a hashed one changes when it is read again.
-        let is_reordered = |_| {
-            let rewritten = read(stored).ok().and_then(|state| encode_named(&*state, None));
-            rewritten.is_some_and(|it| !has_order(&it))
-        };
+        let is_reordered = |_| rewriter.rewrite(stored).is_some_and(|it| !has_order(&it.bytes));
         has_order(own)
             || (unordered_hash(own) == unordered_hash(stored) && (0..ORDER_TRIALS).any(is_reordered))
     }

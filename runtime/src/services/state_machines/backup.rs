@@ -5,16 +5,17 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 use crate::node::KV;
+use crate::services::entities::trees_in;
 use crate::services::kv::{is_needed_by_nodes, visit_snapshot};
 use crate::services::replicated::{VOTER_MACHINES, part_of_service, read_sessions};
-use crate::services::state_machines::schema_row::{SCHEMA_KEYS, parse_schemas};
+use crate::services::state_machines::schema_row::SCHEMA_KEYS;
 use crate::services::state_machines::types::{MachineTypes, ReadState};
 use crate::storage::{ArchiveReader, BackupReader, SectionHeader};
 use crate::wire::{ProgramValue, SchemaNode, StoredJson, encode_named, unknown_name};
 
 #[derive(Default)]
 pub(super) struct MachineBackup<'a> {
-    /// Those of all machines.
+    /// Those of all machines, and their facts.
     pub(super) schemas: Vec<SchemaNode>,
     /// The number of keys in the first map that the nodes did not write for themselves.
     pub(super) user_keys: u64,
@@ -45,7 +46,7 @@ impl<'a> MachineBackup<'a> {
     ) -> io::Result<Self> {
         let mut archive = ArchiveReader::open(backup, path).map_err(io::Error::other)?;
         let mut found = Self::default();
-        let wanted = machines.iter().filter(|it| it.read_state.is_some()).count();
+        let wanted = machines.iter().filter(|it| it.state.is_some()).count();
         // The first map comes first.
         while let Some(SectionHeader { part, .. }) = archive.next_section().map_err(io::Error::other)? {
             let is_named =
@@ -54,7 +55,7 @@ impl<'a> MachineBackup<'a> {
                 let mut state = open_state(&mut archive, path)?;
                 visit_snapshot(&mut state, &mut |key, value| found.note_row(key, value))?;
             } else if let Some(machine) = machines.iter().find(is_named)
-                && let Some(read) = machine.read_state
+                && let Some((read, _)) = machine.state
             {
                 let mut snapshot = Vec::new();
                 open_state(&mut archive, path)?.read_to_end(&mut snapshot)?;
@@ -69,7 +70,7 @@ impl<'a> MachineBackup<'a> {
 
     fn note_row(&mut self, key: &str, value: &[u8]) {
         if key.starts_with(SCHEMA_KEYS) {
-            self.schemas.extend(parse_schemas(value));
+            self.schemas.extend(trees_in(value));
         } else if !is_needed_by_nodes(key) {
             self.user_keys += 1;
         }

@@ -1,11 +1,10 @@
 //! State machines that the voters of the cluster keep, so that a program names no nodes.
 //!
 //! Each is a [replicated](super::replicated) service. A row of the first map names its founders, and its leader follows later voters.
-//! Two more rows have its schemas and its initial state, with which each node compares its program before it starts its replica.
+//! Three more rows have its schemas, their facts and its initial state, with which each node compares its program before it starts its replica.
 
 mod admission;
 mod backup;
-mod comparison;
 mod controller;
 mod founding;
 mod guarded_forward;

@@ -8,42 +8,51 @@ use serde_json::Value;
 use crate::node::KV;
 use crate::services::entities::DifferenceClass::{Misreads, Refuses, Unchecked};
 use crate::services::entities::{
-    DifferenceClass, ExportReport, PoolName, SchemaDifference, read_schema_file, refuse_in_file, text_of,
+    ExportReport, PoolName, SchemaDifference, SchemaSection, UNDECLARED, compare_schemas, compare_with_file,
 };
 use crate::services::replicated::part_of_service;
 use crate::services::state_machine::StateMachine;
 use crate::services::state_machines::backup::MachineBackup;
-use crate::services::state_machines::comparison::{compare_machine, difference, is_in};
-use crate::services::state_machines::types::{MachineTypes, STATE};
+use crate::services::state_machines::initial_state::InitialState;
+use crate::services::state_machines::types::MachineTypes;
 use crate::storage::ArchiveContents;
 use crate::wire::SchemaNode;
 
-const UNDECLARED: &str = "this program does not declare it with App::state_machine, and a voter without it cannot run its data: keep its name";
+const NOT_STORED: &str = "its initial state has more than 256 KiB or cannot be written, so the cluster does not store it: make sure that it stays the same";
 /// A store without registers writes one frame with an empty list.
 const EMPTY_PART_BYTES_MAX: u64 = 5;
 
 /// The state machines that a program declares.
 #[doc(hidden)]
 #[derive(Default)]
-pub struct ProgramMachines(Vec<MachineTypes>);
+pub struct ProgramMachines {
+    types: Vec<MachineTypes>,
+    /// One for each initial state that no cluster stores.
+    warnings: Vec<SchemaDifference>,
+}
 
 impl ProgramMachines {
-    /// Declares one.
+    /// Declares one by its types.
     pub fn add<S: StateMachine>(&mut self, name: &str) {
-        self.0.push(MachineTypes::of::<S>(name));
+        self.types.push(MachineTypes::of::<S>(name));
+    }
+
+    /// Declares one with its initial state.
+    pub fn add_with_initial<S: StateMachine + Sync>(&mut self, name: &str, initial: &S) {
+        self.add::<S>(name);
+        self.check_initial(initial);
     }
 
     /// Whether the program has none.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.types.is_empty()
     }
 
     /// The differences from a cluster's schemas, of which a machine's oldest comes first. `None` if the text is malformed.
     #[must_use]
     pub fn schema_differences(&self, stored: &str) -> Option<Vec<SchemaDifference>> {
-        // Another program of the cluster may declare a machine that this one lacks, and so may a start hook.
-        Some(self.compare(&SchemaNode::parse(stored)?, Unchecked))
+        Some(self.compare(&SchemaNode::parse(stored)?))
     }
 
     /// Compares the machines with those at the end of a schema file, and updates these after a compatible change.
@@ -51,19 +60,7 @@ impl ProgramMachines {
     /// # Errors
     /// The program would refuse or misread data of those schemas, or the file cannot be read or written.
     pub fn compare_with_file(&self, file: &Path) -> Result<(), String> {
-        let (kinds, stored) = read_schema_file(file)?;
-        let differences = self.compare(&SchemaNode::parse(&stored).ok_or("this is no schema")?, Refuses);
-        refuse_in_file(&differences)?;
-        let own = text_of(&Vec::from_iter(self.0.iter().map(MachineTypes::schema)));
-        if own.lines().eq(stored.lines()) {
-            return Ok(());
-        }
-        let text = kinds.lines().chain(own.lines()).flat_map(|line| [line, "\n"]);
-        match std::fs::write(file, String::from_iter(text)) {
-            // Release 0.3.0 wrote no machines, and its file may be in a checkout that is read-only.
-            Err(_) if stored.is_empty() && file.exists() => Ok(()),
-            written => written.map_err(|error| format!("cannot write the schema: {error}")),
-        }
+        compare_with_file(file, SchemaSection::Machines, &self.trees())
     }
 
     /// The differences from the schemas and the states in a verified backup of a whole cluster. `None` if it has nothing to compare. Blocks.
@@ -71,12 +68,16 @@ impl ProgramMachines {
     /// # Errors
     /// The backup cannot be read.
     pub fn try_backup(&self, backup: (&mut dyn Read, &Path)) -> io::Result<Option<Vec<SchemaDifference>>> {
-        let MachineBackup { schemas, states, .. } = MachineBackup::read(&self.0, backup)?;
-        let mut found = (!schemas.is_empty()).then(|| self.compare(&schemas, Unchecked));
+        let MachineBackup { schemas, states, .. } = MachineBackup::read(&self.types, backup)?;
+        let mut found = (!schemas.is_empty()).then(|| self.compare(&schemas));
         for state in states {
             if let Err(reason) = state.value() {
                 let text = format!("this program cannot read the state in the backup: {reason}");
-                found.get_or_insert_default().push(difference(Refuses, &state.machine.path(), &text));
+                found.get_or_insert_default().push(SchemaDifference {
+                    class: Refuses,
+                    path: state.machine.path(),
+                    text,
+                });
             }
         }
         Ok(found)
@@ -93,11 +94,11 @@ impl ProgramMachines {
         out: &mut dyn Write,
         report: &mut ExportReport,
     ) -> io::Result<()> {
-        let found = MachineBackup::read(&self.0, backup)?;
+        let found = MachineBackup::read(&self.types, backup)?;
         for state in &found.states {
             // A type may read a value without an error, and still misread it.
-            for it in compare_machine(&found.schemas, &state.machine.schema()) {
-                if it.class == Misreads && is_in(&it, STATE) {
+            for it in compare_schemas(&found.schemas, &state.machine.trees()) {
+                if it.class == Misreads && it.path.split('/').nth(1) == Some("state") {
                     report.fail(it.to_string());
                 }
             }
@@ -121,15 +122,28 @@ impl ProgramMachines {
         Ok(())
     }
 
-    /// `undeclared` is the class of a stored machine that the program lacks.
-    fn compare(&self, stored: &[SchemaNode], undeclared: DifferenceClass) -> Vec<SchemaDifference> {
-        let mut found = Vec::from_iter(self.0.iter().flat_map(|it| compare_machine(stored, &it.schema())));
-        for old in stored.iter().filter(|old| self.0.iter().all(|it| it.path() != old.name)) {
-            let lacking = difference(undeclared, &old.name, UNDECLARED);
-            if !found.contains(&lacking) {
-                found.push(lacking);
-            }
+    /// That of the last machine.
+    fn check_initial(&mut self, initial: &(dyn InitialState + 'static)) {
+        if let Some(machine) = self.types.last().filter(|_| initial.to_row().is_none()) {
+            self.warnings.push(SchemaDifference {
+                class: Unchecked,
+                path: machine.path(),
+                text: NOT_STORED.to_owned(),
+            });
         }
+    }
+
+    fn trees(&self) -> Vec<SchemaNode> {
+        let mut all = Vec::new();
+        self.types.iter().for_each(|it| all.extend_from_slice(&it.trees()));
+        all
+    }
+
+    fn compare(&self, stored: &[SchemaNode]) -> Vec<SchemaDifference> {
+        let mut found = compare_schemas(stored, &self.trees());
+        // Another program of the cluster may declare a machine that this one lacks, and so may a start hook.
+        found.iter_mut().filter(|it| it.text == UNDECLARED).for_each(|it| it.class = Unchecked);
+        found.extend_from_slice(&self.warnings);
         found
     }
 }

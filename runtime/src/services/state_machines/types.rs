@@ -1,12 +1,12 @@
 //! The types of a declared state machine, before they are traced.
 
-use crate::services::entities::MACHINE_SCHEMA;
+use crate::services::entities::{KindFacts, MACHINE_SCHEMA};
 use crate::services::state_machine::StateMachine;
-use crate::wire::{DecodeError, Form, ProgramValue, SchemaNode, TraceFn, decode, probe_type, trace_value};
+use crate::wire::{
+    DecodeError, Form, ProgramValue, Rewriter, SchemaNode, TraceFn, decode, probe_type, trace_value,
+};
 
-pub(super) const COMMAND: &str = "command";
-pub(super) const STATE: &str = "state";
-pub(super) const REMOVED: &str = "removed";
+const STATE: &str = "state";
 
 pub(super) type ReadState = fn(&[u8]) -> Result<Box<dyn ProgramValue>, DecodeError>;
 
@@ -15,32 +15,40 @@ pub(super) struct MachineTypes {
     parts: Vec<(&'static str, TraceFn)>,
     pub(super) removed: &'static [&'static str],
     /// `None` for hand-written snapshots, whose format is unknown.
-    pub(super) read_state: Option<ReadState>,
+    pub(super) state: Option<(ReadState, Rewriter)>,
 }
 
 impl MachineTypes {
     pub(super) fn of<S: StateMachine>(name: &str) -> Self {
         let mut parts: Vec<(_, TraceFn)> =
-            vec![(COMMAND, probe_type::<S::Command>), ("reply", probe_type::<S::Reply>)];
-        let mut read_state: Option<ReadState> = None;
+            vec![("command", probe_type::<S::Command>), ("reply", probe_type::<S::Reply>)];
+        let mut state = None;
         // Only a `SerdeStateMachine` answers in this form, and its answer is its state.
         if matches!(S::ANSWER_FORM, Form::Named) {
             parts.push((STATE, probe_type::<S::Answer>));
-            read_state = Some(|bytes| Ok(Box::new(decode::<S::Answer>(bytes, usize::MAX)?)));
+            let read: ReadState = |bytes| Ok(Box::new(decode::<S::Answer>(bytes, usize::MAX)?));
+            state = Some((read, Rewriter::of::<S::Answer>()));
         } else {
             parts.push(("query", probe_type::<S::Query>));
             parts.push(("answer", probe_type::<S::Answer>));
         }
-        Self { name: name.to_owned(), parts, removed: S::REMOVED, read_state }
+        Self { name: name.to_owned(), parts, removed: S::REMOVED, state }
     }
 
-    pub(super) fn schema(&self) -> SchemaNode {
+    /// Its schema, and the facts of that.
+    pub(super) fn trees(&self) -> [SchemaNode; 2] {
         let mut parts = Vec::from_iter(self.parts.iter().map(|(name, trace)| trace_value(name, *trace)));
         if !self.removed.is_empty() {
             let node = |name: &&str| SchemaNode::new(&SchemaNode::escaped(name), "name", Vec::new());
-            parts.push(SchemaNode::new(REMOVED, "names", self.removed.iter().map(node).collect()));
+            parts.push(SchemaNode::new("removed", "names", self.removed.iter().map(node).collect()));
         }
-        SchemaNode::new(&self.path(), "machine", parts)
+        let (schema, mut facts) = (SchemaNode::new(&self.path(), "machine", parts), KindFacts::default());
+        if let Some((state, (_, rewriter))) = schema.part(STATE).zip(self.state) {
+            // The cluster stores the initial state, so its values are no facts.
+            facts.fields.examine(STATE, state, rewriter, None);
+        }
+        let facts = facts.into_tree(&schema);
+        [schema, facts]
     }
 
     /// The name of its schema, with which the path of each difference begins.

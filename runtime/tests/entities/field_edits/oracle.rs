@@ -3,8 +3,8 @@
 use crate::entities::field_edits::program::{Place, Program, RUN_VALUES, Values};
 use crate::entities::field_edits::records::Shape;
 
-/// A host saves the state after 100.
-const EVENT_COUNTS: [u64; 3] = [1, 99, 101];
+/// For each of the four runs. A host saves the state after 100, so in the last row only the old program would.
+const EVENT_COUNTS: [[u64; 4]; 4] = [[1; 4], [99; 4], [101; 4], [1, 1, 101, 1]];
 
 /// What the fields of one entity have to read as.
 struct Expected<'a> {
@@ -36,16 +36,18 @@ impl Expected<'_> {
 /// Runs the old program, the new one, the old one and the new one. The last two write only `a`.
 fn deploy_twice(old: Program, new: Program) -> Result<(), String> {
     let (mut unwritten, drops_b) = (Values::new(), new.lists_b && !new.shape.has("b"));
-    for events in EVENT_COUNTS {
+    let schemas = (old != new).then(|| schema_of(old) + &schema_of(new));
+    for counts in EVENT_COUNTS {
         let mut expected = Expected { written: Values::new(), unwritten: &mut unwritten, drops_b };
         let mut stored = None::<Vec<u8>>;
-        for (number, program) in (0..).zip([old, new, old, new]) {
+        for ((number, program), events) in (0..).zip([old, new, old, new]).zip(counts) {
             let placed = |error| format!("in run {number} with {events} events, {error}");
             let fields = (1..).zip(["a", "b", "c"]).take(if number < 2 { 3 } else { 1 });
             let fields = fields.filter(|(_, field)| program.shape.has(field));
             let values: Values =
                 fields.map(|(at, field)| (field.to_owned(), number * RUN_VALUES + 10 * at)).collect();
-            let run = program.run(stored.as_deref(), &values, events).map_err(placed)?;
+            let before = (stored.as_deref(), schemas.as_deref().filter(|_| number == 2));
+            let run = program.run(before, &values, events).map_err(placed)?;
             expected.compare(program, &run.before).map_err(placed)?;
             expected
                 .written
@@ -99,7 +101,7 @@ fn each_field_reads_as_it_was_last_written_after_a_change_that_is_called_safe() 
 
 #[test]
 fn a_new_field_of_a_plain_state_is_safe_if_its_two_defaults_agree() {
-    for place in [Place::State, Place::Nested] {
+    for place in [Place::State, Place::Nested, Place::Computed] {
         let old = Program::new(place, Shape::Base);
         for new in [Shape::Added, Shape::AddedSeven].map(|shape| Program::new(place, shape)) {
             assert!(is_called_safe(&schema_of(old), new), "{new:?}");

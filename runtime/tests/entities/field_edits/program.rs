@@ -25,6 +25,8 @@ pub(super) enum Place {
     State,
     /// A field of the state.
     Nested,
+    /// The state, whose fields `apply` computes from an event that never changes.
+    Computed,
     /// The state keeps the fields of each run's last event.
     Event,
     /// The state, and also the event.
@@ -54,8 +56,8 @@ pub(super) struct Run {
 }
 
 impl Place {
-    pub(super) const ALL: [Self; 6] =
-        [Self::State, Self::Nested, Self::Event, Self::NextState, Self::Row, Self::Key];
+    pub(super) const ALL: [Self; 7] =
+        [Self::State, Self::Nested, Self::Computed, Self::Event, Self::NextState, Self::Row, Self::Key];
 
     /// The name in [`Values`] of a field that a run has written.
     pub(super) fn name_of(self, run: u64, field: &str) -> String {
@@ -74,10 +76,16 @@ impl Program {
         if self.lists_b { Kinds::default().entity::<Listing>() } else { Kinds::default().entity::<Plain>() }
     }
 
-    /// Starts from the stored bytes, and writes the values with the last of so many events.
-    pub(super) fn run(self, stored: Option<&[u8]>, values: &Values, events: u64) -> Result<Run, String> {
+    /// Starts from the stored bytes, and writes the values with the last of so many events. After a roll-back, `schemas` has those of the pool.
+    pub(super) fn run(
+        self,
+        (stored, schemas): (Option<&[u8]>, Option<&str>),
+        values: &Values,
+        events: u64,
+    ) -> Result<Run, String> {
         RUNNING.set(self);
-        if self.lists_b { Listing::run(stored, values, events) } else { Plain::run(stored, values, events) }
+        let run = if self.lists_b { Listing::run } else { Plain::run };
+        run(stored, schemas, values, events)
     }
 
     fn shape_at(self, places: &[Place]) -> Shape {
@@ -87,6 +95,7 @@ impl Program {
     fn event_shape(self) -> Shape {
         match self.place {
             Place::State | Place::Nested => self.shape.setter(),
+            Place::Computed => Shape::SetAbc,
             Place::Event | Place::NextState => self.shape,
             Place::Row | Place::Key => Shape::SetA,
         }
@@ -128,7 +137,7 @@ macro_rules! slots {
 }
 
 slots! {
-    Kept: |it| it.shape_at(&[Place::State, Place::Nested, Place::NextState]);
+    Kept: |it| it.shape_at(&[Place::State, Place::Nested, Place::Computed, Place::NextState]);
     Event: Program::event_shape;
     Row: |it| it.shape_at(&[Place::Row]);
     Key: |it| it.shape_at(&[Place::Key]);
@@ -176,7 +185,9 @@ impl State {
 impl Default for State {
     fn default() -> Self {
         match RUNNING.get().place {
-            Place::State | Place::NextState | Place::Row | Place::Key => Self::Flat(Kept::default()),
+            Place::State | Place::Computed | Place::NextState | Place::Row | Place::Key => {
+                Self::Flat(Kept::default())
+            }
             Place::Nested => Self::Nested(Outer::default()),
             Place::Event => Self::Events(Values::new()),
         }
@@ -235,14 +246,24 @@ macro_rules! kind {
                 match RUNNING.get().place {
                     Place::Row => ROWS.get(it, 0).map(|Row(row)| values_of(&row)).unwrap_or_default(),
                     Place::Key => keys.flat_map(|(Key(key), _)| values_of(&key)).collect(),
-                    Place::State | Place::Nested | Place::Event | Place::NextState => it.0.values(),
+                    Place::State | Place::Nested | Place::Computed | Place::Event | Place::NextState => {
+                        it.0.values()
+                    }
                 }
             }
         }
 
         impl $name {
-            fn run(stored: Option<&[u8]>, values: &Values, events: u64) -> Result<Run, String> {
+            fn run(
+                stored: Option<&[u8]>,
+                schemas: Option<&str>,
+                values: &Values,
+                events: u64,
+            ) -> Result<Run, String> {
                 let mut entity = TestEntity::<Self>::new("one");
+                if let Some(schemas) = schemas {
+                    entity = entity.with_stored_schemas(schemas);
+                }
                 stored.map_or(Ok(()), |it| entity.restore(it)).map_err(text)?;
                 let before =
                     if stored.is_some() { entity.call(|it| it.read()).map_err(text)? } else { Values::new() };

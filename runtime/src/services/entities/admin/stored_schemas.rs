@@ -5,7 +5,7 @@ use synod_macros::boxed;
 
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::routing::handle::Entities;
-use crate::services::entities::stored_schema::pool_schemas::PoolSchemas;
+use crate::services::entities::stored_schema::schema_rows::SchemaRows;
 
 impl Entities {
     /// For each kind: the texts of its `schemas`, the oldest first, their `facts`, and the `changes` of the newest.
@@ -16,7 +16,7 @@ impl Entities {
     #[boxed]
     pub async fn stored_schemas(&self) -> Result<Value, PlacementError> {
         let cluster = self.placements().cluster.as_ref().ok_or(PlacementError::NoCluster)?;
-        Ok(PoolSchemas::read(cluster.map(), &self.placements().pool).await?.report())
+        Ok(SchemaRows::read(cluster.map(), SchemaRows::keys(&self.placements().pool)).await?.report())
     }
 
     /// The pool adopts the kind's schema from the next host that starts. Says whether it had any.
@@ -28,7 +28,8 @@ impl Entities {
     pub async fn forget_schemas(&self, kind: &str) -> Result<bool, PlacementError> {
         let cluster = self.placements().cluster.as_ref().ok_or(PlacementError::NoCluster)?;
         loop {
-            let mut schemas = PoolSchemas::read(cluster.map(), &self.placements().pool).await?;
+            let mut schemas =
+                SchemaRows::read(cluster.map(), SchemaRows::keys(&self.placements().pool)).await?;
             let had_any = schemas.forget(kind);
             if schemas.write(cluster.map(), Vec::new()).await? {
                 return Ok(had_any);

@@ -15,7 +15,7 @@ use crate::services::entities::persistence::rows::keys::RowSpace;
 use crate::services::entities::persistence::sequential::{JournalEntry, read_journal};
 use crate::services::entities::persistence::side_records::{FAR_REMINDERS, SideRecord};
 use crate::services::entities::pool::PoolName;
-use crate::services::entities::stored_schema::pool_schemas::PoolSchemas;
+use crate::services::entities::stored_schema::schema_rows::SchemaRows;
 use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::services::kv::visit_snapshot;
 use crate::services::replicated::{part_of_service, read_sessions};
@@ -88,7 +88,7 @@ fn walk_first_map(
     visit: &mut dyn FnMut(BackupItem<'_>),
 ) -> io::Result<()> {
     read_sessions(state)?;
-    let (keys, mut text) = ([PoolSchemas::key(pool), PoolSchemas::facts_key(pool)], Vec::new());
+    let (keys, mut text) = (SchemaRows::keys(pool), Vec::new());
     visit_snapshot(state, &mut |key, value| {
         if keys.iter().any(|it| it == key) {
             text.extend_from_slice(value);

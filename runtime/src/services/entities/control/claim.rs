@@ -23,7 +23,8 @@ use crate::services::entities::placement_key::changed_placement;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::directory::{self, KindDirectory, stored_placement};
 use crate::services::entities::routing::placement_store::PlacementStore;
-use crate::services::entities::stored_schema::pool_schemas::PoolSchemas;
+use crate::services::entities::stored_schema::later_fields::LaterFields;
+use crate::services::entities::stored_schema::schema_rows::SchemaRows;
 use crate::services::kv::{Consistency, KvCause, KvError, Versioned};
 use crate::services::members::Cluster;
 use crate::services::replicated::DEADLINE;
@@ -42,6 +43,7 @@ pub(crate) struct KindClaim {
     kinds: Vec<String>,
     aliases: Vec<KindAlias>,
     schema: Vec<SchemaNode>,
+    pub(crate) later_fields: Arc<LaterFields>,
     /// How each kind's schema stands to its earlier ones. A node's first claim has those of all its pools.
     status: Mutex<Option<Value>>,
     /// Why the host has not started, for its readiness.
@@ -91,6 +93,7 @@ impl KindClaim {
             kinds,
             aliases,
             schema,
+            later_fields: Arc::default(),
             status: Mutex::default(),
             problem: Mutex::default(),
             data_check: Mutex::new(DataCheck::Pending),
@@ -130,16 +133,17 @@ impl KindClaim {
     }
 
     /// Gives the directory with the new kinds, if there are any, and the pool's schemas. Changes nothing.
-    pub(crate) async fn check(&self) -> Result<(Option<KindDirectory>, PoolSchemas), ClaimObstacle> {
+    pub(crate) async fn check(&self) -> Result<(Option<KindDirectory>, SchemaRows), ClaimObstacle> {
         let pool = &self.placements.pool;
         self.placements.read().await?;
-        let keys = vec![directory::KEY.to_owned(), PoolSchemas::key(pool), PoolSchemas::facts_key(pool)];
+        let [schemas_key, facts_key] = SchemaRows::keys(pool);
+        let keys = vec![directory::KEY.to_owned(), schemas_key, facts_key];
         let read = self.cluster.map().several_within(DEADLINE, keys, Consistency::Linearizable).await;
         let mut rows = read.map_err(PlacementError::Map)?.value.into_iter();
         let mut next = || rows.next().flatten().map(|it| Versioned { value: it.value, index: it.index });
         let (mut directory, mut new) = (KindDirectory::of_row(next())?, Vec::new());
         directory.check_names(&self.kinds, &self.aliases).map_err(ClaimObstacle::Refused)?;
-        let schemas = PoolSchemas::of_rows(pool, next(), next());
+        let schemas = SchemaRows::of_rows(SchemaRows::keys(pool), next(), next());
         for kind in &self.kinds {
             match directory.kinds.get(kind) {
                 Some(owner) if owner != pool.as_str() => return Err(self.taken(kind, owner)),
@@ -188,6 +192,7 @@ impl KindClaim {
             }
             _ => return Err(ClaimObstacle::Retry),
         }
+        self.later_fields.learn(&schemas.trees(), &self.schema);
         Ok(())
     }
 

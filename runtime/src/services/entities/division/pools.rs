@@ -31,7 +31,7 @@ use crate::services::entities::persistence::side_records::entity_of;
 use crate::services::entities::persistence::snapshot::JournalHead;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::directory::{self, KindDirectory};
-use crate::services::entities::stored_schema::pool_schemas::PoolSchemas;
+use crate::services::entities::stored_schema::schema_rows::SchemaRows;
 use crate::services::entities::transactions::division::ChainMessages;
 use crate::storage::{ArchiveHeader, ArchivePart, RestoredPart, SectionHeader, Store};
 use crate::wire::decode;
@@ -75,7 +75,7 @@ pub(crate) fn divide_pools(
     let (mut pools, mut total_bytes) = (Vec::new(), 1);
     for (old, new) in before.iter().zip(after) {
         let Some(name) = PoolName::of_backup_part(&old.name) else { continue };
-        let schemas = row(&PoolSchemas::key(&name)).unwrap_or_default();
+        let schemas = row(&SchemaRows::keys(&name)[0]).unwrap_or_default();
         pools.push(PoolDivision::new(name, (old.sections, new.sections), &schemas));
         total_bytes += old.bytes * u64::from(2 + (new.sections / old.sections).div_ceil(WRITTEN_MAX));
     }

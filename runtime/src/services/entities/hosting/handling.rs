@@ -277,6 +277,9 @@ impl Region {
         if !self.host.system.may_write_rows() && writes_rows(&changed.actions) {
             return Err(Failed::at_limit(Cause::Unsupported, UPGRADE_UNFINISHED.to_owned()));
         }
+        if changed.lacks_start {
+            self.host.refusals.note_lost_start(kind_of(name));
+        }
         if let Some(reason) = &changed.unsaved {
             self.complain(name, "an entity's state is not saved, and its events grow", reason);
         }

@@ -71,6 +71,13 @@ impl Saving {
         }
     }
 
+    /// Keeps the events for as long as the limit allows, because a later program may compute a field from them that this one lacks.
+    pub(crate) const fn keep_events(&mut self) {
+        if self.unsaved.0 > 0 && self.unknown.is_none() {
+            self.due = UNSAVED_MAX;
+        }
+    }
+
     pub(crate) const fn saved(&self) -> u64 {
         self.saved
     }
@@ -167,9 +174,15 @@ impl Saving {
         if self.due == INTERVAL || !reaches(self.unsaved, UNSAVED_WARNING) {
             return None;
         }
+        let (events, mebibytes) = (UNSAVED_MAX.0, UNSAVED_MAX.1 >> 20);
+        if self.due == UNSAVED_MAX {
+            return Some(format!(
+                "it may lose a field of a later program at {events} events or {mebibytes} MiB: run that program, or list the field that \
+                 `check` names in Entity::REMOVED"
+            ));
+        }
         let other = || "its state is too large or does not read back: see the log".to_owned();
         let reason = self.unknown().map_or_else(other, unknown_reason);
-        let (events, mebibytes) = (UNSAVED_MAX.0, UNSAVED_MAX.1 >> 20);
         Some(format!("its writes fail from {events} events or {mebibytes} MiB on, because {reason}"))
     }
 

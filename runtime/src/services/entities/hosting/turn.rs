@@ -91,6 +91,7 @@ pub(crate) fn run_turn(
     start.insert_into(&mut actions, round_bytes_max);
     changed.actions.extend(actions.into_iter().flat_map(|action| changes_of(&name, action)));
     changed.actions.extend(trace);
+    changed.lacks_start = start.is_lost(round_bytes_max);
     changed.actions.extend(has_count.then(|| set_count(&name, 0)));
     if rows.changes.iter().any(|change| matches!(change, RowUpdate::Put { .. }))
         && let Some(state) = saving.first_state(&**entity)?

@@ -9,6 +9,7 @@ use crate::services::entities::persistence::annotations::{count_in, counter_of};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::quarantine::work::UserWork;
 use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::entities::stored_schema::later_fields::LaterFields;
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 
 impl Region {
@@ -54,6 +55,9 @@ impl Region {
             Cause::Decode
         })?;
         let mut saving = Saving::new(&*entity, record, counter.map_or(0, count_in));
+        if LaterFields::are_in(&host.kinds.settings, kind_of(name)) {
+            saving.keep_events();
+        }
         if DeclaredHistory::of(&host.kinds.settings, name).is_some() {
             saving.woken_from = record.cloned().map(Box::new);
         }

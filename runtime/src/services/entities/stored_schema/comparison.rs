@@ -1,4 +1,6 @@
 //! Compares the schema of a program with stored ones, and gives each difference its class. It does no I/O.
+//!
+//! State machines have the rules of kinds, and one more: outside their state, fields are encoded by position.
 
 use crate::services::entities::stored_schema::declared::OPEN_KIND;
 use crate::services::entities::stored_schema::difference::DifferenceClass::{
@@ -9,6 +11,16 @@ use crate::services::entities::stored_schema::key_comparison::compare_keys;
 use crate::services::entities::stored_schema::kind_facts::{KindFacts, is_facts};
 use crate::wire::{FieldPresence, SchemaNode, UNCHECKED};
 
+/// Begins the names of a state machine's schema and facts. The name of a kind has no space.
+pub(crate) const MACHINE_SCHEMA: &str = "state machine ";
+pub(crate) const UNDECLARED: &str = "this program does not declare it with App::state_machine, and a voter without it cannot run its data: keep its name";
+const OTHER_TRAIT: &str = "only one program implements SerdeStateMachine: test that each reads the other's snapshots, queries and answers";
+/// What the advice for kinds says, and what stands in its place for state machines.
+const REWORDINGS: [(&str, &str); 3] = [
+    ("entities", "values"),
+    ("Entity::", ""),
+    (", or convert it by STATE_VERSION or Collection::with_earlier", ""),
+];
 const NEW: &str = "it is new: the earlier program refuses the entities that use it";
 const LACKING: &str = "this program lacks it, and refuses the entities that have it";
 const KEEP: &str = "this program lacks it, and refuses the entities that have it: keep it";
@@ -28,7 +40,7 @@ const MIXED_ANSWERS: &str =
 const PARTLY_CONVERTED: &str = "only one program converts it, and the other uses its source too: keep converted_from, and add it only under a new name";
 const MOVED: &str = "rows have moved into it from a collection that this program still uses: keep it with its converted_from, and do not list it in Entity::REMOVED";
 
-/// `program` has one schema for each kind. `stored` may have several, the oldest first. Both may have the facts of their schemas too.
+/// `program` has one schema for each kind or state machine. `stored` may have several, the oldest first. Both may have the facts of their schemas too.
 ///
 /// Against all but a kind's newest schema, and one that is equal to the program's, only breaking differences count.
 pub(crate) fn compare_schemas(stored: &[SchemaNode], program: &[SchemaNode]) -> Vec<SchemaDifference> {
@@ -37,17 +49,26 @@ pub(crate) fn compare_schemas(stored: &[SchemaNode], program: &[SchemaNode]) -> 
         // A roll-back always starts. Each later program was accepted against this one, so it can only fail to decode.
         let worst = if stored.contains(own) { Refuses } else { Misreads };
         for (age, old) in stored.iter().rev().filter(|it| it.name == own.name).enumerate() {
-            let counts = |it: &&SchemaDifference| age == 0 || old == own || it.is_breaking();
-            for it in compare_with_facts((stored, old), (program, own)).iter().filter(counts) {
-                all.add(it.class.min(worst), &it.path, &it.text);
+            for mut it in compare_with_facts((stored, old), (program, own)) {
+                // Only calls fail for another reply, and only while both programs run.
+                let is_kept = ComparedPlace::of(inside_kind(&it.path)) != ComparedPlace::Call;
+                if age == 0 || old == own || it.class == Misreads || (it.class == Refuses && is_kept) {
+                    for (of_kinds, of_machines) in REWORDINGS.into_iter().filter(|_| is_machine(own)) {
+                        it.text = it.text.replace(of_kinds, of_machines);
+                    }
+                    all.add(it.class.min(worst), &it.path, &it.text);
+                }
             }
         }
         if stored.iter().all(|it| it.name != own.name) {
-            all.add(OneWay, &own.name, NEW);
+            let text = if is_machine(own) { "it has no stored schema, so nothing is compared" } else { NEW };
+            all.add(OneWay, &own.name, text);
         }
     }
     for old in stored.iter().filter(|old| !is_facts(old) && program.iter().all(|own| own.name != old.name)) {
-        let text = if old.name.ends_with(".jobs") {
+        let text = if is_machine(old) {
+            UNDECLARED.to_owned()
+        } else if old.name.ends_with(".jobs") {
             format!("{LACKING}: add Kinds::with_jobs")
         } else {
             format!("{LACKING}: keep it, or write `was = {:?}` in #[entity] if you renamed it", old.name)
@@ -57,13 +78,15 @@ pub(crate) fn compare_schemas(stored: &[SchemaNode], program: &[SchemaNode]) -> 
     all.found
 }
 
-/// Compares two schemas without facts. `known` are all stored ones.
-pub(crate) fn compare_among(
-    known: &[SchemaNode],
-    stored: &SchemaNode,
-    own: &SchemaNode,
-) -> Vec<SchemaDifference> {
-    compare_with_facts((known, stored), (&[], own))
+/// Whether it is the schema of a state machine, or has its facts.
+pub(crate) fn is_machine(tree: &SchemaNode) -> bool {
+    tree.name.starts_with(MACHINE_SCHEMA)
+}
+
+/// Whether the state of a `later` schema has a field that a program with the stored schema `own` neither knows nor drops on purpose.
+pub(super) fn has_later_field(own: &SchemaNode, later: &SchemaNode) -> bool {
+    let differences = compare_with_facts((std::slice::from_ref(own), later), (&[], own));
+    differences.iter().any(|it| it.text == KEPT && inside_kind(&it.path).starts_with("state"))
 }
 
 /// Each schema comes after the trees that have its facts. Those of the stored one also have the kind's other schemas.
@@ -117,6 +140,10 @@ enum ComparedPlace {
     Row,
     Message,
     Answer,
+    /// That of a state machine.
+    Command,
+    /// The reply, query or answer of a state machine.
+    Call,
 }
 
 impl<'a> SchemaComparison<'a> {
@@ -130,7 +157,11 @@ impl<'a> SchemaComparison<'a> {
             ComparedPlace::Answer if class == Safe => return,
             ComparedPlace::Answer => (Unchecked, format!("{fact}: {MIXED_ANSWERS}")),
             ComparedPlace::Message if class >= Refuses => (Unchecked, format!("{fact}: {OLD_MESSAGES}")),
-            ComparedPlace::Entity | ComparedPlace::Row | ComparedPlace::Message => (class, text.to_owned()),
+            // A value of another type fails to decode, which costs only a call.
+            ComparedPlace::Call => (class.min(Refuses), text.to_owned()),
+            ComparedPlace::Entity | ComparedPlace::Row | ComparedPlace::Message | ComparedPlace::Command => {
+                (class, text.to_owned())
+            }
         };
         let difference = SchemaDifference { class, path: path.to_owned(), text };
         if !self.found.contains(&difference) {
@@ -157,7 +188,7 @@ impl<'a> SchemaComparison<'a> {
         self.add(if self.is_trial { Safe } else { Unchecked }, path, text);
     }
 
-    /// The parts of a kind or a collection.
+    /// The parts of a kind, a collection or a state machine.
     fn members(&mut self, outer: &str, stored: &SchemaNode, own: &'a SchemaNode) {
         for part in own.parts.iter().chain(lacking(stored, own)) {
             let path = format!("{outer}/{}", part.name);
@@ -171,6 +202,7 @@ impl<'a> SchemaComparison<'a> {
                 part.name.strip_prefix("event").and_then(|it| own.part(&format!("state{it}")));
             match (role, stored.part(&part.name), own.part(&part.name)) {
                 ("removed" | "source", ..) => {}
+                (_, None, _) | (_, _, None) if is_machine(own) => self.add(Unchecked, outer, OTHER_TRAIT),
                 ("index" | "unique", old, new) => self.derived(&path, role, old, new),
                 ("message", None, _) => {
                     self.add(OneWay, &path, "it is new: the earlier program does not handle it")
@@ -243,6 +275,11 @@ impl<'a> SchemaComparison<'a> {
             ((UNCHECKED, _), _) | (_, (UNCHECKED, _)) => {
                 self.add(Unchecked, path, "its type cannot be traced")
             }
+            (("struct", _), ("struct", _)) | (("tuple", _), ("tuple", _))
+                if matches!(self.place, ComparedPlace::Command | ComparedPlace::Call) =>
+            {
+                self.positions(path, stored, own)
+            }
             _ if stored.form != own.form && (stored.is_custom() || own.is_custom()) => {
                 self.retype(Unchecked, path, stored, own)
             }
@@ -266,6 +303,30 @@ impl<'a> SchemaComparison<'a> {
                 self.value(path, content, own);
             }
             _ => self.retype(class_of_new_form(stored, own), path, stored, own),
+        }
+    }
+
+    /// Fields that are encoded by position.
+    fn positions(&mut self, outer: &str, stored: &SchemaNode, own: &SchemaNode) {
+        let are_in_place = stored
+            .parts
+            .iter()
+            .zip(&own.parts)
+            .all(|(old, new)| old.name.split('|').any(|it| new.has_name(it)));
+        if !are_in_place || stored.parts.len() != own.parts.len() {
+            // A replica stops at a command that it cannot read, so one of the two programs would lose all its replicas.
+            let class = if are_in_place && self.place == ComparedPlace::Call { Refuses } else { Misreads };
+            let [old, new] = [stored, own]
+                .map(|node| Vec::from_iter(node.parts.iter().map(|it| it.name.as_str())).join(", "));
+            let text = format!(
+                "its fields are encoded by position as ({old}), and this program has ({new}): write them as they were, and put the change into a new variant"
+            );
+            self.found.push(SchemaDifference { class, path: outer.to_owned(), text });
+        }
+        for new in &own.parts {
+            if let Some(old) = stored.part(&new.name) {
+                self.named(&format!("{outer}/{}", new.name), old, new);
+            }
         }
     }
 
@@ -401,7 +462,7 @@ impl<'a> SchemaComparison<'a> {
     /// How a new field can lose its value although it has a default.
     fn risk_of_new(&self, path: &str, field: &SchemaNode) -> Option<&'static str> {
         match self.place {
-            ComparedPlace::Answer => None,
+            ComparedPlace::Answer | ComparedPlace::Command | ComparedPlace::Call => None,
             ComparedPlace::Message => Some(IGNORED),
             _ if self.ever_removed.iter().any(|names| names.part(&field.name).is_some()) => Some(REUSED),
             _ if self.state_of_event.is_some_and(|it| has_field(it, &field.name)) => Some(IN_STATE_AND_EVENT),
@@ -418,7 +479,9 @@ impl<'a> SchemaComparison<'a> {
 impl ComparedPlace {
     /// That of a path inside a kind.
     fn of(path: &str) -> Self {
-        match path.split(' ').next() {
+        match path.split([' ', '/']).next() {
+            Some("command") => Self::Command,
+            Some("reply" | "query" | "answer") => Self::Call,
             Some("collection") => Self::Row,
             Some("message") => Self::Message,
             Some(_) | None => Self::Entity,
@@ -437,7 +500,9 @@ fn mistaken_for<'a>(
     unknown: &SchemaNode,
     reader: &'a SchemaNode,
 ) -> Option<&'a str> {
-    let (writer, outer) = (writer?, inside_kind(outer));
+    // The replica of a state machine suspects no renames.
+    let writer = writer.filter(|_| !outer.starts_with(MACHINE_SCHEMA))?;
+    let outer = inside_kind(outer);
     let mut left_out = reader.parts.iter().filter(|it| writer.may_leave_out(&format!("{outer}/{}", it.name)));
     let taker = left_out.find(|field| try_reading(unknown, field).iter().all(|it| it.class != Misreads))?;
     Some(&taker.name)

@@ -6,7 +6,8 @@ pub(crate) mod declared;
 pub(crate) mod difference;
 pub(crate) mod key_comparison;
 pub(crate) mod kind_facts;
-pub(crate) mod pool_schemas;
+pub(crate) mod later_fields;
 pub(crate) mod refusals;
+pub(crate) mod schema_rows;
 #[cfg(test)]
 mod tests;

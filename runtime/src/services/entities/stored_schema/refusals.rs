@@ -42,6 +42,14 @@ impl RecentRefusals {
         );
     }
 
+    pub(crate) fn note_lost_start(&self, kind: &str) {
+        let text = format!(
+            "new entities of the kind {kind:?} store no starting state, because its Default is too large or does not read back: \
+             change that Default only with a new STATE_VERSION"
+        );
+        self.note(text, ENTITY_PERIOD);
+    }
+
     pub(crate) fn note_send(&self, kind: &str) {
         let text = format!(
             "a send or reminder to the kind {kind:?} keeps failing, because its host lacks the method or cannot read the data: \

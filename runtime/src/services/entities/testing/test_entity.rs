@@ -29,6 +29,7 @@ use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::shard_turn::UndoneTurn;
 use crate::services::entities::starting_state::StartingState;
 use crate::services::entities::state_version::untagged;
+use crate::services::entities::stored_schema::later_fields::LaterFields;
 use crate::services::entities::testing::sent_message::SentMessage;
 use crate::services::entities::testing::stored_state::{StoredStateError, load};
 use crate::services::entities::turn_failure::Unhandled;
@@ -36,7 +37,7 @@ use crate::services::entities::turn_rows::TurnRows;
 use crate::services::entities::typed::{EntityKind, HostedEntity, collections_of};
 use crate::services::entities::unique_ids::UniqueIds;
 use crate::services::{Applied, StateMachine};
-use crate::wire::{Decoder, Form, decode, encode};
+use crate::wire::{Decoder, Form, SchemaNode, decode, encode};
 
 /// The first of January 2026, at which the clock starts, as in a simulation.
 const START: Duration = Duration::from_secs(1_767_225_600);
@@ -153,6 +154,15 @@ impl<E: Entity> TestEntity<E> {
     pub fn with_settings<T: Any + Send + Sync>(mut self, settings: T) -> Self {
         self.kinds = self.kinds.with_settings(Arc::new(settings));
         self
+    }
+
+    /// As on a host whose pool has had the schemas in this text, the oldest first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_stored_schemas(self, text: &str) -> Self {
+        let later_fields = LaterFields::default();
+        later_fields.learn(&SchemaNode::parse(text).unwrap_or_default(), &self.kinds.schema());
+        self.with_settings(later_fields)
     }
 
     /// With the rules of [`Kinds::strict`], for a hand-written interface.
@@ -396,6 +406,9 @@ impl<E: Entity> TestEntity<E> {
 
 fn wake(kinds: &Kinds, journal: &Journal, name: &EntityName) -> Result<Resident, StoredStateError> {
     let (entity, record, saved) = load(kinds, journal, name)?;
-    let saving = Saving::new(&*entity, record.as_ref(), saved);
+    let mut saving = Saving::new(&*entity, record.as_ref(), saved);
+    if LaterFields::are_in(&kinds.settings, kind_of(name)) {
+        saving.keep_events();
+    }
     Ok(Resident::new(name.clone(), entity, saving, Timestamp::ZERO))
 }

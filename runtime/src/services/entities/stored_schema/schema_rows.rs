@@ -1,11 +1,10 @@
-//! The two rows of the first map with the schemas that the hosts of a pool have had, and with their facts.
+//! The two rows of the first map with the schemas that a pool or a state machine has had, and with their facts.
 //!
 //! They hold after a restore, and earlier releases ignore them.
 
 use serde_json::{Value, json};
 use synod_protocols::LogIndex;
 
-use crate::services::entities::error::PlacementError;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::stored_schema::comparison::{compare_schemas, compare_with_facts};
 use crate::services::entities::stored_schema::difference::{DifferenceClass, SchemaDifference};
@@ -20,9 +19,10 @@ const SCHEMA_BYTES_MAX: usize = 256 << 10;
 const FACT_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of differences that a refusal or a status names.
 const NAMED_MAX: usize = 4;
-const WITHOUT_FACTS: &str = "the facts of some kinds are too large to store, so only `assert_schema` compares their defaults and answers";
+const WITHOUT_FACTS: &str =
+    "some facts are too large to store, so only `assert_schema` compares their defaults and answers";
 
-pub(crate) struct PoolSchemas {
+pub(crate) struct SchemaRows {
     /// Those of all kinds.
     schemas: SchemaRow,
     /// For each schema, those of the program that has last started with it.
@@ -38,26 +38,29 @@ struct SchemaRow {
     is_changed: bool,
 }
 
-impl PoolSchemas {
-    pub(crate) async fn read(map: &Kv, pool: &PoolName) -> Result<Self, PlacementError> {
-        let schemas = map.get(&Self::key(pool), Consistency::Linearizable).await?.value;
-        let facts = map.get(&Self::facts_key(pool), Consistency::Linearizable).await?.value;
-        Ok(Self::of_rows(pool, schemas, facts))
+impl SchemaRows {
+    pub(crate) async fn read(map: &Kv, keys: [String; 2]) -> Result<Self, KvError> {
+        let schemas = map.get(&keys[0], Consistency::Linearizable).await?.value;
+        let facts = map.get(&keys[1], Consistency::Linearizable).await?.value;
+        Ok(Self::of_rows(keys, schemas, facts))
     }
 
-    pub(crate) fn key(pool: &PoolName) -> String {
-        format!("synod/entities/schemas/{pool}")
+    /// Those of a pool's schemas and of its facts.
+    pub(crate) fn keys(pool: &PoolName) -> [String; 2] {
+        [format!("synod/entities/schemas/{pool}"), format!("synod/entities/facts/{pool}")]
     }
 
-    pub(crate) fn facts_key(pool: &PoolName) -> String {
-        format!("synod/entities/facts/{pool}")
+    pub(crate) fn of_rows(
+        [key, facts_key]: [String; 2],
+        schemas: Option<Versioned>,
+        facts: Option<Versioned>,
+    ) -> Self {
+        Self { schemas: SchemaRow::new(key, schemas), facts: SchemaRow::new(facts_key, facts) }
     }
 
-    pub(crate) fn of_rows(pool: &PoolName, schemas: Option<Versioned>, facts: Option<Versioned>) -> Self {
-        Self {
-            schemas: SchemaRow::new(Self::key(pool), schemas),
-            facts: SchemaRow::new(Self::facts_key(pool), facts),
-        }
+    /// The schemas, and then their facts.
+    pub(crate) fn trees(&self) -> Vec<SchemaNode> {
+        [&self.schemas.trees[..], &self.facts.trees[..]].concat()
     }
 
     /// Stores the changes together with other writes, unless a row was written since it was read. Says whether it did.
@@ -170,8 +173,7 @@ impl PoolSchemas {
 
 impl SchemaRow {
     fn new(key: String, row: Option<Versioned>) -> Self {
-        // A row that cannot be read must not stop the pool.
-        let trees = row.as_ref().and_then(|row| SchemaNode::parse(str::from_utf8(&row.value).ok()?));
+        let trees = row.as_ref().map(|row| trees_in(&row.value));
         Self { key, index: row.map(|row| row.index), trees: trees.unwrap_or_default(), is_changed: false }
     }
 
@@ -179,6 +181,11 @@ impl SchemaRow {
         let (key, before) = (self.key.clone(), self.index);
         self.is_changed.then(|| ConditionalWrite { key, before, value: text_of(&self.trees).into() })
     }
+}
+
+/// A row that cannot be read has none, so that it stops no node.
+pub(crate) fn trees_in(row: &[u8]) -> Vec<SchemaNode> {
+    str::from_utf8(row).ok().and_then(SchemaNode::parse).unwrap_or_default()
 }
 
 pub(crate) fn text_of(schemas: &[SchemaNode]) -> String {
