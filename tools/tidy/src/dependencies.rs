@@ -153,6 +153,12 @@ pub(crate) const CRATES: &[CrateRules] = &[
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
+        package: "chat",
+        layer: 8,
+        internal: &["synod-app", "synod-proxy"],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+    CrateRules {
         package: "hello",
         layer: 8,
         internal: &["synod-app"],

@@ -1,0 +1,110 @@
+//! A room. Its posts are stored in one order. Typing and drafts are not stored, and pass through its channel.
+
+use std::time::UNIX_EPOCH;
+
+use synod::services::entities::{Collection, RowPage};
+use synod_app::prelude::*;
+use synod_app::sockets::{Channel, ChannelError};
+
+use crate::assistant;
+
+const POSTS: Collection<u64, StoredPost> = Collection::new("posts");
+const TEXT_CHARS_MAX: usize = 1000;
+
+#[derive(Clone, Wire, Serialize, Deserialize)]
+pub struct User {
+    pub id: String,
+    pub name: String,
+}
+
+#[derive(Wire, Serialize, Deserialize)]
+pub struct Post {
+    /// Lets a page replace the unsent post, or the draft, that has this id.
+    pub id: String,
+    /// `None` for the assistant.
+    pub author: Option<User>,
+    pub text: String,
+    /// The assistant gave no answer, and the text says why.
+    pub is_notice: bool,
+}
+
+#[derive(Wire, Serialize, Deserialize)]
+pub struct StoredPost {
+    post: Post,
+    /// Seconds since 1970.
+    seconds: u64,
+}
+
+/// What the room's channel carries.
+#[derive(Serialize)]
+pub enum Activity {
+    Typing(User),
+    /// The whole answer so far, so that a page that has missed some drafts needs only the next one.
+    Draft {
+        id: String,
+        text: String,
+    },
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct Room {
+    last_number: u64,
+}
+
+#[entity("room", strict)]
+impl Room {
+    fn apply(&mut self, number: u64) {
+        self.last_number = number;
+    }
+
+    /// A follower goes on from page to page, and then gets each new post.
+    pub fn posts(room: &Live<Self>) -> RowPage<u64, StoredPost> {
+        POSTS.range(..).page(room, 100)
+    }
+
+    /// Stores a post. If it is a question for the assistant, the same commit starts the answer.
+    pub fn say(room: &mut Live<Self>, id: String, author: User, text: String) -> Result<(), String> {
+        if text.trim().is_empty() || text.chars().count() > TEXT_CHARS_MAX {
+            return Err(format!("A post has 1 to {TEXT_CHARS_MAX} characters."));
+        }
+        let question = text.strip_prefix("@assistant").map(str::to_owned);
+        let number = Self::append(room, Post { id, author: Some(author), text, is_notice: false });
+        if let Some(question) = question {
+            room.this().answer(question).send(&format!("answer-{number}"), room);
+        }
+        Ok(())
+    }
+
+    /// Publishes drafts, and stores the last one. If its node fails, another node begins the answer again.
+    pub async fn answer(flow: Workflow<Self>, question: String) -> Result<(), StepError> {
+        let stoppable = flow.with_retry(RetryPolicy::fail_after(3)).interruptible();
+        let answer = stoppable.call_with("generate", async |attempt| {
+            let channel = channel_of(attempt.node(), flow.entity_id())?;
+            let publish = |text: &str| {
+                channel.publish(&Activity::Draft { id: flow.id().to_owned(), text: text.to_owned() })
+            };
+            assistant::generate(&question, publish).await
+        });
+        let (text, is_notice) = match answer.await {
+            Ok(text) => (text, false),
+            Err(error) if error.is_cancelled() => ("The answer was stopped.".to_owned(), true),
+            Err(_) => ("The assistant cannot answer now.".to_owned(), true),
+        };
+        let post = Post { id: flow.id().to_owned(), author: None, text, is_notice };
+        flow.without_cancel().change("post", move |room| Self::append(room, post)).await?;
+        Ok(())
+    }
+
+    /// Gives the number of the post. Followers need each new key to be greater than all earlier ones.
+    fn append(room: &mut Live<Self>, post: Post) -> u64 {
+        let number = room.last_number + 1;
+        let seconds = room.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        POSTS.put(room, number, StoredPost { post, seconds });
+        room.persist(number);
+        number
+    }
+}
+
+pub fn channel_of(node: &Node, room: &str) -> Result<Channel<Activity>, ChannelError> {
+    Channel::open(node, &format!("room/{room}"))
+}
