@@ -1,7 +1,8 @@
 //! Actors that you call with typed messages, on this node or on another.
 //!
 //! An actor keeps its state in memory, and handles one message at a time. Use one for a connection, a worker or a session. Its state
-//! ends with its node, so keep data that has to survive in an [entity](crate::services::entities).
+//! ends with its node, so keep data that has to survive in an [entity](crate::services::entities). `synod_app::sockets` gives each
+//! WebSocket an actor.
 //!
 //! The attribute [`actor`](macro@crate::actor) turns each `pub` method into a message, and writes a reference with the same methods,
 //! here `GreeterRef`:
