@@ -15,7 +15,7 @@ use crate::actor::CallRules;
 use crate::services::caches::error::CacheError;
 use crate::services::caches::raw::ByteCache;
 use crate::services::caches::value_format::ValueFormat;
-use crate::wire::{Form, decode, encode};
+use crate::wire::{Form, SpeltNumbers, decode, encode};
 
 /// A cache that the nodes of a cluster share. [`Node::cache`](crate::Node::cache) opens it. Clones are the same.
 ///
@@ -180,6 +180,8 @@ async fn set(
 
 fn encoded<T: Serialize + ?Sized>(value: &T, form: Form) -> Result<Bytes, CacheError> {
     let mut bytes = BytesMut::new();
+    // A key keeps the bytes of release 0.3.0, so that invalidations reach its nodes.
+    let _spelling = matches!(form, Form::Compact).then(SpeltNumbers::enter);
     encode(value, form, &mut bytes).map_err(|error| CacheError::Encoding(error.to_string()))?;
     Ok(bytes.freeze())
 }
