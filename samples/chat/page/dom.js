@@ -2,6 +2,8 @@
 
 /** @typedef {{ id: string, name: string }} User */
 
+const HUES = [20, 50, 150, 190, 245, 300, 345];
+
 /** @template {HTMLElement} [T=HTMLElement] @param {string} selector @param {ParentNode} parent @returns {T} */
 export function find(selector, parent = document) {
   const found = parent.querySelector(selector);
@@ -40,8 +42,8 @@ export function timeOf(date) {
 /** @param {string} name */
 function avatar(name) {
   const letters = [...name];
-  const hue = letters.reduce((sum, letter) => (sum * 31 + letter.charCodeAt(0)) % 360, 0);
+  const sum = letters.reduce((sum, letter) => sum + letter.charCodeAt(0), 0);
   const circle = Object.assign(element("span", letters[0]?.toUpperCase()), { className: "avatar", ariaHidden: "true" });
-  circle.style.setProperty("--hue", `${hue}`);
+  circle.style.setProperty("--hue", `${HUES[sum % HUES.length]}`);
   return circle;
 }

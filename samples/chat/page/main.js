@@ -37,7 +37,6 @@ function openRoom() {
     Object.assign(element("a", it), { href: `#${it}`, ariaCurrent: it === name ? "page" : null });
   find("#rooms").replaceChildren(...[...new Set([...ROOMS, name])].map(link));
   find("#room").textContent = name;
-  field.placeholder = `Write to #${name}`;
   document.title = `#${name} · Chat`;
   return new Room(name, (user) => {
     find("#name").textContent = user?.name ?? "";
