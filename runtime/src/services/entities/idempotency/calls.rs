@@ -36,6 +36,19 @@ pub enum IdempotencyError {
     OverShare,
 }
 
+/// For a handler that returns `Result<_, AskError>`, such as that of a socket. Only the kind of the error is kept.
+impl From<IdempotencyError> for AskError {
+    fn from(error: IdempotencyError) -> Self {
+        match error {
+            IdempotencyError::Ask(error) => error,
+            IdempotencyError::Key => Self::not_executed(Cause::Encode),
+            IdempotencyError::Conflict => Self::not_executed(Cause::Denied),
+            IdempotencyError::NotKept => Self::unknown(Cause::TooLarge),
+            IdempotencyError::OverShare => Self::not_executed(Cause::MailboxFull),
+        }
+    }
+}
+
 impl<I: Accepts<M>, M: RemoteMessage> Invocation<I, M> {
     /// Asks an entity, which handles the message once for this key and gives each repetition the first answer.
     ///
