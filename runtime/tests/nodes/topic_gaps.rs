@@ -23,13 +23,13 @@ type Load = (u32, Bytes);
 
 struct Board(Arc<Mutex<Vec<Option<u32>>>>);
 
-#[actor("test.board", derive(Clone), mailbox = 4)]
+#[actor("board", derive(Clone), mailbox = 4)]
 impl Board {
-    pub fn show(&mut self, number: u32) {
+    pub(crate) fn show(&mut self, number: u32) {
         self.0.lock().unwrap().push(Some(number));
     }
 
-    pub fn reload(&mut self) {
+    pub(crate) fn reload(&mut self) {
         self.0.lock().unwrap().push(MISSED);
     }
 }
