@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use synod::actor::{
     Accepts, ActorRef, ActorSystem, Interface, Invocation, Reason, Remote, RemoteMessage, Serves, SpawnError,
 };
-use synod::error::AskError;
+use synod::error::{AskError, Cause};
 
 use crate::http::HttpError;
 use crate::sockets::close::{
@@ -149,6 +149,8 @@ fn ask_with_json(ask: &JsonAsk, message: &WholeMessage) -> MessageHandling {
 fn outcome(answer: Result<Option<(u16, String)>, AskError>) -> Result<(), CloseCause> {
     match answer {
         Ok(None) => Ok(()),
+        // The actor is ending, and its reason decides the code.
+        Err(error) if error == AskError::not_executed(Cause::Stopped) => Ok(()),
         Ok(Some((code, reason))) => Err(CloseCause::new(code, &reason)),
         Err(error) => {
             Err(CloseCause::new(INTERNAL_ERROR, &format!("the socket's actor has failed: {error}")))
