@@ -19,6 +19,7 @@ use crate::services::backup_parts::exports::Exports;
 use crate::services::backup_parts::messages::{ExportPiece, OpenExport};
 use crate::services::backup_parts::remote_export::{RemoteExports, server};
 use crate::services::replicated::{VOTER_MACHINES, is_stop_at_command, service_of_part};
+use crate::services::verdict::Verdict;
 use crate::storage::{ArchiveEncoder, ArchiveHeader, SectionHeader};
 
 /// The pauses between two rounds of the nodes that know a part.
@@ -55,6 +56,8 @@ pub struct ClusterBackup {
     listing: PartListing,
     /// The closure for writes under which it began.
     closure: Option<ClosureEpoch>,
+    /// From before the snapshot of the first state machine. A later adoption would hide that a snapshot may be wrong.
+    verdict: Option<Verdict>,
 }
 
 impl Node {
@@ -81,7 +84,17 @@ impl Node {
         let (mut encoder, first) = ArchiveEncoder::begin(&header);
         encoder.is_trial_copy = self.service::<TrialCopy>().is_some();
         let (node, first, encoder) = (self.clone(), Some(first), Some(encoder));
-        Ok(ClusterBackup { node, options, header, first, encoder, reading: None, listing, closure })
+        Ok(ClusterBackup {
+            node,
+            options,
+            header,
+            first,
+            encoder,
+            reading: None,
+            listing,
+            closure,
+            verdict: None,
+        })
     }
 }
 
@@ -112,9 +125,8 @@ impl ClusterBackup {
                     left_out.retain(|part| !encoder.contains(part));
                     return Ok(Some(encoder.finish(left_out, silent)));
                 };
-                // Before the snapshot, because an adoption after it would hide that it may be wrong.
                 if let Some(machine) = service_of_part(&part).and_then(|it| it.strip_prefix(VOTER_MACHINES))
-                    && self.node.verdict().await.differs(machine)
+                    && self.differs(machine).await
                 {
                     encoder.differing.push(machine.to_owned());
                 }
@@ -145,6 +157,14 @@ impl ClusterBackup {
             self.encoder = Some(encoder);
             return Ok(Some(bytes));
         }
+    }
+
+    /// Whether the replicas of a declared state machine differ. The members are asked once, because a silent one takes seconds.
+    async fn differs(&mut self, machine: &str) -> bool {
+        if self.verdict.is_none() && self.node.system().may_write_level_4() {
+            self.verdict = Some(self.node.verdict().await);
+        }
+        self.verdict.as_ref().is_some_and(|verdict| verdict.differs(machine))
     }
 
     /// Asks the nodes in turn until one has prepared the part.
