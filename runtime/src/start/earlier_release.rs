@@ -25,6 +25,13 @@ impl NodeBuilder {
         self
     }
 
+    /// The node announces the formats of release 0.3.0, so a cluster that it founds has level 3.
+    #[doc(hidden)]
+    pub fn announce_no_level_4(mut self) -> Self {
+        self.origin.hidden_capabilities |= Capability::FormatLevel4.bit();
+        self
+    }
+
     /// The node announces only the capabilities of release 0.2.0.
     #[doc(hidden)]
     pub fn announce_earlier_release(mut self) -> Self {

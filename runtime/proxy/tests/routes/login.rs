@@ -6,6 +6,7 @@ use hyper::{Request, Response};
 use serde_json::{Value, json};
 use synod::prelude::NodeBuilder;
 use synod_discovery::registry::{Check, Instance, Registry};
+use synod_testkit::eventually;
 use tokio::io::BufReader;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -201,8 +202,6 @@ fn what_an_earlier_version_cannot_read_waits_for_the_end_of_the_upgrade() {
         ];
         let mut documents = rules.map(|rule| old.clone() + rule).to_vec();
         documents.push("strict = true".to_owned());
-        let tail = "to = { entity = 'a', id = 'a', message = 'a.B', live = true, follow = true, tail = 1 }";
-        documents.push(old.replace("to.service = 'api'", tail));
         documents.push(old.replace("'jwt.a'", "'login'"));
         documents.extend(
             ["to.status = 403", "to.file = 'a'", "to.sign_in = true", "to = [{ redirect = '/' }]"]
@@ -234,5 +233,19 @@ fn what_an_earlier_version_cannot_read_waits_for_the_end_of_the_upgrade() {
             assert!(errors.iter().all(is_right), "{errors:?}");
             gateway.node.finish_upgrade().await.unwrap();
         }
+    });
+}
+
+#[test]
+fn a_cluster_at_level_3_refuses_only_the_keys_of_level_4() {
+    run_on(NodeBuilder::announce_no_level_4, "workers = 1", &["a"], async |gateway| {
+        eventually("the cluster has its level", async || gateway.node.format_level() == 3).await;
+        let follower = "route = [{ name = 'a', path = '/a', \
+                        to = { entity = 'a', id = 'a', message = 'a.B', live = true, follow = true } }]";
+        for text in ["strict = true", follower] {
+            gateway.apply(text).await;
+        }
+        let with_tail = follower.replace("follow = true", "follow = true, tail = 1");
+        assert_has(&gateway.store(&with_tail).await.unwrap_err().to_string(), &["0.3.0 cannot read tail"]);
     });
 }
