@@ -172,7 +172,7 @@ fn publications_of_low_priority_leave_most_of_the_lane_to_others() {
         for number in 0..3 {
             topic(&nodes[1], "other").publish(load(number, 900_000)).unwrap();
         }
-        // The second loss comes too soon after the first for a report of its own, so the next publication has to bring it.
+        // Losses are reported at most every 20 ms, so the next publication has to bring each report.
         sleep(Duration::from_millis(7)).await;
         burst();
         sleep(Duration::from_millis(7)).await;

@@ -170,11 +170,11 @@ async fn update_presence(hub: Weak<ChannelHub>, peers: Arc<PeerValues>, mut ende
     loop {
         tokio::select! {
             biased;
-            _ = &mut ended => return,
+            _ = &mut ended => break,
             () = peers.changed.notified() => {}
         }
         {
-            let Some(hub) = hub.upgrade() else { return };
+            let Some(hub) = hub.upgrade() else { break };
             hub.send_presence();
             let now = hub.merged_presence();
             hub.members.show_presence(&shown, &now);
@@ -182,4 +182,6 @@ async fn update_presence(hub: Weak<ChannelHub>, peers: Arc<PeerValues>, mut ende
         }
         sleep(PRESENCE_INTERVAL).await;
     }
+    // This task may have taken a wake-up that was meant for the channel's next hub.
+    peers.changed.notify_one();
 }

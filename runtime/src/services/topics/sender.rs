@@ -86,7 +86,7 @@ impl FrameSender {
     /// Reports the losses for which links have room. A peer without a connection needs no report: it has seen the connection end.
     pub(super) fn report_losses(&self) {
         self.losses.lock().retain(|&(to, topic), _| {
-            matches!(self.send(to, &TopicFrame::Lost(topic), LaneShare::Whole), Err(LinkError::Full))
+            matches!(self.send(to, &TopicFrame::Lost(topic), LaneShare::Half), Err(LinkError::Full))
         });
     }
 
