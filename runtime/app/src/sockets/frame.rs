@@ -46,12 +46,15 @@ impl TextFrame {
         self.0.memory_bytes()
     }
 
-    /// Only the first call counts.
-    pub(crate) fn charge(&self, budget: &Gauge) {
+    /// Returns the bytes that this call has added to the budget. Only the first call adds any.
+    pub(crate) fn charge(&self, budget: &Gauge) -> usize {
+        let mut added_bytes = 0;
         self.0.budget.get_or_init(|| {
-            budget.inc_by(self.memory_bytes() as i64);
+            added_bytes = self.memory_bytes();
+            budget.inc_by(added_bytes as i64);
             budget.clone()
         });
+        added_bytes
     }
 }
 

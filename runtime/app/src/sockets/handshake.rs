@@ -16,8 +16,8 @@ const VERSION: &str = "13";
 const KEY_BYTES: usize = 16;
 const KEY_SUFFIX: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
-/// Returns the value of `Sec-WebSocket-Accept`. `origins` are those of other sites whose pages may connect.
-pub(crate) fn check(request: &HttpRequest, origins: &[String]) -> Result<String, Error> {
+/// `origins` are those of other sites whose pages may connect.
+pub(crate) fn check_origin(request: &HttpRequest, origins: &[String]) -> Result<(), Error> {
     let header = |name: &str| request.headers().get(name).map(HeaderValue::as_bytes);
     let scheme = if request.app_config().secure() { "https" } else { "http" };
     // Browsers apply no CORS to WebSockets, and always send `Origin`. Other clients have no user's cookies or network to lend.
@@ -26,6 +26,12 @@ pub(crate) fn check(request: &HttpRequest, origins: &[String]) -> Result<String,
                        or let the proxy pass the header Host on";
         return Err(HttpError::new(StatusCode::FORBIDDEN, message).into());
     }
+    Ok(())
+}
+
+/// The value of `Sec-WebSocket-Accept`, if the request is a valid upgrade.
+pub(crate) fn accept_key(request: &HttpRequest) -> Result<String, Error> {
+    let header = |name: &str| request.headers().get(name).map(HeaderValue::as_bytes);
     if !is_upgrade(request) || header("sec-websocket-version") != Some(VERSION.as_bytes()) {
         return Err(upgrade_required());
     }

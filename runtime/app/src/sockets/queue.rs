@@ -46,7 +46,7 @@ struct State {
     /// How much of the first frame the body has taken.
     taken_bytes: usize,
     bytes: usize,
-    /// The size of the largest frame since the queue was empty. It does not count, so that any one message fits.
+    /// The size of the largest frame since the queue was empty. The queue's own limit ignores it, so that any one message fits.
     largest_bytes: usize,
     close_code: Option<u16>,
     /// The connection ends when no frame is left.
@@ -75,13 +75,15 @@ impl SendQueue {
         if state.close_code.is_some() {
             return;
         }
-        let size = frame.memory_bytes();
-        if self.overflows(state.bytes.saturating_sub(state.largest_bytes.saturating_sub(size))) {
+        let beside_largest =
+            state.bytes.saturating_sub(state.largest_bytes.saturating_sub(frame.memory_bytes()));
+        // A frame that other queues have already takes no further memory.
+        let held = state.bytes + frame.charge(&self.0.statistics.queued_bytes);
+        if beside_largest > self.0.bytes_max || self.exceeds_share(beside_largest, held) {
             state.discard_waiting();
             state.close(&CloseCause::new(TRY_AGAIN_LATER, "the client reads too slowly"));
             self.0.changed.notify_waiters();
         } else {
-            frame.charge(&self.0.statistics.queued_bytes);
             state.append(frame.clone());
         }
         let body = state.body.take();
@@ -89,7 +91,7 @@ impl SendQueue {
         body.into_iter().for_each(Waker::wake);
     }
 
-    /// Completes when the client has taken nearly all frames, or the queue is closed. A frame of any size fits then.
+    /// Completes when the client has taken nearly all frames, or the queue is closed. Its own limit then refuses no frame.
     pub(crate) async fn room(&self) {
         let room_bytes = self.room_bytes();
         self.until(&|state| state.bytes <= room_bytes || state.close_code.is_some()).await;
@@ -152,13 +154,16 @@ impl SendQueue {
     }
 
     /// Once half of the node's budget is used, the limit shrinks with what is left. So the slowest clients go first.
-    fn overflows(&self, bytes: usize) -> bool {
-        let SharedQueue { bytes_max, node_bytes_max, statistics, .. } = &*self.0;
-        if bytes > *bytes_max || bytes <= GUARANTEED_BYTES {
-            return bytes > *bytes_max;
+    ///
+    /// Once all is used, the largest frame counts too.
+    fn exceeds_share(&self, beside_largest: usize, held: usize) -> bool {
+        if held <= GUARANTEED_BYTES {
+            return false;
         }
+        let SharedQueue { bytes_max, node_bytes_max, statistics, .. } = &*self.0;
         let free_part = 1.0 - statistics.queued_bytes.get() as f64 / *node_bytes_max as f64;
-        let is_above_share = bytes as f64 > 2.0 * free_part * *bytes_max as f64;
+        let share = (2.0 * free_part * *bytes_max as f64).max(GUARANTEED_BYTES as f64);
+        let is_above_share = free_part < 0.0 || beside_largest as f64 > share;
         if is_above_share {
             statistics.note_overflow();
         }

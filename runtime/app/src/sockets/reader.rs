@@ -6,7 +6,7 @@ use std::time::Duration;
 use actix_web::dev::Payload;
 use actix_web::web::Bytes;
 use futures_util::StreamExt;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::sockets::close::{CloseCause, GOING_AWAY};
 use crate::sockets::codec::{FrameDecoder, FrameSender, Opcode, WholeMessage};
@@ -17,6 +17,8 @@ use crate::sockets::queue::SendQueue;
 const BURST: Duration = Duration::from_secs(1);
 /// How long a client may take to answer the close frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a client may take to read the frames before the close frame.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the input is discarded after a bad frame. Unread input would reset the connection before the client has read the cause.
 const FAILURE_LINGER: Duration = Duration::from_millis(500);
 
@@ -97,10 +99,17 @@ impl MessageReader {
             queue.flushed().await;
             sleep(linger).await;
         };
-        tokio::select! {
-            biased;
-            () = timed_out => {}
-            () = skipped => {}
+        let ended = async {
+            tokio::select! {
+                biased;
+                () = timed_out => {}
+                () = skipped => {}
+            }
+            // A client that has sent its close frame may still not read.
+            queue.flushed().await;
+        };
+        if timeout(FLUSH_TIMEOUT, ended).await.is_err() {
+            queue.disconnect();
         }
     }
 

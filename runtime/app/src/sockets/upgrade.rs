@@ -109,7 +109,7 @@ impl Upgrade {
         let default = SocketConfig::default();
         let shared = || request.app_data::<Data<SocketConfig>>().map(|config| config.get_ref());
         let config = request.app_data::<SocketConfig>().or_else(shared).unwrap_or(&default);
-        let accept_key = handshake::check(request, &config.origins)?;
+        handshake::check_origin(request, &config.origins)?;
         let Some(node) = request.app_data::<Data<Node>>() else {
             return Err(
                 HttpError::new(StatusCode::INTERNAL_SERVER_ERROR, "a socket needs a route of `App`").into()
@@ -119,6 +119,8 @@ impl Upgrade {
             return Err(HttpError::new(StatusCode::SERVICE_UNAVAILABLE, NODE_STOPS).into());
         }
         let connection = admit(request)?;
+        // Last, because a page asks by a plain `GET` why its handshake has failed.
+        let accept_key = handshake::accept_key(request)?;
         let queue = SendQueue::new(config, SocketStatistics::of(node));
         let client = SocketRequest {
             query: request.query_string().to_owned(),

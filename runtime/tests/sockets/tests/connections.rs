@@ -208,6 +208,17 @@ fn the_budget_of_the_node_closes_the_slowest_and_is_reported() {
         assert!(format!("{:?}", node.problems().await).contains("slow clients"));
         slow.resume();
         assert_eq!(end_of(&mut slow).await.code, 1013);
+
+        let mut stalled = Vec::new();
+        for _ in 0..4 {
+            let socket = open(&cluster, "n1", "/tight").await;
+            socket.stall();
+            socket.send(&Order::Flood { count: 1, bytes: 70_000 });
+            stalled.push(socket);
+        }
+        sleep(SECOND).await;
+        let queued = metric(&node, "synod_app_socket_queue_bytes");
+        assert!((140_000..=200_000).contains(&queued), "single large messages hold {queued} bytes");
     });
 }
 
@@ -242,6 +253,7 @@ fn a_node_that_stops_lets_each_actor_say_goodbye_and_a_killed_one_does_not() {
         sockets[0].send(&Order::Sleep { seconds: 1 });
         node.announce_shutdown();
         assert_eq!(SimClient::of(&node).socket("/session").await.unwrap_err().code, 503);
+        assert_eq!(SimClient::of(&node).get("/session").await.unwrap().status(), 503);
         sleep(SECOND).await;
         assert!((1..10).contains(&metric(&node, "synod_app_sockets")), "the clients do not leave at once");
         node.shutdown(SECOND).await;
@@ -260,7 +272,11 @@ fn pings_find_a_silent_client_and_spare_one_that_waits_for_a_slow_handler() {
         let mut silent = open(&cluster, "n1", "/session").await;
         let mut waiting = open(&cluster, "n1", "/session").await;
         let mut stuck = open(&cluster, "n1", "/session").await;
+        let jammed = open(&cluster, "n1", "/session").await;
         silent.stall();
+        jammed.stall();
+        jammed.send(&Order::Echo("never read".to_owned()));
+        jammed.send(&Order::Close(4000));
         waiting.send(&Order::Sleep { seconds: 55 });
         waiting.send(&echo("late"));
         stuck.send(&Order::Sleep { seconds: 10_000 });
