@@ -235,6 +235,9 @@ fn a_cluster_and_its_backup_have_the_facts_of_the_state() {
         machines.add::<Forgetful>("bank");
         let found = machines.try_backup((&mut &site.backup().await[..], Path::new("file"))).unwrap().unwrap();
         assert!(found.iter().any(|it| it.to_string().contains("no longer writes it")), "{found:?}");
+        site.forget().await;
+        let cluster = site.cluster.node("a").await.cluster().unwrap();
+        assert_eq!(cluster.machine_schemas().await.unwrap(), json!({}));
     });
 }
 

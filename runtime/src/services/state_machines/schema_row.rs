@@ -40,9 +40,9 @@ impl Cluster {
     #[doc(hidden)]
     #[boxed]
     pub async fn forget_machine_schemas(&self, name: &str) -> Result<bool, KvError> {
-        // Facts count only together with their schema.
-        let [key, _] = schema_keys(name);
+        let [key, facts_key] = schema_keys(name);
         let outcome = self.map().delete(&key, Expect::Any, Call::default()).await?;
+        self.map().delete(&facts_key, Expect::Any, Call::default()).await?;
         Ok(matches!(outcome, DeleteOutcome::Deleted { .. }))
     }
 }

@@ -16,8 +16,9 @@ pub(crate) const MACHINE_SCHEMA: &str = "state machine ";
 pub(crate) const UNDECLARED: &str = "this program does not declare it with App::state_machine, and a voter without it cannot run its data: keep its name";
 const OTHER_TRAIT: &str = "only one program implements SerdeStateMachine: test that each reads the other's snapshots, queries and answers";
 /// What the advice for kinds says, and what stands in its place for state machines.
-const REWORDINGS: [(&str, &str); 3] = [
-    ("entities", "values"),
+const REWORDINGS: [(&str, &str); 4] = [
+    ("the entities", "the values"),
+    ("old entities", "old values"),
     ("Entity::", ""),
     (", or convert it by STATE_VERSION or Collection::with_earlier", ""),
 ];
