@@ -65,6 +65,7 @@ test("each frame reaches its callback, and other frames do no harm", async (t) =
     ["Publication", null, "c"],
     ["Missed", "c"],
     ...own.map((it) => ["Message", it]),
+    ["Live", true, "r"],
     ["Read", 1, "r"],
     ["Live", false, "r"],
     ["Live", true, "r"],
@@ -93,6 +94,25 @@ test("followers resume at their cursors, unless those are void, and nothing is s
   connections[1].bufferedAmount = 2 << 20;
   assert.equal(client.send("jammed"), false);
   assert.deepEqual([connections[0].sent, connections[1].sent, seen("Error")[0].status], [['"before"'], [], 410]);
+});
+
+test("a read is behind from a close until its next answer", async (t) => {
+  const { connections, seen, advance } = await start(t);
+  connections[0].push({ read: "r", data: 1 }, { read: "r", data: 2 }).end();
+  await advance(750);
+  assert.deepEqual(seen("Live"), [true, false]);
+  connections[1].push({ read: "r", data: 2 });
+  await advance(0);
+  assert.deepEqual(seen("Live"), [true, false, true]);
+});
+
+test("only the cursors of the last 100 reads that were not stopped are kept", async (t) => {
+  const { connections, seen, advance } = await start(t, { url: "ws://chat.test/" });
+  for (let read = 0; read < 150; read++) connections[0].push({ read: `${read}`, data: 1, cursor: "c" });
+  connections[0].push({ read: "149", stopped: true }).end();
+  await advance(750);
+  const names = [...new URL(connections[1].url).searchParams.keys()];
+  assert.deepEqual([names.length, names[0], names.at(-1), seen("Message")], [99, "after.50", "after.148", []]);
 });
 
 test("a connection lives on heartbeats, and is replaced without them", async (t) => {

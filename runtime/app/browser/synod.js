@@ -47,7 +47,7 @@
  * @property {(users: Map<string, any>, channel: string) => void} [onPresence] Gets all users, and none after a close.
  * @property {(data: any, read: string) => void} [onRead] Gets the answers of `Socket::forward`.
  * @property {(error: CallError, read: string) => void} [onError] Runs when a forwarded read has ended.
- * @property {(isLive: boolean, read: string) => void} [onLive] Runs when a forwarded read falls behind or is current.
+ * @property {(isLive: boolean, read: string) => void} [onLive] Runs when a forwarded read is current, or no longer.
  * @property {typeof WebSocket} [WebSocket]
  * @property {(url: string, init: RequestInit) => Promise<Response>} [fetch]
  * @property {number} [pauseMs] The mean of the first pause before a new connection. Default 500.
@@ -331,7 +331,7 @@ export const socket = (url, options = {}) => new Socket(url, options);
 export class Socket {
   #url;
   #options;
-  #cursors = /** @type {Map<string, string>} */ (new Map());
+  #reads = /** @type {Map<string, { cursor?: string, isLive?: boolean }>} */ (new Map());
   #presence = /** @type {Map<string, Map<string, unknown>>} */ (new Map());
   #connection = /** @type {WebSocket | undefined} */ (undefined);
   #lifetime = new AbortController();
@@ -405,7 +405,7 @@ export class Socket {
     try {
       const given = await Promise.race([this.#url(), aborted(watchdog.signal).then(() => Promise.reject())]);
       const url = httpUrl(given);
-      for (const [name, cursor] of this.#cursors) url.searchParams.set(`after.${name}`, cursor);
+      for (const [name, { cursor }] of this.#reads) if (cursor) url.searchParams.set(`after.${name}`, cursor);
       return url.href;
     } catch {
       return undefined;
@@ -454,6 +454,7 @@ export class Socket {
   #reportClose(code, reason) {
     for (const channel of this.#presence.keys()) this.#emit((to) => to.onPresence?.(new Map(), channel));
     this.#presence.clear();
+    for (const read of [...this.#reads.keys()]) this.#changeRead(read, false);
     this.#emit((to) => to.onClose?.({ code, reason, status: 0, isFinal: isFinalCode(code) }));
   }
 
@@ -479,20 +480,32 @@ export class Socket {
     } else if (typeof channel === "string" && frame.present instanceof Object) {
       this.#changePresence(channel, frame.present, frame.left);
     } else if (typeof read === "string" && data !== undefined) {
-      if (typeof frame.cursor === "string") this.#cursors.set(read, frame.cursor);
+      this.#changeRead(read, true, frame.cursor);
       this.#emit((to) => to.onRead?.(data, read));
     } else if (typeof read === "string" && frame.error !== undefined) {
       this.#failRead(read, frame);
     } else if (typeof read === "string" && typeof frame.live === "boolean") {
-      this.#emit((to) => to.onLive?.(frame.live, read));
+      this.#changeRead(read, frame.live);
+    } else if (typeof read === "string" && frame.stopped === true) {
+      this.#reads.delete(read);
     } else this.#emit((to) => to.onMessage?.(frame));
+  }
+
+  /** @param {string} read @param {boolean} isLive @param {string} [cursor] */
+  #changeRead(read, isLive, cursor) {
+    const before = this.#reads.get(read);
+    // A connection has at most 100 reads, so the one that changed longest ago is of an earlier connection.
+    this.#reads.delete(read);
+    this.#reads.set(read, { cursor: cursor ?? before?.cursor, isLive });
+    for (const old of [...this.#reads.keys()].slice(0, -READS_MAX)) this.#reads.delete(old);
+    if (isLive !== before?.isLive) this.#emit((to) => to.onLive?.(isLive, read));
   }
 
   /** With `retry`, the node opens the read again. @param {string} read @param {any} frame */
   #failRead(read, frame) {
     const error = Object.assign(new CallError(frame.status ?? 0, frame), { isUnknown: false });
-    if (error.cause === "restored" || error.cause === "bad_cursor") this.#cursors.delete(read);
-    this.#emit((to) => to.onLive?.(false, read));
+    this.#changeRead(read, false);
+    if (error.cause === "restored" || error.cause === "bad_cursor") this.#reads.delete(read);
     if (!frame.retry) this.#emit((to) => to.onError?.(error, read));
   }
 

@@ -38,7 +38,6 @@ export class Room {
       onRead: (/** @type {{ rows: [number, Row][] }} */ { rows }) => {
         for (const [, row] of rows) this.#showPost(row);
         find("#empty").hidden = this.#previous !== undefined;
-        showConnection(true);
       },
       onPublication: ({ Typing, Draft }) => {
         if (Typing) this.#typists.set(Typing.id, { name: Typing.name, until: Date.now() + 1.5 * TYPING_MS });
@@ -46,8 +45,11 @@ export class Room {
       },
       onPresence: (users) => find("#people").replaceChildren(...[...users.values()].sort().map(personElement)),
       onLive: showConnection,
-      // After 410, the cluster was restored from a backup, so some posts on the page may be gone.
-      onError: ({ status }) => status === 410 && location.reload(),
+      onError: ({ cause, message }) => {
+        // The page's place in the history is void, as after a restore from a backup.
+        if (cause === "restored" || cause === "bad_cursor") location.reload();
+        else find("#connection").textContent = `No more posts arrive: ${message}`;
+      },
       onClose: ({ status }) => {
         showConnection(false);
         if (status === 401) onUser();
