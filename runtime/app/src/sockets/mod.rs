@@ -47,6 +47,7 @@ mod frame;
 mod handshake;
 mod presence;
 mod queue;
+mod read_table;
 mod reader;
 mod reads;
 mod receiver;

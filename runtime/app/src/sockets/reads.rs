@@ -3,6 +3,7 @@
 //! A read is pulled only while the queue has room, so nothing gathers for a slow client. The node itself reopens a read after a
 //! passing failure, because a new socket would also interrupt the client's channels and presence.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
@@ -15,23 +16,25 @@ use synod_macros::boxed;
 use tokio::time::{sleep, timeout};
 
 use crate::http::{HttpError, HttpResult};
-use crate::live::event_stream::{READS_MAX, RECONNECT_DELAY, check_names, query_pairs};
+use crate::live::event_stream::{RECONNECT_DELAY, check_names, query_pairs};
 use crate::live::permission::{next_refusal, withdrawal};
 use crate::live::read_failure::{ReadFailure, json_of};
 use crate::sockets::close::TRY_AGAIN_LATER;
 use crate::sockets::frame::TextFrame;
+use crate::sockets::read_table::ReadTable;
 use crate::sockets::socket::Socket;
 
 /// The close code of a client that has lost a right.
 const FORBIDDEN: u16 = 4403;
-/// Begins the names of the tasks that forward reads.
-const TASK_PREFIX: &str = "read/";
 /// The pauses before a read is opened again.
 const BACKOFF: Backoff = Backoff::between(Duration::from_secs(1), Duration::from_secs(30));
 
 /// One read that a socket forwards.
 struct ForwardedRead {
     socket: Socket,
+    table: Arc<ReadTable>,
+    /// Its number in that table.
+    number: u64,
     name: String,
     read: RawLiveRead,
     /// Ends each of its cursors, and differs for another entity or name.
@@ -51,12 +54,17 @@ impl Socket {
     /// A name has 1 to 64 letters, digits, `-`, `_` and `.`, and a socket has at most 100 reads. The client gets any failure as
     /// `{"read": NAME, "error": …}`, as the manual's page "Events of live reads" describes.
     pub fn forward<T>(&self, name: &str, read: LiveRead<T>) {
-        self.forward_raw(name, read.into());
+        if let Err(failure) = self.forward_raw(name, read.into()) {
+            self.send(&failure_frame(name, &failure));
+        }
     }
 
-    /// Ends the read with this name, if there is one. Answers that are in the queue still reach the client.
+    /// Ends the read with this name, and sends `{"read": NAME, "stopped": true}` after its last answer. The client then drops its cursor.
     pub fn stop_forwarding(&self, name: &str) {
-        self.release(&[TASK_PREFIX, name].concat());
+        let Some(table) = ReadTable::of(self) else { return };
+        table.remove(self, &forwarding_task(name));
+        self.take_cursor(&table, name);
+        self.send(&json!({ "read": name, "stopped": true }));
     }
 
     /// Keeps the socket open only while `permission` gives `true`, for a right that an entity keeps. If you add several, all must hold.
@@ -64,69 +72,76 @@ impl Socket {
     /// It waits for the first answer, so await it before you join a channel or forward a read. The socket closes with 4403 a moment
     /// after the answer becomes `false`, and with 1013 once the read is no longer [live](LiveRead::is_live).
     ///
+    /// Each different permission counts towards the socket's 100 reads, until [`stop_checking`](Self::stop_checking).
+    ///
     /// # Errors
-    /// 403 if the first answer is `false`, and 503 if the entity does not answer. The socket is closed then.
+    /// 403 if the first answer is `false`, 503 if the entity does not answer, and 400 above the limit. The socket is closed then.
     #[boxed]
     pub async fn only_while(&self, permission: LiveRead<bool>) -> HttpResult<()> {
-        let mut updates = self.counted(permission.into()).into_updates();
-        if let Some(failure) = next_refusal(&mut updates).await {
+        self.begin_checking(permission.into()).await.map_err(|failure| {
             self.close_for(&failure);
             let status = StatusCode::from_u16(failure.status).unwrap_or(StatusCode::FORBIDDEN);
-            return Err(HttpError::new(status, failure.error.as_str().unwrap_or_default()));
-        }
-        // No other permission has this address while the task lives, so none replaces it.
-        let task = format!("permission/{:p}", &*updates);
-        let socket = self.clone();
-        self.spawn(&task, move || Box::pin(async move { socket.close_for(&withdrawal(updates).await) }));
-        Ok(())
+            HttpError::new(status, failure.error.as_str().unwrap_or_default())
+        })
     }
 
-    fn forward_raw(&self, name: &str, read: RawLiveRead) {
-        self.stop_forwarding(name);
+    /// Undoes [`only_while`](Self::only_while) for the same method, entity and arguments. Call it after the client has left what the
+    /// permission guards.
+    pub fn stop_checking(&self, permission: LiveRead<bool>) {
+        if let Some(table) = ReadTable::of(self) {
+            table.remove(self, &checking_task(&RawLiveRead::from(permission)));
+        }
+    }
+
+    async fn begin_checking(&self, permission: RawLiveRead) -> Result<(), ReadFailure> {
+        let task = checking_task(&permission);
+        let mut updates = self.counted(permission).into_updates();
+        if let Some(failure) = next_refusal(&mut updates).await {
+            return Err(failure);
+        }
+        let Some(table) = ReadTable::of(self) else { return Ok(()) };
+        let (socket, own_table) = (self.clone(), table.clone());
+        table.insert(&task, |number| {
+            self.spawn(&task, move || {
+                Box::pin(async move {
+                    let failure = withdrawal(updates).await;
+                    own_table.if_open(number, &|| socket.close_for(&failure));
+                })
+            });
+        })
+    }
+
+    fn forward_raw(&self, name: &str, read: RawLiveRead) -> Result<(), ReadFailure> {
+        let Some(table) = ReadTable::of(self) else { return Ok(()) };
+        let task = forwarding_task(name);
+        table.remove(self, &task);
+        let bad_name = |rule: String| ReadFailure { status: 400, cause: "bad_value", error: rule.into() };
+        check_names(&[name]).map_err(bad_name)?;
         let tag = format!("{:08x}", stable_hash([name, "/", read.entity_name()].concat().as_bytes()) as u32);
-        let cursor = match self.check_new_read(name).and_then(|()| self.take_cursor(name, &tag)) {
-            Ok(cursor) => cursor,
-            Err(failure) => return self.send(&failure_frame(name, &failure)),
-        };
+        let cursor =
+            self.take_cursor(&table, name).map(|text| parse_cursor(&text, name, &tag)).transpose()?;
         let seed = self.queue().statistics().random_delay(BACKOFF.most).subsec_nanos();
-        let forwarded = ForwardedRead {
-            socket: self.clone(),
-            name: name.to_owned(),
-            read: self.counted(read),
-            tag,
-            cursor,
-            is_live: true,
-            pauses: BACKOFF.pauses(seed.into()),
-        };
-        self.spawn(&[TASK_PREFIX, name].concat(), move || Box::pin(forwarded.run()));
-    }
-
-    fn check_new_read(&self, name: &str) -> Result<(), ReadFailure> {
-        let refusal = |rule: String| ReadFailure { status: 400, cause: "bad_value", error: rule.into() };
-        if self.count_kept(&|kept| kept.starts_with(TASK_PREFIX)) >= READS_MAX {
-            return Err(refusal(format!("a socket forwards at most {READS_MAX} live reads: stop one first")));
-        }
-        check_names(&[name]).map_err(refusal)
+        table.insert(&task, |number| {
+            let forwarded = ForwardedRead {
+                socket: self.clone(),
+                table: table.clone(),
+                number,
+                name: name.to_owned(),
+                read: self.counted(read),
+                tag,
+                cursor,
+                is_live: true,
+                pauses: BACKOFF.pauses(seed.into()),
+            };
+            self.spawn(&task, move || Box::pin(forwarded.run()));
+        })
     }
 
     /// The cursor with which the client has connected. It counts only for the first read of its name.
-    fn take_cursor(&self, name: &str, tag: &str) -> Result<Option<RowCursor>, ReadFailure> {
+    fn take_cursor(&self, table: &ReadTable, name: &str) -> Option<String> {
         let parameter = format!("after.{name}");
-        let given = query_pairs(&self.request().query).into_iter().find(|(key, _)| *key == parameter);
-        let Some((_, text)) = given else { return Ok(None) };
-        if text.is_empty() || self.count_kept(&|kept| kept == parameter) > 0 {
-            return Ok(None);
-        }
-        self.keep(&parameter, ());
-        // The cursor of a page or of a server-sent event has no tag.
-        let (place, given_tag) = text.split_once('-').unwrap_or((text.as_str(), tag));
-        let mistake = match place.parse::<RowCursor>() {
-            Ok(cursor) if given_tag == tag => return Ok(Some(cursor)),
-            Ok(_) => "is the cursor of another read",
-            Err(_) => "is no cursor",
-        };
-        let error = format!("{parameter} {mistake}: drop the rows that you have, and connect without it");
-        Err(ReadFailure { status: 400, cause: "bad_cursor", error: error.into() })
+        let (_, text) = query_pairs(&self.request().query).into_iter().find(|(key, _)| *key == parameter)?;
+        (!text.is_empty() && table.use_cursor(&parameter)).then_some(text)
     }
 
     /// Counts the read's memory towards the shares of the client.
@@ -147,9 +162,9 @@ impl ForwardedRead {
     async fn run(mut self) {
         while let Err(failure) = self.relay().await {
             self.socket.ready().await;
-            self.socket.send(&failure_frame(&self.name, &failure));
+            self.send(&failure_frame(&self.name, &failure));
             if !is_retried(&failure) {
-                return;
+                return self.table.finish(&self.socket, self.number);
             }
             self.is_live = false;
             sleep(self.pauses.take()).await;
@@ -186,8 +201,12 @@ impl ForwardedRead {
 
     fn set_live(&mut self, is_live: bool) {
         if std::mem::replace(&mut self.is_live, is_live) != is_live {
-            self.socket.send(&json!({ "read": self.name, "live": is_live }));
+            self.send(&json!({ "read": self.name, "live": is_live }));
         }
+    }
+
+    fn send(&self, frame: &Value) {
+        self.table.if_open(self.number, &|| self.socket.send(frame));
     }
 
     /// It does not decode the answer, so a variant that this version lacks still reaches the client.
@@ -200,10 +219,31 @@ impl ForwardedRead {
             end = format!(r#","cursor":"{cursor}-{}"}}"#, self.tag);
             self.cursor = Some(cursor);
         }
-        self.socket.queue().push(&TextFrame::from_json(&[head.as_bytes(), &data[..], end.as_bytes()]));
+        let frame = TextFrame::from_json(&[head.as_bytes(), &data[..], end.as_bytes()]);
+        self.table.if_open(self.number, &|| self.socket.queue().push(&frame));
         self.pauses.reset();
         Ok(())
     }
+}
+
+fn forwarding_task(name: &str) -> String {
+    format!("read/{name}")
+}
+
+fn checking_task(permission: &RawLiveRead) -> String {
+    format!("permission/{}", permission.identity())
+}
+
+fn parse_cursor(text: &str, name: &str, tag: &str) -> Result<RowCursor, ReadFailure> {
+    // The cursor of a page or of a server-sent event has no tag.
+    let (place, given_tag) = text.split_once('-').unwrap_or((text, tag));
+    let mistake = match place.parse::<RowCursor>() {
+        Ok(cursor) if given_tag == tag => return Ok(cursor),
+        Ok(_) => "is the cursor of another read",
+        Err(_) => "is no cursor",
+    };
+    let error = format!("after.{name} {mistake}: drop the rows that you have, and connect without it");
+    Err(ReadFailure { status: 400, cause: "bad_cursor", error: error.into() })
 }
 
 fn failure_frame(name: &str, failure: &ReadFailure) -> Value {

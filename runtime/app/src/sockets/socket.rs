@@ -117,12 +117,6 @@ impl Socket {
         self.replace_guard(name, None);
     }
 
-    /// The number of guards and tasks whose names match.
-    pub(crate) fn count_kept(&self, matches: &dyn Fn(&str) -> bool) -> usize {
-        let attachments = self.0.attachments.lock();
-        attachments.as_ref().map_or(0, |open| open.guards.iter().filter(|(name, _)| matches(name)).count())
-    }
-
     /// Runs a task on the connection's thread, from `accept` until the socket ends. Its name is that of a guard.
     pub(crate) fn spawn(
         &self,

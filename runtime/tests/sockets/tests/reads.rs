@@ -97,6 +97,19 @@ async fn guarded(node: Data<Node>, upgrade: Upgrade) -> HttpResult<SocketRespons
     upgrade.accept(viewer, ViewerRef::show).await
 }
 
+/// Requires the board 8 more often than a socket has reads, and no longer the board 9. It also accepts a client without the right.
+async fn lenient(node: Data<Node>, upgrade: Upgrade) -> HttpResult<SocketResponse> {
+    let viewer = Viewer { node: node.get_ref().clone(), socket: upgrade.socket() };
+    for id in [8; 101].into_iter().chain([9]) {
+        if viewer.socket.only_while(board(&node, id).is_open().live()).await.is_err() {
+            break;
+        }
+    }
+    viewer.socket.stop_checking(board(&node, 9).is_open().live());
+    viewer.show(1);
+    upgrade.accept(viewer, ViewerRef::show).await
+}
+
 /// So many reads of whether the board 1 is open, and two that fail.
 async fn many(node: Data<Node>, count: Path<u32>, upgrade: Upgrade) -> HttpResult<SocketResponse> {
     let socket = upgrade.socket();
@@ -110,7 +123,7 @@ async fn many(node: Data<Node>, count: Path<u32>, upgrade: Upgrade) -> HttpResul
 
 fn app() -> App {
     let app = App::new("boards").shards(1).entity::<Board>();
-    app.get("/view/{id}", view).get("/guarded", guarded).get("/many/{count}", many)
+    app.get("/view/{id}", view).get("/guarded", guarded).get("/lenient", lenient).get("/many/{count}", many)
 }
 
 async fn post(node: &Node, id: u32, count: usize, bytes: usize) {
@@ -190,7 +203,7 @@ fn a_cursor_counts_only_for_its_own_read_and_only_once() {
         assert_eq!(posts_up_to(9, &mut socket).await.0, [8, 9]);
         post(&node, 1, 1, 1).await;
         socket.send(&0);
-        assert!(settled(&mut socket).await.is_empty());
+        assert_eq!(settled(&mut socket).await, [json!({ "read": "posts", "stopped": true })]);
         assert_eq!(metric(&node, "synod_live_readers"), 0);
     });
 }
@@ -221,13 +234,17 @@ fn a_follower_goes_on_after_a_failure_that_passes_and_ends_at_an_err() {
 fn a_socket_has_a_hundred_reads_and_a_bad_one_ends_no_other() {
     run(1, &["n1"], app, async |cluster| {
         post(&cluster.node("n1").await, 1, 1, 1).await;
-        let frames = settled(&mut open(&cluster, "n1", "/many/100").await).await;
+        let mut socket = open(&cluster, "n1", "/many/100").await;
+        let frames = settled(&mut socket).await;
         let of = |name: &str| frames.iter().find(|frame| frame["read"] == name).unwrap().clone();
         assert_eq!(frames.len(), 102);
         assert_eq!(of("r98"), json!({ "read": "r98", "data": true }));
         assert_eq!(failure(&of("r99")), json!([400, "bad_value", false]));
         assert_eq!(failure(&of("a \"")), json!([400, "bad_value", false]));
         assert_eq!(failure(&of("writes")), json!([502, "not_read_only", false]));
+        // The read that has failed has left its place.
+        socket.send(&1);
+        assert_eq!(posts_up_to(1, &mut socket).await.0, [1]);
     });
 }
 
@@ -261,6 +278,25 @@ fn a_socket_closes_with_any_of_its_rights_and_the_next_is_refused() {
         }
         sleep(SECOND).await;
         assert_eq!(metric(&node, "synod_live_readers"), 0);
+    });
+}
+
+#[test]
+fn a_repeated_right_counts_once_and_one_that_is_undone_not_at_all() {
+    run(1, &["n1"], app, async |cluster| {
+        let node = cluster.node("n1").await;
+        post(&node, 1, 1, 1).await;
+        let mut socket = open(&cluster, "n1", "/lenient").await;
+        board(&node, 9).enter(Mode::Closed).await.unwrap();
+        sleep(SECOND).await;
+        post(&node, 1, 1, 1).await;
+        assert_eq!(posts_up_to(2, &mut socket).await.0, [1, 2]);
+        sleep(SECOND).await;
+        assert_eq!(metric(&node, "synod_live_readers"), 2);
+        board(&node, 8).enter(Mode::Closed).await.unwrap();
+        assert_eq!(timeout(SECOND, socket.closed()).await.unwrap().code, 4403);
+        let mut refused = open(&cluster, "n1", "/lenient").await;
+        assert_eq!(refused.receive::<Value>().await.unwrap_err().code, 4403);
     });
 }
 

@@ -108,6 +108,13 @@ impl RawLiveRead {
         &self.key.entity
     }
 
+    /// A text that is equal only for the same message to the same entity.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn identity(&self) -> String {
+        format!("{} {:?} {}", self.key.message, self.key.body, self.key.entity)
+    }
+
     /// Counts its memory towards the shares of this address and caller.
     pub fn count_for(&mut self, address: IpAddr, caller: Option<&Principal>) {
         self.client = Some(CallerShare::at(address, caller.map(Principal::id).as_deref()));
