@@ -44,11 +44,13 @@ impl ReadTable {
         Ok(())
     }
 
-    /// Ends the read with this task.
-    pub(super) fn remove(&self, socket: &Socket, task: &str) {
+    /// Ends the read with this task. Says whether there was one.
+    pub(super) fn remove(&self, socket: &Socket, task: &str) -> bool {
         let mut state = self.0.lock();
+        let before = state.open.len();
         state.open.retain(|(other, _)| other != task);
         socket.release(task);
+        state.open.len() < before
     }
 
     /// Ends the read with this number, and not one that has replaced it.

@@ -64,7 +64,7 @@ impl Socket {
         let Some(table) = ReadTable::of(self) else { return };
         table.remove(self, &forwarding_task(name));
         self.take_cursor(&table, name);
-        self.send(&json!({ "read": name, "stopped": true }));
+        self.send(&stop_frame(name));
     }
 
     /// Keeps the socket open only while `permission` gives `true`, for a right that an entity keeps. If you add several, all must hold.
@@ -114,7 +114,9 @@ impl Socket {
     fn forward_raw(&self, name: &str, read: RawLiveRead) -> Result<(), ReadFailure> {
         let Some(table) = ReadTable::of(self) else { return Ok(()) };
         let task = forwarding_task(name);
-        table.remove(self, &task);
+        if table.remove(self, &task) {
+            self.send(&stop_frame(name));
+        }
         let bad_name = |rule: String| ReadFailure { status: 400, cause: "bad_value", error: rule.into() };
         check_names(&[name]).map_err(bad_name)?;
         let tag = format!("{:08x}", stable_hash([name, "/", read.entity_name()].concat().as_bytes()) as u32);
@@ -244,6 +246,10 @@ fn parse_cursor(text: &str, name: &str, tag: &str) -> Result<RowCursor, ReadFail
     };
     let error = format!("after.{name} {mistake}: drop the rows that you have, and connect without it");
     Err(ReadFailure { status: 400, cause: "bad_cursor", error: error.into() })
+}
+
+fn stop_frame(name: &str) -> Value {
+    json!({ "read": name, "stopped": true })
 }
 
 fn failure_frame(name: &str, failure: &ReadFailure) -> Value {

@@ -200,6 +200,7 @@ fn a_cursor_counts_only_for_its_own_read_and_only_once() {
         let mut socket = open(&cluster, "n1", &format!("/view/1?after.posts={cursor}")).await;
         posts_up_to(6, &mut socket).await;
         socket.send(&2);
+        assert_eq!(next(&mut socket).await["stopped"], true);
         assert_eq!(posts_up_to(9, &mut socket).await.0, [8, 9]);
         post(&node, 1, 1, 1).await;
         socket.send(&0);
