@@ -13,6 +13,7 @@ use tokio::time::sleep;
 
 use crate::services::kv::{Consistency, Kv, KvCause, KvError, Read};
 use crate::services::registers::handle::Registers;
+use crate::services::registers::key::PROBE_KEY;
 use crate::services::row_requests::{compare_and_set, list};
 use crate::wire::{decode, encode_body};
 
@@ -22,8 +23,6 @@ const PAUSE: Duration = Duration::from_millis(500);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A restored or recovered first map begins at a multiple of this.
 const RESTORE_STRIDE: u64 = 1 << 40;
-/// The register that is read to see whether a store answers.
-pub(super) const PROBE_KEY: &str = "synod-probe";
 
 /// The row of one store.
 #[derive(Clone)]

@@ -22,7 +22,7 @@ use crate::services::registers::status::{LOST_FOUNDER, StoreStatus};
 
 /// Maximum size of a value in bytes.
 const VALUE_LIMIT: usize = 1 << 20;
-/// How long a request may take that another node answers: a little longer than that node tries.
+/// How long a request may take that another node answers: a little longer than that node tries once it has room.
 const DEADLINE: Duration = Duration::from_secs(6);
 
 /// How often to look whether new members have taken over.

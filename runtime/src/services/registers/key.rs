@@ -4,6 +4,8 @@ use bytes::Bytes;
 
 use crate::services::registers::error::{RegisterCause, RegisterError};
 
+/// The register that is read to see whether a store answers.
+pub(super) const PROBE_KEY: &str = "synod-probe";
 /// Maximum size of a key in bytes.
 const KEY_LIMIT: usize = 1_024;
 

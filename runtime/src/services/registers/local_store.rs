@@ -1,29 +1,43 @@
 //! This node's part in a store of registers, as its own handles and those of other nodes use it.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
+use futures_util::future::BoxFuture;
 use synod_protocols::Outcome;
 use synod_protocols::paxos::registers::{Command, Registers, Reply};
 
+use crate::actor::Core;
 use crate::cluster::{CLOSED_FOR_WRITES, Greetings};
+use crate::driver::CommandError;
 use crate::node::Machine;
 use crate::services::registers::error::{RegisterCause, RegisterError};
+use crate::services::registers::key::PROBE_KEY;
 use crate::services::registers::window::RequestWindow;
 
 pub(super) struct LocalStore {
     machine: Machine<Registers>,
     greetings: Arc<Greetings>,
-    window: RequestWindow,
+    window: Arc<RequestWindow>,
+    core: Weak<Core>,
+}
+
+/// The proposer goes on with a command whose caller has given up. So a task takes over the wait, and keeps the slot in the window.
+struct PendingReply<'a> {
+    reply: Option<BoxFuture<'static, Result<Reply, CommandError>>>,
+    core: &'a Weak<Core>,
 }
 
 impl LocalStore {
-    pub(super) const fn new(machine: Machine<Registers>, greetings: Arc<Greetings>) -> Self {
-        Self { machine, greetings, window: RequestWindow::new() }
+    pub(super) fn new(machine: Machine<Registers>, core: &Arc<Core>) -> Self {
+        let window = Arc::new(RequestWindow::new());
+        Self { machine, greetings: core.greetings.clone(), window, core: Arc::downgrade(core) }
     }
 
     /// Runs a command. While the cluster is closed for writes, it neither begins nor acknowledges a change.
     pub(super) async fn execute(&self, command: Command) -> Result<Reply, RegisterError> {
-        let slot = match command {
+        let slot = match &command {
+            // A busy store must not seem to be down.
+            Command::Get { key } if key == PROBE_KEY => None,
             Command::Get { .. } | Command::Change { .. } => {
                 Some(self.window.enter().await.ok_or(RegisterError::not_executed(RegisterCause::Busy))?)
             }
@@ -35,10 +49,29 @@ impl LocalStore {
         if is_change && self.greetings.is_closed() {
             return Err(closed(Outcome::NotExecuted));
         }
-        let reply = self.machine.command(command).await?;
-        if let Some(slot) = slot {
-            slot.finish();
-        }
+        let machine = self.machine.clone();
+        let answering = Box::pin(async move {
+            let reply = machine.command(command).await?;
+            if let Some(slot) = slot.filter(|_| !matches!(reply, Reply::Refused(_))) {
+                slot.finish();
+            }
+            Ok::<_, CommandError>(reply)
+        });
+        let mut pending = PendingReply { reply: None, core: &self.core };
+        let reply = pending.reply.insert(answering).await;
+        pending.reply = None;
+        let reply = reply?;
         if is_change && self.greetings.is_closed() { Err(closed(Outcome::Unknown)) } else { Ok(reply) }
+    }
+}
+
+impl Drop for PendingReply<'_> {
+    fn drop(&mut self) {
+        if let Some(reply) = self.reply.take()
+            && let Some(core) = self.core.upgrade()
+            && !std::thread::panicking()
+        {
+            core.run(0, async { drop(reply.await) });
+        }
     }
 }

@@ -220,7 +220,7 @@ impl Node {
             config.introduction = Duration::MAX;
         }
         let machine = self.host::<Machines>(name, config, move || Box::new(host)).await?;
-        let store = Arc::new(LocalStore::new(machine, self.system().core.greetings.clone()));
+        let store = Arc::new(LocalStore::new(machine, &self.system().core));
         let server = store.clone();
         self.system()
             .spawn_by_links(server_name(name, false), move || RegisterServer::<false>(server.clone()))

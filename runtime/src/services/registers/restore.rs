@@ -14,8 +14,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::node::Node;
 use crate::services::registers::export::{PART_PREFIX, read_frame};
-use crate::services::registers::founding::{FoundingRow, PROBE_KEY, RestoredFounders, StoreFounding};
+use crate::services::registers::founding::{FoundingRow, RestoredFounders, StoreFounding};
 use crate::services::registers::handle::Registers;
+use crate::services::registers::key::PROBE_KEY;
 use crate::services::registers::records::StoreRecords;
 use crate::services::registers::stores::Stores;
 

@@ -14,8 +14,8 @@ use tokio::time::timeout;
 use crate::boxed_join::join_all;
 use crate::cluster::{Greetings, Links};
 use crate::node::{CopySet, CopyState, Drain, Node, Problem, Service};
-use crate::services::registers::founding::PROBE_KEY;
 use crate::services::registers::handle::Registers;
+use crate::services::registers::key::PROBE_KEY;
 use crate::services::registers::status::LOST_FOUNDER;
 use crate::telemetry::GaugeFamily;
 

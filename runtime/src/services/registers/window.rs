@@ -3,10 +3,11 @@
 //! A proposer repeats each unanswered message. Without a limit, late answers cause repetitions that make the answers later still.
 //! As in TCP Vegas, the window follows the latency, compared with that of a small window. So distant members and slow disks get a large one.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
 const SIZE_MIN: usize = 32;
@@ -25,9 +26,10 @@ pub(super) struct RequestWindow {
 }
 
 /// A request's place in the window. Dropping it leaves the size as it is.
-pub(super) struct WindowSlot<'a> {
-    window: &'a RequestWindow,
-    permit: SemaphorePermit<'a>,
+pub(super) struct WindowSlot {
+    window: Arc<RequestWindow>,
+    /// The permits that its end adds to the window.
+    permits: usize,
     began: Instant,
     /// The requests that were under way when it began, with itself.
     concurrent: usize,
@@ -46,20 +48,21 @@ impl RequestWindow {
     }
 
     /// Waits for room. `None` if there was none in time.
-    pub(super) async fn enter(&self) -> Option<WindowSlot<'_>> {
+    pub(super) async fn enter(self: &Arc<Self>) -> Option<WindowSlot> {
         let permit = match self.room.try_acquire() {
             Ok(permit) => permit,
             Err(_) => timeout(WAIT_MAX, self.room.acquire()).await.ok()?.ok()?,
         };
+        permit.forget();
         let size = self.sizing.lock().size;
         let concurrent = size.saturating_sub(self.room.available_permits());
-        Some(WindowSlot { window: self, permit, began: Instant::now(), concurrent })
+        Some(WindowSlot { window: self.clone(), permits: 1, began: Instant::now(), concurrent })
     }
 }
 
-impl WindowSlot<'_> {
+impl WindowSlot {
     /// The request has its answer. The window grows or shrinks by one, so it can double in each round trip.
-    pub(super) fn finish(self) {
+    pub(super) fn finish(mut self) {
         let latency = self.began.elapsed();
         let mut sizing = self.window.sizing.lock();
         if self.concurrent <= SIZE_MIN {
@@ -69,11 +72,17 @@ impl WindowSlot<'_> {
         let is_full = self.window.room.available_permits() == 0;
         if is_late && sizing.size > SIZE_MIN {
             sizing.size -= 1;
-            self.permit.forget();
+            self.permits = 0;
         } else if !is_late && is_full && sizing.size < SIZE_MAX {
             sizing.size += 1;
-            self.window.room.add_permits(1);
+            self.permits = 2;
         }
+    }
+}
+
+impl Drop for WindowSlot {
+    fn drop(&mut self) {
+        self.window.room.add_permits(self.permits);
     }
 }
 
@@ -88,7 +97,7 @@ mod tests {
 
     /// 2,000 callers send ten requests each. Returns the most that were under way at a time, and how many found no room.
     async fn load(latency_with: fn(u32) -> Duration) -> (u32, u32) {
-        let window = RequestWindow::new();
+        let window = Arc::new(RequestWindow::new());
         let (open, most, refused) = (Cell::new(0), Cell::new(0), Cell::new(0));
         let caller = async || {
             for _ in 0..10 {
