@@ -115,27 +115,36 @@ test("a post whose answer is lost is repeated, and stored once", async () => {
   await eve.page.close();
 });
 
-for (const [how, end] of [
-  ["killed", (node) => cluster.kill(node)],
-  ["stopped", (node) => cluster.signal(node, "SIGTERM")],
-]) {
-  test(`no post is lost or doubled while the node of the room and of one user is ${how}`, async () => {
-    const host = await hostOfRoom("general");
-    await visit(ann, host, "general");
-    await visit(bob, NODES[(NODES.indexOf(host) + 1) % 3], "general");
-    await seesPeople(bob, ann, bob);
+/** Ann is at the room's host, and Bob at another node. Bob goes on writing while `end` ends that host. */
+async function endHost(how, end) {
+  const host = await hostOfRoom("general");
+  const other = NODES[(NODES.indexOf(host) + 1) % 3];
+  await visit(ann, host, "general");
+  await visit(bob, other, "general");
+  await seesPeople(bob, ann, bob);
 
-    await say(bob, `Before it is ${how}`);
-    end(host);
-    for (let number = 1; number <= 3; number++) await say(bob, `Number ${number} after it is ${how}`);
-    await seeHistory(bob);
-    if (how === "killed") await seesPeople(bob, bob);
-    await say(ann, `My node was ${how}`);
-    cluster.restart();
-    await seeHistory(ann, bob);
-    for (const user of [ann, bob]) await seesPeople(user, ann, bob);
-  });
+  await say(bob, `Before it is ${how}`);
+  end(host);
+  for (let number = 1; number <= 3; number++) await say(bob, `Number ${number} after it is ${how}`);
+  await seeHistory(bob);
+  await seesPeople(bob, bob);
+  await ann.sees("#connection", "Connecting");
+  return other;
 }
+
+test("no post is lost or doubled while the node of the room and of one user is killed", async () => {
+  await endHost("killed", (node) => cluster.kill(node));
+  await say(ann, "My node was killed");
+  cluster.restart();
+  await seeHistory(ann, bob);
+  for (const user of [ann, bob]) await seesPeople(user, ann, bob);
+});
+
+test("nor while that node stops in order", async () => {
+  // The development cluster does not start such a node again.
+  await visit(ann, await endHost("stopped", (node) => cluster.signal(node, "SIGTERM")), "general");
+  await seeHistory(ann, bob);
+});
 
 test("the page fits a phone, runs no markup, and loads nothing from elsewhere", async () => {
   await say(bob, "x".repeat(1000));
