@@ -159,7 +159,8 @@ impl FrameDecoder {
         // Empty fragments would otherwise never end.
         let size = length.saturating_add(message.payload.len() as u64).max(message.fragments as u64);
         if !is_control && size > self.message_bytes_max as u64 {
-            let reason = format!("a message has more than {} bytes or fragments", self.message_bytes_max);
+            let unit = if message.fragments > self.message_bytes_max { "fragments" } else { "bytes" };
+            let reason = format!("a message has more than {} {unit}", self.message_bytes_max);
             return Err(CloseCause::new(TOO_LARGE, &reason));
         }
         Ok(OpenFrame { message, is_final, mask: mask.unwrap_or_default(), bytes_left: length as usize })

@@ -10,7 +10,7 @@ use futures_util::future::join;
 use synod::actor::{CallRules, CallerShare};
 use tokio::time::{sleep, timeout};
 
-use crate::sockets::close::{CloseCause, GOING_AWAY, SERVICE_RESTART, UNAUTHORIZED};
+use crate::sockets::close::{CloseCause, GOING_AWAY, NORMAL, SERVICE_RESTART, UNAUTHORIZED};
 use crate::sockets::codec::{Opcode, WholeMessage, encode};
 use crate::sockets::frame::TextFrame;
 use crate::sockets::queue::SendQueue;
@@ -117,6 +117,10 @@ async fn serve(
         () = stop_time => CloseCause::new(SERVICE_RESTART, NODE_STOPS),
         cause = read_messages(socket.queue(), reader, dispatch, silence) => cause,
     };
+    let is_from_client = matches!(reader.stage(), InputStage::Closed | InputStage::Disconnected);
+    if !is_from_client && !matches!(cause.code, NORMAL | SERVICE_RESTART) {
+        socket.queue().statistics().log_failure(cause.code, &cause.reason);
+    }
     let _late = timeout(GOODBYE_TIMEOUT, dispatch.stop()).await;
     cause
 }

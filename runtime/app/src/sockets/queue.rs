@@ -80,6 +80,7 @@ impl SendQueue {
         // A frame that other queues have already takes no further memory.
         let held = state.bytes + frame.charge(&self.0.statistics.queued_bytes);
         if beside_largest > self.0.bytes_max || self.exceeds_share(beside_largest, held) {
+            self.0.statistics.overflows.inc();
             state.discard_waiting();
             state.close(&CloseCause::new(TRY_AGAIN_LATER, "the client reads too slowly"));
             self.0.changed.notify_waiters();

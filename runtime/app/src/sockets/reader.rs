@@ -8,13 +8,15 @@ use actix_web::web::Bytes;
 use futures_util::StreamExt;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::sockets::close::{CloseCause, GOING_AWAY};
+use crate::sockets::close::{CloseCause, GOING_AWAY, TRY_AGAIN_LATER};
 use crate::sockets::codec::{FrameDecoder, FrameSender, Opcode, WholeMessage};
 use crate::sockets::config::SocketConfig;
 use crate::sockets::queue::SendQueue;
 
 /// A client may be so far ahead of its rate.
 const BURST: Duration = Duration::from_secs(1);
+/// How long a client may stay above its rate. Its backlog would otherwise grow, and keep its socket open long after it has left.
+const THROTTLED_MAX: Duration = Duration::from_secs(10);
 /// How long a client may take to answer the close frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a client may take to read the frames before the close frame.
@@ -31,6 +33,8 @@ pub(crate) struct MessageReader {
     message_interval: Duration,
     /// When the messages so far would have ended at the allowed rate.
     paid_until: Instant,
+    /// When a message was last read without a pause.
+    last_within_rate: Instant,
     queue: SendQueue,
 }
 
@@ -64,6 +68,7 @@ impl MessageReader {
             stage: InputStage::Open,
             message_interval: config.message_interval,
             paid_until: Instant::now(),
+            last_within_rate: Instant::now(),
             queue,
         }
     }
@@ -76,10 +81,20 @@ impl MessageReader {
     pub(crate) async fn next(&mut self, silence: &Cell<ClientSilence>) -> Result<WholeMessage, CloseCause> {
         let pause = self.paid_until.saturating_duration_since(Instant::now()).saturating_sub(BURST);
         if !pause.is_zero() {
+            if self.last_within_rate.elapsed() > THROTTLED_MAX {
+                let rate = self.message_interval.as_secs_f64().recip();
+                let reason = format!("the client sends more than {rate:.0} messages a second");
+                return Err(CloseCause::new(TRY_AGAIN_LATER, &reason));
+            }
+            self.queue.statistics().throttled.inc();
             sleep(pause).await;
         }
         let message = self.read(silence).await?;
-        self.paid_until = self.paid_until.max(Instant::now()) + self.message_interval;
+        let now = Instant::now();
+        if pause.is_zero() || now > self.paid_until {
+            self.last_within_rate = now;
+        }
+        self.paid_until = self.paid_until.max(now) + self.message_interval;
         Ok(message)
     }
 

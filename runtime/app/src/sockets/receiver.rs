@@ -72,7 +72,7 @@ impl ReceiveAnswer for () {
 
 impl<E: Display + 'static> ReceiveAnswer for Result<(), E> {
     fn failure(&self) -> Option<(u16, String)> {
-        self.as_ref().err().map(|error| (code_of(error), error.to_string()))
+        self.as_ref().err().map(|error| failure_of(error, error.to_string()))
     }
 }
 
@@ -158,9 +158,11 @@ fn outcome(answer: Result<Option<(u16, String)>, AskError>) -> Result<(), CloseC
     }
 }
 
-fn code_of(error: &dyn Any) -> u16 {
-    let status = error.downcast_ref::<AskError>().map(|error| HttpError::from(*error).status_code());
-    if status == Some(StatusCode::SERVICE_UNAVAILABLE) { TRY_AGAIN_LATER } else { INTERNAL_ERROR }
+fn failure_of(error: &dyn Any, text: String) -> (u16, String) {
+    let Some(call) = error.downcast_ref::<AskError>() else { return (INTERNAL_ERROR, text) };
+    let is_passing = HttpError::from(*call).status_code() == StatusCode::SERVICE_UNAVAILABLE;
+    let code = if is_passing { TRY_AGAIN_LATER } else { INTERNAL_ERROR };
+    (code, format!("a call of the socket's actor has failed: {text}"))
 }
 
 fn cause_of(reason: Reason) -> CloseCause {

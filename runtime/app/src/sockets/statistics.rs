@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 const REPORTED_FOR: Duration = Duration::from_secs(15);
 const PROBLEM: &str = "the node closes sockets because the messages for slow clients fill its budget: \
                        send less, raise `SocketConfig::node_queue_bytes_max`, or add nodes";
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum time that a shutdown waits for the sockets.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -28,7 +29,11 @@ pub(crate) struct SocketStatistics {
     pub(crate) queued_bytes: Gauge,
     pub(crate) received: Counter,
     pub(crate) sent: Counter,
+    pub(crate) throttled: Counter,
+    pub(crate) overflows: Counter,
     closes: CounterFamily,
+    /// When each close code was last logged.
+    logged: Mutex<Vec<(u16, Instant)>>,
     last_overflow: Mutex<Option<Instant>>,
     rng: Mutex<Prng>,
 }
@@ -52,6 +57,16 @@ impl SocketStatistics {
         self.closes.get_or_create(&vec![("code", code)]).inc();
     }
 
+    /// Logs why the node closes a socket. Clients can cause that at any rate, so each code is logged only now and then.
+    pub(crate) fn log_failure(&self, code: u16, reason: &str) {
+        let mut logged = self.logged.lock();
+        logged.retain(|(_, time)| time.elapsed() < LOG_INTERVAL);
+        if logged.iter().all(|(other, _)| *other != code) {
+            logged.push((code, Instant::now()));
+            tracing::warn!(code, ?reason, "closing a socket");
+        }
+    }
+
     /// A socket was closed for the node's budget, and not for its own limit.
     pub(crate) fn note_overflow(&self) {
         *self.last_overflow.lock() = Some(Instant::now());
@@ -70,6 +85,15 @@ impl SocketStatistics {
             received: metrics.counter("synod_app_socket_received", "Messages from the clients of WebSockets"),
             sent: metrics.counter("synod_app_socket_sent", "Frames to the clients of WebSockets"),
             closes: metrics.counters("synod_app_socket_closes", "WebSockets that have ended, by close code"),
+            throttled: metrics.counter(
+                "synod_app_socket_throttled",
+                "Pauses in reading a WebSocket whose client is above its rate",
+            ),
+            overflows: metrics.counter(
+                "synod_app_socket_overflows",
+                "WebSockets that were closed because their queue was full",
+            ),
+            logged: Mutex::default(),
             last_overflow: Mutex::default(),
             rng: Mutex::new(Prng::fork(node.env().seed, SEED_LABEL)),
         }

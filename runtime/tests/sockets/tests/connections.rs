@@ -104,6 +104,20 @@ fn messages_reach_the_actor_in_order_and_at_their_rate() {
 }
 
 #[test]
+fn a_client_that_stays_above_its_rate_is_closed_and_its_backlog_dropped() {
+    on_one_node(async |cluster, node| {
+        let mut socket = open(&cluster, "n1", "/session").await;
+        (0..2_000).for_each(|_| socket.send(&echo("")));
+        sleep(9 * SECOND).await;
+        assert_eq!(metric(&node, "synod_app_sockets"), 1);
+        let end = end_of(&mut socket).await;
+        assert!(end.code == 1013 && end.reason.contains("50 messages a second"), "{end}");
+        assert!(metric(&node, "synod_app_socket_throttled_total") > 400);
+        assert_nothing_is_left(&node).await;
+    });
+}
+
+#[test]
 fn a_fault_closes_only_its_socket_with_a_code_and_a_cause() {
     on_one_node(async |cluster, node| {
         let mut bystander = open(&cluster, "n1", "/small").await;
@@ -190,6 +204,7 @@ fn a_slow_client_is_closed_unless_its_sender_waits() {
         paced.resume();
         assert_eq!(settled(&mut paced).await.len(), 15);
         assert_eq!(end_of(&mut slow).await.code, 1013);
+        assert_eq!(metric(&node, "synod_app_socket_overflows_total"), 1);
         assert!(!format!("{:?}", node.problems().await).contains("slow clients"));
     });
 }
