@@ -265,6 +265,32 @@ fn a_slow_client_gets_more_rows_than_its_queue_holds() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn followers_that_lag_catch_up_while_others_are_at_the_head_and_writes_go_on() {
+    run(1, &["n1", "n2"], app, async |cluster| {
+        let node = cluster.node("n1").await;
+        post(&node, 1, 60, 1).await;
+        let mut sockets = Vec::new();
+        for number in 0..20 {
+            let path = if number < 10 { "/view/1" } else { "/view/1?after.posts=start" };
+            sockets.push(open(&cluster, ["n1", "n2"][number % 2], path).await);
+            post(&node, 1, 1, 1).await;
+        }
+        for _ in 0..40 {
+            post(&node, 1, 1, 1).await;
+            sleep(SECOND / 25).await;
+        }
+        for socket in &mut sockets {
+            let frames = socket.received();
+            let rows = frames.iter().filter_map(|frame| frame["data"].as_array()).flatten();
+            let numbers = Vec::from_iter(rows.map(|row| row[0].as_u64().unwrap()));
+            assert!(numbers.last() >= Some(&118), "{numbers:?}");
+            assert!(numbers.windows(2).all(|pair| pair[1] == pair[0] + 1), "{numbers:?}");
+        }
+    });
+}
+
+#[test]
 fn a_socket_closes_with_any_of_its_rights_and_the_next_is_refused() {
     run(1, &["n1"], app, async |cluster| {
         let node = cluster.node("n1").await;
