@@ -324,7 +324,9 @@ impl Client {
             assert_eq!(row[0], self.rows.len(), "{frame}");
             self.rows.push(row[1].as_u64().unwrap());
         }
-        self.cursor = frame["cursor"].as_str().unwrap().to_owned();
+        if !rows.is_empty() {
+            self.cursor = frame["cursor"].as_str().expect("rows move the cursor").to_owned();
+        }
     }
 }
 
