@@ -12,6 +12,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use synod::node::{Node, Service};
 use synod::services::topics::{PeerValues, SubscriberGuard, Topic};
+use synod::telemetry::Gauge;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
@@ -19,6 +20,7 @@ use crate::sockets::channel_error::{ChannelError, NODE_CHANNELS_MAX};
 use crate::sockets::channel_members::ChannelMembers;
 use crate::sockets::presence::{LocalPresence, PresenceEntry, PresenceList};
 use crate::sockets::queue::SendQueue;
+use crate::sockets::statistics::SocketStatistics;
 
 /// Minimum time between two updates of a channel's presence, so that many joins share their frames.
 const PRESENCE_INTERVAL: Duration = Duration::from_millis(200);
@@ -48,6 +50,8 @@ struct ChannelHub {
     subscription: SubscriberGuard,
     members: Arc<ChannelMembers>,
     presence: Mutex<LocalPresence>,
+    /// Counts the entries of all channels of the node.
+    presence_entries: Gauge,
     /// Ends the task of the presence.
     _running: oneshot::Sender<()>,
 }
@@ -88,7 +92,9 @@ impl HubHandle {
 
     pub(crate) fn appear(&self, entry: PresenceEntry) -> Result<(), ChannelError> {
         let peers = self.hub.topic.peer_values().all();
-        self.hub.presence.lock().set(self.id, entry, &peers)?;
+        if self.hub.presence.lock().set(self.id, entry, &peers)? {
+            self.hub.presence_entries.inc();
+        }
         self.hub.update_presence_soon();
         Ok(())
     }
@@ -104,6 +110,7 @@ impl Drop for HubHandle {
         hub.members.remove(self.id);
         if hub.presence.lock().remove(self.id) {
             hub.update_presence_soon();
+            hub.presence_entries.dec();
         }
         let mut state = self.hubs.0.lock();
         let (_, handles) = state.open.get_mut(&hub.name).expect("a hub is open while it has handles");
@@ -139,6 +146,7 @@ impl ChannelHub {
             subscription: topic.on_receive(move |received| receivers.broadcast(received)),
             members,
             presence: Mutex::default(),
+            presence_entries: SocketStatistics::of(node).presence_entries.clone(),
             _running: running,
         });
         let task = update_presence(Arc::downgrade(&hub), topic.peer_values().clone(), ended);

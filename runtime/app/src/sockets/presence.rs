@@ -53,13 +53,13 @@ impl PresenceEntry {
 }
 
 impl LocalPresence {
-    /// Replaces a socket's entry. One that does not grow always fits.
+    /// Replaces a socket's entry. One that does not grow always fits. Returns whether it is the socket's first.
     pub(crate) fn set(
         &mut self,
         id: u64,
         mut entry: PresenceEntry,
         peers: &[Bytes],
-    ) -> Result<(), ChannelError> {
+    ) -> Result<bool, ChannelError> {
         let bytes = self.bytes - self.entries.get(&id).map_or(0, PresenceEntry::bytes) + entry.bytes();
         let peer_bytes: usize = peers.iter().map(Bytes::len).sum();
         if bytes > self.bytes && bytes + peer_bytes > PRESENCE_BYTES_MAX {
@@ -67,10 +67,9 @@ impl LocalPresence {
         }
         entry.time = entry.time.max(self.latest_time + 1);
         self.latest_time = entry.time;
-        self.entries.insert(id, entry);
         self.bytes = bytes;
         self.has_changed = true;
-        Ok(())
+        Ok(self.entries.insert(id, entry).is_none())
     }
 
     /// Returns whether the socket had an entry.

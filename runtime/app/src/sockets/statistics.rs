@@ -25,6 +25,7 @@ const SEED_LABEL: u64 = u64::from_be_bytes(*b"websocks");
 /// What the sockets of one node share.
 pub(crate) struct SocketStatistics {
     pub(crate) open: Gauge,
+    pub(crate) presence_entries: Gauge,
     /// Counts a frame once, however many queues have it.
     pub(crate) queued_bytes: Gauge,
     pub(crate) received: Counter,
@@ -80,6 +81,10 @@ impl SocketStatistics {
         let metrics = node.metrics();
         Self {
             open: metrics.gauge("synod_app_sockets", "Open WebSockets"),
+            presence_entries: metrics.gauge(
+                "synod_app_socket_presences",
+                "Entries of this node's sockets in the presence of channels",
+            ),
             queued_bytes: metrics
                 .gauge("synod_app_socket_queue_bytes", "Bytes that wait for the clients of WebSockets"),
             received: metrics.counter("synod_app_socket_received", "Messages from the clients of WebSockets"),

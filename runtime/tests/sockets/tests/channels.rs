@@ -152,6 +152,8 @@ fn presence_is_a_whole_list_and_then_differences_and_a_user_leaves_with_the_last
         assert!(settled(&mut ann).await.is_empty());
         appear(&second_tab, "bob", "\"away\"");
         assert_eq!(settled(&mut ann).await, changed(json!({ "bob": "\"away\"" })));
+        let here = cluster.node("a").await;
+        assert_eq!(metric(&here, "synod_app_socket_presences"), 2);
         drop(second_tab);
         assert_eq!(settled(&mut ann).await, changed(json!({ "bob": "online" })));
         drop(bob);
@@ -160,6 +162,7 @@ fn presence_is_a_whole_list_and_then_differences_and_a_user_leaves_with_the_last
         ann.send(&Order::Leave);
         assert_eq!(settled(&mut ann).await, [frame(json!({ "present": {} }))]);
         assert!(room(&cluster.node("b").await).present().await.unwrap().is_empty());
+        assert_eq!(metric(&here, "synod_app_socket_presences"), 0);
     });
 }
 
