@@ -17,7 +17,8 @@ addEventListener("hashchange", () => {
 field.oninput = () => room.announceTyping();
 find("#composer").onsubmit = (event) => {
   event.preventDefault();
-  if (field.value.trim() && room.say(field.value.trim())) field.value = "";
+  const text = field.value.trim().toWellFormed();
+  if (text && room.say(text)) field.value = "";
 };
 find("#ask").onclick = () => {
   field.value = `@assistant ${field.value.replace(/^@assistant */, "")}`;

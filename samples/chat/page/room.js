@@ -12,6 +12,7 @@ import { newKey, socket } from "./synod.js";
 
 const POSTS_MAX = 500;
 const TYPING_MS = 2000;
+const NOT_SENT = "Not sent. Load the page again.";
 /** For each room, the texts that it has not confirmed, by their ids. @type {Map<string, Map<string, string>>} */
 const outboxes = new Map();
 
@@ -50,8 +51,10 @@ export class Room {
         if (cause === "restored" || cause === "bad_cursor") location.reload();
         else find("#connection").textContent = `No more posts arrive: ${message}`;
       },
-      onClose: ({ status }) => {
+      onClose: ({ code, status }) => {
         showConnection(false);
+        // The node could not read a message, as after a deploy. Repeating it would close each new connection too.
+        if (code === 1007 || code === 1009) for (const id of this.#outbox.keys()) this.#confirm(id, NOT_SENT);
         if (status === 401) onUser();
       },
     });
