@@ -1,4 +1,4 @@
-//! What a node keeps for each channel in use: one subscription to its topic, its members, and its presence.
+//! A node's state of each channel in use: one subscription to its topic, its members, and its presence.
 //!
 //! The node's entries of presence are its value for the topic, so they go with its connections.
 
