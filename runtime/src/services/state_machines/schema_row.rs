@@ -1,4 +1,4 @@
-//! Where the first map has the schemas that a state machine has had, and their facts. An operator can read and forget them.
+//! The rows of the first map that keep the schemas of a state machine, and their facts. An operator can read and forget them.
 
 use serde_json::{Value, json};
 use synod_macros::boxed;

@@ -1,4 +1,4 @@
-//! What this node and one peer have told each other about topics, over one connection.
+//! The state of topics that this node and one peer have exchanged over one connection.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
