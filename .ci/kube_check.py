@@ -8,6 +8,7 @@ import json
 import re
 import socket
 import sys
+import time
 from pathlib import Path
 
 from kube_cluster import MACHINES, ControlPlane, LocalPod
@@ -48,6 +49,8 @@ def check_values(box: Sandbox) -> None:
         ("services.orders.replicas=2", "fewer than its 3 founders"),
         ("voters.count=2", "two voters"),
         ("restore.newest=true", "needs restore.from"),
+        ("restore.at=latest", "needs restore.from"),
+        ("restore.from=s3://a/b,restore.at=latest,restore.newest=true", "only one of them"),
         ("voters.service=order", "gateway, orders"),
         ("restore.from=s3://a/b --is-upgrade", "only for `helm install`"),
     ]:
@@ -56,6 +59,7 @@ def check_values(box: Sandbox) -> None:
     sections = "node services.stock voters spread certManager monitoring rollout backup restore node.env[0] node.resources".split()
     unknown = ["replicas", "restore.url", *(f"{section}.typo{number}" for number, section in enumerate(sections))]
     wrong = "backup.intervalMs=1h backup.keep=0 backup.url=s3:/a restore.from=s3:/a node.storage=1GB node.replicas=many https=no".split()
+    wrong += ["backup.logIntervalMs=10s", "restore.at=2026-12-24T18:00:00"]
     changes = ",".join([*(f"{it}=1" for it in unknown), *wrong, "node.config.raft=1"])
     refusal = box.attempt(f"helm template {SHOP} --set {changes}").stderr
     for cause in [*(f"'{it.split('.')[-1]}'" for it in unknown), *(it.split("=")[0].replace(".", "/") for it in wrong), "node/config"]:
@@ -70,6 +74,8 @@ def check_values(box: Sandbox) -> None:
         assert part in objects, part
     claims = [it for it in objects.split("\n---") if "\nkind: PersistentVolumeClaim" in it]
     assert claims and all("Prune=false" in it for it in claims), "Argo CD would delete restored volumes"
+    objects = box.run(f"helm template {SHOP} --set backup.logIntervalMs=10000,restore.from=s3://a,restore.at=2026-12-24T19:00:00+01:00")
+    assert 'SYNOD_BACKUP_LOG_INTERVAL_MS, value: "10000"' in objects and '"--at","2026-12-24T19:00:00+01:00"' in objects
     objects = box.run("helm template shop deploy/helm --set node.image=shop,ipv6=true")
     assert '"[::]:8080"' in objects and "0.0.0.0" not in objects
     box.run(f"helm template {SHOP} --set voters.count=2 --is-upgrade")
@@ -196,18 +202,28 @@ def whole_shop(box: Sandbox, plane: ControlPlane) -> None:
 
 
 def small_shop(box: Sandbox, plane: ControlPlane, store: Store) -> None:
-    """Sells two pieces, and takes a backup."""
+    """Sells two pieces after the first full backup, so that only a segment has the sale."""
     plane.add_namespace("first")
     add_secrets(plane, store, SYNOD_BACKUP_DIRECTORY="s3://backups/first")
-    box.run(f"helm install {SMALL_SHOP}")
+    box.run(f"helm install {SMALL_SHOP} --set backup.logIntervalMs=1000")
     pods = plane.scheduled("shop", 7)
     start(box, pods)
     voter = pods["orders-0"]
-    for path in ("stock/batch_init/1/100/10", "payment/batch_init/1/1000", "orders/batch_init/1/1/1/10", "orders/checkout/0"):
+    for path in ("stock/batch_init/1/100/10", "payment/batch_init/1/1000", "orders/batch_init/1/1/1/10"):
         call(box, pods, f"POST /{path}")
     box.until("a scheduled backup", lambda: store.keys("first/orders-"))
     token = (box.folder / "shop-keys/operator.token").read_text()
-    box.succeeds(f"synod backup s3://backups/first/sold.backup --all --addr {voter.host}:8080", **voter.env, SYNOD_TOKEN=token)
+    box.succeeds(f"synod backup s3://backups/first/unsold.backup --all --addr {voter.host}:8080", **voter.env, SYNOD_TOKEN=token)
+    call(box, pods, "POST /orders/checkout/0")
+    sold_ms = time.time() * 1000
+
+    def is_saved() -> bool:
+        # An idle cluster takes no point.
+        call(box, pods, "POST /payment/create_user")
+        lines = box.run("synod backup s3://backups/first --list --json", **voter.env).splitlines()
+        return any(it["state"] == "covered" and it["to_ms"] > sold_ms for it in map(json.loads, lines))
+
+    box.until("a segment with the sale", is_saved)
     box.kill(*pods)
 
 

@@ -83,11 +83,15 @@ backup:
   url: ""
   intervalMs: 3600000
   keep: 24
+  # Such as 10000. Also saves the log at this interval, so that a restore loses only seconds. Needs an image of 0.4.0 or later.
+  logIntervalMs: 0
 
 restore:
   # The URL of one backup. While it is set, jobs fill new volumes and no node runs.
   from: ""
-  # Makes `from` a place, such as s3://backups/shop, and takes its newest complete backup. Needs an image of 0.3.0 or later.
+  # Makes `from` a place, such as s3://backups/shop, and takes its latest point. Needs an image of 0.3.0 or later.
   newest: false
+  # Makes `from` a place, and takes its last point up to this time, such as "2026-12-24T18:00:00Z". Needs 0.4.0 or later.
+  at: ""
   # Such as [--floor, "2199023255552"].
   args: []

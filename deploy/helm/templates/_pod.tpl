@@ -91,6 +91,9 @@ securityContext:
 - { name: SYNOD_MEMBERS_VOTERS, value: {{ include "synod.pods" (list $voters $values.voters.count "") }} }
 - { name: SYNOD_BACKUP_INTERVAL_MS, value: "{{ int64 $values.backup.intervalMs }}" }
 - { name: SYNOD_BACKUP_KEEP, value: "{{ int64 $values.backup.keep }}" }
+{{- with int64 $values.backup.logIntervalMs }}
+- { name: SYNOD_BACKUP_LOG_INTERVAL_MS, value: "{{ . }}" }
+{{- end }}
 {{- with $values.backup.url }}
 - { name: SYNOD_BACKUP_DIRECTORY, value: {{ quote . }} }
 {{- end }}

@@ -2,11 +2,15 @@
 {{- if and .Values.restore.from .Release.IsUpgrade }}
 {{- fail "restore.from is only for `helm install`, because a restore needs a new cluster: set it to an empty text" }}
 {{- end }}
-{{- if and .Values.restore.newest .Release.IsInstall (not .Values.restore.from) }}
-{{- fail "restore.newest needs restore.from, such as s3://backups/shop" }}
+{{- if and (or .Values.restore.newest .Values.restore.at) .Release.IsInstall (not .Values.restore.from) }}
+{{- fail "restore.newest or restore.at needs restore.from, such as s3://backups/shop" }}
+{{- end }}
+{{- if and .Values.restore.newest .Values.restore.at }}
+{{- fail "restore.newest and restore.at both choose the point to restore: set only one of them" }}
 {{- end }}
 {{- $args := .Values.restore.args | default list }}
 {{- if .Values.restore.newest }}{{ $args = prepend $args "--newest" }}{{ end }}
+{{- with .Values.restore.at }}{{ $args = concat (list "--at" .) $args }}{{ end }}
 {{- range $it := include "synod.services" . | fromJson }}
 {{- range until (int $it.founders) }}
 {{- $pod := printf "%s-%d" $it.name . }}
