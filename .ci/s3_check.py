@@ -1,12 +1,14 @@
-"""Backups to MinIO: the commands, broken transfers, encryption, exports and the schedule. `synod`, `shop` and `minio` have to be on the PATH."""
+"""Backups to MinIO: the commands, broken transfers, encryption, exports, the schedule and the loss of all disks. `synod`, `shop` and `minio` have to be on the PATH."""
 
 import json
 import os
 import shutil
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from s3_store import KEY_ID, SECRET, Proxy, Store
 from sandbox import HOST, Sandbox, request, sandbox, serve
+from shop_backup import SavedShop, lose_all_disks
 
 # Two parts of an upload.
 VALUES = [os.urandom(1_000_000) for _ in range(9)]
@@ -194,6 +196,25 @@ def schedule(box: Sandbox, store: Store) -> None:
     assert SECRET not in log and "X-Amz-Signature" not in log
 
 
+def continuous(box: Sandbox) -> None:
+    shop = SavedShop(box, "s3://backups/log", interval=1, shards=3)
+    lose_all_disks(shop, orders=5000, rate=100)
+    # The restored cluster saves its log in the same place.
+    shop.await_saved()
+
+    def uploads_nothing() -> bool:
+        # Each upload takes one of these, which are no faults.
+        Proxy.faults = {"^(PUT|POST)": (left := [""] * 1000)}
+        time.sleep(10 * shop.interval)
+        return len(left) == 1000
+
+    box.until("ten intervals without an upload", uploads_nothing)
+    Proxy.faults = {}
+    shop.await_saved()
+    folded = json.loads(box.run("synod backup s3://backups/log --at latest s3://backups/point --json"))
+    assert json.loads(box.run("synod backup s3://backups/point --check --json"))["taken_ms"] == folded["taken_ms"]
+
+
 def main() -> None:
     with sandbox() as box:
         store, plain = Store(box), box.env
@@ -204,7 +225,11 @@ def main() -> None:
         print("the commands passed", flush=True)
         box.env = plain
         schedule(box, store)
-        print("the schedule passed")
+        print("the schedule passed", flush=True)
+    with sandbox() as box:
+        box.env |= Store(box).env
+        continuous(box)
+        print("the continuous backup passed")
 
 
 main()
