@@ -93,7 +93,7 @@ def commands(box: Sandbox, store: Store) -> None:
     assert [json.loads(it)["file"] for it in listed.splitlines()] == [f"s3://backups/{it}" for it in ("stopped", "all", "half")]
     # A founder that cannot read a backup takes no other one.
     Proxy.faults = {"^GET /backups/half": ["403", ""]}
-    box.refuses("synod restore --newest s3://backups --config a.toml", "Injected")
+    box.refuses("synod restore --newest s3://backups --config a.toml", "Injected", SYNOD_DIRECTORY="empty")
     for name in ("all", "stopped", " --newest"):
         shutil.rmtree(box.folder / "a")
         box.refuses("synod restore s3://backups/half --config a.toml", "s3://backups/half: the backup is cut off")

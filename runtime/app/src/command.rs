@@ -144,6 +144,7 @@ impl Arguments {
         let form = if self.json { Form::Programs } else { Form::People };
         let sections = apps.iter().flat_map(|app| app.sections()).chain(crate::process::sections());
         let sections = Vec::from_iter(sections.collect::<BTreeSet<_>>());
+        let machines: Vec<_> = apps.iter().map(|app| &app.program.machines).collect();
         match (self.offline, self.config) {
             (Some(Offline::Deploy(command)), _) => {
                 let program = app.name;
@@ -153,8 +154,12 @@ impl Arguments {
                 };
                 command.run(program, &service, form)
             }
-            (Some(Offline::Backup(backup)), _) => backup.skipping(sections).run(form),
-            (Some(Offline::Restore(restore)), _) => restore.skipping(sections).run(form),
+            (Some(Offline::Backup(backup)), _) => {
+                backup.skipping(sections).run_with_machines(&machines, form)
+            }
+            (Some(Offline::Restore(restore)), _) => {
+                restore.skipping(sections).run_with_machines(&machines, form)
+            }
             (Some(Offline::Check { service, trial, connection }), _) => {
                 let app = service.map_or(Ok(app), |name| service_named(services, &name))?;
                 match &trial.backup {
@@ -247,6 +252,15 @@ mod tests {
         assert!(!accepts("a patch k 1") && !accepts("a patch k 1 {} --backup f"));
         let divide = "a restore b --config f --shards 2 --stayed-closed";
         assert!(accepts(divide) && !accepts(&format!("{divide} --newest")));
+        assert!(
+            accepts("a backup d --at latest f --accept-loss")
+                && accepts("a restore d --at latest --config f")
+        );
+        for rest in
+            ["--at latest", "f", "f --all", "f --list", "--accept-loss --all", "--at latest f --check"]
+        {
+            assert!(!accepts(&format!("a backup d {rest}")), "{rest}");
+        }
         assert!(accepts("a recover --shards --addr 127.0.0.1:1"));
         let help =
             Arguments::command().find_subcommand_mut("recover").unwrap().render_long_help().to_string();

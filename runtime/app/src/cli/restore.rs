@@ -10,10 +10,11 @@ use clap::Args;
 use serde_json::json;
 use synod::node::{KV, NodeConfig, RestoreOptions};
 use synod::protocols::vec_map::VecMap;
+use synod::services::ProgramMachines;
 
 use crate::cli::backup::{
-    Description, STANDARD_STREAM, StoredBackup, described, left_out, newest_complete, parts_table, utc,
-    warn_of_gaps,
+    BackupLocation, Description, PointReader, RestoreTime, STANDARD_STREAM, StoredBackup, described,
+    left_out, newest_point, parts_table, utc, warn_of_gaps,
 };
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json, warn};
@@ -35,10 +36,14 @@ const SMALL_BYTES: u64 = 16 << 20;
 pub struct RestoreCommand {
     /// Backup file, or `s3://BUCKET/NAME`, which is downloaded to TMPDIR first.
     file: PathBuf,
-    /// Take the newest complete backup in FILE, which is a directory or `s3://BUCKET/PREFIX`. Stop the old cluster first, so that
-    /// all machines find the same one.
+    /// Take the newest complete backup in FILE, which is a directory or `s3://BUCKET/PREFIX`, or the latest point of a
+    /// continuous backup there. Stop the old cluster first, so that all machines find the same one.
     #[arg(long)]
     newest: bool,
+    /// Take the last point up to this time of the continuous backup in FILE. TIME is `latest`, a time with its zone, or an age
+    /// such as '10m ago'. Stop the old cluster first.
+    #[arg(long, value_name = "TIME", value_parser = RestoreTime::parse, conflicts_with = "newest")]
+    at: Option<RestoreTime>,
     /// Configuration file of a node. Repeat this option for each member.
     #[arg(long, value_name = "FILE", required = true)]
     config: Vec<PathBuf>,
@@ -58,10 +63,10 @@ pub struct RestoreCommand {
     #[arg(long, value_name = "[POOL=]N", value_parser = pool_and_shards)]
     shards: Vec<(String, u32)>,
     /// Confirm that `synod writes open` has not run since this backup. A division needs it if no old directory lies beside a new one.
-    #[arg(long, requires = "shards", conflicts_with = "newest")]
+    #[arg(long, requires = "shards", conflicts_with_all = ["newest", "at"])]
     stayed_closed: bool,
     /// Divide a backup that was taken without `synod writes close`, and lose later writes. Or restore that of a
-    /// copy for trying, which drops reminders.
+    /// copy for trying, which drops reminders. Or restore a point at which some parts stay as old as the last full backup.
     #[arg(long)]
     accept_loss: bool,
     #[arg(skip)]
@@ -84,39 +89,33 @@ impl RestoreCommand {
     ///
     /// # Errors
     /// One sentence on what is wrong with the backup, a node file or a directory; every directory is as it was then, or whole.
-    pub fn run(mut self, form: Form) -> Result<(), Failure> {
+    pub fn run(self, form: Form) -> Result<(), Failure> {
+        self.run_with_machines(&[], form)
+    }
+
+    /// As [`run`](Self::run), in a program whose services declare these state machines.
+    pub(crate) fn run_with_machines(self, machines: &[&ProgramMachines], form: Form) -> Result<(), Failure> {
         let is_pipe = fs::metadata(&self.file).is_ok_and(|file| file.file_type().is_fifo());
         if is_pipe || (self.file == Path::new(STANDARD_STREAM) && !self.file.exists()) {
             let rule = "a restore verifies the whole backup before it writes, so save it to a file first";
             return Err(Failure::new(format!("{}: {rule}", self.file.display())));
         }
-        let stored = match self.config.first().map(PathBuf::as_path) {
-            Some(config) if self.newest => {
-                let node =
-                    NodeConfig::from_file_skipping(&self.sections, config, &[]).map_err(Failure::of)?;
-                let skip: BTreeSet<String> = self.skip.iter().cloned().collect();
-                let stored = newest_complete(&self.file, config, &node.cluster, &skip)?;
-                warn(&format!("the newest complete backup is {}", stored.place.display()));
-                self.file.clone_from(&stored.place);
-                stored
-            }
-            config => StoredBackup::new(&self.file, config),
-        };
-        let nodes = self.nodes(&stored)?;
+        let stored = self.choose(machines)?;
+        let (file, nodes) = (stored.place.as_path(), self.nodes(Some(&stored))?);
         if let Some(fault) = nodes.iter().find_map(|node| node.has_room_for_restore().err()) {
             // What is wrong with the backup is told first where it takes no time to find out.
-            if fs::metadata(&self.file).is_ok_and(|file| file.len() <= SMALL_BYTES) {
+            if fs::metadata(file).is_ok_and(|file| file.len() <= SMALL_BYTES) {
                 stored.verify()?;
             }
             return Err(Failure::new(fault.to_string()));
         }
         let (description, _) = stored.verify()?;
-        let options = self.options(&description)?;
+        let options = self.options(file, &description)?;
         let runtime = actix_rt::System::new();
         let mut restored = Vec::new();
         for node in &nodes {
             let (mut backup, bar) = stored.open("restoring")?;
-            let made = runtime.block_on(node.restore_cluster(&mut backup, &self.file, &options));
+            let made = runtime.block_on(node.restore_cluster(&mut backup, file, &options));
             bar.finish_and_clear();
             restored.push(made.map_err(|fault| Failure::new(fault.to_string()))?);
         }
@@ -124,15 +123,38 @@ impl RestoreCommand {
         for directory in restored {
             directory.keep().map_err(|fault| Failure::new(fault.to_string()))?;
         }
-        tell(form, &self.file, &description, &options, &nodes)?;
+        tell(form, file, &description, &options, &nodes)?;
         warn_of_gaps(&description);
         warn_of_small_rings(&rings.unwrap_or_default(), &nodes);
         Ok(())
     }
 
+    /// The named backup, or that which --newest or --at finds.
+    fn choose<'a>(&'a self, machines: &'a [&'a ProgramMachines]) -> Result<StoredBackup<'a>, Failure> {
+        let config = self.config.first().map(PathBuf::as_path);
+        if !self.newest && self.at.is_none() {
+            return Ok(StoredBackup::new(&self.file, config));
+        }
+        if self.partly && matches!(self.at, Some(RestoreTime::Relative(_))) {
+            return Err(Failure::new(
+                "--at: an age gives another point on each machine: with --partly, write the time itself",
+            ));
+        }
+        let location = BackupLocation::of_command(&self.file, config)?;
+        let points =
+            PointReader { location, config, machines, skip: &self.skip, accepts_loss: self.accept_loss };
+        // A fold takes long, so mistakes in the files and directories are told first.
+        let nodes = self.nodes(None)?;
+        nodes.iter().try_for_each(NodeConfig::has_room_for_restore).map_err(Failure::of)?;
+        match self.at {
+            Some(at) => Ok(points.fold(at.time_ms())?.0),
+            None => newest_point(&points, nodes.first().map_or("", |node| &node.cluster)),
+        }
+    }
+
     /// The options, if they fit this backup.
-    fn options(&self, description: &Description) -> Result<RestoreOptions, Failure> {
-        let file = self.file.display();
+    fn options(&self, file: &Path, description: &Description) -> Result<RestoreOptions, Failure> {
+        let file = file.display();
         let optional: Vec<&str> = match description {
             // That of a group is a map as well, and becomes the first one here.
             Description::Map(header) if header.service.split('/').next() != Some(KV) => {
@@ -146,9 +168,15 @@ impl RestoreCommand {
             Description::Cluster(_, contents) => contents.parts.iter().skip(1).map(|it| &*it.name).collect(),
         };
         let mut skip = self.skip.clone();
-        if self.newest
+        if (self.newest || self.at.is_some())
             && let Description::Cluster(_, contents) = description
         {
+            if let Some(gaps) = description.gaps(&skip.iter().cloned().collect()) {
+                let advice = "give --skip for the parts that it may lack";
+                return Err(Failure::new(format!(
+                    "{file}: the point is incomplete, because {gaps}: {advice}"
+                )));
+            }
             skip.retain(|name| !contents.left_out.contains(name));
         }
         if let Some(unknown) = skip.iter().find(|name| !optional.contains(&name.as_str())) {
@@ -179,15 +207,15 @@ impl RestoreCommand {
         Ok(options)
     }
 
-    /// The nodes, which are members of one cluster.
-    fn nodes(&self, stored: &StoredBackup<'_>) -> Result<Vec<NodeConfig>, Failure> {
+    /// The nodes, which are members of one cluster. Without `stored`, the backup is one of a whole cluster.
+    fn nodes(&self, stored: Option<&StoredBackup<'_>>) -> Result<Vec<NodeConfig>, Failure> {
         let mut nodes: Vec<NodeConfig> = Vec::new();
         let mut told: VecMap<String, &Path> = VecMap::new();
         for path in &self.config {
             let wrong = |what: String| Failure::new(format!("{}: {what}", path.display()));
             let node = NodeConfig::from_file_skipping(&self.sections, path, &[]).map_err(Failure::of)?;
             // A backup of one map has nothing for such a node.
-            if joins(&node) && !stored.is_of_cluster()? {
+            if joins(&node) && !stored.map_or(Ok(true), StoredBackup::is_of_cluster)? {
                 let rule = "it has join and no members.voters: name the voters of the new cluster";
                 return Err(wrong(rule.to_owned()));
             }

@@ -4,21 +4,28 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use synod::node::{KV, NodeConfig};
+use synod::services::ProgramMachines;
 use synod::services::kv::Map;
 
 use super::cluster;
+use super::coverage::print_coverage;
 use super::description::{Description, STANDARD_STREAM, verify, verify_input};
 use super::destination::Destination;
 use super::listing::print_list;
 use super::location::BackupLocation;
 use super::online;
+use super::point::PointReader;
 use super::report::{report, warn_of_gaps};
+use super::restore_time::RestoreTime;
 use super::stored::StoredBackup;
 use crate::cli::connection::{Connection, GroupOption};
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print};
 
-/// Saves a whole cluster or one map to a file, or checks or lists such files.
+/// An option that requires --at names these too, because clap drops a requirement that conflicts with a given option.
+const NOT_WITH_AT: [&str; 5] = ["all", "skip", "check", "list", "group"];
+
+/// Saves a whole cluster or one map to a file, checks or lists such files, or makes one from a continuous backup.
 ///
 /// The cluster serves requests meanwhile. The backup contains every write that was acknowledged before it began. If a node
 /// fails, the command begins again at the next one in --addr.
@@ -27,12 +34,16 @@ use crate::cli::output::{Form, note, print};
   synod backup shop.backup --all
   synod backup shop.backup --check
   synod backup s3://backups/shop --list
+  synod backup s3://backups/shop --at 2026-12-24T18:00:00Z before.backup
 
 A bucket needs AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.")]
 pub struct BackupCommand {
     /// Backup file, or `s3://BUCKET/NAME`. It appears when it is complete, and never replaces an existing file. `-` is standard
     /// output with --all, and standard input with --check.
     file: PathBuf,
+    /// With --at, the backup to write: a file, `s3://BUCKET/NAME` or `-`.
+    #[arg(requires = "at", conflicts_with_all = NOT_WITH_AT)]
+    output: Option<PathBuf>,
     /// Save the whole running cluster: maps, registers, entities and replicated services. Without it, the file has one map.
     #[arg(long)]
     all: bool,
@@ -42,10 +53,18 @@ pub struct BackupCommand {
     /// Check an existing backup, and show what it contains. With --all, a backup of one map fails the check.
     #[arg(long)]
     check: bool,
-    /// List the backups in FILE, which is a directory or `s3://BUCKET/PREFIX`, from the oldest on. --config then only gives the
-    /// settings of the bucket.
+    /// List the backups in FILE, which is a directory or `s3://BUCKET/PREFIX`, from the oldest on, and the times that a
+    /// continuous backup covers. --config then only gives the settings of the bucket.
     #[arg(long, conflicts_with_all = ["all", "skip", "check"])]
     list: bool,
+    /// Write to OUTPUT the last point up to this time of the continuous backup in FILE, which is a directory or
+    /// `s3://BUCKET/PREFIX`. TIME is `latest`, a time with its zone, or an age such as '10m ago'. It needs room in TMPDIR.
+    #[arg(long, value_name = "TIME", value_parser = RestoreTime::parse, requires = "output")]
+    #[arg(conflicts_with_all = NOT_WITH_AT)]
+    at: Option<RestoreTime>,
+    /// With --at, go on although some parts stay as old as the last full backup, or a later file with erasures is damaged.
+    #[arg(long, requires = "at", conflicts_with_all = NOT_WITH_AT)]
+    accept_loss: bool,
     /// Take the backup from the directory of a stopped node with this configuration file. If all nodes are stopped, back up a
     /// majority, and keep the file with the highest term, then index.
     #[arg(long, value_name = "FILE", conflicts_with = "check")]
@@ -70,14 +89,25 @@ impl BackupCommand {
     /// # Errors
     /// One sentence on what was refused, is damaged, or did not answer.
     pub fn run(self, form: Form) -> Result<(), Failure> {
+        self.run_with_machines(&[], form)
+    }
+
+    /// As [`run`](Self::run), in a program whose services declare these state machines.
+    pub(crate) fn run_with_machines(self, machines: &[&ProgramMachines], form: Form) -> Result<(), Failure> {
         if self.list {
-            return print_list(&BackupLocation::of_command(&self.file, self.config.as_deref())?, form);
+            let location = BackupLocation::of_command(&self.file, self.config.as_deref())?;
+            print_list(&location, form)?;
+            return print_coverage(&location, form);
         }
         if let Some(conflict) = self.conflict() {
             return Err(Failure::new(conflict));
         }
-        let (description, bytes) = if self.check { self.verify()? } else { self.take()? };
-        let text = report(&self.file, &description, bytes, form)?;
+        let (description, bytes) = match self.at {
+            Some(at) => self.fold(at, machines)?,
+            None if self.check => self.verify()?,
+            None => self.take()?,
+        };
+        let text = report(self.backup_file(), &description, bytes, form)?;
         if self.is_stream() && !self.check {
             note(text);
         } else {
@@ -87,8 +117,13 @@ impl BackupCommand {
         Ok(())
     }
 
+    /// The backup that the command writes or checks.
+    fn backup_file(&self) -> &Path {
+        self.output.as_deref().unwrap_or(&self.file)
+    }
+
     fn is_stream(&self) -> bool {
-        self.file == Path::new(STANDARD_STREAM)
+        self.backup_file() == Path::new(STANDARD_STREAM)
     }
 
     fn conflict(&self) -> Option<&'static str> {
@@ -98,7 +133,7 @@ impl BackupCommand {
             Some("--all needs a running cluster: leave out --config, or --all for one map of a stopped node")
         } else if !self.skip.is_empty() && (!self.all || self.check) {
             Some("--skip applies only when you take a backup with --all")
-        } else if self.is_stream() && !self.all && !self.check {
+        } else if self.is_stream() && !self.all && !self.check && self.at.is_none() {
             Some("only a backup with --all goes to standard output: add --all, or name a file")
         } else {
             None
@@ -139,8 +174,20 @@ impl BackupCommand {
         Ok(taken)
     }
 
+    fn fold(&self, at: RestoreTime, machines: &[&ProgramMachines]) -> Result<(Description, u64), Failure> {
+        let mut destination = self.destination()?;
+        let config = self.config.as_deref();
+        let location = BackupLocation::of_command(&self.file, config)?;
+        let points = PointReader { location, config, machines, skip: &[], accepts_loss: self.accept_loss };
+        let (stored, _) = points.fold(at.time_ms())?;
+        let (mut source, bar) = stored.open("writing")?;
+        let folded = destination.copy(&mut source, |copied, name| verify(copied, name, &bar))??;
+        destination.keep()?;
+        Ok(folded)
+    }
+
     fn destination(&self) -> Result<Destination, Failure> {
-        Destination::at(&self.file, self.config.as_deref())
+        Destination::at(self.backup_file(), self.config.as_deref())
     }
 }
 

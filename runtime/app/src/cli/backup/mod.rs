@@ -2,14 +2,18 @@
 
 mod cluster;
 mod command;
+mod coverage;
 mod description;
 mod destination;
 mod listing;
 mod location;
 mod newest;
 mod online;
+mod point;
 mod progress;
 mod report;
+mod restore_time;
+mod scratch;
 mod stored;
 mod target;
 
@@ -20,8 +24,10 @@ pub(crate) use listing::{
     ListedBackup, ListedState, MARKER, PARTIAL, TAG, after, list, name_suffix, parse_name, tag_of,
 };
 pub(crate) use location::BackupLocation;
-pub(crate) use newest::newest_complete;
+pub(crate) use newest::{newest_complete, newest_point};
+pub(crate) use point::PointReader;
 pub(crate) use progress::bar;
 pub use report::utc;
 pub(crate) use report::{described, left_out, parts_table, warn_of_differing, warn_of_gaps};
+pub(crate) use restore_time::RestoreTime;
 pub(crate) use stored::StoredBackup;

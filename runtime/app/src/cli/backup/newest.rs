@@ -1,4 +1,4 @@
-//! Chooses the newest complete backup in a directory or a bucket.
+//! Chooses the newest complete backup, or the latest point, in a directory or a bucket.
 //!
 //! The choice depends only on the stored files, so all founders of a cluster make the same one.
 
@@ -8,6 +8,7 @@ use std::path::Path;
 use super::description::Description;
 use super::listing::{ListedBackup, ListedHeader, ListedState, header_of, list, skip_damaged};
 use super::location::BackupLocation;
+use super::point::PointReader;
 use super::stored::StoredBackup;
 use crate::cli::failure::Failure;
 use crate::cli::output::warn;
@@ -22,13 +23,42 @@ pub(crate) fn newest_complete<'a>(
 ) -> Result<StoredBackup<'a>, Failure> {
     let location = BackupLocation::of_command(place, Some(config))?;
     let backups = list(&location, &location.names("")?, None)?;
-    for backup in backups.iter().rev() {
-        let path = place.join(&backup.name);
+    newest_since(0, (&location, &backups), Some(config), cluster, skip)?.ok_or_else(|| none_complete(place))
+}
+
+/// As [`newest_complete`], but folds the latest point of a continuous backup if no complete backup is newer. Says which it took.
+pub(crate) fn newest_point<'a>(points: &PointReader<'a>, cluster: &str) -> Result<StoredBackup<'a>, Failure> {
+    let (location, latest_ms) = (&points.location, points.latest_ms()?);
+    let backups = list(location, &location.names("")?, None)?;
+    let (since_ms, skip) = (latest_ms.map_or(0, |it| it + 1), points.skip.iter().cloned().collect());
+    if let Some(stored) = newest_since(since_ms, (location, &backups), points.config, cluster, &skip)? {
+        warn(&format!("the newest complete backup is {}", stored.place.display()));
+        return Ok(stored);
+    }
+    if latest_ms.is_none() {
+        return Err(none_complete(&location.path));
+    }
+    let (stored, report) = points.fold(None)?;
+    if report.header.cluster != cluster {
+        check_one_cluster(location, &backups, &report.header.cluster)?;
+    }
+    Ok(stored)
+}
+
+fn newest_since<'a>(
+    since_ms: u64,
+    (location, backups): (&BackupLocation, &[ListedBackup]),
+    config: Option<&'a Path>,
+    cluster: &str,
+    skip: &BTreeSet<String>,
+) -> Result<Option<StoredBackup<'a>>, Failure> {
+    for backup in backups.iter().rev().take_while(|it| it.taken_ms >= since_ms) {
+        let path = location.path.join(&backup.name);
         if matches!(backup.state, ListedState::Incomplete | ListedState::OneMap) {
             warn(&format!("skipping {}: it is incomplete", path.display()));
             continue;
         }
-        let stored = StoredBackup::new(&path, Some(config));
+        let stored = StoredBackup::new(&path, config);
         let (mut source, bar) = stored.open("verifying")?;
         let verified = Description::of_cluster(&mut source, &path);
         bar.finish_and_clear();
@@ -42,15 +72,19 @@ pub(crate) fn newest_complete<'a>(
         if let Description::Cluster(header, _) = &description
             && header.cluster != cluster
         {
-            check_one_cluster(&location, &backups, &header.cluster)?;
+            check_one_cluster(location, backups, &header.cluster)?;
         }
-        let Some(gaps) = description.gaps(skip) else { return Ok(stored) };
+        let Some(gaps) = description.gaps(skip) else { return Ok(Some(stored)) };
         warn(&format!("skipping {}: {gaps}", path.display()));
     }
+    Ok(None)
+}
+
+fn none_complete(place: &Path) -> Failure {
     let place = place.display();
-    Err(Failure::new(format!(
+    Failure::new(format!(
         "{place}: it has no complete backup of a whole cluster: see `backup --list`, or give --skip for the parts that it may lack"
-    )))
+    ))
 }
 
 /// A restore may rename a cluster, but has to know which one.

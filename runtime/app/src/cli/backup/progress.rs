@@ -1,4 +1,4 @@
-//! A progress bar for the bytes of a backup. It goes to standard error, and only to a terminal.
+//! Progress bars for the work on a backup. They go to standard error, and only to a terminal.
 
 use std::io::{IsTerminal, Read};
 
@@ -16,6 +16,12 @@ pub(crate) fn bar(bytes: Option<u64>, verb: &'static str) -> ProgressBar {
     };
     let style = ProgressStyle::with_template(style).unwrap_or_else(|_| ProgressStyle::default_bar());
     bar.with_style(style).with_message(verb)
+}
+
+/// A bar for so many steps. It clears itself when it is dropped.
+pub(super) fn steps(count: usize, verb: &'static str) -> ProgressBar {
+    let style = ProgressStyle::with_template("{msg} {wide_bar} {percent} %  {eta} left");
+    bar(Some(count as u64), verb).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }
 
 /// A reader that moves the bar.

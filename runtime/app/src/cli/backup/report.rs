@@ -58,6 +58,7 @@ pub(super) fn report(
             Form::People,
         ) => {
             let state = match (is_complete, contents.differing.is_empty()) {
+                (true, true) if !contents.stale.is_empty() => "intact but partly older",
                 (true, true) => "whole",
                 (true, false) => "intact but in doubt",
                 (false, _) => "intact but incomplete",
@@ -73,7 +74,7 @@ pub(super) fn report(
         (
             Description::Cluster(
                 header,
-                ArchiveContents { parts, left_out, silent, is_moment, is_final, differing, .. },
+                ArchiveContents { parts, left_out, silent, is_moment, is_final, differing, stale, .. },
             ),
             Form::Programs,
         ) => {
@@ -82,6 +83,7 @@ pub(super) fn report(
                 "cluster": header.cluster, "node": header.node, "program": header.program,
                 "taken_ms": header.taken_ms, "parts": parts, "left_out": left_out, "silent": silent,
                 "complete": is_complete, "moment": is_moment, "final": is_final, "differing": differing,
+                "stale": stale,
             });
             report.to_string()
         }
@@ -90,7 +92,7 @@ pub(super) fn report(
 
 /// Warns on standard error of what a backup of a whole cluster lacks, or may lack.
 pub(crate) fn warn_of_gaps(description: &Description) {
-    let Description::Cluster(_, ArchiveContents { parts, left_out, silent, is_moment, differing, .. }) =
+    let Description::Cluster(_, ArchiveContents { parts, left_out, silent, is_moment, differing, stale, .. }) =
         description
     else {
         return;
@@ -98,6 +100,12 @@ pub(crate) fn warn_of_gaps(description: &Description) {
     warn_of_differing(differing);
     if !is_moment && parts.iter().any(|part| part.name.starts_with("entities/")) {
         warn("the entities are not of one moment: nodes ran an earlier release, or answered too slowly");
+    }
+    if !stale.is_empty() {
+        let parts = stale.join(", ");
+        warn(&format!(
+            "these parts are older than the rest, and lack the writes since their full backup: {parts}"
+        ));
     }
     if !left_out.is_empty() {
         let parts = left_out.join(", ");
@@ -138,6 +146,11 @@ pub(crate) fn parts_table(parts: &[ArchivePart]) -> String {
 pub fn utc(seconds: u64) -> String {
     let time = i64::try_from(seconds).ok().and_then(|it| OffsetDateTime::from_unix_timestamp(it).ok());
     time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_else(|| seconds.to_string())
+}
+
+/// Milliseconds since 1970, in the form `2026-12-24T18:00:00.250Z`.
+pub(super) fn utc_ms(time_ms: u64) -> String {
+    format!("{}.{:03}Z", utc(time_ms / 1000).trim_end_matches('Z'), time_ms % 1000)
 }
 
 impl Report {

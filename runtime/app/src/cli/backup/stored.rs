@@ -36,11 +36,16 @@ impl<'a> StoredBackup<'a> {
             |error: io::Error| Failure::at(&std::env::temp_dir(), "keep a backup there (TMPDIR)", error);
         let folder = tempfile::tempdir().map_err(unkept)?;
         let mut destination = Destination::file(&folder.path().join("backup"))?;
-        let downloaded = OnceCell::from(File::open(&destination.name).map_err(unkept)?);
+        let file = File::open(&destination.name).map_err(unkept)?;
         // The file loses its name before it gets data, so a kill leaves none behind.
         drop(folder);
         cluster::take(connection, skip, &mut destination)?;
-        Ok(Self { place: PathBuf::from("the cluster's backup"), config: None, downloaded })
+        Ok(Self::of_file(Path::new("the cluster's backup"), file))
+    }
+
+    /// A backup in a temporary file. `place` names it in errors.
+    pub(super) fn of_file(place: &Path, file: File) -> Self {
+        Self { place: place.to_owned(), config: None, downloaded: OnceCell::from(file) }
     }
 
     /// Reads it to its end. Gives its length too.

@@ -1,0 +1,42 @@
+//! Prints the times that a continuous backup covers, and the holes between them.
+
+use serde_json::json;
+
+use super::location::BackupLocation;
+use super::report::utc_ms;
+use crate::cli::failure::Failure;
+use crate::cli::output::{Form, print, print_json};
+use crate::cli::table::{Align, Table};
+
+/// Prints a table, or one JSON object for each span and each hole. Prints nothing for a place without segments.
+pub(super) fn print_coverage(location: &BackupLocation, form: Form) -> Result<(), Failure> {
+    let spans = location.index()?.spans();
+    let mut table = Table::new(&[
+        ("from", Align::Left),
+        ("to", Align::Left),
+        ("state", Align::Left),
+        ("points", Align::Right),
+        ("identity", Align::Left),
+    ]);
+    let mut add = |from_ms: u64, to_ms: u64, points: usize, identity: Option<&str>| {
+        let state = if identity.is_some() { "covered" } else { "hole" };
+        if form == Form::Programs {
+            return print_json(
+                &json!({ "state": state, "from_ms": from_ms, "to_ms": to_ms, "points": points, "identity": identity }),
+            );
+        }
+        let identity = identity.unwrap_or_default().to_owned();
+        table.row(vec![utc_ms(from_ms), utc_ms(to_ms), state.to_owned(), points.to_string(), identity]);
+        Ok(())
+    };
+    // The spans of two identities may overlap.
+    let mut covered_ms: Option<u64> = None;
+    for span in &spans {
+        if let Some(end_ms) = covered_ms.filter(|end_ms| *end_ms < span.from_ms) {
+            add(end_ms, span.from_ms, 0, None)?;
+        }
+        add(span.from_ms, span.to_ms, span.points, Some(&span.timeline))?;
+        covered_ms = covered_ms.max(Some(span.to_ms));
+    }
+    if form == Form::People && !spans.is_empty() { print(format!("\n{}", table.render())) } else { Ok(()) }
+}
