@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from s3_store import KEY_ID, SECRET, Proxy, Store
 from sandbox import HOST, Sandbox, request, sandbox, serve
-from shop_backup import SavedShop, lose_all_disks
+from shop_backup import NODES, SavedShop, lose_all_disks
 
 # Two parts of an upload.
 VALUES = [os.urandom(1_000_000) for _ in range(9)]
@@ -211,7 +211,11 @@ def continuous(box: Sandbox) -> None:
     box.until("ten intervals without an upload", uploads_nothing)
     Proxy.faults = {}
     shop.await_saved()
+    box.kill(*NODES)
+    # As if a segment were pruned during the fold.
+    Proxy.faults = {r"^GET /backups/log/segments/\S*\.segment": ["404 NoSuchKey"] * 2}
     folded = json.loads(box.run("synod backup s3://backups/log --at latest s3://backups/point --json"))
+    assert not any(Proxy.faults.values())
     assert json.loads(box.run("synod backup s3://backups/point --check --json"))["taken_ms"] == folded["taken_ms"]
 
 

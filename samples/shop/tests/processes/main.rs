@@ -7,6 +7,7 @@ mod deploy;
 mod export;
 mod mock_provider;
 mod patch;
+mod point;
 mod postgres;
 mod schedule;
 mod schema;

@@ -1,0 +1,119 @@
+//! `backup --at` and `restore --at`, on a continuous backup.
+
+use std::fs;
+use std::process::Stdio;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use synod_app::prelude::serde_json::{self, Value};
+use synod_testkit::until;
+
+use crate::Shop;
+use crate::site::Site;
+
+const SETTINGS: [&str; 2] = ["backup.directory=kept", "backup.log_interval_ms=1000"];
+
+/// Waits for a point that has all earlier writes, and returns its time as the list prints it.
+fn await_point(site: &Site, shop: &Shop) -> String {
+    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
+    let list = |line: &str| String::from_utf8(site.run(line, Stdio::null()).stdout).unwrap();
+    until("a new point is listed", || {
+        // An idle cluster takes no point.
+        shop.ok("POST /payment/create_user");
+        let last: Value = serde_json::from_str(list("backup kept --list --json").lines().last()?).unwrap();
+        (last["to_ms"].as_u64()? > now_ms).then_some(())
+    });
+    list("backup kept --list").lines().last().unwrap().split_whitespace().nth(1).unwrap().to_owned()
+}
+
+/// Expects a failure with this cause, which writes nothing.
+fn fails(site: &Site, line: &str, cause: &str) {
+    let (before, output) = (site.names("."), site.run(line, Stdio::null()));
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert!(!output.status.success() && said.lines().last().unwrap().contains(cause), "{line}: {said}");
+    assert_eq!((site.names("."), output.stdout), (before, Vec::new()), "{line}");
+}
+
+/// The paths of the segments, from the oldest on.
+fn segments(site: &Site) -> Vec<String> {
+    let mut names = site.names("kept/segments");
+    names.retain(|name| name.ends_with(".segment"));
+    names.sort_by_key(|name| name.split('.').nth(2).unwrap().parse::<u64>().unwrap());
+    names.iter().map(|name| format!("kept/segments/{name}")).collect()
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_mistake_is_undone_and_a_later_erasure_holds() {
+    let site = Site::new();
+    let shop = site.start("east", &SETTINGS);
+    await_point(&site, &shop);
+    shop.ok("POST /stock/batch_init/3/10/1");
+    let before = await_point(&site, &shop);
+    shop.ok("POST /stock/subtract/0/10");
+    shop.ok("POST /stock/subtract/1/10");
+    assert_eq!(shop.request("http", 0, "DELETE /admin/entities/entity?kind=stock&id=2").0, 200);
+    await_point(&site, &shop);
+
+    let folded = site.json(&format!("backup kept --at {before} before"));
+    assert_eq!(folded, site.json("backup before --check"));
+    site.refuses(&format!("backup kept --at {before} before"), "it is there already");
+    site.refuses("backup kept --at 2020-01-01T00:00Z early", "its first point is");
+    let patch = |id| format!("patch stock {id} --backup before --addr {}", shop.addresses());
+    site.json(&format!("{} --write {}", patch(0), site.json(&patch(0))["version"].as_str().unwrap()));
+    site.refuses(&patch(2), "no such id");
+    await_point(&site, &shop);
+    drop(shop);
+
+    site.refuses("restore kept --newest --config east.toml", "east");
+    for (point, pieces) in [("--newest", [10, 0]), (&*format!("--at {before}"), [10, 10])] {
+        fs::remove_dir_all(site.path("east")).unwrap();
+        site.json(&format!("restore kept {point} --config east.toml"));
+        let shop = site.start("east", &[]);
+        assert_eq!([0, 1].map(|id| shop.ok(&format!("GET /stock/find/{id}"))["stock"].clone()), pieces);
+        shop.refuses("GET /stock/find/2", "no such item");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_damaged_or_missing_segment_is_never_a_silent_gap() {
+    let site = Site::new();
+    let shop = site.start("east", &SETTINGS);
+    let early = await_point(&site, &shop);
+    for _ in 0..3 {
+        await_point(&site, &shop);
+    }
+    drop(shop);
+    fs::remove_dir_all(site.path("east")).unwrap();
+    let id = |file| site.json(&format!("backup kept --at latest {file}"))["id"].clone();
+    assert_eq!(id("one"), id("another"), "each machine has to restore the same backup");
+    site.refuses("restore kept --at 1sago --partly --config east.toml", "another point on each machine");
+
+    let victim = site.path(&segments(&site).into_iter().nth_back(1).unwrap());
+    let (name, mut bytes) = (victim.file_name().unwrap().to_str().unwrap(), fs::read(&victim).unwrap());
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    fs::write(&victim, bytes).unwrap();
+    fails(&site, "backup kept --at latest out --accept-loss", name);
+    fails(&site, "restore kept --newest --config east.toml", name);
+    fails(&site, &format!("backup kept --at {early} out"), "erased after the point may come back");
+    site.json(&format!("backup kept --at {early} accepted --accept-loss"));
+
+    fs::remove_file(&victim).unwrap();
+    fails(&site, "backup kept --at latest out", "is missing");
+    fails(&site, "restore kept --newest --config east.toml", "is missing");
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_newest_is_a_full_backup_if_that_is_later_than_the_last_point() {
+    let site = Site::new();
+    let shop = site.start("east", &SETTINGS);
+    await_point(&site, &shop);
+    drop(shop);
+    let shop = site.start("east", &[]);
+    site.json(&format!("backup kept/later --all --addr {}", shop.addresses()));
+    drop(shop);
+    fs::remove_dir_all(site.path("east")).unwrap();
+    assert_eq!(site.json("restore kept --newest --config east.toml")["file"], "kept/later");
+}
