@@ -12,7 +12,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use synod_protocols::raft::simulation::{Failure, Options, Outcome, RARE_PATHS, run};
+use synod_protocols::raft::simulation::{Failure, Options, Outcome, RARE_PATHS, run, run_pinned};
 use synod_protocols::sim::{FaultKind, Profile, Report};
 
 use crate::seeds::seeds_or;
@@ -72,6 +72,16 @@ fn add(report: &mut Report, outcome: &Outcome) {
 fn the_first_seeds_pass() {
     for seed in 0..4 {
         run_seed(seed, &Options::default());
+    }
+}
+
+#[test]
+#[ignore = "step sweep_raft: chooses its seeds"]
+fn pinned_logs_are_kept_through_all_faults() {
+    for seed in seeds_or(QUICK) {
+        if let Some(failure) = run_pinned(seed, &Options { tail: 0, ..options() }).failure {
+            fail(&failure);
+        }
     }
 }
 

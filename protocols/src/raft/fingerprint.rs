@@ -209,6 +209,10 @@ fn hash_snapshots(snapshots: &SnapshotState, naming: Naming<'_>, into: &mut impl
         bytes,
         // It matters only beside snapshots of megabytes, which no model has.
         log_bytes: _,
+        // No model pins a log.
+        first_base: _,
+        pin: _,
+        has_pin_moved: _,
         counted_from,
         counted_since,
         spares,

@@ -275,6 +275,10 @@ impl Raft {
                 Timer::Flush => self.flush(now, out),
             }
         }
+        if self.snapshots.has_pin_moved {
+            self.snapshots.has_pin_moved = false;
+            self.forget_contained(now, out);
+        }
     }
 
     fn on_persisted(&mut self, now: Timestamp, id: WriteId, out: &mut Outbox<Self>) {

@@ -50,3 +50,5 @@ pub use restoration::Restoration;
 pub use state::Raft;
 pub use status::{Event, Flaw, Rejection, Role, Status};
 pub use successor_error::SuccessorError;
+#[doc(hidden)]
+pub use tracker::log_pin::LogPin;

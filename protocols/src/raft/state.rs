@@ -18,6 +18,7 @@ use crate::raft::message::Epoch;
 use crate::raft::record::Record;
 use crate::raft::status::{Event, Rejection, Role, Status};
 use crate::raft::tracker::configurations::Configurations;
+use crate::raft::tracker::log_pin::LogPin;
 use crate::raft::tracker::pending_proposals::PendingProposals;
 use crate::raft::tracker::pre_vote_rounds::PreVoteRounds;
 use crate::raft::tracker::removal_backoff::RemovalBackoff;
@@ -136,6 +137,12 @@ pub(crate) struct SnapshotState {
     pub(crate) bytes: u64,
     /// Estimated bytes of the applied entries that are still in the log.
     pub(crate) log_bytes: u64,
+    /// The base of the log when this machine started.
+    pub(crate) first_base: LogIndex,
+    /// In a box, because most of a node's thousands of groups have none.
+    pub(crate) pin: Option<Box<LogPin>>,
+    /// Whether the pin has changed since the last timeout.
+    pub(crate) has_pin_moved: bool,
     /// From where the policy counts entries.
     pub(crate) counted_from: LogIndex,
     /// From which log time on it counts.

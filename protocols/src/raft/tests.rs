@@ -10,6 +10,7 @@ mod hostile;
 mod leases;
 mod logs;
 mod partitions;
+mod pins;
 mod reads;
 mod snapshots;
 mod storage;

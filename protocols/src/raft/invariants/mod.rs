@@ -19,6 +19,7 @@ mod matched_is_durable;
 mod monotone;
 mod node_sample;
 mod one_change;
+mod pinned_log;
 mod snapshot_configuration;
 mod state_machine_safety;
 mod suite;

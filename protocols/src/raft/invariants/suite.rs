@@ -18,6 +18,7 @@ use crate::raft::invariants::log_matching::LogMatching;
 use crate::raft::invariants::matched_is_durable::MatchedIsDurable;
 use crate::raft::invariants::monotone::Monotone;
 use crate::raft::invariants::one_change::OneChange;
+use crate::raft::invariants::pinned_log::PinnedLog;
 use crate::raft::invariants::snapshot_configuration::SnapshotConfiguration;
 use crate::raft::invariants::state_machine_safety::StateMachineSafety;
 use crate::sim::{Invariant, StepView, Violation};
@@ -27,6 +28,7 @@ use crate::sim::{Invariant, StepView, Violation};
 pub struct Suite {
     monotone: Monotone,
     bounds: Bounds,
+    pinned_log: PinnedLog,
     durable_ballot: DurableBallot,
     durable_election: DurableElection,
     election_safety: ElectionSafety,
@@ -45,10 +47,11 @@ pub struct Suite {
 }
 
 impl Suite {
-    fn each<A>(&mut self) -> [&mut dyn Invariant<Raft, A>; 17] {
+    fn each<A>(&mut self) -> [&mut dyn Invariant<Raft, A>; 18] {
         [
             &mut self.monotone,
             &mut self.bounds,
+            &mut self.pinned_log,
             &mut self.durable_ballot,
             &mut self.durable_election,
             &mut self.election_safety,

@@ -6,6 +6,7 @@
 mod client;
 mod client_behaviour;
 mod exactly_once;
+mod log_reader;
 mod operator;
 mod options;
 mod rare_paths;
@@ -21,5 +22,7 @@ pub use client::{Action, Seen};
 pub use options::Options;
 pub use rare_paths::RARE_PATHS;
 pub use reduction::{Quiet, Reduction, ReductionError};
+#[doc(hidden)]
+pub use run::run_pinned;
 pub use run::{Failure, Outcome, run};
 pub use shrink::{Shrunk, shrink};

@@ -12,6 +12,7 @@ use crate::raft::Raft;
 use crate::raft::invariants::Suite;
 use crate::raft::simulation::client::{Action, Seen};
 use crate::raft::simulation::exactly_once;
+use crate::raft::simulation::log_reader::LogReader;
 use crate::raft::simulation::operator::{OPERATOR, Operator};
 use crate::raft::simulation::options::Options;
 use crate::raft::simulation::required_disks::least_core;
@@ -85,6 +86,12 @@ pub fn run(seed: u64, options: &Options) -> Outcome {
     outcome
 }
 
+/// As [`run`], while a reader outside the group pins the logs of all nodes.
+#[must_use]
+pub fn run_pinned(seed: u64, options: &Options) -> Outcome {
+    RaftRun { reader: Some(LogReader::new(seed)), ..RaftRun::new(seed, options, options.tail) }.finish()
+}
+
 struct RaftRun<'a> {
     seed: u64,
     options: &'a Options,
@@ -92,6 +99,7 @@ struct RaftRun<'a> {
     suite: Suite,
     workload: Workload,
     operator: Operator,
+    reader: Option<LogReader>,
     schedule: Schedule,
     /// The nodes that are made well when the faults end.
     core: BTreeSet<NodeId>,
@@ -119,7 +127,18 @@ impl<'a> RaftRun<'a> {
         schedule.heals_all |= !witnesses.is_empty();
         let operator = Operator::new(rng, workload.operator(), [founders, nodes], witnesses, &mut world);
         let (suite, core) = (Suite::default(), BTreeSet::new());
-        Self { seed, options, world, suite, workload, operator, schedule, core, election_timeout }
+        Self {
+            seed,
+            options,
+            world,
+            suite,
+            workload,
+            operator,
+            reader: None,
+            schedule,
+            core,
+            election_timeout,
+        }
     }
 
     fn finish(mut self) -> Outcome {
@@ -299,6 +318,9 @@ impl SeedRunner<Raft, Lists> for RaftRun<'_> {
             Some(Step::Node(node)) => {
                 self.suite.check(&self.world.scene(node))?;
                 self.workload.hear(&mut self.world)?;
+                if let Some(reader) = &mut self.reader {
+                    reader.visit(&mut self.world, node);
+                }
             }
             Some(Step::Alarm(OPERATOR)) => self.operator.act(&mut self.world),
             Some(Step::Alarm(alarm)) => self.workload.alarm(&mut self.world, alarm),

@@ -30,6 +30,9 @@ impl SnapshotState {
             index,
             bytes: 0,
             log_bytes: 0,
+            first_base: index,
+            pin: None,
+            has_pin_moved: false,
             counted_from: index,
             counted_since: time,
             spares: false,
@@ -231,7 +234,7 @@ impl Raft {
     }
 
     /// Forgets what the newest snapshot contains, but for the tail that may stay while there is room. Says whether it was anything.
-    fn forget_contained(&mut self, now: Timestamp, out: &mut Outbox<Self>) -> bool {
+    pub(crate) fn forget_contained(&mut self, now: Timestamp, out: &mut Outbox<Self>) -> bool {
         let index = self.snapshots.index;
         let upto = if self.space {
             let few = LogIndex(index.0.saturating_sub(self.config.keep_entries));
@@ -239,6 +242,7 @@ impl Raft {
         } else {
             index
         };
+        let upto = self.within_pin(upto);
         let forgets = upto > self.log.base().index && self.snapshots.installing.is_none();
         if forgets {
             self.snapshots.log_bytes = self.log_bytes_after(upto);

@@ -2,4 +2,5 @@
 
 pub(crate) mod lending;
 pub(crate) mod lifecycle;
+mod pinning;
 mod retention;

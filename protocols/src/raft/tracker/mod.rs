@@ -3,6 +3,7 @@
 pub(crate) mod configurations;
 pub(crate) mod lease_promises;
 pub(crate) mod log_growth;
+pub(crate) mod log_pin;
 pub(crate) mod pending_proposals;
 pub(crate) mod pre_vote_rounds;
 pub(crate) mod progress;
