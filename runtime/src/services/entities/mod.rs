@@ -146,6 +146,8 @@ pub use admin::workflow_reports::{StepReport, WorkflowPage, WorkflowReport};
 pub(crate) use backup::cut::EntityBackup;
 #[doc(hidden)]
 pub use backup::json_export::{ExportFilter, ExportReport};
+pub(crate) use backup::later_erasures::LaterErasures;
+pub(crate) use backup::shard_replay::ShardReplay;
 #[doc(hidden)]
 pub use backup::trial_report::{BackupTrial, TrialCount};
 pub use collections::collection::Collection;

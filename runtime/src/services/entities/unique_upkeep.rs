@@ -4,6 +4,7 @@
 //! So a late free spares a later claim, and an erasure needs no code of the program.
 
 use std::any::Any;
+use std::io;
 
 use bytes::Bytes;
 
@@ -18,7 +19,7 @@ use crate::services::entities::name::id_of;
 use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange};
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::rows::keys::RowSpace;
-use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
+use crate::services::entities::persistence::rows::scan::{RowScan, RowView, ScannedRows};
 use crate::services::entities::row_access::state_change;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::shard_turn::{Changed, ShardTurn};
@@ -79,6 +80,20 @@ pub(crate) fn claim_removal(turn: &mut dyn ShardTurn, entity: &str) -> Result<Ve
         release(entity, unique.name, held.map_err(|unread| turn.want_rows(entity, unread))?, &mut changes);
     }
     Ok(changes)
+}
+
+/// The same for one value, in a shard that does not run. Blocks.
+pub(crate) fn stored_claim_removal(rows: &RowView, entity: &str, name: &str) -> io::Result<Vec<ShardChange>> {
+    let mut changes = Vec::new();
+    release(entity, name, rows.read(&[], &RowScan::of_key(&row_of(entity, name)))?, &mut changes);
+    Ok(changes)
+}
+
+/// If `update` lets an entity hold a claim: the change that frees the claim instead.
+pub(crate) fn free_in_place_of(entity: &str, update: &RowUpdate) -> Option<ShardChange> {
+    let RowUpdate::Put { key, value } = update else { return None };
+    let (name, _) = str::from_utf8(RowSpace::Claims.strip(key)?).ok()?.split_once('/')?;
+    Some(ShardChange::Entity { name: entity.to_owned(), deed: send(entity, name, value, ClaimAction::Free) })
 }
 
 /// Why a turn must not take effect together with only these calls.

@@ -88,6 +88,9 @@ impl RestoreOptions {
         if contents.is_trial_copy && !self.accepts_loss {
             return Err("it is the backup of a copy for trying, which drops reminders: restore a backup of the original, or give --accept-loss".to_owned());
         }
+        if !contents.lost.is_empty() && !self.accepts_loss {
+            return Err("it lacks damaged data, so its states, rows and indexes may contradict each other: export it and import the lines, or give --accept-loss".to_owned());
+        }
         if self.shards.is_empty() || self.accepts_loss {
             return Ok(());
         }
@@ -183,7 +186,8 @@ fn unpack(
     let id = options.skip.iter().fold(archive.header().id, |id, part| id ^ stable_hash(part.as_bytes()));
     let id =
         options.shards.iter().fold(id, |id, (pool, to)| id ^ stable_hash(format!("{pool}={to}").as_bytes()));
-    let header = ArchiveHeader { id, floor: options.floor, ..archive.header().clone() };
+    let floor = options.floor.max(archive.header().floor);
+    let header = ArchiveHeader { id, floor, ..archive.header().clone() };
     while let Some(mut section) = archive.next_section()? {
         if options.keeps(&section.part) {
             if !options.shards.is_empty() && PoolName::is_backup_part(&section.part) {

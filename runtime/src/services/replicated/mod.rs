@@ -21,6 +21,7 @@ mod node;
 mod overview;
 mod payload;
 mod proof;
+mod replay;
 mod request;
 mod routing;
 mod session_pool;
@@ -61,8 +62,9 @@ pub use membership::no_successor::NoSuccessor;
 pub use membership::unfit::Unfit;
 pub(crate) use node::founding_of;
 pub use overview::Overview;
-pub(crate) use payload::{pack, reply_in};
+pub(crate) use payload::{body as command_in, pack, reply_in};
 pub use proof::Proof;
+pub(crate) use replay::{OpenReplay, StateReplay, replay_entries};
 #[doc(hidden)]
 pub use request::{Ask, Execute, Executed, LeaderReply, LeaderRequest, Queried};
 #[doc(hidden)]

@@ -16,4 +16,5 @@ mod types;
 mod undeclared;
 
 pub(crate) use initial_state::INITIAL_STATE_KEYS;
+pub(crate) use program::EMPTY_PART_BYTES_MAX;
 pub use program::ProgramMachines;

@@ -10,7 +10,7 @@ use crate::services::entities::DifferenceClass::{Misreads, Refuses, Unchecked};
 use crate::services::entities::{
     ExportReport, PoolName, SchemaDifference, SchemaSection, UNDECLARED, compare_schemas, compare_with_file,
 };
-use crate::services::replicated::part_of_service;
+use crate::services::replicated::{OpenReplay, VOTER_MACHINES, part_of_service};
 use crate::services::state_machine::StateMachine;
 use crate::services::state_machines::backup::MachineBackup;
 use crate::services::state_machines::initial_state::InitialState;
@@ -20,7 +20,7 @@ use crate::wire::SchemaNode;
 
 const NOT_STORED: &str = "its initial state has more than 256 KiB or cannot be written, so the cluster does not store it: make sure that it stays the same";
 /// A store without registers writes one frame with an empty list.
-const EMPTY_PART_BYTES_MAX: u64 = 5;
+pub(crate) const EMPTY_PART_BYTES_MAX: u64 = 5;
 
 /// The state machines that a program declares.
 #[doc(hidden)]
@@ -120,6 +120,12 @@ impl ProgramMachines {
         }
         name_other_parts(&found, contents, pool, report);
         Ok(())
+    }
+
+    /// The part of each in a backup, and the function that reads its state.
+    pub(crate) fn replays(&self) -> Vec<(String, OpenReplay)> {
+        let part = |name: &str| part_of_service(&format!("{VOTER_MACHINES}{name}"));
+        self.types.iter().map(|it| (part(&it.name), it.replay)).collect()
     }
 
     /// That of the last machine.

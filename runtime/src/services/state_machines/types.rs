@@ -1,6 +1,7 @@
 //! The types of a declared state machine, before they are traced.
 
 use crate::services::entities::{KindFacts, MACHINE_SCHEMA};
+use crate::services::replicated::{OpenReplay, StateReplay};
 use crate::services::state_machine::StateMachine;
 use crate::wire::{
     DecodeError, Form, ProgramValue, Rewriter, SchemaNode, TraceFn, decode, probe_type, trace_value,
@@ -16,6 +17,7 @@ pub(super) struct MachineTypes {
     pub(super) removed: &'static [&'static str],
     /// `None` for hand-written snapshots, whose format is unknown.
     pub(super) state: Option<(ReadState, Rewriter)>,
+    pub(super) replay: OpenReplay,
 }
 
 impl MachineTypes {
@@ -32,7 +34,7 @@ impl MachineTypes {
             parts.push(("query", probe_type::<S::Query>));
             parts.push(("answer", probe_type::<S::Answer>));
         }
-        Self { name: name.to_owned(), parts, removed: S::REMOVED, state }
+        Self { name: name.to_owned(), parts, removed: S::REMOVED, state, replay: StateReplay::open::<S> }
     }
 
     /// Its schema, and the facts of that.

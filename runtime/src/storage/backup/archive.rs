@@ -37,7 +37,7 @@ pub struct ArchiveHeader {
     pub program: String,
     /// When it began, in milliseconds since 1970.
     pub taken_ms: u64,
-    /// Fencing tokens and versions continue above this. Only a restore sets it.
+    /// Fencing tokens and versions continue above this. Only a restore and a fold set it.
     #[serde(default)]
     pub floor: u64,
 }
@@ -68,6 +68,9 @@ pub struct ArchiveContents {
     /// The declared state machines whose replicas differed. It has the leader's copy of each, which may be a wrong one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differing: Vec<String>,
+    /// In a backup that was folded from segments: the parts that lack later writes. They are as in its base, or missing if they began since.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stale: Vec<String>,
 }
 
 /// One part of such a backup.
@@ -98,6 +101,7 @@ pub(crate) struct ArchiveEncoder {
     pub(crate) is_final: bool,
     pub(crate) is_trial_copy: bool,
     pub(crate) differing: Vec<String>,
+    pub(crate) stale: Vec<String>,
 }
 
 impl ArchiveEncoder {
@@ -140,9 +144,10 @@ impl ArchiveEncoder {
     pub(crate) fn finish(mut self, left_out: Vec<String>, silent: Vec<String>) -> Bytes {
         let parts = std::mem::take(&mut self.parts);
         let differing = std::mem::take(&mut self.differing);
+        let stale = std::mem::take(&mut self.stale);
         let Self { is_moment, is_final, is_trial_copy, .. } = self;
         let contents =
-            ArchiveContents { parts, left_out, silent, is_moment, is_final, is_trial_copy, differing };
+            ArchiveContents { parts, left_out, silent, is_moment, is_final, is_trial_copy, differing, stale };
         let mut out = BytesMut::new();
         self.frame(kind::CONTENTS, &named(&contents), &mut out);
         out.freeze()

@@ -19,6 +19,7 @@ pub use archive_reader::{ArchiveReader, is_archive};
 pub use fault::BackupFault;
 pub use header::BackupHeader;
 pub use reader::BackupReader;
+pub(super) use restored_parts::FileReader;
 pub use restored_parts::RestoredPart;
 pub(crate) use restored_parts::RestoredParts;
 pub use writer::write_backup;

@@ -36,7 +36,7 @@ pub(crate) struct SectionWriter {
     encoder: ArchiveEncoder,
 }
 
-struct FileReader {
+pub(in crate::storage) struct FileReader {
     file: Box<dyn DiskFile>,
     offset: u64,
 }
@@ -130,7 +130,7 @@ impl RestoredParts {
             .disk
             .open(&path, false)
             .map_err(|source| BackupFault::Read { path: path.clone(), source })?;
-        let mut archive = ArchiveReader::open(BufReader::new(FileReader { file, offset: 0 }), &path)?;
+        let mut archive = ArchiveReader::open(BufReader::new(FileReader::new(file)), &path)?;
         archive.next_section()?;
         Ok(RestoredPart(archive))
     }
@@ -156,6 +156,12 @@ impl RestoredPart {
 impl Read for RestoredPart {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.0.read(buffer)
+    }
+}
+
+impl FileReader {
+    pub(in crate::storage) fn new(file: Box<dyn DiskFile>) -> Self {
+        Self { file, offset: 0 }
     }
 }
 

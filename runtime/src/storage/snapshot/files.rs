@@ -87,6 +87,18 @@ impl Snapshots {
         self.inventory.workers.submit(lane, Box::new(take));
     }
 
+    /// As [`Snapshots::take`], from a reader and on the calling thread.
+    pub(in crate::storage) fn take_at_once(
+        &self,
+        machine: MachineId,
+        meta: SnapshotMeta,
+        state: &mut dyn io::Read,
+        done: impl FnOnce(Result<(SnapshotMeta, u64), SnapshotFault>) + Send + 'static,
+    ) {
+        let copy = |out: &mut dyn io::Write| io::copy(state, out).map(drop);
+        self.inventory.take(SnapshotLane::Ordered, machine, meta, copy, None, done);
+    }
+
     /// What the newest durable snapshot of a machine says of itself.
     #[must_use]
     pub fn newest(&self, machine: MachineId) -> Option<SnapshotMeta> {
@@ -102,6 +114,27 @@ impl Snapshots {
         // Only a machine with an index has runs.
         let newest = self.newest(machine).filter(|_| self.inventory.is_indexed(machine));
         newest.map_or_else(|| snapshot_path(machine), |meta| path_after(machine, meta.index))
+    }
+
+    /// Whether a machine cannot start, because a file that its log relies on is damaged or missing.
+    pub(crate) fn is_unusable(&self, machine: MachineId) -> bool {
+        self.inventory.is_unusable(machine)
+    }
+
+    /// Notes that a machine did not start because of its files. Erasing it then sets them aside.
+    pub(crate) fn note_unusable(&self, machine: MachineId) {
+        self.inventory.note_unusable(machine);
+    }
+
+    /// Begins a search for files that were deleted while they are in use. [`Snapshots::deleted`] has its result later.
+    pub(crate) fn find_deleted(&self) {
+        let inventory = Arc::clone(&self.inventory);
+        self.inventory.submit_transfer(Box::new(move || inventory.find_deleted()));
+    }
+
+    /// One such file of each machine that has any.
+    pub(crate) fn deleted(&self) -> Vec<(MachineId, PathBuf)> {
+        self.inventory.deleted()
     }
 
     /// Whether a machine has a snapshot, or the index of one that is gone.

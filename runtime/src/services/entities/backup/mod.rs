@@ -3,7 +3,9 @@
 pub(crate) mod cut;
 pub(crate) mod export;
 pub(crate) mod json_export;
+pub(crate) mod later_erasures;
 pub(crate) mod restore;
+pub(crate) mod shard_replay;
 mod trial;
 mod trial_conversion;
 pub(crate) mod trial_report;

@@ -13,7 +13,7 @@ use crate::services::entities::persistence::sequential::JournalEntry;
 use crate::services::entities::persistence::side_records::{FAR_REMINDERS, entity_of, split_owner};
 use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::pool::PoolName;
-use crate::wire::SchemaNode;
+use crate::services::entities::stored_schema::schema_rows::unique_owners;
 
 pub(super) struct PoolDivision {
     pub(super) name: PoolName,
@@ -25,13 +25,7 @@ pub(super) struct PoolDivision {
 
 impl PoolDivision {
     pub(super) fn new(name: PoolName, (before, after): (u32, u32), schemas: &[u8]) -> Self {
-        let mut owner_kinds = BTreeMap::new();
-        for kind in str::from_utf8(schemas).ok().and_then(SchemaNode::parse).unwrap_or_default() {
-            for unique in kind.parts.iter().filter_map(|part| part.name.strip_prefix("unique ")) {
-                owner_kinds.insert(unique.to_owned(), kind.name.clone());
-            }
-        }
-        Self { name, before, after, owner_kinds }
+        Self { name, before, after, owner_kinds: unique_owners(schemas) }
     }
 
     pub(super) const fn children(&self, parent: u32) -> Range<u32> {

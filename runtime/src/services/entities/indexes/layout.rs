@@ -108,6 +108,10 @@ impl<'a> IndexRows<'a> {
         rows.first().and_then(|(_, head)| decode(head, usize::MAX).ok()).unwrap_or_default()
     }
 
+    pub(crate) fn has_head(self, rows: &RowView) -> bool {
+        !rows.pinned(&RowSpan::of_key(&self.head_key())).is_empty()
+    }
+
     pub(crate) fn set_head(self, head: Option<&IndexHead>) -> ShardChange {
         let key = self.head_key();
         match head {

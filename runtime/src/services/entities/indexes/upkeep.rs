@@ -3,12 +3,14 @@
 //! The old keys come from the stored list, never from the old state. So a turn leaves the right rows whichever program wrote before.
 
 use std::any::Any;
+use std::io;
 
 use crate::services::entities::indexes::layout::{IndexRows, is_left_out};
 use crate::services::entities::kinds::index_definition::IndexDefinition;
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::ShardChange;
-use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
+use crate::services::entities::persistence::rows::keys::{RowSpace, RowSpan};
+use crate::services::entities::persistence::rows::scan::{RowScan, RowView, ScannedRows};
 use crate::services::entities::row_access::state_change;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::turn_failure::{Failed, Unhandled};
@@ -53,6 +55,17 @@ pub(crate) fn index_removal(turn: &mut dyn ShardTurn, entity: &str) -> Result<Ve
         let index = IndexRows { kind, name };
         let stored = turn.scan_rows(&RowScan::of_key(&index.list(entity)));
         let stored = stored.map_err(|unread| turn.want_rows(entity, unread))?;
+        changes.extend(index.replace(entity, list_in(&stored), &[]));
+    }
+    Ok(changes)
+}
+
+/// The same for a shard that does not run, whose heads name the indexes. Blocks.
+pub(crate) fn stored_index_removal(rows: &RowView, entity: &str) -> io::Result<Vec<ShardChange>> {
+    let mut changes = Vec::new();
+    for (head, _) in rows.pinned(&RowSpan::of_prefix(&RowSpace::IndexHeads.key(&[]))) {
+        let Some(index) = IndexRows::of_head(&head).filter(|it| it.kind == kind_of(entity)) else { continue };
+        let stored = rows.read(&[], &RowScan::of_key(&index.list(entity)))?;
         changes.extend(index.replace(entity, list_in(&stored), &[]));
     }
     Ok(changes)

@@ -137,6 +137,21 @@ impl Journal {
         self.outbox.skip_to(number);
     }
 
+    /// Only for a journal that does not run.
+    pub(crate) const fn outbox_mut(&mut self) -> &mut Outbox {
+        &mut self.outbox
+    }
+
+    /// Applies changes that no log has. Only for a journal that does not run.
+    pub(crate) fn amend(&mut self, at: Applied, changes: Vec<ShardChange>) {
+        changes.into_iter().for_each(|change| self.change(at, change));
+    }
+
+    /// The number of shards in its pool. Zero before the first claim.
+    pub(crate) const fn shards(&self) -> u32 {
+        self.shards
+    }
+
     pub(crate) const fn time(&self) -> LogTime {
         self.time
     }

@@ -118,6 +118,14 @@ impl Outbox {
         }
     }
 
+    /// Changes an unanswered message. It keeps its number, so a receiver that has handled it does not handle it again.
+    pub(crate) fn replace_body(&mut self, number: u64, body: Bytes) {
+        if let Some(posted) = self.sent.get_mut(&number) {
+            self.bytes = self.bytes + body.len() - posted.body.len();
+            posted.body = body;
+        }
+    }
+
     /// Sends an entity a message later, in place of an earlier one of that name.
     pub(crate) fn remind(&mut self, entity: &str, name: String, due: LogTime, posted: OutboxMessage) {
         self.forget(entity, &name);

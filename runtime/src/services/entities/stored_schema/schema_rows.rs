@@ -2,6 +2,8 @@
 //!
 //! They hold after a restore, and earlier releases ignore them.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 use synod_protocols::LogIndex;
 
@@ -186,6 +188,17 @@ impl SchemaRow {
 /// A row that cannot be read has none, so that it stops no node.
 pub(crate) fn trees_in(row: &[u8]) -> Vec<SchemaNode> {
     str::from_utf8(row).ok().and_then(SchemaNode::parse).unwrap_or_default()
+}
+
+/// The kind that declares each unique value in a row of schemas.
+pub(crate) fn unique_owners(row: &[u8]) -> BTreeMap<String, String> {
+    let mut owners = BTreeMap::new();
+    for kind in trees_in(row) {
+        for unique in kind.parts.iter().filter_map(|part| part.name.strip_prefix("unique ")) {
+            owners.insert(unique.to_owned(), kind.name.clone());
+        }
+    }
+    owners
 }
 
 pub(crate) fn text_of(schemas: &[SchemaNode]) -> String {

@@ -6,6 +6,7 @@
 pub(crate) mod calls;
 mod checks;
 pub(crate) mod division;
+pub(crate) mod erased_entities;
 pub(crate) mod error;
 pub(crate) mod handling;
 pub(crate) mod inspection;
