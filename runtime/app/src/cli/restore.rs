@@ -171,8 +171,10 @@ impl RestoreCommand {
         if (self.newest || self.at.is_some())
             && let Description::Cluster(_, contents) = description
         {
-            if let Some(gaps) = description.gaps(&skip.iter().cloned().collect()) {
-                let advice = "give --skip for the parts that it may lack";
+            if let Some(gaps) =
+                description.gaps(&skip.iter().cloned().collect()).filter(|_| !self.accept_loss)
+            {
+                let advice = "give --skip for the parts that it may lack, or --accept-loss";
                 return Err(Failure::new(format!(
                     "{file}: the point is incomplete, because {gaps}: {advice}"
                 )));

@@ -17,6 +17,7 @@ use super::scratch::ScratchFolder;
 use super::stored::StoredBackup;
 use crate::cli::failure::Failure;
 use crate::cli::output::warn;
+use crate::cli::table::printable;
 
 /// How often a point is chosen, if a schedule prunes its files meanwhile.
 const ATTEMPTS: usize = 3;
@@ -97,9 +98,7 @@ impl PointReader<'_> {
         out.flush().map_err(unkept)?;
         drop(out);
         self.check_stale(&report.stale, point)?;
-        if report.erased > 0 {
-            warn(&format!("entities that were erased after the point stay erased: {}", report.erased));
-        }
+        self.check_report(&report)?;
         Ok((StoredBackup::of_file(&self.location.path, file), report))
     }
 
@@ -169,6 +168,25 @@ impl PointReader<'_> {
             stale.join(", "),
             point.base
         )))
+    }
+
+    fn check_report(&self, report: &FoldReport) -> Result<(), Failure> {
+        if !report.differing.is_empty() && !self.accepts_loss {
+            return Err(Failure::new(format!(
+                "{}: this program computes another state for {} than the cluster had: use the program that ran then, or give --accept-loss",
+                self.location.path.display(),
+                printable(&report.differing.join(", "))
+            )));
+        }
+        for cluster in &report.other_clusters {
+            warn(&format!(
+                "the place has later files of the cluster {cluster:?}, whose erasures are not applied"
+            ));
+        }
+        if report.erased > 0 {
+            warn(&format!("entities that were erased after the point stay erased: {}", report.erased));
+        }
+        Ok(())
     }
 
     fn warn_of_unusable(&self, point: &RestorePoint) {
