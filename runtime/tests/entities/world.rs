@@ -43,6 +43,7 @@ pub(crate) struct World {
     pub(crate) shards: u32,
     /// What a host has besides ledgers and purses when it starts.
     kinds: Rc<RefCell<Kinds>>,
+    on_start: Rc<RefCell<Option<StartHook>>>,
     raft: RaftConfig,
     /// Whether the hosts pause their writes for a backup.
     can_pause: bool,
@@ -50,6 +51,7 @@ pub(crate) struct World {
     disks: Rc<RefCell<BTreeMap<String, NodeDisk>>>,
 }
 
+type StartHook = Box<dyn Fn(&Node)>;
 type NodeDisk = Arc<Troubled<Arc<dyn Disk>>>;
 
 /// With a third of all seeds, hosts have no memory for entities: they read each record from the disk, and merge all the time.
@@ -168,6 +170,7 @@ impl World {
             log,
             shards: SHARDS,
             kinds,
+            on_start: Rc::default(),
             raft,
             can_pause,
             nodes,
@@ -202,6 +205,11 @@ impl World {
     /// Hosts have these kinds from their next start on.
     pub(crate) fn deploy(&self, kinds: Kinds) {
         self.kinds.replace(kinds);
+    }
+
+    /// Each node gets this call from its next start on.
+    pub(crate) fn on_start(&self, hook: impl Fn(&Node) + 'static) {
+        self.on_start.replace(Some(Box::new(hook)));
     }
 
     /// Kills all hosts and starts them again, with other kinds if there are some.
@@ -281,6 +289,9 @@ impl World {
                 .expect("entities are hosted");
         } else {
             node.reach_entities(self.hosts, &options).expect("entities are reached");
+        }
+        if let Some(hook) = &*self.on_start.borrow() {
+            hook(&node);
         }
         self.insert(name, node);
     }
