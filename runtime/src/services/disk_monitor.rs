@@ -3,6 +3,7 @@
 //! The process goes on, because a restart does not repair a volume, and every node may have the same fault.
 
 use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,11 +29,17 @@ pub(crate) struct DiskMonitor {
     /// The result of the last probe.
     problem: Mutex<Option<Problem>>,
     is_log_full: AtomicBool,
+    /// A file that is in use, and no longer in the node's directory.
+    deleted: Mutex<Option<PathBuf>>,
 }
 
 impl Service for DiskMonitor {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         Box::pin(ready(self.problem().map_or(Ok(()), Err)))
+    }
+
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        Box::pin(ready(Vec::from_iter(self.deleted.lock().as_deref().map(deleted))))
     }
 }
 
@@ -47,6 +54,7 @@ impl DiskMonitor {
         node.system().core.run(0, async move {
             sleep(PROBE_INTERVAL).await;
             while monitor.probe(&replicas).await.is_some() {
+                monitor.find_deleted(&replicas.system);
                 // On an idle node, two slow probes would otherwise pass for ten slow seconds.
                 let is_quick = sync_time(&replicas.system) <= SlowCause::Disk.floor();
                 let is_well = is_quick && monitor.problem.lock().is_none();
@@ -91,6 +99,15 @@ impl DiskMonitor {
         Some(())
     }
 
+    /// The snapshots give the result of their search before this one.
+    fn find_deleted(self: &Arc<Self>, system: &ActorSystem) -> Option<()> {
+        let store = Node::around(system)?.drivers()?.store().clone();
+        let (monitor, snapshot) = (self.clone(), store.snapshots().deleted().pop().map(|(_, path)| path));
+        store.snapshots().find_deleted();
+        store.log().find_deleted(move |segment| *monitor.deleted.lock() = segment.or(snapshot));
+        Some(())
+    }
+
     fn report(&self, replicas: &Replicas, problem: Option<Problem>) {
         let node = replicas.system.name();
         if std::mem::replace(&mut *self.problem.lock(), problem.clone()) != problem {
@@ -111,6 +128,14 @@ fn broken(cause: &str) -> Problem {
     let text =
         format!("this node's disk stores nothing, because {cause}: check its volume, or replace the node");
     Problem::new(SERVICE, text).of_kind(ProblemKind::DiskHung)
+}
+
+fn deleted(path: &Path) -> Problem {
+    let text = format!(
+        "{} was deleted while this node runs, and its next start needs that file: take a backup before you stop the node",
+        path.display()
+    );
+    Problem::new(SERVICE, text)
 }
 
 fn full() -> Problem {

@@ -25,7 +25,7 @@ use crate::start::link_thread::LinkThread;
 use crate::start::network::{QuicNetwork, check_identity};
 use crate::start::origin;
 use crate::start::production::{Arbiters, SystemClock, entropy};
-use crate::storage::{DamagedLog, LogOptions, OpenReport, OpenStore, RealDisk, SetAside, Store};
+use crate::storage::{DamagedLog, LogOptions, OpenReport, OpenStore, OtherCopies, RealDisk, SetAside, Store};
 use crate::telemetry::Metrics;
 
 /// What a node is told before it starts.
@@ -47,6 +47,8 @@ pub struct NodeBuilder {
     open: BTreeSet<String>,
     log: Option<LogOptions>,
     damaged: DamagedLog,
+    /// What the node's directory says of other members. Only a node with a configuration file looks there.
+    copies: OtherCopies,
     /// The parts of the origin that are settings.
     pub(super) origin: Origin,
     limits: Limits,
@@ -94,6 +96,7 @@ impl NodeBuilder {
             open: BTreeSet::new(),
             log: None,
             damaged: DamagedLog::Repair,
+            copies: OtherCopies::Possible,
             origin: Origin::default(),
             limits: Limits::default(),
             policy: Policy::default(),
@@ -114,6 +117,9 @@ impl NodeBuilder {
             .damaged_log(config.damaged_log)
             .raft(config.raft)
             .link_sessions(config.link);
+        if config.join.is_empty() && config.has_run_alone() {
+            builder.copies = OtherCopies::None;
+        }
         if config.kv.clients {
             builder = builder.open_to_clients(KV);
         }
@@ -329,7 +335,8 @@ impl NodeBuilder {
             metrics: metrics.clone(),
         };
         let directory = self.directory.clone().unwrap_or_default();
-        let opened = Store::opened(request).await;
+        let copies = if self.peers.is_empty() { self.copies } else { OtherCopies::Possible };
+        let opened = Store::opened_with(request, copies).await;
         let (store, report) =
             opened.map_err(|source| StartError::Store { directory: directory.clone(), source })?;
         store.snapshots().set_transfer_worker(worker("transfers")?);

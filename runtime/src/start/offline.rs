@@ -147,7 +147,7 @@ impl NodeConfig {
     ) -> Result<Restored, RestingFault> {
         let joins = !self.join.is_empty() && self.founders.voters.is_empty();
         let voters = if joins { Vec::new() } else { self.restored_voters() };
-        let (mut rings, place) = (Vec::new(), self.directory.as_path());
+        let (mut rings, place) = (Vec::new(), (self.directory.as_path(), &self.node));
         let mut check = |identity: &ClusterIdentity| -> Result<(), String> {
             // An old directory that shows a later opening overrules the operator.
             if options.accepts_loss || stayed_closed(place, identity)? || options.stayed_closed {
@@ -181,7 +181,7 @@ impl NodeConfig {
             return Err(RestingFault::Witnesses);
         }
         let mut restored = Restored::at(&self.directory)?;
-        let store = open(&restored.draft).await?;
+        let store = open(&restored.draft, DamagedLog::Refuse).await?;
         let put = fill(&store).await;
         let closed = store.close().await.map_err(|fault| self.state(fault.into()));
         put.and(closed)?;
@@ -197,15 +197,35 @@ impl NodeConfig {
         Ok(told.chain(remembered_members(&disk)).map(|name| (node_id(&name), name)).collect_map())
     }
 
+    /// Whether the node has a directory, and neither that nor its file names another node.
+    pub(super) fn has_run_alone(&self) -> bool {
+        self.directory.join(LOG).is_dir() && self.known_names().is_ok_and(|names| names.len() == 1)
+    }
+
+    /// Sets a damaged log of this node aside, and keeps its records before the damage. The node must not run.
+    ///
+    /// # Errors
+    /// [`RestingFault`]; the log is as it was, or set aside whole.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn replace_damaged_log(&self) -> Result<(), RestingFault> {
+        let store = self.open_resting(DamagedLog::Repair).await?;
+        store.close().await.map_err(|fault| self.state(fault.into()))
+    }
+
     /// What the node has in its directory, as long as it does not run. Refuses the directory of another node.
     pub(super) async fn resting_store(&self) -> Result<Store, RestingFault> {
+        self.open_resting(DamagedLog::Refuse).await
+    }
+
+    async fn open_resting(&self, damaged: DamagedLog) -> Result<Store, RestingFault> {
         let directory = &self.directory;
         if !directory.join(LOG).is_dir() {
             return Err(RestingFault::Absent { directory: directory.clone() });
         }
         let owned = RealDisk::new(directory).and_then(|disk| check_owner(&disk, &self.node));
         owned.map_err(refused("use", directory))?;
-        open(directory).await
+        open(directory, damaged).await
     }
 
     pub(super) fn state(&self, source: OfflineFault) -> RestingFault {
@@ -213,14 +233,22 @@ impl NodeConfig {
     }
 }
 
-/// Whether a directory beside `place` is of the backup's cluster, and has its closure. Fails if one has a later epoch.
-fn stayed_closed(place: &Path, backup: &ClusterIdentity) -> Result<bool, String> {
+/// Whether a directory beside `place` is of the backup's cluster, and has its closure. Fails if one has a later epoch, or is of a later restore.
+fn stayed_closed((place, node): (&Path, &PeerName), backup: &ClusterIdentity) -> Result<bool, String> {
     let mut is_confirmed = false;
     let Ok(entries) = fs::read_dir(parent(place)) else { return Ok(false) };
     for old in entries.flatten().map(|entry| entry.path()).filter(|old| old.join(LOG).is_dir()) {
         // It may belong to another program.
         let Ok(Some(stored)) = RealDisk::new(&old).and_then(|disk| read_identity(&disk)) else { continue };
         if stored.number != backup.number && !stored.predecessors.contains(&backup.number) {
+            // A restored cluster does not record its origin. Indexes and time rise from each cluster to the next.
+            let is_later = stored.is_later_than(backup.index) && stored.since_ms > backup.since_ms;
+            if is_later && RealDisk::new(&old).and_then(|disk| check_owner(&disk, node)).is_ok() {
+                return Err(format!(
+                    "{} shows that this node has run in a cluster that was restored after this backup's: take a new backup there after `synod writes close`, or give --accept-loss",
+                    old.display()
+                ));
+            }
             continue;
         }
         if stored.closure > backup.closure {
@@ -234,7 +262,7 @@ fn stayed_closed(place: &Path, backup: &ClusterIdentity) -> Result<bool, String>
     Ok(is_confirmed)
 }
 
-async fn open(directory: &Path) -> Result<Store, RestingFault> {
+async fn open(directory: &Path, damaged: DamagedLog) -> Result<Store, RestingFault> {
     let worker = |name: &str| ThreadWorker::start(name).map_err(refused("start a thread for", directory));
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(directory).map_err(refused("use", directory))?);
     let request = OpenStore {
@@ -242,7 +270,7 @@ async fn open(directory: &Path) -> Result<Store, RestingFault> {
         disk,
         log_worker: Arc::new(worker("log")?),
         snapshot_worker: Arc::new(worker("snapshots")?),
-        damaged: DamagedLog::Refuse,
+        damaged,
         seed: entropy().map_err(refused("name the log of", directory))?,
         metrics: Metrics::default(),
     };

@@ -1,27 +1,37 @@
 //! Opening log and snapshots together, and putting another log in the place of one that is damaged. Blocking.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use synod_protocols::LogIndex;
 use synod_protocols::small_code::CollectMap;
 
 use crate::address::MachineId;
 use crate::storage::backup::RestoredParts;
 use crate::storage::disk::Disk;
-use crate::storage::log::{Beside, DamagedLog, Log, LogOpener, LogOptions, OpenError, OpenReport, Write};
-use crate::storage::removed::{RemovedMachines, book};
-use crate::storage::snapshot::{
-    SnapshotFault, SnapshotSurvey, Snapshots, directory, set_aside, snapshot_path, survey,
+use crate::storage::log::{
+    Beside, DamagedLog, Log, LogOpener, LogOptions, OpenError, OpenReport, RecoveredLog, Write,
 };
+use crate::storage::removed::{RemovedMachines, book};
+use crate::storage::snapshot::{SnapshotFault, SnapshotSurvey, Snapshots, directory, snapshot_path, survey};
 use crate::storage::store::Store;
 use crate::storage::worker::Worker;
 use crate::telemetry::Metrics;
 
 /// Where a restore prepares the content of a directory that exists already, such as a volume.
 pub(crate) const RESTORING: &str = "restoring";
+
+/// Why a node without peers keeps a damaged log.
+const NO_PEER: &str = "no other node has this data. Put an intact file back, or restore a backup. \
+    To go on with what precedes the damage, run `synod recover --config FILE --damaged-log`";
+
+/// Whether other nodes can give a node what a new log lacks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OtherCopies {
+    Possible,
+    None,
+}
 
 /// What it takes to open a [`Store`].
 pub struct OpenStore {
@@ -50,8 +60,16 @@ impl Store {
         request: OpenStore,
         done: impl FnOnce(Result<(Self, OpenReport), OpenError>) + Send + 'static,
     ) {
+        Self::open_with(request, OtherCopies::Possible, done);
+    }
+
+    fn open_with(
+        request: OpenStore,
+        copies: OtherCopies,
+        done: impl FnOnce(Result<(Self, OpenReport), OpenError>) + Send + 'static,
+    ) {
         let worker = Arc::clone(&request.log_worker);
-        worker.submit(Box::new(move || match open(request) {
+        worker.submit(Box::new(move || match open(request, copies) {
             Ok((store, report)) => store.catch_up(report, done),
             Err(error) => done(Err(error)),
         }));
@@ -62,9 +80,17 @@ impl Store {
     /// # Errors
     /// As [`Store::open`], and [`OpenError::Stopped`] when a worker went away.
     pub async fn opened(request: OpenStore) -> Result<(Self, OpenReport), OpenError> {
+        Self::opened_with(request, OtherCopies::Possible).await
+    }
+
+    /// The same. Without other copies, it never replaces the log.
+    pub(crate) async fn opened_with(
+        request: OpenStore,
+        copies: OtherCopies,
+    ) -> Result<(Self, OpenReport), OpenError> {
         let (sender, receiver) = tokio::sync::oneshot::channel();
         // Nobody is left to be told when the receiver is gone.
-        Self::open(request, move |result| drop(sender.send(result)));
+        Self::open_with(request, copies, move |result| drop(sender.send(result)));
         receiver.await.unwrap_or(Err(OpenError::Stopped))
     }
 
@@ -101,33 +127,29 @@ impl Store {
 }
 
 /// Opens everything a node keeps.
-fn open(request: OpenStore) -> Result<(Store, OpenReport), OpenError> {
+fn open(request: OpenStore, copies: OtherCopies) -> Result<(Store, OpenReport), OpenError> {
     let OpenStore { disk, log_worker, snapshot_worker, options, damaged, seed, metrics } = request;
     let opening = LogOpener::new(Arc::clone(&disk), log_worker, options, seed, &metrics);
     opening.claim()?;
     refuse_half(&*disk)?;
     let mut found = survey(&*disk).map_err(open_error)?;
-    if !found.whole.is_empty() {
+    if !found.whole.is_empty() || !found.indexed.is_empty() {
         refuse_missing_log(&*disk)?;
     }
     let (log, mut report) = match damaged {
-        DamagedLog::Repair => open_or_replace(&opening, &*disk, &mut found)?,
+        DamagedLog::Repair => open_or_replace(&opening, &*disk, &mut found, copies)?,
         DamagedLog::Refuse => {
-            if let Some((_, fault)) = found.damaged.pop_first() {
-                return Err(open_error(fault));
-            }
+            refuse_damage(&found, &found.indexed)?;
             opening.open()?
         }
     };
-    found.verify_dispensable(&*disk, &log.compacted()).map_err(open_error)?;
-    // The log can do without these, or their applications repair them.
-    for (machine, fault) in std::mem::take(&mut found.damaged) {
-        if matches!(damaged, DamagedLog::Refuse) {
-            return Err(open_error(fault));
-        }
-        found.report_loss(machine, fault);
-        report.snapshots_set_aside.push(set_aside(&*disk, machine).map_err(open_error)?);
+    let (mut compacted, removed) = (log.compacted(), RemovedMachines::named(&log));
+    compacted.retain(|machine, _| !removed.contains(machine));
+    found.compare_with_log(&*disk, &compacted).map_err(open_error)?;
+    if matches!(damaged, DamagedLog::Refuse) {
+        refuse_damage(&found, &found.unusable)?;
     }
+    report.snapshots_set_aside = found.clean_up(&*disk).map_err(open_error)?;
     let restored = RestoredParts::find(disk.clone()).map_err(|source| OpenError::Io {
         operation: "list",
         path: directory().into(),
@@ -135,6 +157,12 @@ fn open(request: OpenStore) -> Result<(Store, OpenReport), OpenError> {
     })?;
     let snapshots = Snapshots::new(disk, snapshot_worker, log.clone(), found, &metrics);
     Ok((Store::new(log, snapshots, restored), report))
+}
+
+/// Refuses a damaged snapshot, except those of machines that fail alone.
+fn refuse_damage(found: &SnapshotSurvey, except: &BTreeSet<MachineId>) -> Result<(), OpenError> {
+    let damage = found.damaged.iter().find(|(machine, _)| !except.contains(machine));
+    damage.map_or(Ok(()), |(_, fault)| Err(open_error(fault.clone())))
 }
 
 /// Does not begin empty where a restore was to put a state and was interrupted: the log is what it puts in place last.
@@ -170,15 +198,18 @@ fn open_or_replace(
     opening: &LogOpener,
     disk: &dyn Disk,
     found: &mut SnapshotSurvey,
+    copies: OtherCopies,
 ) -> Result<(Log, OpenReport), OpenError> {
-    let reason = match opening.open() {
-        Ok((log, report)) => match unreached(&log, found) {
-            None => return Ok((log, report)),
-            Some(reason) => reason,
-        },
+    let refusal = |damage: String| OpenError::NotRepaired { damage, reason: NO_PEER.to_owned() };
+    let opened = opening.open_if(&|held| unreached(held, found).map_or(Ok(()), |it| Err(refusal(it))));
+    let reason = match opened {
+        Err(OpenError::NotRepaired { damage, .. }) => damage,
         Err(error @ OpenError::Corrupt { .. }) => error.to_string(),
-        Err(error) => return Err(error),
+        opened => return opened,
     };
+    if copies == OtherCopies::None {
+        return Err(refusal(reason));
+    }
     // The new log drops the entries that they cover.
     let indexed = found.indexed.clone();
     found.verify(disk, &|machine| indexed.contains(&machine)).map_err(open_error)?;
@@ -189,13 +220,13 @@ fn open_or_replace(
 }
 
 /// Which snapshot the log relies on and does not find whole, in words.
-fn unreached(log: &Log, found: &SnapshotSurvey) -> Option<String> {
-    let compacted: BTreeMap<MachineId, LogIndex> = log.compacted();
+fn unreached(held: &BTreeMap<MachineId, RecoveredLog>, found: &SnapshotSurvey) -> Option<String> {
     // The last word of a machine that was removed may have come after its records were forgotten, and its snapshot.
-    let removed = RemovedMachines::named(log);
-    let mut living = compacted.into_iter().filter(|(machine, _)| !removed.contains(machine));
-    living.find_map(|(machine, compacted)| {
-        let covered = found.whole.get(&machine).map_or(LogIndex::ZERO, |meta| meta.index);
+    let removed = held.get(&book()).map_or(&[][..], |book| &book.cells[..]);
+    let is_removed = |machine: MachineId| removed.iter().any(|(key, _)| *key == machine.0);
+    let mut living = held.iter().filter(|(machine, log)| log.relies_on_snapshot() && !is_removed(**machine));
+    living.find_map(|(&machine, log)| {
+        let (compacted, covered) = (log.compacted, found.end(machine));
         // A machine with an index fails alone, when it is recovered.
         if compacted <= covered || found.indexed.contains(&machine) {
             return None;

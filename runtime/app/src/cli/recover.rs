@@ -14,7 +14,7 @@ use synod::transport::PeerName;
 
 use crate::cli::failure::Failure;
 
-use crate::cli::output::{Form, print, print_json};
+use crate::cli::output::{Form, note, print, print_json};
 use crate::cli::table::{Align, Table};
 
 /// The store of registers that every cluster has.
@@ -41,6 +41,9 @@ pub struct RecoverCommand {
     /// empty then, and versions begin at 1.
     #[arg(long, conflicts_with = "lost")]
     registers: bool,
+    /// First set a damaged log of this node aside, and keep its records before the damage. The later ones are lost.
+    #[arg(long, conflicts_with_all = ["registers", "shards"])]
+    damaged_log: bool,
     /// Let the shards of a running cluster that lost their majority go on from their best replicas.
     #[arg(long, conflicts_with_all = ["config", "registers"])]
     shards: bool,
@@ -106,6 +109,15 @@ impl RecoverCommand {
             return Err(Failure::new(format!("--lost: {} is the node that is to go on", node.node)));
         }
         let runtime = actix_rt::System::new();
+        if self.damaged_log {
+            if !self.yes {
+                note(
+                    "If the log is damaged, it moves to log.damaged-N, and the writes behind the damage are lost.",
+                );
+                confirm("the node's name", node.node.as_str(), form)?;
+            }
+            runtime.block_on(node.replace_damaged_log()).map_err(explained)?;
+        }
         let remains = runtime.block_on(node.remains(&lost)).map_err(explained)?;
         let Remains { maps, .. } = &remains;
         if self.registers {
@@ -163,8 +175,7 @@ fn explained(fault: RestingFault) -> Failure {
     let way = match &fault {
         RestingFault::Open { source: OpenError::Locked(_), .. } => "; stop the node first",
         RestingFault::Open { source: OpenError::Corrupt { .. }, .. } => {
-            "; recover another survivor, or restore a backup. If there is neither, start the node once: it sets the damaged log aside and keeps \
-             what comes before the damage. Then run this again"
+            "; recover another survivor, or restore a backup. If there is neither, give --damaged-log, which keeps what comes before the damage"
         }
         _ => "",
     };

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use synod_protocols::StoreId;
@@ -128,6 +128,13 @@ impl Engine {
         file.write_at(0, &[1])?;
         self.timed_sync(&*file)?;
         file.set_length(0)
+    }
+
+    /// A segment that is open, and no longer in the directory.
+    pub(crate) fn deleted_segment(&self) -> Option<PathBuf> {
+        let names = self.disk.list(directory()).ok()?;
+        let is_listed = |path: &Path| names.iter().any(|name| Some(name.as_os_str()) == path.file_name());
+        self.segments.keys().map(|number| segment_path(*number)).find(|path| !is_listed(path))
     }
 
     fn timed_sync(&self, file: &dyn DiskFile) -> io::Result<()> {

@@ -1,6 +1,7 @@
 //! The handle to a log: callers on any thread queue their batches, one job at a time commits all that is queued.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -108,6 +109,11 @@ impl Log {
     /// Finds where the entries of a machine begin and end now, and hands nothing over. `done` runs on the worker.
     pub(crate) fn extent(&self, machine: MachineId, done: impl FnOnce(RecoveredLog) + Send + 'static) {
         self.shared.submit(move |shared| done(shared.extent(machine)));
+    }
+
+    /// Looks for a segment that was deleted while it is in use. `done` runs on the worker.
+    pub(crate) fn find_deleted(&self, done: impl FnOnce(Option<PathBuf>) + Send + 'static) {
+        self.shared.submit(move |shared| done(shared.deleted_segment()));
     }
 
     /// The last entry found of a machine that was not handed over, or the last one compacted away.

@@ -6,7 +6,7 @@ use crate::storage::disk::Disk;
 use crate::storage::log::counters::LogCounters;
 use crate::storage::log::fault::OpenError;
 use crate::storage::log::handle::Log;
-use crate::storage::log::startup::open::{claim, open};
+use crate::storage::log::startup::open::{LogCheck, claim, open};
 use crate::storage::log::startup::repair::{Beside, replace};
 use crate::storage::log_options::{LogOptions, OpenReport, SetAside};
 use crate::storage::worker::Worker;
@@ -40,7 +40,12 @@ impl LogOpener {
 
     /// Opens the log, or makes it.
     pub(in crate::storage) fn open(&self) -> Result<(Log, OpenReport), OpenError> {
-        let opened = open(&self.disk, self.options.clone(), self.seed, &self.counters)?;
+        self.open_if(&|_| Ok(()))
+    }
+
+    /// The same, unless `check` refuses the log that is there.
+    pub(in crate::storage) fn open_if(&self, check: LogCheck<'_>) -> Result<(Log, OpenReport), OpenError> {
+        let opened = open(&self.disk, self.options.clone(), self.seed, &self.counters, check)?;
         Ok(Log::new(Arc::clone(&self.worker), opened))
     }
 

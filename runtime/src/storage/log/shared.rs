@@ -198,6 +198,12 @@ impl SharedLog {
         (!failed).then(|| self.engine().cleaning.oldest)
     }
 
+    /// A segment that is open, and no longer in the directory.
+    pub(crate) fn deleted_segment(&self) -> Option<std::path::PathBuf> {
+        self.oldest_segment()?;
+        self.engine().deleted_segment()
+    }
+
     pub(crate) fn probe_disk(&self) -> Option<std::io::Result<()>> {
         let failed = lock(&self.queue).failed;
         (!failed).then(|| self.engine().probe_disk())

@@ -19,7 +19,9 @@ use crate::storage::snapshot::content::{NewIndex, OnPlaced, ReadBack, SnapshotCo
 use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::index_file::{read_index, write_index};
-use crate::storage::snapshot::names::{RunName, directory, index_path, set_aside, snapshot_path, sync_names};
+use crate::storage::snapshot::names::{
+    RunName, directory, index_path, is_listed, list_names, set_aside, snapshot_path, sync_names,
+};
 use crate::storage::snapshot::partial::Partial;
 use crate::storage::snapshot::run_lists::RunLists;
 use crate::storage::snapshot::survey::SnapshotSurvey;
@@ -55,6 +57,10 @@ struct State {
     indexed: BTreeSet<MachineId>,
     /// Machines with the index of an earlier snapshot, which could not be removed.
     stale_indexes: BTreeSet<MachineId>,
+    /// The machines that cannot start from their files.
+    unusable: BTreeSet<MachineId>,
+    /// A file of each machine that the last search did not find in the directory.
+    deleted: Vec<(MachineId, PathBuf)>,
     received: BTreeMap<(MachineId, NodeId), ReceivedSnapshot>,
     /// What had come when the node went down.
     left: BTreeMap<MachineId, Partial>,
@@ -77,7 +83,7 @@ impl SnapshotInventory {
     pub(super) fn new(
         disk: Arc<dyn Disk>,
         worker: Arc<dyn Worker>,
-        SnapshotSurvey { whole, partial: left, indexed, runs, lost, .. }: SnapshotSurvey,
+        SnapshotSurvey { whole, partial: left, indexed, runs, lost, unusable, .. }: SnapshotSurvey,
         metrics: &Metrics,
     ) -> Self {
         let parts = left.values().map(|partial| partial.number).max().unwrap_or(0);
@@ -92,7 +98,7 @@ impl SnapshotInventory {
             placing: Mutex::default(),
             is_closed: AtomicBool::default(),
             drafted_bytes: AtomicU64::default(),
-            state: Mutex::new(State { newest: whole, indexed, left, parts, ..State::default() }),
+            state: Mutex::new(State { newest: whole, indexed, unusable, left, parts, ..State::default() }),
         }
     }
 
@@ -222,13 +228,41 @@ impl SnapshotInventory {
             .inspect_err(|fault| self.count(fault))
     }
 
-    /// Keeps the machine's snapshot under another name, if it has one.
+    pub(super) fn is_unusable(&self, machine: MachineId) -> bool {
+        self.state.lock().unusable.contains(&machine)
+    }
+
+    pub(super) fn note_unusable(&self, machine: MachineId) {
+        self.state.lock().unusable.insert(machine);
+    }
+
+    /// Compares the directory with the files that are in use.
+    pub(super) fn find_deleted(&self) {
+        let Some(_placing) = self.placing.try_lock() else { return };
+        let (mut deleted, all) = (Vec::new(), self.all());
+        if !all.is_empty() {
+            let Ok(names) = list_names(&*self.disk) else { return };
+            for (machine, _) in all {
+                let mut paths =
+                    self.runs.of(machine).into_iter().map(RunName::path).chain([snapshot_path(machine)]);
+                deleted.extend(paths.find(|path| !is_listed(&names, path)).map(|path| (machine, path)));
+            }
+        }
+        self.state.lock().deleted = deleted;
+    }
+
+    pub(super) fn deleted(&self) -> Vec<(MachineId, PathBuf)> {
+        self.state.lock().deleted.clone()
+    }
+
+    /// Keeps the machine's snapshot and runs under other names, if it has any.
     pub(super) fn set_aside(&self, machine: MachineId) -> Result<(), SnapshotFault> {
         let _placing = self.placing.lock();
-        if self.newest(machine).is_some() {
+        if self.newest(machine).is_some() || self.is_unusable(machine) {
             let path = set_aside(&*self.disk, machine)?;
             self.state.lock().newest.remove(&machine);
-            tracing::warn!(path = %path.display(), "a damaged snapshot is set aside");
+            self.state.lock().unusable.remove(&machine);
+            tracing::warn!(?machine, ?path, "a damaged snapshot is set aside with its runs");
         }
         Ok(())
     }
@@ -270,6 +304,7 @@ impl SnapshotInventory {
         self.runs.rename(&*self.disk, part, RunName::whole(machine, meta.index))?;
         self.advance(machine, meta);
         self.runs.clear(&*self.disk, machine);
+        self.state.lock().deleted.retain(|(whose, _)| *whose != machine);
         Ok(())
     }
 
@@ -282,6 +317,9 @@ impl SnapshotInventory {
 
     /// Removes the machine's snapshot, if there is one, durably, and what was on its way to become one.
     pub(super) fn remove(&self, machine: MachineId) -> Result<(), SnapshotFault> {
+        if self.is_unusable(machine) {
+            self.set_aside(machine)?;
+        }
         let _placing = self.placing.lock();
         self.runs.clear(&*self.disk, machine);
         for part in self.take_parts(machine) {

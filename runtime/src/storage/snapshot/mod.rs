@@ -29,7 +29,7 @@ pub(crate) use content::{ReadBack, SnapshotContent};
 pub use fault::SnapshotFault;
 pub use files::Snapshots;
 pub(super) use format::{Chain, FRAME_HEADER, FormatFault, PROLOGUE, SnapshotFrame, VERSION};
-pub(super) use names::{directory, set_aside, snapshot_path};
+pub(super) use names::{directory, snapshot_path};
 pub(crate) use open_file::{SnapshotCheck, SnapshotFile};
 pub use reader::SnapshotReader;
 pub use receiver::SnapshotReceiver;

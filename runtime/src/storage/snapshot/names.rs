@@ -82,8 +82,8 @@ pub(super) fn sync_names(disk: &dyn Disk) -> Result<(), SnapshotFault> {
     disk.sync_directory(directory()).map_err(SnapshotFault::io("sync", directory()))
 }
 
-/// Gives a damaged snapshot and its runs names under which they are kept and not looked for.
-pub(in crate::storage) fn set_aside(disk: &dyn Disk, machine: MachineId) -> Result<PathBuf, SnapshotFault> {
+/// Gives a damaged snapshot and its runs names under which they are kept and not looked for. Returns that of the snapshot, unless it is missing.
+pub(super) fn set_aside(disk: &dyn Disk, machine: MachineId) -> Result<Option<PathBuf>, SnapshotFault> {
     let names = list_names(disk)?;
     for run in
         names.iter().filter_map(|name| RunName::parse(name, ".run")).filter(|run| run.machine == machine)
@@ -92,8 +92,14 @@ pub(in crate::storage) fn set_aside(disk: &dyn Disk, machine: MachineId) -> Resu
         // The next start removes it otherwise.
         let _ = disk.remove(&run.index_path());
     }
-    let aside = rename_aside(disk, &names, &snapshot_path(machine))?;
+    let path = snapshot_path(machine);
+    let aside = is_listed(&names, &path).then(|| rename_aside(disk, &names, &path)).transpose()?;
     sync_names(disk).map(|()| aside)
+}
+
+/// `names` are those in the directory, in order.
+pub(super) fn is_listed(names: &[PathBuf], path: &Path) -> bool {
+    names.binary_search_by(|name| Some(name.as_os_str()).cmp(&path.file_name())).is_ok()
 }
 
 /// `names` are those in the directory.

@@ -132,7 +132,8 @@ impl SnapshotFile {
         self.has_failed_read.load(Ordering::Relaxed)
     }
 
-    fn note_damage(&self, place: &str) -> &str {
+    /// From now on only a whole snapshot follows this file.
+    pub(crate) fn note_damage(&self, place: &str) -> &str {
         self.damage.get_or_init(|| {
             tracing::error!(place, "a snapshot is damaged; `synod status` names its shard");
             self.damaged.inc();

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use synod_protocols::LogIndex;
@@ -14,8 +15,8 @@ use crate::storage::disk::Disk;
 use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::names::{
-    RunName, directory, index_path, list_names, machine_of, path_after, rename_aside, snapshot_path,
-    sync_names,
+    RunName, directory, index_path, list_names, machine_of, path_after, rename_aside, set_aside,
+    snapshot_path, sync_names,
 };
 use crate::storage::snapshot::partial::{Partial, part_of};
 
@@ -28,12 +29,14 @@ pub(in crate::storage) struct SnapshotSurvey {
     pub(in crate::storage) damaged: BTreeMap<MachineId, SnapshotFault>,
     /// The beginnings of later ones that were coming from peers, the furthest of each machine.
     pub(in crate::storage) partial: BTreeMap<MachineId, Partial>,
-    /// The machines with an index file. Of their snapshots only the manifests were read.
+    /// The machines with an index file or a run, which check their own files. Of their snapshots only the manifests were read.
     pub(in crate::storage) indexed: BTreeSet<MachineId>,
     /// The runs that follow the whole ones, in order for each machine.
     pub(super) runs: Vec<RunName>,
-    /// For each machine with files that were set aside, the damaged or missing one.
+    /// The damaged or missing file of each machine that has one.
     pub(super) lost: Vec<(MachineId, PathBuf)>,
+    /// The machines whose logs rely on a damaged or missing file. All their files stay, so that an operator can put that one back.
+    pub(in crate::storage) unusable: BTreeSet<MachineId>,
 }
 
 /// Makes the directory if there is none, reads the snapshots, and removes what was on its way to become one, unless the rest of it may yet
@@ -68,7 +71,6 @@ pub(in crate::storage) fn survey(disk: &dyn Disk) -> Result<SnapshotSurvey, Snap
     }
     // A name found here may be in a cache only, and the log will come to rely on it.
     sync_names(disk)?;
-    survey.remove_other_runs(disk, &names)?;
     Ok(survey)
 }
 
@@ -89,25 +91,51 @@ impl SnapshotSurvey {
         Ok(())
     }
 
-    /// Verifies the indexed snapshots that the log could still do without, and removes the indexes of those that are gone.
-    pub(in crate::storage) fn verify_dispensable(
+    /// Verifies the indexed snapshots that the log could still do without, and finds the machines that are unusable.
+    pub(in crate::storage) fn compare_with_log(
         &mut self,
         disk: &dyn Disk,
         compacted: &BTreeMap<MachineId, LogIndex>,
     ) -> Result<(), SnapshotFault> {
-        let mut due = self.indexed.clone();
-        due.retain(|machine| compacted.get(machine).is_none_or(|index| *index == LogIndex::ZERO));
-        self.verify(disk, &|machine| due.contains(&machine))?;
-        for machine in due.into_iter().filter(|machine| !self.whole.contains_key(machine)) {
-            let path = index_path(machine);
-            disk.remove(&path).map_err(SnapshotFault::io("remove", &path))?;
-            self.indexed.remove(&machine);
+        let indexed = self.indexed.clone();
+        self.verify(disk, &|machine| indexed.contains(&machine) && !compacted.contains_key(&machine))?;
+        for (&machine, &index) in compacted {
+            if index > self.end(machine) {
+                self.unusable.insert(machine);
+            }
         }
         Ok(())
     }
 
-    /// Reports the fault for which all files of a machine are set aside.
-    pub(in crate::storage) fn report_loss(&mut self, machine: MachineId, fault: SnapshotFault) {
+    /// Clears away what the usable machines do not need. Gives the new names of their damaged snapshots.
+    pub(in crate::storage) fn clean_up(&mut self, disk: &dyn Disk) -> Result<Vec<PathBuf>, SnapshotFault> {
+        self.remove_other_runs(disk, &list_names(disk)?)?;
+        let is_gone =
+            |machine: &&MachineId| !self.whole.contains_key(machine) && !self.unusable.contains(machine);
+        for machine in Vec::from_iter(self.indexed.iter().filter(is_gone).copied()) {
+            let path = index_path(machine);
+            match disk.remove(&path) {
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                removed => removed.map_err(SnapshotFault::io("remove", &path))?,
+            }
+            self.indexed.remove(&machine);
+        }
+        let mut aside = Vec::new();
+        for (machine, fault) in std::mem::take(&mut self.damaged) {
+            self.report_loss(machine, fault);
+            if !self.unusable.contains(&machine) {
+                aside.extend(set_aside(disk, machine)?);
+            }
+        }
+        Ok(aside)
+    }
+
+    /// The last entry in the files of a machine that can be read.
+    pub(in crate::storage) fn end(&self, machine: MachineId) -> LogIndex {
+        self.whole.get(&machine).map_or(LogIndex::ZERO, |meta| meta.index)
+    }
+
+    fn report_loss(&mut self, machine: MachineId, fault: SnapshotFault) {
         tracing::warn!(%fault, "a file of a snapshot is damaged");
         if let SnapshotFault::Damaged { path, .. }
         | SnapshotFault::DamagedChunk { path, .. }
@@ -121,6 +149,7 @@ impl SnapshotSurvey {
     fn follow_runs(&mut self, disk: &dyn Disk, names: &[PathBuf]) -> Result<(), SnapshotFault> {
         let found = Vec::from_iter(names.iter().filter_map(|name| RunName::parse(name, ".run")));
         for machine in found.iter().map(|run| run.machine) {
+            self.indexed.insert(machine);
             while let Some(end) = self.whole.get(&machine).map(|meta| meta.index) {
                 let next = found.iter().filter(|run| run.machine == machine && run.after == end);
                 let Some(&run) = next.max_by_key(|run| run.last) else { break };
@@ -140,19 +169,26 @@ impl SnapshotSurvey {
         Ok(())
     }
 
-    /// Removes replaced runs and their indexes. A run behind a missing file may be the last copy of its data, and is set aside.
+    /// Removes replaced runs and their indexes. A run behind a missing file may be the last copy of its data, and is never removed.
     fn remove_other_runs(&mut self, disk: &dyn Disk, names: &[PathBuf]) -> Result<(), SnapshotFault> {
         let is_other = |run: &RunName| !self.runs.contains(run) && !self.damaged.contains_key(&run.machine);
         for name in names {
             let (path, run) = (directory().join(name), RunName::parse(name, ".run").filter(is_other));
-            let end = run.and_then(|run| self.whole.get(&run.machine)).map_or(LogIndex::ZERO, |it| it.index);
-            if let Some(RunName { machine, .. }) = run.filter(|run| end < run.last) {
-                let (aside, missing) = (rename_aside(disk, names, &path)?, path_after(machine, end));
-                tracing::warn!(path = %aside.display(), missing = %missing.display(), "a run is set aside, because a file before it is missing");
+            let Some(RunName { machine, .. }) = run.or(RunName::parse(name, ".index").filter(is_other))
+            else {
+                continue;
+            };
+            let (end, is_usable) = (self.end(machine), !self.unusable.contains(&machine));
+            if run.is_some_and(|run| end < run.last) {
+                let missing = path_after(machine, end);
+                if is_usable {
+                    let aside = rename_aside(disk, names, &path)?;
+                    tracing::warn!(path = %aside.display(), missing = %missing.display(), "a run is set aside, because a file before it is missing");
+                }
                 if self.lost.iter().all(|(whose, _)| *whose != machine) {
                     self.lost.push((machine, missing));
                 }
-            } else if run.or(RunName::parse(name, ".index").filter(is_other)).is_some() {
+            } else if is_usable {
                 disk.remove(&path).map_err(SnapshotFault::io("remove", &path))?;
                 sync_names(disk)?;
             }
@@ -178,7 +214,7 @@ impl SnapshotSurvey {
         let found = part_of(name).and_then(|(machine, number)| Partial::read(disk, &path, machine, number));
         let Some(found) = found else { return remove(&path) };
         let machine = found.chain.machine();
-        let held = self.whole.get(&machine).map_or(LogIndex::ZERO, |meta| meta.index);
+        let held = self.end(machine);
         let rival = self.partial.get(&machine).map(Partial::reach);
         if found.chain.index() <= held || rival >= Some(found.reach()) {
             return remove(&path);

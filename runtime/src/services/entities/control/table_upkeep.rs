@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join4, join5};
 use parking_lot::Mutex;
-use synod_protocols::NodeId;
-use synod_protocols::raft::Role;
+use synod_protocols::raft::{Raft, Role};
 use synod_protocols::shard::MoveReason;
 use synod_protocols::vec_map::VecMap;
+use synod_protocols::{NodeId, Protocol};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::address::MachineId;
 use crate::node::{Problem, ProblemKind, Service};
 use crate::services::entities::control::local_replicas::{DamagedReplica, LocalReplicas};
 use crate::services::entities::control::replica_health::is_impaired;
@@ -113,7 +114,14 @@ impl TableUpkeep {
     pub(crate) async fn run(self: Arc<Self>, pages: Arc<Pages>, store: Store) {
         let merging =
             join4(self.free_memory(), self.free_disk(&pages), self.watch_room(&store), self.merge_runs());
-        join5(self.watch(), self.hand_over(), merging, self.check(&pages), self.confirm_counts(&pages)).await;
+        join5(
+            self.watch(),
+            self.hand_over(),
+            merging,
+            self.check(&pages, &store),
+            self.confirm_counts(&pages),
+        )
+        .await;
     }
 
     fn pools(&self) -> Vec<Arc<LocalReplicas>> {
@@ -301,12 +309,13 @@ impl TableUpkeep {
     }
 
     /// Reads all files again and again, so that damage is found while other replicas are whole. One chunk a second is 84 GiB a day.
-    async fn check(&self, pages: &Pages) {
+    async fn check(&self, pages: &Pages, store: &Store) {
         for turn in 0_usize.. {
             sleep(PAUSE).await;
             let mut shards = self.shards();
             shards.retain(|(.., journal)| journal.inspect(|it| !it.records().files().is_empty()));
             let (at, step) = (turn % shards.len().max(1), turn / shards.len().max(1));
+            let at = note_deleted(&shards, store).unwrap_or(at);
             let Some((.., journal)) = shards.into_iter().nth(at) else { continue };
             let Some(file) = journal.inspect(|it| it.records().runs()?.checked_at(step)) else { continue };
             pages.on_reader(move || file.check_next()).await;
@@ -351,13 +360,30 @@ impl Service for TableUpkeep {
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         let damage = self.pools().into_iter().find_map(|pool| {
             let DamagedReplica { shard, reason, .. } = pool.damaged().into_iter().next()?;
-            let advice =
-                "check the disk. A cluster replaces this copy while two others are up and one is whole";
+            let advice = "check the disk. A cluster replaces this copy while two others are up and one is whole. \
+                Otherwise put the file back and restart the node, or save the rest with `synod backup --all --skip damaged`";
             Some(pool.host.placements.pool.label(&format!("shard {shard}: {reason}: {advice}")))
         });
         let damage = damage.map(|text| Problem::new("shards", text));
         Box::pin(ready(damage.into_iter().chain(self.write_problem()).chain(self.runs.problem()).collect()))
     }
+}
+
+/// Finds a shard that has lost a file since the last call, and marks it as damaged. The file is still open, so a new snapshot can replace it.
+fn note_deleted(shards: &[KeptShard], store: &Store) -> Option<usize> {
+    store.snapshots().deleted().into_iter().find_map(|(machine, path)| {
+        let is_owner = |(pool, shard, _): &KeptShard| {
+            MachineId::of(Raft::NAME, &pool.host.placements.pool.group(*shard)) == machine
+        };
+        let at = shards.iter().position(is_owner)?;
+        let (.., journal) = &shards[at];
+        let run = journal.inspect(|it| it.records().files().first().cloned())?;
+        if run.file.damage().is_some() {
+            return None;
+        }
+        run.file.note_damage(&format!("{} was deleted", path.display()));
+        Some(at)
+    })
 }
 
 /// Whether no merge of this replica can succeed.

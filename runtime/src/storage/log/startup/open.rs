@@ -34,12 +34,16 @@ pub(crate) struct OpenedLog {
     pub(crate) replaces: Option<StoreId>,
 }
 
+/// Sees what a log holds before any of its files changes, and may refuse it.
+pub(crate) type LogCheck<'a> = &'a dyn Fn(&BTreeMap<MachineId, RecoveredLog>) -> Result<(), OpenError>;
+
 /// Opens the log of a disk; makes it, with a name drawn from `seed`, when there is none.
 pub(crate) fn open(
     disk: &Arc<dyn Disk>,
     mut options: LogOptions,
     seed: u64,
     counters: &LogCounters,
+    check: LogCheck<'_>,
 ) -> Result<OpenedLog, OpenError> {
     options.segment_bytes = options.segment_bytes.clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX) / 8 * 8;
     options.kept_for_cells = options.kept_for_cells.min(options.segment_bytes / 2);
@@ -55,6 +59,9 @@ pub(crate) fn open(
             }
         })?),
     };
+    if let Some(scan) = &scanned {
+        check(&recovered(&scan.index, &mut scan.bodies.clone()))?;
+    }
     for spare in spares {
         disk.remove(&spare).map_err(|source| io_error("remove", spare, source))?;
     }
