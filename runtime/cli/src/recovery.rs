@@ -130,9 +130,10 @@ impl LostShards {
             ("replicas (term/last index)", Align::Left),
             ("afterwards", Align::Left),
         ]);
-        for LostShard { pool, shard, fate, node, replicas, waiting_for, .. } in &self.shards {
+        for LostShard { pool, shard, fate, node, replicas, waiting_for, damaged, .. } in &self.shards {
+            let whole = replicas.iter().map(|it| format!("{} {}/{}", it.node, it.term, it.index));
             let replicas: Vec<_> =
-                replicas.iter().map(|it| format!("{} {}/{}", it.node, it.term, it.index)).collect();
+                whole.chain(damaged.iter().map(|node| format!("{node} damaged"))).collect();
             let (node, silent) = (node.as_deref().unwrap_or_default(), waiting_for.join(", "));
             let afterwards = match fate {
                 ShardFate::Recoverable => format!("goes on from {node}"),

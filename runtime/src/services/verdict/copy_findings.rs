@@ -136,12 +136,11 @@ fn without_quorum(sets: &[&MergedSet], has: &str, recovery: Option<String>) -> F
     // A disk that is full or hangs still has its data.
     let lost = members(sets, |it| !it.may_count() && it != BadDisk);
     let (what, recovery) = if sets.iter().any(|it| it.set.pool.is_some()) {
-        let command = format!("synod recover --shards --lost {}", lost.join(","));
         // A recovery goes on from another copy.
         let recovery = if sets.iter().all(|it| it.copies.len() == 1) {
             "If the only copy is damaged or lost for good, restore a backup.".to_owned()
         } else {
-            format!("If the disks are lost for good, stop those nodes and run `{command}`.")
+            shard_recovery(&lost, &members(sets, |it| it == Absent))
         };
         (format!("{has} no majority"), Some(recovery))
     } else if sets.iter().any(|it| it.set.is_first_map()) && lost == nodes {
@@ -157,6 +156,24 @@ fn without_quorum(sets: &[&MergedSet], has: &str, recovery: Option<String>) -> F
     let may_be_intact = sets.iter().any(|it| it.links.may_hide_copies());
     advice.extend(recovery.filter(|_| !lost.is_empty() && !may_be_intact));
     Finding::new(ProblemKind::NoQuorum, what, &advice.join(" "), nodes)
+}
+
+/// The nodes in `running` only lack their copies. They may be voters that the recovery needs, so they must not stop.
+fn shard_recovery(lost: &[String], running: &[String]) -> String {
+    let gone = Vec::from_iter(lost.iter().filter(|it| !running.contains(it)).map(String::as_str)).join(",");
+    if running.is_empty() {
+        return format!(
+            "If the disks are lost for good, stop those nodes and run `synod recover --shards --lost {gone}`."
+        );
+    }
+    let (others, option) = match gone.as_str() {
+        "" => Default::default(),
+        gone => (format!(", stop {gone} for good,"), format!(" --lost {gone}")),
+    };
+    format!(
+        "If the copies there are damaged for good, keep {} running{others} and run `synod recover --shards{option}`.",
+        listed(running)
+    )
 }
 
 /// A sentence for each cause that keeps copies from working.

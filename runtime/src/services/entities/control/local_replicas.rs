@@ -129,6 +129,10 @@ impl LocalReplicas {
                 Ok(local) => _ = self.shards.lock().insert(shard, Some(local)),
                 Err(ServiceError::Create(error)) if is_damage(&error) => {
                     tracing::error!(node = %self.node.name(), shard, %error, "a shard does not run on this node");
+                    if let Some(drivers) = self.node.drivers() {
+                        let name = self.host.placements.pool.group(shard);
+                        drivers.store().snapshots().note_unusable(MachineId::of(Raft::NAME, &name));
+                    }
                     let reason = format!("its snapshot is damaged, so it does not run here ({error})");
                     self.unreadable.lock().push(DamagedReplica {
                         shard,
@@ -170,6 +174,11 @@ impl LocalReplicas {
             if since.is_some_and(|since| since != place.epoch) && is_due(&self.node, &name, place) {
                 self.end_region(shard).await;
                 self.node.stop_replicated(&name).await?;
+            }
+            // The operator has given up a damaged replica, and the shard begins empty on this node.
+            let is_given_up = !place.has_moved && is_due(&self.node, &name, place);
+            if is_given_up && self.unreadable.lock().iter().any(|it| it.shard == shard) {
+                self.erase(shard).await?;
             }
         }
         Ok(())

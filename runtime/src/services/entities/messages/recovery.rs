@@ -39,6 +39,24 @@ pub(crate) struct ReplicaReport {
     pub(crate) snapshot_bytes: u64,
 }
 
+impl ReplicaReport {
+    /// That of a replica that cannot start, because a file is damaged or missing. It counts as one without data.
+    pub(crate) const fn unusable() -> Self {
+        Self {
+            end: (0, 0),
+            membership: Bytes::new(),
+            has_voice: false,
+            knows_leader: false,
+            is_impaired: Some(true),
+            snapshot_bytes: 0,
+        }
+    }
+
+    pub(crate) fn is_unusable(&self) -> bool {
+        self.is_impaired == Some(true) && self.membership.is_empty()
+    }
+}
+
 /// Asks a node to read all of its snapshot of a shard. The answer says whether it is whole.
 #[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "bool")]

@@ -9,21 +9,18 @@ use synod_protocols::NodeId;
 use synod_protocols::shard::Placement;
 use synod_protocols::small_code::CollectMap;
 use synod_transport::PeerName;
-use tokio::time::timeout;
 
 use crate::address::node_id;
 use crate::boxed_join::join_all;
 use crate::services::entities::backup::cut::read_placements;
 use crate::services::entities::error::PlacementError;
-use crate::services::entities::messages::interfaces::{HostDiskApi, PLACEMENT_SERVER};
-use crate::services::entities::messages::recovery::{
-    AskReplica, AskStoredReplica, ReplicaReport, VerifySnapshot,
-};
+use crate::services::entities::messages::recovery::{AskReplica, ReplicaReport, VerifySnapshot};
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::recovery::verdict::{LostShard, PoolSurvey, Reports, ShardFate, has_majority};
 use crate::services::entities::recovery_epoch::{STRIDE, ShardRecovery};
 use crate::services::entities::routing::locator::RegionRef;
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::routing::stored_replica::{DISK_TIMEOUT, stored_replica};
 use crate::services::kv::{Consistency, Read};
 use crate::services::members::Cluster;
 use crate::services::replicated::DEADLINE;
@@ -36,8 +33,6 @@ const LEAD_KEY: &str = "synod/entities/lead";
 const CONCURRENT_MAX: usize = 64;
 /// How long a replica may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a host may take to read the log of a replica that does not run, or a snapshot.
-const DISK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What [`Cluster::recover_shards`] does with shards of which no replica is left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -157,20 +152,29 @@ impl Cluster {
             let RegionRef::Member(region) = region else { return None };
             Some((node, region.ask(AskReplica).deadline(TIMEOUT).await.ok()??))
         };
-        reports.extend(join_all(listed.into_iter().map(ask)).await.into_iter().flatten());
+        reports.extend(join_all(listed.iter().copied().map(ask)).await.into_iter().flatten());
         // The placement may be older than the shard's members, after a recovery of the first map.
         let mut vacant = BTreeSet::new();
         if !has_majority(&reports) {
             reports.extend(join_all(others.iter().copied().map(ask)).await.into_iter().flatten());
             // After a restart, a host opens only the replicas that the placement lists.
             let unopened: Vec<_> = others.into_iter().filter(|node| !reports.contains_key(node)).collect();
-            let stored =
-                unopened.iter().map(|node| self.stored_replica(placement.name_of(*node), pool, shard));
+            let stored = unopened
+                .iter()
+                .map(|node| stored_replica(self.system(), placement.name_of(*node), pool, shard));
             for (node, stored) in unopened.iter().zip(join_all(stored.collect::<Vec<_>>()).await) {
                 match stored {
                     Some(Some(report)) => _ = reports.insert(*node, report),
                     Some(None) => _ = vacant.insert(*node),
                     None => {}
+                }
+            }
+            // A listed replica that does not run is starting, unless its host has found it damaged.
+            for node in listed {
+                if !reports.contains_key(&node) {
+                    let stored =
+                        stored_replica(self.system(), placement.name_of(node), pool, shard).await.flatten();
+                    reports.extend(stored.filter(ReplicaReport::is_unusable).map(|report| (node, report)));
                 }
             }
             self.verify_tied(pool, placement, shard, &mut reports).await;
@@ -197,19 +201,6 @@ impl Cluster {
                 report.is_impaired = Some(true);
             }
         }
-    }
-
-    /// What a host's disk has of a shard. `None` if the host does not tell, as one of release dea9174.
-    async fn stored_replica(&self, node: &str, pool: &PoolName, shard: u32) -> Option<Option<ReplicaReport>> {
-        let host =
-            timeout(TIMEOUT, self.system().lookup_on::<HostDiskApi>(node, PLACEMENT_SERVER)).await.ok()??;
-        let stored =
-            host.ask(AskStoredReplica { pool: pool.to_string(), shard }).deadline(DISK_TIMEOUT).await.ok()?;
-        stored
-            .inspect_err(
-                |error| tracing::warn!(host = node, %pool, shard, %error, "a replica cannot be read"),
-            )
-            .ok()
     }
 
     /// An epoch above `reached`, and above every index that a shard has ever had, even one of which nothing is left.

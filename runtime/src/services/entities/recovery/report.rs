@@ -1,7 +1,10 @@
 //! Tells where the log of a replica ends that does not run, by reading the disk. The region answers for one that runs.
 
 use actix::{Context, Handler, ResponseFuture};
+use synod_protocols::Protocol;
+use synod_protocols::raft::Raft;
 
+use crate::address::MachineId;
 use crate::node::Node;
 use crate::services::entities::messages::recovery::{AskStoredReplica, ReplicaReport};
 use crate::services::entities::pool::PoolName;
@@ -15,6 +18,9 @@ impl Handler<AskStoredReplica> for PlacementServer {
         let (node, service) = (Node::around(&self.0.system), PoolName::new(&ask.pool).group(ask.shard));
         Box::pin(async move {
             let store = node.as_ref().and_then(|node| node.drivers()).ok_or("it shuts down")?.store();
+            if store.snapshots().is_unusable(MachineId::of(Raft::NAME, &service)) {
+                return Ok(Some(ReplicaReport::unusable()));
+            }
             let end = end_at_rest(store, &service).await.map_err(|fault| fault.to_string())?;
             Ok(end.map(|meta| ReplicaReport {
                 end: (meta.term.0, meta.index.0),

@@ -28,6 +28,9 @@ pub struct LostShard {
     pub replicas: Vec<SurvivingReplica>,
     /// The hosts that may have a replica, did not answer, and are not known to be lost.
     pub waiting_for: Vec<String>,
+    /// The hosts whose replicas cannot start, because a file is damaged or missing. Those may have later changes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub damaged: Vec<String>,
     /// While it is recovering, the index at which it goes on. The restore of an earlier backup needs this as its floor.
     #[serde(default)]
     pub floor: Option<u64>,
@@ -146,7 +149,9 @@ impl PoolSurvey<'_> {
         });
         let (pool, node, replicas) = (self.pool.clone(), node.map(name), replicas.collect());
         let floor = is_under_way.then_some(place.epoch);
-        Some((LostShard { pool, shard, fate, node, replicas, waiting_for, floor }, recovery))
+        let damaged =
+            reports.iter().filter(|(_, it)| it.is_unusable()).map(|(node, _)| name(*node)).collect();
+        Some((LostShard { pool, shard, fate, node, replicas, waiting_for, damaged, floor }, recovery))
     }
 
     /// Where a shard without data would begin.
@@ -205,6 +210,7 @@ mod tests {
         let mute = |(node, report)| (node, ReplicaReport { has_voice: false, ..report });
         let led = |(node, report)| (node, ReplicaReport { knows_leader: true, ..report });
         let impaired = |(node, report)| (node, ReplicaReport { is_impaired: Some(true), ..report });
+        let unusable = |node| (NodeId(node), ReplicaReport::unusable());
         for (gone, reports, expected) in [
             (&[3][..], vec![report(1, 2, 9), report(2, 2, 7)], None),
             (&[2, 3], vec![led(report(1, 2, 9))], None),
@@ -226,6 +232,9 @@ mod tests {
                 vec![impaired(report(1, 2, 9)), mute(report(2, 2, 8))],
                 Some((ShardFate::Recoverable, "n1")),
             ),
+            (&[], vec![unusable(1), report(2, 1, 4), unusable(3)], Some((ShardFate::Recoverable, "n2"))),
+            (&[], vec![unusable(1), report(2, 1, 4), report(3, 1, 4)], None),
+            (&[3], vec![unusable(1), unusable(2)], Some((ShardFate::NoReplica, "n1"))),
             (&[1, 2], vec![report(3, 0, 0)], Some((ShardFate::NoReplica, "n3"))),
             (&[1, 2, 3], vec![], Some((ShardFate::Waiting, ""))),
         ] {

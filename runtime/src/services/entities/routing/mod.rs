@@ -22,4 +22,5 @@ mod ruled_calls;
 pub(crate) mod shard_queue;
 pub(crate) mod shard_task;
 pub(crate) mod shared_sender;
+pub(crate) mod stored_replica;
 pub(crate) mod stream_order;
