@@ -7,6 +7,13 @@ use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt};
 
+/// An operator skips this to get all that is readable. Services give lines of text under this name, on what they have left out.
+pub(crate) const DAMAGED: &str = "damaged";
+/// The name under which nodes list all pools of entities.
+pub(crate) const ENTITIES: &str = "entities";
+/// The name under which a node gives them without their damaged parts.
+pub(crate) const READABLE_ENTITIES: &str = "entities-readable";
+
 /// One service's data in a backup. After a restore, [`Node::restored_part`](crate::Node::restored_part) gives the same bytes.
 pub struct BackupPart {
     pub(crate) name: String,

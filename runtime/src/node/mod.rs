@@ -39,6 +39,7 @@ pub use crate::services::replicated::Group;
 pub use crate::start::{LinkThread, NodeBuilder, RestingBackup, RestingFault, Restored, StartError};
 pub use crate::storage::LogOptions;
 pub use backup_part::{BackupError, BackupPart};
+pub(crate) use backup_part::{DAMAGED, ENTITIES, READABLE_ENTITIES};
 pub use config::{
     BackupAccess, ConfigError, HttpConfig, KV, KvConfig, LinkConfig, NodeConfig, Override, RaftConfig,
     RedisConfig, TlsConfig,

@@ -67,6 +67,7 @@ pub struct RestoreCommand {
     stayed_closed: bool,
     /// Divide a backup that was taken without `synod writes close`, and lose later writes. Or restore that of a
     /// copy for trying, which drops reminders. Or restore a point at which some parts stay as old as the last full backup.
+    /// Or restore a backup that lacks damaged data.
     #[arg(long)]
     accept_loss: bool,
     #[arg(skip)]

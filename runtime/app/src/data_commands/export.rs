@@ -8,13 +8,15 @@ use synod::services::entities::{ExportFilter, ExportReport};
 
 use crate::app::App;
 use crate::backup_check::{limit_panic_messages, refuse_pipe, verify_for_program};
-use crate::cli::backup::{Destination, STANDARD_STREAM, StoredBackup, warn_of_differing};
+use crate::cli::backup::{Destination, STANDARD_STREAM, StoredBackup, warn_of_damage, warn_of_differing};
 use crate::cli::connection::Connection;
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print_json, warn};
 use crate::cli::table::printable;
 
 const BUFFER_BYTES: usize = 256 << 10;
+/// Counts the losses that the backup lists. An import does not take such an export for a whole one.
+const DAMAGED: &str = "damaged parts of shards";
 
 /// Writes the states, rows and histories of entities, and the states of state machines, as lines of JSON. Without --backup, it first takes a backup of the cluster.
 #[derive(Args, Debug)]
@@ -24,7 +26,8 @@ pub(crate) struct ExportCommand {
     /// Read this backup file or `s3://BUCKET/NAME` in place of a cluster.
     #[arg(long, value_name = "FILE", conflicts_with = "addr")]
     backup: Option<PathBuf>,
-    /// Leave this part out of the backup that the command takes, such as service/stock. Repeat this option for each part.
+    /// Leave this part out of the backup that the command takes, such as service/stock. Repeat this option for each part. With
+    /// `damaged`, it saves all that shards can read, lists the rest, and exits with 1 if there is any.
     #[arg(long, value_name = "PART", conflicts_with = "backup")]
     skip: Vec<String>,
     /// Only these kinds. Default: all.
@@ -70,6 +73,11 @@ impl ExportCommand {
             }
             report.failures.iter().for_each(|it| note(printable(it)));
         }
+        if report.left_out.contains_key(DAMAGED) {
+            return Err(Failure::new(
+                "the export has all that is readable, and lacks the damaged data that is listed above",
+            ));
+        }
         if report.failures.is_empty() {
             return Ok(());
         }
@@ -83,6 +91,7 @@ impl ExportCommand {
         };
         let (contents, kinds) = verify_for_program(app, &stored)?;
         warn_of_differing(&contents.differing);
+        warn_of_damage(&contents.lost);
         let filter = ExportFilter::new(self.kind.clone(), self.from.clone(), self.before.clone());
         let machines = &app.program.machines;
         match &kinds {
@@ -108,6 +117,9 @@ impl ExportCommand {
                     machines.export_backup((&mut backup, path), (&contents, pool), out, &mut report);
                 bar.finish_and_clear();
                 exported?;
+            }
+            if !contents.lost.is_empty() {
+                report.left_out.insert(DAMAGED.to_owned(), contents.lost.len().into());
             }
             Ok(report)
         });

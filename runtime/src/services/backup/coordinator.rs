@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::ClosureEpoch;
 use crate::error::Cause;
-use crate::node::{BackupError, Node, TrialCopy};
+use crate::node::{BackupError, DAMAGED, Node, TrialCopy};
 use crate::retry::Backoff;
 use crate::services::backup::listing::{PartListing, PartSource, ambiguous, is_linked, list};
 use crate::services::backup_parts::exports::Exports;
@@ -26,6 +26,8 @@ use crate::storage::{ArchiveEncoder, ArchiveHeader, SectionHeader};
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(50), Duration::from_secs(1));
 /// How long the other replicas have to elect a leader, once a command has stopped one. Usually it stops them too.
 const ELECTION_GRACE: Duration = Duration::from_secs(5);
+/// Maximum size of the list of losses, which has to fit into the last frame.
+const LOSSES_BYTES_MAX: usize = 4 << 20;
 
 /// The settings of [`Node::backup_all`].
 #[derive(Clone, Debug)]
@@ -34,6 +36,8 @@ pub struct ClusterBackupOptions {
     /// Maximum time until some node has prepared a part. Raise it for maps of several gigabytes. Default 60 s.
     pub timeout: Duration,
     /// Parts to leave out, such as `service/stock` after it has lost its majority for good.
+    ///
+    /// `damaged` leaves out only what shards cannot read. [`ArchiveContents::lost`](super::ArchiveContents::lost) lists that.
     pub skip: BTreeSet<String>,
 }
 
@@ -58,6 +62,10 @@ pub struct ClusterBackup {
     closure: Option<ClosureEpoch>,
     /// From before the snapshot of the first state machine. A later adoption would hide that a snapshot may be wrong.
     verdict: Option<Verdict>,
+    /// The lines so far on damaged data that is left out.
+    losses: Vec<u8>,
+    /// Whether the section that is being read has such lines.
+    reads_losses: bool,
 }
 
 impl Node {
@@ -94,6 +102,8 @@ impl Node {
             listing,
             closure,
             verdict: None,
+            losses: Vec::new(),
+            reads_losses: false,
         })
     }
 }
@@ -123,6 +133,9 @@ impl ClusterBackup {
                     let PartListing { mut left_out, silent, .. } = std::mem::take(&mut self.listing);
                     encoder.is_final &= silent.is_empty();
                     left_out.retain(|part| !encoder.contains(part));
+                    encoder.lost.extend(String::from_utf8_lossy(&self.losses).lines().map(str::to_owned));
+                    // Earlier releases do not read that list.
+                    left_out.extend((!encoder.lost.is_empty()).then(|| DAMAGED.to_owned()));
                     return Ok(Some(encoder.finish(left_out, silent)));
                 };
                 if let Some(machine) = service_of_part(&part).and_then(|it| it.strip_prefix(VOTER_MACHINES))
@@ -135,10 +148,21 @@ impl ClusterBackup {
                 continue;
             };
             let bytes = match pieces.next().await.transpose().map_err(|error| failed(part, &error))? {
+                Some(ExportPiece::Section { part, .. })
+                    if part == DAMAGED && self.options.skip.contains(DAMAGED) =>
+                {
+                    self.reads_losses = true;
+                    continue;
+                }
+                Some(ExportPiece::Data { bytes }) if self.reads_losses => {
+                    self.note_losses(&bytes);
+                    continue;
+                }
                 Some(ExportPiece::Section { part: name, section: 0, .. }) if encoder.contains(&name) => {
                     return Err(failed(part, &format!("two services give a part called {name}")));
                 }
                 Some(ExportPiece::Section { part, section, is_moment }) => {
+                    self.reads_losses = false;
                     encoder.is_moment |= is_moment;
                     encoder.section(&SectionHeader { part, section })
                 }
@@ -156,6 +180,15 @@ impl ClusterBackup {
             };
             self.encoder = Some(encoder);
             return Ok(Some(bytes));
+        }
+    }
+
+    fn note_losses(&mut self, lines: &[u8]) {
+        if self.losses.len() < LOSSES_BYTES_MAX {
+            self.losses.extend_from_slice(lines);
+            if self.losses.len() >= LOSSES_BYTES_MAX {
+                self.losses.extend_from_slice(b"\nmore than can be listed");
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::address::MachineId;
 use crate::boxed_join::join_all;
-use crate::node::{BackupError, KV, Node};
+use crate::node::{BackupError, DAMAGED, ENTITIES, KV, Node, READABLE_ENTITIES};
 use crate::services::backup_parts::messages::ListParts;
 use crate::services::backup_parts::pending::pending_parts;
 use crate::services::backup_parts::remote_export::server;
@@ -78,7 +78,7 @@ pub(super) async fn list(
     let first = parts.remove_entry(&part_of_service(KV));
     let first = first.ok_or_else(|| BackupError::of("no node that answers has a first map called kv"))?;
     let is_known = |name: &String| parts.contains_key(name) || holders.keys().any(|it| unnamed(*it) == *name);
-    if let Some(unknown) = skip.iter().find(|name| !is_known(name)) {
+    if let Some(unknown) = skip.iter().find(|name| *name != DAMAGED && !is_known(name)) {
         let known = parts.into_keys().collect::<Vec<_>>().join(", ");
         return Err(BackupError::UnknownPart { name: unknown.clone(), known });
     }
@@ -87,7 +87,10 @@ pub(super) async fn list(
     });
     check_services(&parts, holders, skip)?;
     parts.retain(|name, _| !skip.contains(name));
-    left_out.extend(skip.iter().cloned());
+    left_out.extend(skip.iter().filter(|name| *name != DAMAGED).cloned());
+    for (_, name) in parts.get_mut(ENTITIES).filter(|_| skip.contains(DAMAGED)).into_iter().flatten() {
+        READABLE_ENTITIES.clone_into(name);
+    }
     Ok(PartListing { parts: std::iter::once(first).chain(parts).collect(), left_out, silent })
 }
 

@@ -71,6 +71,9 @@ pub struct ArchiveContents {
     /// In a backup that was folded from segments: the parts that lack later writes. They are as in its base, or missing if they began since.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stale: Vec<String>,
+    /// The data that shards could not read, in words. Only a backup that skips `damaged` has any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost: Vec<String>,
 }
 
 /// One part of such a backup.
@@ -102,6 +105,7 @@ pub(crate) struct ArchiveEncoder {
     pub(crate) is_trial_copy: bool,
     pub(crate) differing: Vec<String>,
     pub(crate) stale: Vec<String>,
+    pub(crate) lost: Vec<String>,
 }
 
 impl ArchiveEncoder {
@@ -145,9 +149,19 @@ impl ArchiveEncoder {
         let parts = std::mem::take(&mut self.parts);
         let differing = std::mem::take(&mut self.differing);
         let stale = std::mem::take(&mut self.stale);
+        let lost = std::mem::take(&mut self.lost);
         let Self { is_moment, is_final, is_trial_copy, .. } = self;
-        let contents =
-            ArchiveContents { parts, left_out, silent, is_moment, is_final, is_trial_copy, differing, stale };
+        let contents = ArchiveContents {
+            parts,
+            left_out,
+            silent,
+            is_moment,
+            is_final,
+            is_trial_copy,
+            differing,
+            stale,
+            lost,
+        };
         let mut out = BytesMut::new();
         self.frame(kind::CONTENTS, &named(&contents), &mut out);
         out.freeze()

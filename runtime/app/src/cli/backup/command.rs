@@ -47,7 +47,8 @@ pub struct BackupCommand {
     /// Save the whole running cluster: maps, registers, entities and replicated services. Without it, the file has one map.
     #[arg(long)]
     all: bool,
-    /// Leave this part out of --all, such as service/stock. Repeat this option for each part.
+    /// Leave this part out of --all, such as service/stock. Repeat this option for each part. With `damaged`, it saves all
+    /// that shards can read, and lists the rest.
     #[arg(long, value_name = "PART")]
     skip: Vec<String>,
     /// Check an existing backup, and show what it contains. With --all, a backup of one map fails the check.

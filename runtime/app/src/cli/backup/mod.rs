@@ -28,6 +28,6 @@ pub(crate) use newest::{newest_complete, newest_point};
 pub(crate) use point::PointReader;
 pub(crate) use progress::bar;
 pub use report::utc;
-pub(crate) use report::{described, left_out, parts_table, warn_of_differing, warn_of_gaps};
+pub(crate) use report::{described, left_out, parts_table, warn_of_damage, warn_of_differing, warn_of_gaps};
 pub(crate) use restore_time::RestoreTime;
 pub(crate) use stored::StoredBackup;

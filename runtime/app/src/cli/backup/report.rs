@@ -15,7 +15,7 @@ use time::format_description::well_known::Rfc3339;
 use super::description::Description;
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, warn};
-use crate::cli::table::{Align, Table};
+use crate::cli::table::{Align, Table, printable};
 
 /// The summary of a backup of one map.
 #[derive(Debug, Serialize)]
@@ -74,7 +74,9 @@ pub(super) fn report(
         (
             Description::Cluster(
                 header,
-                ArchiveContents { parts, left_out, silent, is_moment, is_final, differing, stale, .. },
+                ArchiveContents {
+                    parts, left_out, silent, is_moment, is_final, differing, stale, lost, ..
+                },
             ),
             Form::Programs,
         ) => {
@@ -83,7 +85,7 @@ pub(super) fn report(
                 "cluster": header.cluster, "node": header.node, "program": header.program,
                 "taken_ms": header.taken_ms, "parts": parts, "left_out": left_out, "silent": silent,
                 "complete": is_complete, "moment": is_moment, "final": is_final, "differing": differing,
-                "stale": stale,
+                "stale": stale, "lost": lost,
             });
             report.to_string()
         }
@@ -92,12 +94,15 @@ pub(super) fn report(
 
 /// Warns on standard error of what a backup of a whole cluster lacks, or may lack.
 pub(crate) fn warn_of_gaps(description: &Description) {
-    let Description::Cluster(_, ArchiveContents { parts, left_out, silent, is_moment, differing, stale, .. }) =
-        description
+    let Description::Cluster(
+        _,
+        ArchiveContents { parts, left_out, silent, is_moment, differing, stale, lost, .. },
+    ) = description
     else {
         return;
     };
     warn_of_differing(differing);
+    warn_of_damage(lost);
     if !is_moment && parts.iter().any(|part| part.name.starts_with("entities/")) {
         warn("the entities are not of one moment: nodes ran an earlier release, or answered too slowly");
     }
@@ -107,7 +112,8 @@ pub(crate) fn warn_of_gaps(description: &Description) {
             "these parts are older than the rest, and lack the writes since their full backup: {parts}"
         ));
     }
-    if !left_out.is_empty() {
+    // A backup with losses names them as one more part.
+    if left_out.len() > usize::from(!lost.is_empty()) {
         let parts = left_out.join(", ");
         warn(&format!("the backup lacks {parts}: skipped, or not yet started after an earlier restore"));
     }
@@ -120,6 +126,13 @@ pub(crate) fn warn_of_gaps(description: &Description) {
         warn(&format!(
             "{members} did not answer during the backup: a service that runs only there may be missing{stores}"
         ));
+    }
+}
+
+/// Lists what a backup with `--skip damaged` has left out.
+pub(crate) fn warn_of_damage(lost: &[String]) {
+    for loss in lost {
+        warn(&format!("lost by damage: {}", printable(loss)));
     }
 }
 

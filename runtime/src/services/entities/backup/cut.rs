@@ -30,11 +30,14 @@ use crate::actor::{ActorRef, ActorSystem};
 use crate::boxed_join::join_all;
 use crate::cluster::Capability;
 use crate::error::Cause;
-use crate::node::{BackupError, BackupPart, Node, Service};
+use crate::node::{BackupError, BackupPart, DAMAGED, ENTITIES, Node, READABLE_ENTITIES, Service};
 use crate::services::backup_parts::pending::pending_parts;
 use crate::services::backup_parts::remote_export::RemoteExports;
+use crate::services::entities::backup::unusable_shards::{
+    UnusableShard, add_empty_sections, unusable_shards,
+};
 use crate::services::entities::error::PlacementError;
-use crate::services::entities::messages::backup::{CutStep, TakeCutStep};
+use crate::services::entities::messages::backup::{CutStep, SALVAGE_SLOTS, TakeCutStep};
 use crate::services::entities::messages::interfaces::ShardApi;
 use crate::services::entities::pool::{PLACEMENT_KEY, PoolName};
 use crate::services::entities::routing::locator::{RegionRef, status_on};
@@ -42,8 +45,6 @@ use crate::services::kv::{Consistency, Kv};
 use crate::services::row_requests::list;
 use crate::wire::decode;
 
-/// The name under which nodes list all pools.
-const PART: &str = "entities";
 /// How long all owners may take to hold, or to freeze, in the first attempt. It doubles after each slow one.
 const STEP_TIMEOUT: Duration = Duration::from_millis(100);
 const ATTEMPTS: u32 = 6;
@@ -86,26 +87,35 @@ impl Service for EntityBackup {
             let pending = pending_parts(&map).await.map_err(BackupError::of)?;
             let has_pools = pending.keys().any(|part| PoolName::is_backup_part(part))
                 || !placements(&map).await?.is_empty();
-            Ok(has_pools.then(|| PART.to_owned()).into_iter().collect())
+            Ok(has_pools.then(|| ENTITIES.to_owned()).into_iter().collect())
         })
     }
 
     fn backup<'a>(&'a self, part: &'a str) -> BoxFuture<'a, Result<Vec<BackupPart>, BackupError>> {
         Box::pin(async move {
-            let (node, map) = self.context().ok().filter(|_| part == PART).ok_or(BackupError::Elsewhere)?;
+            let first_slot = match part {
+                ENTITIES => 0,
+                READABLE_ENTITIES => SALVAGE_SLOTS,
+                _ => return Err(BackupError::Elsewhere),
+            };
+            let (node, map) = self.context().map_err(|_| BackupError::Elsewhere)?;
             let (mut failure, mut slow) = (BackupError::Elsewhere, 0);
             for _ in 0..ATTEMPTS {
                 // A shard without a host is reported at once, before the time of the backup is over. The backup asks again.
                 let pools = started_pools(&map).await?;
-                let owners = find_owners(node.system(), &pools).await?;
+                let unusable = match part {
+                    READABLE_ENTITIES => unusable_shards(node.system(), &pools).await,
+                    _ => Vec::new(),
+                };
+                let owners = find_owners(node.system(), &pools, &unusable).await?;
                 let (method, limit) = if slow < SLOW_PAUSES_MAX && can_pause(node.system(), &owners) {
                     (CutMethod::PauseWrites, PAUSE_MAX)
                 } else {
                     (CutMethod::HoldOutboxes, STEP_TIMEOUT * (1_u32 << slow))
                 };
                 let begun = Instant::now();
-                match cut(&node, &map, &pools, &owners, method, limit).await {
-                    Ok(parts) => return Ok(parts),
+                match cut(&node, &map, &pools, (&owners, first_slot), method, limit).await {
+                    Ok(parts) => return add_empty_sections(&map, parts, unusable).await,
                     Err(error) => failure = error,
                 }
                 slow += u32::from(begun.elapsed() >= limit);
@@ -185,7 +195,7 @@ async fn cut(
     node: &Node,
     map: &Kv,
     pools: &BTreeMap<PoolName, Placement>,
-    owners: &[ShardOwner],
+    (owners, first_slot): (&[ShardOwner], u64),
     method: CutMethod,
     limit: Duration,
 ) -> Result<Vec<BackupPart>, BackupError> {
@@ -198,7 +208,7 @@ async fn cut(
                 .deadline(deadline)
                 .into_future()
         };
-        let answers = join_all((0..).zip(owners).map(ask));
+        let answers = join_all((first_slot..).zip(owners).map(ask));
         async { answers.await.into_iter().all(|answer| answer == Ok(true)) }
     };
     let is_moment = method == CutMethod::PauseWrites;
@@ -223,19 +233,27 @@ async fn cut(
         is_moment,
         ..BackupPart::new(pool.backup_part(), exports.data(node, slot))
     };
-    Ok((0..).zip(owners).map(section).collect())
+    let mut parts: Vec<BackupPart> = (first_slot..).zip(owners).map(section).collect();
+    for (slot, owner) in (first_slot..).zip(owners).filter(|(slot, _)| *slot >= SALVAGE_SLOTS) {
+        parts.push(BackupPart::new(DAMAGED, exports.data(&owner.node, slot + SALVAGE_SLOTS)));
+    }
+    Ok(parts)
 }
 
-/// The owners of all shards, in order.
+/// The owners of all shards but the `unusable` ones, in order.
 async fn find_owners(
     system: &ActorSystem,
     pools: &BTreeMap<PoolName, Placement>,
+    unusable: &[UnusableShard],
 ) -> Result<Vec<ShardOwner>, BackupError> {
     let mut linked: Vec<String> = system.members().iter().map(ToString::to_string).collect();
     linked.push(system.name().to_string());
     let mut searches = Vec::new();
     for (pool, placement) in pools {
         for shard in 0..placement.shards.len() as u32 {
+            if unusable.iter().any(|it| (&it.0, it.1) == (pool, shard)) {
+                continue;
+            }
             let nodes = placement.names(shard).into_iter().filter(|node| linked.contains(node)).collect();
             searches.push(find_owner(system, pool, shard, nodes));
         }
@@ -248,7 +266,7 @@ async fn find_owners(
         return Ok(owners);
     }
     let (count, listed) = (missing.len(), missing[..missing.len().min(LISTED_MAX)].join(", "));
-    let advice = "Start their nodes. If those are lost, run `synod recover --shards`";
+    let advice = "Start their nodes. If those are lost, run `synod recover --shards`. If all copies are damaged, give --skip damaged to save the other shards";
     Err(BackupError::Failed(format!("{count} shards have no host that answers: {listed}. {advice}")))
 }
 

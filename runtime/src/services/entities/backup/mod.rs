@@ -9,4 +9,5 @@ pub(crate) mod shard_replay;
 mod trial;
 mod trial_conversion;
 pub(crate) mod trial_report;
+mod unusable_shards;
 mod walk;

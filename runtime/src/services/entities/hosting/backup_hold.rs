@@ -1,6 +1,7 @@
 //! The steps of a shard's owner in a consistent cut. `backup::cut` says why they are enough.
 
 use std::future::ready;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::ResponseFuture;
@@ -10,10 +11,11 @@ use tokio::time::sleep;
 use crate::node::{BackupPart, Node};
 use crate::services::StateMachine;
 use crate::services::backup_parts::exports::Exports;
-use crate::services::entities::backup::export::export;
+use crate::services::entities::backup::export::{export, losses};
 use crate::services::entities::hosting::region::{Region, RegionHandler};
-use crate::services::entities::messages::backup::{CutStep, TakeCutStep};
+use crate::services::entities::messages::backup::{CutStep, SALVAGE_SLOTS, TakeCutStep};
 use crate::services::entities::persistence::change::ShardCommand;
+use crate::services::entities::persistence::salvage::ShardSalvage;
 use crate::services::replicated::{Audience, Execute, LeaderRequest, Proof, pack};
 
 impl RegionHandler<TakeCutStep> for Region {
@@ -98,7 +100,14 @@ impl Region {
         let Some(exports) = Node::around(&self.host.system).and_then(|node| node.service::<Exports>()) else {
             return false;
         };
-        exports.insert(id, slot, vec![BackupPart::new("", export(&self.journal, self.host.pages.clone()))]);
+        let salvage = (slot >= SALVAGE_SLOTS).then(Arc::<ShardSalvage>::default);
+        if let Some(salvage) = salvage.clone() {
+            let shard = self.host.placements.pool.label(&format!("shard {}", self.settings.shard));
+            let list = BackupPart::new("", losses(salvage, shard));
+            exports.insert(id, slot.saturating_add(SALVAGE_SLOTS), vec![list]);
+        }
+        let data = export(&self.journal, self.host.pages.clone(), salvage);
+        exports.insert(id, slot, vec![BackupPart::new("", data)]);
         true
     }
 

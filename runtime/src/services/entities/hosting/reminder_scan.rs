@@ -15,6 +15,7 @@ use crate::services::entities::persistence::erasure::TOMBSTONES;
 use crate::services::entities::persistence::far_reminders::{FAR_DELAY, FarReminder, far_name, is_far};
 use crate::services::entities::persistence::outbox::later;
 use crate::services::entities::persistence::side_records::{FAR_REMINDERS, entity_of, split_owner};
+use crate::services::entities::persistence::table::run_scan::ScanLoss;
 use crate::services::entities::persistence::table::view::{ScannedRecord, TableView};
 
 /// A reminder that would be later than its date by more than this is set anew.
@@ -82,7 +83,7 @@ pub(super) fn read_step(
     now_ms: u64,
 ) -> io::Result<ScanStep> {
     let (mut found, mut bytes, has_skipped) = (Vec::new(), 0, Cell::new(false));
-    let mut skip = |_: io::Error| -> io::Result<()> {
+    let mut skip = |_: ScanLoss<'_>| -> io::Result<()> {
         has_skipped.set(true);
         Ok(())
     };

@@ -4,6 +4,9 @@ use actix::Message;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
+/// A freeze into a slot from this one on skips damage. The export that is so many slots further lists the losses.
+pub(crate) const SALVAGE_SLOTS: u64 = 1 << 32;
+
 /// Asks the owner of a shard for its next step in the cut `id`. The answer is `false` if it is not the owner, or the cut is void.
 #[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "bool")]

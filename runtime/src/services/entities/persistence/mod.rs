@@ -19,6 +19,7 @@ pub(crate) mod paging;
 pub(crate) mod record;
 pub(crate) mod rows;
 pub(crate) mod run_merge;
+pub(crate) mod salvage;
 pub(crate) mod sequential;
 pub(crate) mod shard_space;
 mod shared_map;

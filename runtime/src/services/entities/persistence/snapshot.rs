@@ -21,11 +21,12 @@ use crate::services::entities::persistence::rows::file::RowSection;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
 use crate::services::entities::persistence::rows::runs::RowRuns;
 use crate::services::entities::persistence::rows::scan::{RowScan, RowView};
+use crate::services::entities::persistence::salvage::ShardSalvage;
 use crate::services::entities::persistence::table::file_layout::{JournalStart, RunSummary, magic_of};
 use crate::services::entities::persistence::table::format::TableRow;
 use crate::services::entities::persistence::table::runs::TableRuns;
 use crate::services::entities::persistence::table::table_file::TableFile;
-use crate::services::entities::persistence::table::view::TableView;
+use crate::services::entities::persistence::table::view::{ScanVisitor, TableView};
 use crate::storage::{OlderRuns, RunPieces, RunStream, SnapshotFile};
 use crate::wire::{Form, decode, encode, encode_body};
 
@@ -57,6 +58,8 @@ pub(crate) struct FrozenJournal {
     last: Option<String>,
     piece_bytes: usize,
     copy: Option<Arc<()>>,
+    /// If it is set, damage is skipped and noted there. Only for a backup, because a replica must have all.
+    pub(crate) salvage: Option<Arc<ShardSalvage>>,
 }
 
 impl FrozenJournal {
@@ -71,7 +74,20 @@ impl FrozenJournal {
         let rows = Some((rows, RowSpan::of_prefix(&[])));
         let (count, counted, summary, last) = Default::default();
         let (head, piece_bytes, copy) = (Some(head), PIECE_BYTES, Some(copy));
-        Self { shards, table, rows, head, count, counted, summary, notes, last, piece_bytes, copy }
+        Self {
+            shards,
+            table,
+            rows,
+            head,
+            count,
+            counted,
+            summary,
+            notes,
+            last,
+            piece_bytes,
+            copy,
+            salvage: None,
+        }
     }
 
     /// The run into which these merge. Blocks.
@@ -99,7 +115,7 @@ impl FrozenJournal {
             return Ok(Some(piece));
         }
         let Some(notes) = &self.notes else { return Ok(None) };
-        self.last = self.table.scan("", self.last.as_deref(), &mut |found| {
+        self.last = scan(&self.table, self.salvage.as_deref(), self.last.as_deref(), &mut |found| {
             let (name, effect, expiry) = (found.name, found.effect, found.expiry);
             if let Some(at) = split_segment(name) {
                 let record = found.record()?;
@@ -159,7 +175,11 @@ impl FrozenJournal {
     fn write_start(&mut self, piece: &mut Vec<u8>) -> io::Result<ControlFlow<()>> {
         let Some((view, rest)) = &mut self.rows else { return Ok(ControlFlow::Break(())) };
         let scan = RowScan { bytes_max: 2 * PIECE_BYTES, ..RowScan::all(rest.clone()) };
-        let found = if self.summary.is_some() { view.read_changes(&scan) } else { view.read(&[], &scan) }?;
+        let found = match &self.salvage {
+            Some(salvage) => salvage.read_rows(view, &scan),
+            None if self.summary.is_some() => view.read_changes(&scan),
+            None => view.read(&[], &scan),
+        }?;
         let section = match self.summary {
             Some(_) => RowSection::Changes,
             None if self.head.is_none() || !found.rows.is_empty() => RowSection::Present,
@@ -194,7 +214,7 @@ impl FrozenJournal {
             return Ok(ControlFlow::Break(()));
         }
         let mut bytes = 0;
-        self.last = self.table.scan("", self.last.as_deref(), &mut |found| {
+        self.last = scan(&self.table, self.salvage.as_deref(), self.last.as_deref(), &mut |found| {
             (self.count, bytes) = (self.count + 1, bytes + found.bytes_read());
             Ok(if bytes < COUNTED_BYTES { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
         })?;
@@ -203,6 +223,18 @@ impl FrozenJournal {
         }
         self.counted.get_or_init(|| self.count);
         Ok(ControlFlow::Break(()))
+    }
+}
+
+fn scan(
+    table: &TableView,
+    salvage: Option<&ShardSalvage>,
+    last: Option<&str>,
+    visit: ScanVisitor<'_>,
+) -> io::Result<Option<String>> {
+    match salvage {
+        Some(salvage) => salvage.scan_records(table, last, visit),
+        None => table.scan("", last, visit),
     }
 }
 

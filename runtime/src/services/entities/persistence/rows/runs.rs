@@ -25,12 +25,26 @@ pub(super) struct RowRun {
 pub(super) trait BlockSource {
     fn block(&mut self, run: &RowRun, number: usize) -> io::Result<Arc<RowBlock>>;
 
+    /// Gets the error of a block. If it succeeds, the walk goes on without that block and the older rows that it may hide.
+    fn skip(&mut self, _run: &RowRun, _number: usize, error: io::Error) -> io::Result<()> {
+        Err(error)
+    }
+
+    /// The walk leaves out this row, because a skipped block may replace it.
+    fn note_doubt(&mut self, _key: &[u8]) {}
+
     /// All stored rows in `gap` are removed or replaced. The block with this key lies within it.
     fn note_gap(&mut self, _gap: &RowSpan, _key: usize) {}
 }
 
 /// Reads each block from the disk.
 pub(super) struct UncachedBlocks;
+
+/// The same, but it skips damaged blocks.
+pub(super) struct ReadableBlocks<'a> {
+    /// Gets the keys among which rows are left out.
+    pub(super) on_loss: &'a dyn Fn(&RowSpan),
+}
 
 /// One pass through the rows that no layer hides.
 pub(super) struct RunWalk<'a> {
@@ -44,6 +58,8 @@ pub(super) struct RunWalk<'a> {
 
 /// A block, with the position of its run and its number.
 type OpenBlock = (usize, usize, Arc<RowBlock>);
+/// The same for one that cannot be read, with its keys.
+type SkippedBlock = (usize, usize, RowSpan);
 
 impl RowRuns {
     /// `files` has the newest first. Those that were there `before` keep their keys in the cache.
@@ -73,10 +89,29 @@ impl BlockSource for UncachedBlocks {
     }
 }
 
+impl BlockSource for ReadableBlocks<'_> {
+    fn block(&mut self, run: &RowRun, number: usize) -> io::Result<Arc<RowBlock>> {
+        UncachedBlocks.block(run, number)
+    }
+
+    fn skip(&mut self, run: &RowRun, number: usize, error: io::Error) -> io::Result<()> {
+        if error.kind() != io::ErrorKind::InvalidData {
+            return Err(error);
+        }
+        (self.on_loss)(&run.file.span_of(number));
+        Ok(())
+    }
+
+    fn note_doubt(&mut self, key: &[u8]) {
+        (self.on_loss)(&RowSpan::of_key(key));
+    }
+}
+
 impl RunWalk<'_> {
     pub(super) fn run(mut self, mut rest: RowSpan, source: &mut dyn BlockSource) -> io::Result<()> {
         let (runs, order, is_point) = (self.runs, self.order, is_one_key(&rest.start, &rest.end));
         let (mut behind_rows, mut open) = (rest.clone(), Vec::<OpenBlock>::new());
+        let mut skipped = Vec::<SkippedBlock>::new();
         loop {
             rest = self.skip_removed(rest);
             let next = self.next_blocks(&rest);
@@ -96,7 +131,16 @@ impl RunWalk<'_> {
                 }
                 let block = match before.iter().find(|it| (it.0, it.1) == (depth, number)) {
                     Some((.., block)) => Arc::clone(block),
-                    None => source.block(run, number)?,
+                    None if skipped.iter().any(|it| (it.0, it.1) == (depth, number)) => continue,
+                    None => match source.block(run, number) {
+                        Ok(block) => block,
+                        Err(error) => {
+                            source.skip(run, number, error)?;
+                            skipped.retain(|it| it.0 != depth);
+                            skipped.push((depth, number, run.file.span_of(number)));
+                            continue;
+                        }
+                    },
                 };
                 let is_found = is_point && !block.rows_in(&span).is_empty();
                 open.push((depth, number, block));
@@ -104,7 +148,10 @@ impl RunWalk<'_> {
                     break;
                 }
             }
-            let ControlFlow::Continue(has_rows) = self.visit_window(&open, &window) else { return Ok(()) };
+            let ControlFlow::Continue(has_rows) = self.visit_window((&open, &skipped), &window, source)
+            else {
+                return Ok(());
+            };
             rest = rest.behind(&window, order);
             if has_rows || may_have_rows {
                 behind_rows.clone_from(&rest);
@@ -154,7 +201,12 @@ impl RunWalk<'_> {
     }
 
     /// Unless the walk ends, it gives whether the window has rows that no committed change hides.
-    fn visit_window(&mut self, open: &[OpenBlock], window: &RowSpan) -> ControlFlow<(), bool> {
+    fn visit_window(
+        &mut self,
+        (open, skipped): (&[OpenBlock], &[SkippedBlock]),
+        window: &RowSpan,
+        source: &mut dyn BlockSource,
+    ) -> ControlFlow<(), bool> {
         let (runs, is_ascending, mut has_rows) = (self.runs, self.order == RowOrder::Ascending, false);
         let mut heads = Vec::from_iter(open.iter().map(|(depth, _, block)| (*depth, block.rows_in(window))));
         loop {
@@ -174,6 +226,15 @@ impl RunWalk<'_> {
             }
             let is_cleared = runs[..depth].iter().any(|newer| newer.file.cleared.hides(key));
             if is_cleared || self.committed.iter().any(|layer| layer.hides(key)) {
+                continue;
+            }
+            let may_replace = |(newer, number, span): &SkippedBlock| {
+                *newer < depth
+                    && (&span.start..&span.end).contains(&key)
+                    && runs[*newer].file.may_contain(*number, key)
+            };
+            if skipped.iter().any(may_replace) {
+                source.note_doubt(key);
                 continue;
             }
             let value = runs[depth].file.value_of(stored);

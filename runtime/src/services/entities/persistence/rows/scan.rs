@@ -10,7 +10,7 @@ use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
 use crate::services::entities::persistence::rows::layer::RowLayer;
 use crate::services::entities::persistence::rows::runs::{
-    BlockSource, RowRun, RowRuns, RunWalk, UncachedBlocks,
+    BlockSource, ReadableBlocks, RowRun, RowRuns, RunWalk, UncachedBlocks,
 };
 
 /// A scan ends with the row that reaches a limit.
@@ -117,7 +117,16 @@ impl RowView {
         self.scan_from(newer, scan, &mut UncachedBlocks)
     }
 
-    /// The same in the form of a run of changes, with the tombstones of single keys. It is for an ascending scan of runs or of frozen changes.
+    /// The same without damaged blocks. `on_loss` gets the keys among which rows are left out.
+    pub(crate) fn read_readable(
+        &self,
+        scan: &RowScan,
+        on_loss: &dyn Fn(&RowSpan),
+    ) -> io::Result<ScannedRows> {
+        self.scan_from(&[], scan, &mut ReadableBlocks { on_loss })
+    }
+
+    /// A scan in the form of a run of changes, with the tombstones of single keys. It is for an ascending scan of runs or of frozen changes.
     pub(crate) fn read_changes(&self, scan: &RowScan) -> io::Result<ScannedRows> {
         let marked = |value: Bytes| Bytes::from([&[1_u8][..], &value[..]].concat());
         let (mut put, mut others) = (scan.in_layers(&[&*self.pinned, &*self.merging]), ScanRun::default());

@@ -9,7 +9,7 @@ pub(crate) mod lookup;
 mod opening;
 mod owned_records;
 pub(crate) mod record_table;
-mod run_scan;
+pub(crate) mod run_scan;
 pub(crate) mod runs;
 pub(crate) mod slot;
 mod slot_name;

@@ -12,6 +12,7 @@ use crate::services::entities::persistence::table::format::{
     BUCKETS, RecordEffect, RecordExpiry, TableRow, bucket_of, has_erased_owner, is_expired, is_pinned,
 };
 use crate::services::entities::persistence::table::lookup::{RecordLookup, UnreadRecord, joined};
+use crate::services::entities::persistence::table::run_scan::{LossVisitor, ScanLoss};
 use crate::services::entities::persistence::table::runs::{RecordSearch, TableRuns};
 use crate::services::entities::persistence::table::slot::{InFile, TableSlot};
 use crate::services::entities::persistence::table::slot_name::SlotName;
@@ -98,7 +99,10 @@ impl TableView {
         last: Option<&str>,
         visit: ScanVisitor<'_>,
     ) -> io::Result<Option<String>> {
-        self.scan_readable(prefix, last, visit, &mut Err)
+        self.scan_readable(prefix, last, visit, &mut |loss| match loss {
+            ScanLoss::Block(_, error) => Err(error),
+            ScanLoss::Record(_) => Ok(()),
+        })
     }
 
     /// The same, but it skips blocks that cannot be read if `on_fault` succeeds.
@@ -107,7 +111,7 @@ impl TableView {
         prefix: &str,
         last: Option<&str>,
         visit: ScanVisitor<'_>,
-        on_fault: &mut dyn FnMut(io::Error) -> io::Result<()>,
+        on_fault: LossVisitor<'_>,
     ) -> io::Result<Option<String>> {
         for (bucket, last) in buckets_after(last).take_while(|(bucket, _)| *bucket < self.buckets.len()) {
             if let Some(name) = self.scan_bucket(bucket, prefix, last, visit, on_fault)? {
@@ -236,7 +240,7 @@ impl TableView {
         prefix: &str,
         last: Option<&str>,
         visit: ScanVisitor<'_>,
-        on_fault: &mut dyn FnMut(io::Error) -> io::Result<()>,
+        on_fault: LossVisitor<'_>,
     ) -> io::Result<Option<String>> {
         let mut slots = self.slots_of(bucket, prefix, last).peekable();
         let mut stops_at = |name: &str, slot: Option<&TableSlot>, stored: Option<TableRow<'_>>| {
@@ -328,6 +332,11 @@ impl<'a> ScannedRecord<'a> {
             (None, Some((record, 0))) if record.page_count() == 0 => record.bytes().into(),
             _ => self.record()?.bytes().to_vec().into(),
         })
+    }
+
+    /// Whether memory has only its last events. A scan that skips blocks may then lack its beginning.
+    pub(crate) fn has_tail(&self) -> bool {
+        self.rest.is_some_and(|(_, from)| from > 0)
     }
 
     /// About how many bytes the scan has read for it.
