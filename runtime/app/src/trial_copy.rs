@@ -1,6 +1,6 @@
 //! The option `--copy-of`: restores a backup into a cluster for development, and marks its nodes for good.
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 
 use synod::node::Override;
@@ -14,6 +14,9 @@ use crate::cli::restore::RestoreCommand;
 const FIXED_KEYS: [&str; 7] =
     ["cluster", "directory", "join", "peers", "tls", "http_peers", "backup_directory"];
 
+/// A file beside the first node's data. While it exists, the data of all nodes is that of an incomplete restore, on which no node has run.
+const UNFINISHED: &str = "synod-trial-copy.unfinished";
+
 /// Restores `backup` if there is one, and says if the cluster is a copy. The files of the nodes may have the `sections`.
 pub(crate) fn open_copy(
     backup: Option<&Path>,
@@ -22,14 +25,21 @@ pub(crate) fn open_copy(
     sections: Vec<&'static str>,
     form: Form,
 ) -> Result<(), Failure> {
+    let unfinished = places.first().map(|it| it.directory.join(UNFINISHED)).unwrap_or_default();
+    if backup.is_none() && unfinished.exists() {
+        return Err(Failure::new(
+            "--dir: the copy there was interrupted: give --copy-of again, or another --dir",
+        ));
+    }
     if let Some(backup) = backup {
         check_isolation(set)?;
-        if let Some(used) = places.iter().find(|it| it.data().exists()) {
+        if let Some(used) = places.iter().find(|it| it.data().exists() && !unfinished.exists()) {
             return Err(Failure::new(format!(
                 "--copy-of: {} has data: give another --dir, or leave --copy-of out to start that cluster again",
                 used.directory.display()
             )));
         }
+        let _lock = begin_anew(&unfinished, places)?;
         // The marks come first, so that no crash leaves data without them.
         for place in places {
             let mark = mark_of(&place.data());
@@ -41,8 +51,15 @@ pub(crate) fn open_copy(
             for place in places.iter().filter(|it| !it.data().exists()) {
                 let _ = fs::remove_file(mark_of(&place.data()));
             }
+            if places.iter().all(|it| !it.data().exists()) {
+                let _ = fs::remove_file(&unfinished);
+            }
             return Err(failure);
         }
+        // If the file came back after a crash, the next copy would delete data that the nodes have written.
+        let removed =
+            fs::remove_file(&unfinished).and_then(|()| File::open(&places[0].directory)?.sync_all());
+        removed.map_err(|error| Failure::at(&unfinished, "remove it", error))?;
     }
     if places.iter().any(|it| is_copy(&it.data())) {
         note(
@@ -50,6 +67,18 @@ pub(crate) fn open_copy(
         );
     }
     Ok(())
+}
+
+/// Creates and locks the file `unfinished`, and removes what an interrupted copy has left.
+fn begin_anew(unfinished: &Path, places: &[Place]) -> Result<File, Failure> {
+    let file = File::create(unfinished).map_err(|error| Failure::at(unfinished, "write it", error))?;
+    if matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
+        return Err(Failure::new("--copy-of: another command is making a copy in this --dir"));
+    }
+    for data in places.iter().map(Place::data).filter(|data| data.exists()) {
+        fs::remove_dir_all(&data).map_err(|error| Failure::at(&data, "remove it", error))?;
+    }
+    Ok(file)
 }
 
 /// Refuses options and variables that would connect a copy to its original. A shell may still have those of production.
@@ -84,6 +113,25 @@ fn mark_of(data: &Path) -> PathBuf {
 mod tests {
     use super::*;
     use crate::cli::processes::prepare;
+
+    #[test]
+    fn an_interrupted_copy_never_starts_and_begins_anew() {
+        let root = tempfile::tempdir().unwrap();
+        let places = Place::all(root.path(), &[([127, 0, 0, 1], 1).into()], &[2]);
+        prepare(root.path(), &places).unwrap();
+        let backup = root.path().join("missing.backup");
+        let refusal = |backup: Option<&Path>| {
+            open_copy(backup, &places, &[], Vec::new(), Form::People).unwrap_err().to_string()
+        };
+        let running = begin_anew(&places[0].directory.join(UNFINISHED), &places).unwrap();
+        fs::create_dir_all(places[0].data().join("log")).unwrap();
+        assert!(refusal(Some(&backup)).contains("another command") && places[0].data().exists());
+        // A child that another test is starting may still share the descriptor.
+        running.unlock().unwrap();
+        assert!(refusal(None).contains("give --copy-of again"));
+        assert!(refusal(Some(&backup)).contains("missing.backup") && !places[0].data().exists());
+        open_copy(None, &places, &[], Vec::new(), Form::People).unwrap();
+    }
 
     #[test]
     fn a_refused_copy_marks_no_cluster() {

@@ -76,7 +76,7 @@ fn history(pool: &PoolClient<'_>, kind: &str, id: &str, show: LinePrinter<'_>) -
     Ok(())
 }
 
-/// An entity that fails does not stop the others.
+/// An entity that fails does not stop the others. A node or shard that does not answer ends the command.
 fn rebuild(
     pool: &PoolClient<'_>,
     kind: &str,
@@ -89,14 +89,28 @@ fn rebuild(
     let (mut total, mut differing, mut partial, mut failed) = (0_u64, 0_u64, 0_u64, 0_u64);
     loop {
         let mut ids = Vec::from_iter(only.clone());
-        if ids.is_empty() {
+        let start = after.clone();
+        let list = || {
             let path = Path::new("/admin/entities/ids").with("kind", kind);
-            let page: IdPage = pool.read(after.iter().fold(path, |path, id| path.with("after", id)))?;
+            pool.read::<IdPage>(start.iter().fold(path, |path, id| path.with("after", id)))
+        };
+        if ids.is_empty() {
+            let page = list()?;
             (ids, after) = (page.ids, page.next);
         }
         for id in ids {
             let path = Path::new("/admin/entities/rebuild").with("kind", kind).with("id", &id);
             let answer = client.call(&request(path), TimeLimit::of(pool.connection));
+            // The list needs the same node and shard, but no code of the entity.
+            if answer.is_err()
+                && only.is_none()
+                && let Err(failure) = list()
+            {
+                let text = format!(
+                    "the rebuild has stopped at {id}, after {total} entities, so run it again: {failure}"
+                );
+                return Err(Failure::new(printable(&text)));
+            }
             let concerns_all = answer.as_ref().is_ok_and(|it| it.status == 403 || it.status == 404);
             total += 1;
             match answer.map_err(|error| Failure::new(error.to_string())).and_then(|it| read::<Value>(&it)) {
@@ -137,9 +151,34 @@ fn rebuild(
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::time::Duration;
+
     use super::*;
     use crate::client::Connection;
     use crate::fake_node::{FakeNode, FakeReply, FakeRequest};
+
+    #[test]
+    fn a_rebuild_goes_on_after_a_silent_entity_and_ends_with_a_silent_node() {
+        let is_dead = AtomicBool::new(false);
+        let node = FakeNode::start(move |request: &FakeRequest| {
+            is_dead.fetch_or(request.line.contains("id=eve"), Ordering::Relaxed);
+            if is_dead.load(Ordering::Relaxed) || request.line.contains("id=ada") {
+                return FakeReply::Hang;
+            }
+            let ids = r#"{"ids":["ada","bob","eve","zoe"]}"#;
+            let body = if request.line.contains("/ids") { ids } else { r#"{"base":0}"# };
+            FakeReply::Answer(200, Vec::new(), body.into())
+        });
+        let timeout = Some(Duration::from_millis(300));
+        let connection =
+            Connection { addr: node.address.parse().unwrap(), ca: None, token_file: None, timeout };
+        let pool = PoolClient { connection: &connection, form: Form::People, name: None };
+        let failure =
+            rebuild(&pool, "k", None, Request::read, "", &mut |_, _| Ok(())).unwrap_err().to_string();
+        assert!(failure.contains("stopped at eve, after 2 entities"), "{failure}");
+        assert!(node.asked().iter().all(|it| !it.line.contains("id=zoe")));
+    }
 
     #[test]
     fn both_commands_print_all_pages_and_a_dry_run_only_reads() {
