@@ -3,8 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use futures_util::FutureExt;
+use synod::node::RestoreOptions;
+use synod::services::backup::ClusterBackupOptions;
+use synod::services::entities::WithoutReplica;
 use synod::storage::LogOptions;
 
+use crate::entities::backup::{back_up, contents};
 use crate::entities::beyond_memory::{Model, has_problem, kinds};
 use crate::entities::snapshot_disk::SnapshotTrouble;
 use crate::entities::workflows::job::seconds;
@@ -60,6 +64,21 @@ pub(super) fn damage(world: &World, node: &str, place: &[u8]) {
     let (path, bytes) = stored.into_iter().find(|(_, it)| find(it, RECORD).is_some()).unwrap();
     let at = find(&bytes, place).unwrap();
     write(world, node, &path, at, &[b"9", &bytes[at + 1..]].concat());
+}
+
+/// Deletes the file with [`RECORD`].
+fn delete(world: &World, node: &str) {
+    let stored = [files(world, node, "snapshot"), files(world, node, "run")].concat();
+    let (path, _) =
+        stored.iter().find(|(_, bytes)| bytes.windows(RECORD.len()).any(|it| it == RECORD)).unwrap();
+    let disk = world.disk(node).inner.clone();
+    disk.remove(path).and_then(|()| disk.sync_directory(Path::new("snapshots"))).unwrap();
+}
+
+fn skipping_damage() -> ClusterBackupOptions {
+    let mut options = ClusterBackupOptions::default();
+    options.skip.insert("damaged".to_owned());
+    options
 }
 
 async fn host(world: &World) -> String {
@@ -137,6 +156,88 @@ fn the_only_copy_is_rewritten_if_memory_has_the_damaged_part() {
         assert_eq!(world.gauge("a", "synod_snapshot_corruptions_total"), 1);
         world.restart(None).await;
         model.check(&world).await;
+    });
+}
+
+#[test]
+fn a_file_that_is_deleted_under_a_running_node_is_written_anew() {
+    run_on(&["a"], LogOptions::sim(), 1, async |world| {
+        let mut model = fill(&world).await;
+        delete(&world, "a");
+        seconds(12).await;
+        assert_eq!(world.gauge("a", "synod_snapshot_corruptions_total"), 1);
+        world.restart(None).await;
+        model.check(&world).await;
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_advice_for_two_replicas_that_cannot_start_leads_to_a_shard_that_serves() {
+    run_cluster(&NAMES, 1, async |world| {
+        let mut model = fill(&world).await;
+        ["b", "c"].into_iter().for_each(|node| delete(&world, node));
+        world.restart(None).await;
+        seconds(10).await;
+        let (node, advice) = (world.node("a"), "keep b, c running and run `synod recover --shards`.");
+        let verdict = format!("{:?}", node.verdict().await);
+        assert!(verdict.contains(advice) && files(&world, "b", "damaged-1").is_empty(), "{verdict}");
+        let lost = node.cluster().unwrap().recover_shards(&[], WithoutReplica::Wait).await.unwrap();
+        assert_eq!((lost.len(), lost[0].node.as_deref(), lost[0].damaged.len()), (1, Some("a"), 2));
+        seconds(10).await;
+        world.rest().await;
+        world.kill("a");
+        model.check(&world).await;
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_backup_that_skips_damage_lists_a_record_or_a_shard_and_restores_the_rest() {
+    for (place, loss) in [(RECORD, "shard 0: a block of records"), (PROLOGUE, "shard 0: all of it")] {
+        run_cluster(&["a"], 1, async |world| {
+            fill(&world).await;
+            let whole = back_up(&world.node("a"), skipping_damage()).await.unwrap();
+            assert!(contents(&whole).lost.is_empty() && contents(&whole).left_out.is_empty());
+            damage(&world, "a", place);
+            world.restart(None).await;
+            seconds(5).await;
+            let refusal = back_up(&world.node("a"), ClusterBackupOptions::default()).await.unwrap_err();
+            assert!(refusal.to_string().contains("give --skip damaged"), "{refusal}");
+            let backup = back_up(&world.node("a"), skipping_damage()).await.unwrap();
+            let (found, mut options) = (contents(&backup), RestoreOptions::default());
+            assert!(
+                found.lost.iter().any(|it| it.starts_with(loss)) && found.left_out == ["damaged"],
+                "{found:?}"
+            );
+            assert!(options.check_loss(&found).is_err());
+            options.accepts_loss = true;
+            let restored = world.restore(&["e"], &["e"], &backup, &options).await;
+            seconds(5).await;
+            let counts = Vec::from_iter(restored.entities().shards().await.iter().map(|it| it.entities));
+            assert!(
+                counts[1..].iter().sum::<u64>() > 0 && (counts[0] > 0) == (place == RECORD),
+                "{counts:?}"
+            );
+        });
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_shard_whose_only_replica_cannot_start_begins_empty_if_the_operator_says_so() {
+    run_cluster(&["a"], 1, async |world| {
+        fill(&world).await;
+        damage(&world, "a", PROLOGUE);
+        world.restart(None).await;
+        seconds(5).await;
+        let cluster = world.node("a").cluster().unwrap();
+        cluster.recover_shards(&[], WithoutReplica::Wait).await.unwrap();
+        seconds(5).await;
+        assert!(files(&world, "a", "damaged-1").is_empty());
+        cluster.recover_shards(&[], WithoutReplica::BeginEmpty).await.unwrap();
+        seconds(5).await;
+        assert!(host(&world).await == "a" && !files(&world, "a", "damaged-1").is_empty());
     });
 }
 

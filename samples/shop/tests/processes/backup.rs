@@ -173,6 +173,12 @@ fn a_restore_divides_the_shards_of_an_unchanged_program() {
     let report = site.json(&format!("backup divided --all --addr {}", shop.addresses()));
     let pool = parts(&report).iter().position(|name| *name == "entities/default").unwrap();
     assert_eq!(report["parts"][pool]["sections"], 24);
+    drop(shop);
+    fs::rename(site.path("east"), site.path("east.divided")).unwrap();
+    site.refuses(
+        &format!("{restore} 48 --stayed-closed"),
+        "east.divided shows that this node has run in a cluster",
+    );
 }
 
 /// The path and bytes of a file, or of each file below a folder.

@@ -1,5 +1,6 @@
 //! Flushes and merges of runs, compared with a `BTreeMap`.
 
+mod damage;
 mod replica;
 
 use std::ops::ControlFlow;

@@ -80,6 +80,18 @@ impl Worker for Unconcluded {
     }
 }
 
+pub(super) fn store_request(disk: &SimDisk, metrics: &Metrics) -> OpenStore {
+    OpenStore {
+        disk: Arc::new(disk.clone()),
+        log_worker: Arc::new(AtOnce),
+        snapshot_worker: Arc::new(AtOnce),
+        options: LogOptions::sim(),
+        damaged: DamagedLog::Repair,
+        seed: 1,
+        metrics: metrics.clone(),
+    }
+}
+
 /// Each entry takes a millisecond.
 const fn time_of(index: u64) -> LogTime {
     LogTime(index * 1_000_000)
@@ -156,15 +168,7 @@ impl Replica {
 
     fn open(disk: SimDisk, model: Model) -> Self {
         let metrics = Metrics::default();
-        let request = OpenStore {
-            disk: Arc::new(disk.clone()),
-            log_worker: Arc::new(AtOnce),
-            snapshot_worker: Arc::new(AtOnce),
-            options: LogOptions::sim(),
-            damaged: DamagedLog::Repair,
-            seed: 1,
-            metrics: metrics.clone(),
-        };
+        let request = store_request(&disk, &metrics);
         let (store, merges) =
             (Store::opened(request).now_or_never().unwrap().unwrap().0, Arc::<Unconcluded>::default());
         let workers: [Arc<dyn Worker>; 2] = [Arc::new(AtOnce), merges.clone()];
