@@ -17,6 +17,7 @@ mod erasure;
 mod feed_sink;
 mod feeds;
 mod field_edits;
+mod fold;
 mod foreign_keys;
 mod generated_changes;
 mod history;

@@ -6,6 +6,7 @@
 mod clock;
 mod cluster;
 mod disk_speed;
+mod group_states;
 mod network;
 mod network_faults;
 mod noise;
@@ -22,6 +23,8 @@ mod wake_delay;
 
 pub use cluster::{Boot, SimCluster};
 pub use disk_speed::DiskSpeed;
+#[doc(hidden)]
+pub use group_states::{GroupState, group_states};
 pub use network::Medium;
 pub use network_faults::Datagrams;
 #[doc(hidden)]

@@ -121,6 +121,14 @@ impl BackupFold {
         self.later.add((file, path), self.point.as_ref()).map_err(BackupError::of)
     }
 
+    /// Moves the point back to other marks, so that a test can compare the result with a full backup.
+    #[cfg(feature = "sim")]
+    pub fn end_at(&mut self, index_of: &dyn Fn(&str, u32) -> u64) {
+        for mark in self.point.iter_mut().flat_map(|point| &mut point.marks.groups) {
+            mark.index.0 = index_of(&mark.part, mark.section);
+        }
+    }
+
     /// The parts that the point does not cover, or whose code the program lacks. That includes those which the schedule skips.
     #[must_use]
     pub fn stale_parts(&self) -> Vec<String> {
