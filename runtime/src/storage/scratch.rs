@@ -4,7 +4,6 @@ use std::io::{self, BufReader, Read};
 use std::path::Path;
 use std::sync::{Arc, mpsc};
 
-use futures_util::FutureExt;
 use synod_protocols::log::SnapshotMeta;
 
 use crate::address::MachineId;
@@ -38,7 +37,9 @@ impl ScratchStore {
             seed: 1,
             metrics: Metrics::default(),
         };
-        let opened = Store::opened(request).now_or_never().expect("its workers run each job at once");
+        let (sender, result) = mpsc::channel();
+        Store::open(request, move |opened| drop(sender.send(opened)));
+        let opened = result.try_recv().map_err(io::Error::other)?;
         Ok(Self { disk, store: opened.map_err(io::Error::other)?.0 })
     }
 
