@@ -14,7 +14,7 @@ use crate::address::MachineId;
 use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::log::counters::LogCounters;
 use crate::storage::log::index::Index;
-use crate::storage::log::record::{LogRecord, LogRecordKind, SEGMENT_HEADER, Seal, SegmentHeader};
+use crate::storage::log::record::{LogFileHeader, LogRecord, LogRecordKind, SEGMENT_HEADER, Seal};
 use crate::storage::log::segment::{
     SegmentFile, Spare, directory, limit, marks_limit, segment_path, spare_path,
 };
@@ -151,7 +151,7 @@ impl Engine {
         let record = self.next_record(LogRecordKind::End, MachineId(0), self.head.segment + 1);
         let checksum = record.encode(&[], self.seal(), &mut end);
         debug_assert!(self.head.offset + end.len() as u64 <= self.head.capacity, "room is kept for the end");
-        let header = SegmentHeader {
+        let header = LogFileHeader {
             store: self.store,
             number: self.head.segment + 1,
             first_sequence: record.sequence + 1,
@@ -250,7 +250,7 @@ pub(crate) fn reserve(disk: &dyn Disk, number: u64, capacity: u64) -> io::Result
 pub(crate) fn begin_segment(
     disk: &dyn Disk,
     spare: Spare,
-    header: &SegmentHeader,
+    header: &LogFileHeader,
 ) -> io::Result<SegmentFile> {
     spare.segment.file.write_at(0, &header.encode())?;
     spare.segment.file.sync()?;

@@ -68,7 +68,7 @@ pub(crate) struct FoundRecord<'a> {
 
 /// What a segment says of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SegmentHeader {
+pub(crate) struct LogFileHeader {
     pub(crate) store: StoreId,
     pub(crate) number: u64,
     pub(crate) first_sequence: u64,
@@ -190,7 +190,7 @@ impl LogRecordKind {
     }
 }
 
-impl SegmentHeader {
+impl LogFileHeader {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(SEGMENT_HEADER as usize);
         out.extend_from_slice(MAGIC);
@@ -335,7 +335,7 @@ mod tests {
 
     #[test]
     fn a_header_says_garbage_or_the_later_version() {
-        let header = SegmentHeader {
+        let header = LogFileHeader {
             store: StoreId(5),
             number: 1,
             first_sequence: 1,
@@ -345,15 +345,15 @@ mod tests {
             capacity: 64 << 20,
         };
         let bytes = header.encode();
-        assert_eq!(SegmentHeader::decode(&bytes), Ok(header));
+        assert_eq!(LogFileHeader::decode(&bytes), Ok(header));
         for at in 0..bytes.len() {
             let mut flipped = bytes.clone();
             flipped[at] ^= 0x40;
-            assert!(SegmentHeader::decode(&flipped).is_err(), "byte {at}");
+            assert!(LogFileHeader::decode(&flipped).is_err(), "byte {at}");
         }
         let mut later = bytes.clone();
         later[8] = 9;
-        assert_eq!(SegmentHeader::decode(&later), Err(HeaderFault::Version(9)));
-        assert_eq!(SegmentHeader::decode(&bytes[..40]), Err(HeaderFault::Garbage));
+        assert_eq!(LogFileHeader::decode(&later), Err(HeaderFault::Version(9)));
+        assert_eq!(LogFileHeader::decode(&bytes[..40]), Err(HeaderFault::Garbage));
     }
 }

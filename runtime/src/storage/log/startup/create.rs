@@ -13,7 +13,7 @@ use crate::storage::log::counters::LogCounters;
 use crate::storage::log::engine::{CleaningProgress, Engine, LogHead, begin_segment, reserve};
 use crate::storage::log::fault::OpenError;
 use crate::storage::log::index::Index;
-use crate::storage::log::record::{SEGMENT_HEADER, SegmentHeader};
+use crate::storage::log::record::{LogFileHeader, SEGMENT_HEADER};
 use crate::storage::log::segment::directory;
 use crate::storage::log_options::LogOptions;
 
@@ -27,7 +27,7 @@ pub(crate) fn create(
     const FIRST: u64 = 1;
     // Zero would mean that there is none.
     let store = StoreId(Prng::fork(seed, 0x5704E).next_u64().max(1));
-    let header = SegmentHeader {
+    let header = LogFileHeader {
         store,
         number: FIRST,
         first_sequence: 1,

@@ -14,7 +14,7 @@ use super::scan::{Scan, io_error};
 use crate::address::MachineId;
 use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::log::fault::OpenError;
-use crate::storage::log::record::{LogRecordKind, Seal, SegmentHeader, whole_records};
+use crate::storage::log::record::{LogFileHeader, LogRecordKind, Seal, whole_records};
 use crate::storage::log::segment::segment_path;
 
 /// Of how many pieces what the device does not give back at once is read.
@@ -58,7 +58,7 @@ pub(crate) fn salvage(
         let bytes = read(disk, number, &mut lost)?;
         size += bytes.len();
         // The first segment names the log, unless it is the damaged one.
-        let store = match (scan.store, SegmentHeader::decode(&bytes)) {
+        let store = match (scan.store, LogFileHeader::decode(&bytes)) {
             (StoreId(0), Ok(header)) => header.store,
             (store, _) => store,
         };

@@ -15,7 +15,7 @@ use crate::storage::log::engine::LogHead;
 use crate::storage::log::fault::OpenError;
 use crate::storage::log::index::{Index, MachineIndex};
 use crate::storage::log::record::{
-    HeaderFault, LogRecord, LogRecordKind, SEGMENT_HEADER, Seal, SegmentHeader, VERSION, used, whole_records,
+    HeaderFault, LogFileHeader, LogRecord, LogRecordKind, SEGMENT_HEADER, Seal, VERSION, used, whole_records,
 };
 use crate::storage::log::segment::{
     END, SEGMENT_BYTES_MIN, SegmentFile, directory, is_spare, segment_number, segment_path, spare_path,
@@ -55,7 +55,7 @@ pub(crate) struct Torn {
 /// A segment in memory.
 struct LoadedSegment {
     number: u64,
-    header: SegmentHeader,
+    header: LogFileHeader,
     bytes: Vec<u8>,
 }
 
@@ -163,7 +163,7 @@ impl Scan {
             _ => io_error("read", path(), error),
         })?;
         bytes.truncate(read);
-        let header = SegmentHeader::decode(&bytes).map_err(|fault| match fault {
+        let header = LogFileHeader::decode(&bytes).map_err(|fault| match fault {
             HeaderFault::Garbage => corrupt(number, 0, "this is not the header of a segment"),
             HeaderFault::Version(found) => OpenError::Version { path: path(), found, known: VERSION },
         })?;
@@ -186,7 +186,7 @@ impl Scan {
     }
 
     /// Starts with the oldest segment there is: what came before is not needed.
-    fn begin(&mut self, header: &SegmentHeader) {
+    fn begin(&mut self, header: &LogFileHeader) {
         self.store = header.store;
         self.head.sequence = header.first_sequence.saturating_sub(1);
         self.head.checksum = header.previous;
