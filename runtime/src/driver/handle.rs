@@ -173,6 +173,16 @@ impl<P: Protocol> DriverHandle<P> {
         self.inner.inputs.of(machine).push(DriverInput::FreeSpace(machine));
     }
 
+    /// Calls [`Host::retain_log`], and lets the machine forget what that releases.
+    pub(crate) fn retain_log(&self, machine: MachineId) {
+        self.inner.inputs.of(machine).push(DriverInput::RetainLog(machine));
+    }
+
+    /// The same, and it drops the replaced snapshots that wait for an interrupted transfer.
+    pub(crate) fn purge_log(&self, machine: MachineId) {
+        self.inner.inputs.of(machine).push(DriverInput::PurgeLog(machine));
+    }
+
     /// Gives a machine a command whose reply nobody wants to hear. For commands of which there are few.
     pub(crate) fn tell(&self, machine: MachineId, command: P::Command) {
         let (sender, _) = oneshot::channel();

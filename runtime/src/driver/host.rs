@@ -59,6 +59,12 @@ pub trait Host<P: Protocol>: 'static {
         let _ = machine; // The default is not interested.
     }
 
+    /// Changes what the machine keeps of its log. It is called before the machine learns of a new snapshot, and on request.
+    #[doc(hidden)]
+    fn retain_log(&mut self, machine: &mut P) {
+        let _ = machine; // The default leaves it to the machine.
+    }
+
     /// Hears that the machine cannot go on, as after a write that failed: it acknowledges nothing any more.
     fn failed(&mut self) {}
 }

@@ -108,6 +108,21 @@ impl<P: Protocol> Driver<P> {
         }
     }
 
+    /// Lets the host say what stays of the log. The machine forgets the rest at the timeout.
+    pub(crate) fn retain_log(&mut self, now: Timestamp, machine: MachineId) {
+        let Some(hosted) = self.machines.get_mut(&machine) else { return };
+        hosted.host.retain_log(&mut hosted.core.machine);
+        self.step(now, machine, Input::Timeout);
+    }
+
+    pub(crate) fn purge_log(&mut self, now: Timestamp, machine: MachineId) {
+        if let Some(hosted) = self.machines.get_mut(&machine) {
+            // A replaced snapshot may have erased data.
+            hosted.end_resumptions();
+        }
+        self.retain_log(now, machine);
+    }
+
     pub(crate) fn limit_space(&mut self, now: Timestamp, (machine, is_allowed): (MachineId, bool)) {
         self.step(now, machine, Input::Space { available: is_allowed && self.room.is_available() });
     }

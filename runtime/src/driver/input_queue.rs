@@ -40,6 +40,10 @@ pub(crate) enum DriverInput<P: Protocol> {
     Reconfigure { machine: MachineId, config: Box<P::Config> },
     /// A machine is to give back the space that it would on a full disk.
     FreeSpace(MachineId),
+    /// A machine's host is to say anew what stays of its log.
+    RetainLog(MachineId),
+    /// The same during a purge.
+    PurgeLog(MachineId),
     /// A machine, and whether it may use the room that the disk has.
     LimitSpace((MachineId, bool)),
     /// A machine is to be hosted no longer.

@@ -69,6 +69,9 @@ impl<P: Protocol> Driver<P> {
             // The store has said why.
             Err(_) => Input::SnapshotFailed,
         };
+        if let Some(hosted) = self.machines.get_mut(&machine) {
+            hosted.host.retain_log(&mut hosted.core.machine);
+        }
         self.step(now, machine, input);
     }
 

@@ -146,6 +146,8 @@ impl<P: Protocol> Driver<P> {
             DriverInput::Create(creation) => self.create(now, *creation),
             DriverInput::Reconfigure { machine, config } => self.reconfigure(now, machine, *config),
             DriverInput::FreeSpace(machine) => self.free_space(now, machine),
+            DriverInput::RetainLog(machine) => self.retain_log(now, machine),
+            DriverInput::PurgeLog(machine) => self.purge_log(now, machine),
             DriverInput::LimitSpace(limit) => self.limit_space(now, limit),
             DriverInput::Thawed { machine, result } => self.thawed(now, machine, result),
             DriverInput::Remove { machine, done } => self.dismiss(machine, done),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::node::Node;
 use crate::services::backup::RestoreMonitor;
+use crate::services::backup_parts::pin_upkeep::resume_pins;
 use crate::services::disk_monitor::DiskMonitor;
 use crate::services::entities::EntityBackup;
 use crate::services::queues::Queues;
@@ -18,6 +19,7 @@ use crate::services::verdict::show_verdict;
 pub(crate) async fn start_all(node: &Node, open: BTreeSet<String>) {
     let system = node.system();
     node.add_service(Replicas::start(system, open));
+    resume_pins(node);
     DiskMonitor::start(node, node.replicas());
     node.add_service(Queues::start(system));
     node.add_service(TopicRegistry::start(system));

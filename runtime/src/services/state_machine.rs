@@ -167,6 +167,12 @@ pub trait StateMachine: Sized + Send + 'static {
     #[doc(hidden)]
     fn note_time(&mut self, _time: LogTime) {}
 
+    /// The last entry whose change a backup has to save. With `None`, each command counts.
+    #[doc(hidden)]
+    fn last_lasting_change(&self) -> Option<LogIndex> {
+        None
+    }
+
     /// The log time at which [`StateMachine::expire`] has something to do next. The leader sees to it that log time gets there.
     ///
     /// Until then it appends empty entries, so that a restart loses little of the time. `expire` runs for those too.

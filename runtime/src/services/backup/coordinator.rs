@@ -261,7 +261,7 @@ async fn closure_of(node: &Node) -> Result<Option<ClosureEpoch>, BackupError> {
 }
 
 /// `None` if the node has not answered by `until`.
-async fn open_at(
+pub(super) async fn open_at(
     own: &Node,
     (node, part): &PartSource,
     until: Instant,

@@ -131,7 +131,7 @@ fn unnamed(MachineId(founding): MachineId) -> String {
     format!("service-{founding:016x}")
 }
 
-async fn parts_at(own: &Node, node: &str) -> Result<Vec<String>, String> {
+pub(super) async fn parts_at(own: &Node, node: &str) -> Result<Vec<String>, String> {
     if !is_linked(own, node) {
         return Err("no link".to_owned());
     }

@@ -7,14 +7,19 @@ mod continuous;
 mod coordinator;
 mod fold;
 mod listing;
+mod log_backup;
+mod log_cut;
 mod restore_monitor;
 mod restored_part;
 mod restored_replica;
+mod segment_source;
 
 pub use crate::node::{BackupError, BackupPart};
 pub use crate::storage::{
     ArchiveContents, ArchiveHeader, ArchivePart, ArchiveReader, RestoredPart, is_archive,
 };
+#[doc(hidden)]
+pub use crate::storage::{GroupMark, LogMarks, SegmentHeader, SegmentReader, is_segment};
 #[doc(hidden)]
 pub use continuous::{
     BackupPlace, BaseStart, ContinuousBackup, CoveredSpan, FullBackup, NoPoint, PlaceIndex, RestorePoint,
@@ -23,4 +28,8 @@ pub use continuous::{
 pub use coordinator::{ClusterBackup, ClusterBackupOptions};
 #[doc(hidden)]
 pub use fold::{BackupFold, FoldReport};
+#[doc(hidden)]
+pub use log_backup::{LogBackup, LogBackupOptions};
 pub(crate) use restore_monitor::RestoreMonitor;
+#[doc(hidden)]
+pub use segment_source::{BackupSegment, LogCut};

@@ -50,8 +50,8 @@ struct Export {
 
 #[derive(Remote)]
 #[remote(ExportApi)]
-struct ExportServer {
-    system: ActorSystem,
+pub(super) struct ExportServer {
+    pub(super) system: ActorSystem,
     exports: Arc<Exports>,
 }
 

@@ -62,7 +62,77 @@ pub(crate) enum ExportPiece {
     },
 }
 
-interface!(pub(crate) ExportApi = "synod.backup" { ListParts, OpenExport, ReadExport, LeaseExports });
+/// Sets or renews the pin of a place on a node. The answer lists its replicas that continuous backups cover.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Vec<GroupProgress>")]
+#[wire(id = "synod.backup.Pin")]
+pub(crate) struct PinLogs {
+    pub(crate) settings: PinSettings,
+    /// `None` leaves the pin where it is.
+    pub(crate) saved: Option<SavedMarks>,
+}
+
+/// A node also stores these, in the file `pins`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub(crate) struct PinSettings {
+    pub(crate) place: String,
+    pub(crate) bytes_max: u64,
+    pub(crate) purge_wait_ms: u64,
+}
+
+/// The point of the last segment in a place.
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) struct SavedMarks {
+    pub(crate) taken_ms: u64,
+    /// The name of each service, and its mark.
+    pub(crate) groups: Vec<(String, u64)>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) struct GroupProgress {
+    pub(crate) service: String,
+    /// The last entry that has to be saved.
+    pub(crate) written: u64,
+    pub(crate) applied: u64,
+}
+
+/// Asks for the commit index of a service. The answer is `None` unless the node leads it.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<u64>")]
+#[wire(id = "synod.backup.Mark")]
+pub(crate) struct MarkGroup {
+    pub(crate) service: String,
+}
+
+/// Asks a node to prepare committed entries as the export `(id, slot)`. The answer is `None` if its replica is behind.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<EntriesAnswer>")]
+#[wire(id = "synod.backup.Entries")]
+pub(crate) struct OpenEntries {
+    pub(crate) id: u64,
+    pub(crate) slot: u64,
+    pub(crate) service: String,
+    pub(crate) after: u64,
+    pub(crate) upto: u64,
+    /// That of the entry `after`, or 0.
+    pub(crate) checksum: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub(crate) enum EntriesAnswer {
+    /// With the checksum of the entry `upto`, or 0.
+    Opened { checksum: u32 },
+    /// The log begins later.
+    Dropped,
+    /// The log has another entry at `after`.
+    Diverged,
+}
+
+interface!(
+    pub(crate) ExportApi = "synod.backup" {
+        ListParts, OpenExport, ReadExport, LeaseExports, PinLogs, MarkGroup, OpenEntries
+    }
+);
 
 /// The name of the actor on a node.
 pub(crate) fn server_on(node: &str) -> String {

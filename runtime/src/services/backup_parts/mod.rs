@@ -3,6 +3,8 @@
 //! `backup` collects them from all services.
 
 pub(crate) mod exports;
+mod log_export;
 pub(crate) mod messages;
 pub(crate) mod pending;
+pub(crate) mod pin_upkeep;
 pub(crate) mod remote_export;

@@ -143,7 +143,7 @@ pub use admin::set_aside::SetAsideError;
 pub use admin::workflow_export::ExportedWorkflow;
 pub use admin::workflow_inspection::WorkflowQuery;
 pub use admin::workflow_reports::{StepReport, WorkflowPage, WorkflowReport};
-pub(crate) use backup::cut::EntityBackup;
+pub(crate) use backup::cut::{EntityBackup, mark_shards};
 #[doc(hidden)]
 pub use backup::json_export::{ExportFilter, ExportReport};
 pub(crate) use backup::later_erasures::LaterErasures;

@@ -121,6 +121,10 @@ impl StateMachine for Map {
         self.watches.publish(index);
     }
 
+    fn last_lasting_change(&self) -> Option<LogIndex> {
+        Some(self.watches.last_lasting)
+    }
+
     fn wake(&self) -> Option<LogTime> {
         self.leases.next_end()
     }

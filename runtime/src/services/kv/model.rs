@@ -40,6 +40,19 @@ pub fn system_prefix(key: &str) -> Option<&'static str> {
     SYSTEM_KEYS.into_iter().find(|prefix| key.starts_with(prefix))
 }
 
+/// Whether a key only says what running processes do, as that of a lock. A continuous backup takes no segment for its changes alone.
+pub(super) fn is_transient(key: &[u8]) -> bool {
+    const PREFIXES: [&str; 6] = [
+        "synod/locks/",
+        "synod/singletons/",
+        "synod/names/actors/",
+        "synod/names/leases/",
+        MEMBER_KEYS,
+        CACHE_KEYS,
+    ];
+    key.starts_with(SYSTEM.as_bytes()) && PREFIXES.iter().any(|prefix| key.starts_with(prefix.as_bytes()))
+}
+
 /// Whether those who list or watch the keys below `prefix` do not mean this one: the system's own are told to those who ask for them. The list of
 /// groups is told to all.
 pub(crate) fn is_hidden(key: &[u8], prefix: &str) -> bool {

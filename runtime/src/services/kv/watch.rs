@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use synod_protocols::LogIndex;
 
 use crate::services::kv::error::{KvCause, KvError};
-use crate::services::kv::model::{Event, EventKind, is_hidden};
+use crate::services::kv::model::{Event, EventKind, is_hidden, is_transient};
 use crate::services::kv::row::MapRow;
 
 /// How much is held for watchers.
@@ -50,6 +50,8 @@ pub(crate) struct PrefixWatches {
     untold: usize,
     /// The first index of which, and after which, every event is in the history.
     oldest: LogIndex,
+    /// The last change of a key that outlasts the processes of a cluster.
+    pub(super) last_lasting: LogIndex,
     watchers: Vec<PrefixWatcher>,
     stopped: bool,
 }
@@ -70,6 +72,7 @@ impl PrefixWatches {
             history_bytes: 0,
             untold: 0,
             oldest,
+            last_lasting: LogIndex::ZERO,
             watchers: Vec::new(),
             stopped: false,
         }
@@ -77,6 +80,9 @@ impl PrefixWatches {
 
     /// Takes up one change of the index that is told next. The row bears the key; of a key that is gone, nothing else.
     pub(crate) fn add(&mut self, row: MapRow, index: LogIndex, kind: EventKind) {
+        if !is_transient(row.key_bytes()) {
+            self.last_lasting = index;
+        }
         let change = WatchedChange { row, index, kind };
         self.history_bytes += change.size();
         self.history.push_back(change);

@@ -23,7 +23,7 @@ use crate::services::registers::records::{all_members, is_quorum};
 use crate::wire::{decode, encode_body};
 
 /// Stands before the name of a store in the name of its part.
-pub(super) const PART_PREFIX: &str = "registers/";
+pub(crate) const PART_PREFIX: &str = "registers/";
 /// Maximum number of reads at a time.
 const WINDOW: usize = 32;
 /// The size from which a frame is sent.
@@ -142,6 +142,11 @@ pub(super) fn read_frame(part: &mut impl Read) -> io::Result<Option<Vec<(String,
     part.read_exact(&mut length[1..])?;
     part.take(u32::from_be_bytes(length).into()).read_to_end(&mut body)?;
     decode(&body, usize::MAX).map(Some).map_err(io::Error::other)
+}
+
+/// Whether these bytes are a whole frame without a register.
+pub(crate) fn is_empty_frame(mut bytes: &[u8]) -> bool {
+    read_frame(&mut bytes).is_ok_and(|registers| registers.is_none_or(|it| it.is_empty()))
 }
 
 /// The key with its value, if it has one.

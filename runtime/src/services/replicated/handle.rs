@@ -21,6 +21,7 @@ use crate::services::replicated::caller::Caller;
 use crate::services::replicated::digests::Digests;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::local::host::ReplicaHost;
+use crate::services::replicated::local::log_pins::ReplicaPin;
 use crate::services::replicated::local::replica::Replica;
 use crate::services::replicated::local::shared::SharedReplica;
 use crate::services::replicated::membership::change::Change;
@@ -67,13 +68,14 @@ impl<S: StateMachine> Replicated<S> {
     /// # Errors
     /// [`CreateError`]; nothing runs then.
     pub async fn start(start: Start<S>) -> Result<Self, CreateError> {
-        Self::start_with(start, None).await
+        Self::start_with(start, None, None).await
     }
 
     /// With `digests`, the replica takes part in comparisons, also in those that it replays.
     pub(crate) async fn start_with(
         start: Start<S>,
         digests: Option<Arc<Digests>>,
+        pin: Option<Box<ReplicaPin>>,
     ) -> Result<Self, CreateError> {
         let Start { name, driver, config, seed, forward, initial, sessions, names } = start;
         let names = Arc::new(names);
@@ -81,6 +83,7 @@ impl<S: StateMachine> Replicated<S> {
         let (me, is_witness) = (config.id, config.witness);
         let mut shared = SharedReplica::new(initial, sessions);
         shared.digests = digests;
+        shared.pin = pin;
         let shared = Arc::new(shared);
         let hosted = Arc::clone(&shared);
         let machine = driver.create(name, config, move || Box::new(ReplicaHost::new(hosted, names))).await?;

@@ -51,6 +51,7 @@ pub use legacy::lobby::Lobby;
 #[doc(hidden)]
 pub use local::application::Application;
 pub(crate) use local::host::{ReplicaHost, read_sessions, write_no_sessions};
+pub(crate) use local::log_pins::PinnedPlace;
 pub use local::replica::Replica;
 pub(crate) use local::shared::SharedReplica;
 pub use membership::change::Change;

@@ -12,12 +12,13 @@ use synod_protocols::prng::Prng;
 use synod_protocols::raft::{Config, Raft};
 use synod_protocols::session::SessionLimits;
 use synod_protocols::small_code::CollectMap;
-use synod_protocols::{NodeId, Protocol, StoreId};
+use synod_protocols::{LogIndex, NodeId, Protocol, StoreId};
 use synod_transport::PeerName;
+use tokio::sync::oneshot;
 
 use crate::address::{MachineId, stable_hash};
 use crate::driver::CreateError;
-use crate::node::Node;
+use crate::node::{KV, Node};
 use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
 use crate::services::replicated::audience::Audience;
@@ -29,8 +30,9 @@ use crate::services::replicated::hosting::compared_replica::ComparedService;
 use crate::services::replicated::hosting::comparison::start_comparison;
 use crate::services::replicated::hosting::founding::Founder;
 use crate::services::replicated::hosting::replicas::Replicas;
+use crate::services::replicated::local::log_pins::ReplicaPin;
 use crate::services::replicated::membership::group::Group;
-use crate::services::replicated::membership::names::{Names, VOTER_MACHINES};
+use crate::services::replicated::membership::names::{Names, SHARD_GROUPS, VOTER_MACHINES};
 use crate::services::replicated::routing::actor_forwarder::ActorForwarder;
 use crate::services::replicated::state_encoding::StateEncoding;
 use crate::services::state_machine::StateMachine;
@@ -171,6 +173,7 @@ impl Node {
             let clock = self.env().clock.clone();
             digests = Some(Arc::new(Digests::new(service.clone(), encoding, clock, config.election_timeout)));
         }
+        let pin = if config.witness { None } else { self.replica_pin(&service).await };
         let start = Start {
             name: service.clone(),
             driver: self.driver()?,
@@ -187,7 +190,7 @@ impl Node {
             sessions: SessionLimits::default(),
         };
         let replicated =
-            Replicated::start_with(start, digests.clone()).await.map_err(|error| match error {
+            Replicated::start_with(start, digests.clone(), pin).await.map_err(|error| match error {
                 CreateError::Recover(RecoverError::Removed { .. }) => ServiceError::Removed(name.into()),
                 other => ServiceError::Create(other),
             })?;
@@ -203,6 +206,21 @@ impl Node {
                 .await?;
         }
         Ok(replicated)
+    }
+
+    /// `None` unless continuous backups cover the service.
+    #[boxed]
+    async fn replica_pin(&self, service: &Arc<str>) -> Option<Box<ReplicaPin>> {
+        if **service != *KV && !service.starts_with(SHARD_GROUPS) && !service.starts_with(VOTER_MACHINES) {
+            return None;
+        }
+        let (pins, mut compacted) = (self.replicas().pins.clone(), LogIndex::ZERO);
+        if !pins.is_empty() {
+            let (done, extent) = oneshot::channel();
+            self.log().ok()?.extent(MachineId::of(Raft::NAME, service), move |found| drop(done.send(found)));
+            compacted = extent.await.ok()?.compacted;
+        }
+        Some(Box::new(ReplicaPin::new(pins, service.clone(), compacted)))
     }
 
     /// Warns, after a while, of members that this node was not told of and that have not connected to it: most of the time a wrong name.

@@ -111,8 +111,13 @@ pub(crate) struct ArchiveEncoder {
 impl ArchiveEncoder {
     /// Gives the first bytes too.
     pub(crate) fn begin(header: &ArchiveHeader) -> (Self, Bytes) {
+        Self::begin_as(MAGIC, header)
+    }
+
+    /// The same for another kind of file with these frames.
+    pub(super) fn begin_as(magic: &[u8; 8], header: &impl Serialize) -> (Self, Bytes) {
         let (mut encoder, mut out) = (Self::default(), BytesMut::new());
-        out.put_slice(MAGIC);
+        out.put_slice(magic);
         out.put_u32_le(FORMAT);
         encoder.frame(kind::HEADER, &named(header), &mut out);
         (encoder, out.freeze())

@@ -32,11 +32,11 @@ pub struct ArchiveReader<R> {
 /// Whether a file that begins with these bytes is a backup of a whole cluster. It takes twelve to tell.
 #[must_use]
 pub fn is_archive(beginning: &[u8]) -> bool {
-    format_of(beginning).is_some_and(|format| format >= FORMAT)
+    format_of(beginning, MAGIC).is_some_and(|format| format >= FORMAT)
 }
 
-fn format_of(beginning: &[u8]) -> Option<u32> {
-    Some(u32::from_le_bytes(*beginning.strip_prefix(MAGIC)?.first_chunk()?))
+fn format_of(beginning: &[u8], magic: &[u8; 8]) -> Option<u32> {
+    Some(u32::from_le_bytes(*beginning.strip_prefix(magic)?.first_chunk()?))
 }
 
 impl<R: Read> ArchiveReader<R> {
@@ -45,10 +45,20 @@ impl<R: Read> ArchiveReader<R> {
     /// # Errors
     /// [`BackupFault`] if it cannot be read, is damaged, or is no backup of a whole cluster.
     pub fn open(reader: R, path: &Path) -> Result<Self, BackupFault> {
+        let (archive, header) = Self::open_as(reader, path, MAGIC)?;
+        Ok(Self { header, ..archive })
+    }
+
+    /// Opens another kind of file with these frames, and gives its header.
+    pub(super) fn open_as<H: DeserializeOwned>(
+        reader: R,
+        path: &Path,
+        magic: &[u8; 8],
+    ) -> Result<(Self, H), BackupFault> {
         let (mut source, path) = (BackupSource::new(reader, path), path.to_owned());
         let format = match source.array::<12>() {
             Err(BackupFault::Cut { .. }) => None,
-            beginning => format_of(&beginning?),
+            beginning => format_of(&beginning?, magic),
         };
         match format {
             Some(FORMAT) => {}
@@ -57,11 +67,11 @@ impl<R: Read> ArchiveReader<R> {
         }
         let (header, chunk) = (ArchiveHeader::default(), Bytes::new());
         let mut archive = Self { source, header, checksum: 0, ahead: None, chunk, contents: None };
-        archive.header = match archive.frame()? {
+        let header = match archive.frame()? {
             (kind::HEADER, body) => archive.decoded(&body)?,
             _ => return Err(archive.damaged()),
         };
-        Ok(archive)
+        Ok((archive, header))
     }
 
     /// Where and when it was taken.
@@ -126,7 +136,7 @@ impl<R: Read> ArchiveReader<R> {
         decode(body, FRAME_BYTES_MAX).map_err(|_| self.damaged())
     }
 
-    fn damaged(&self) -> BackupFault {
+    pub(super) fn damaged(&self) -> BackupFault {
         let (path, offset): (&PathBuf, _) = (&self.source.path, self.source.offset);
         BackupFault::damaged(path, format!("the frame before byte {offset} is not what was written"))
     }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use synod::services::ProgramMachines;
 use synod::services::backup::{
-    BackupError, BackupFold, ClusterBackupOptions, FoldReport, LogBackup, LogBackupOptions, LogCut, LogMarks,
-    Segment,
+    BackupError, BackupFold, BackupSegment, ClusterBackupOptions, FoldReport, LogBackup, LogBackupOptions,
+    LogCut, LogMarks,
 };
 use synod::sim::{GroupState, group_states};
 use synod::storage::SimDisk;
@@ -91,7 +91,7 @@ impl Chain {
         self.files.segments.len() - 1
     }
 
-    async fn store(&mut self, mut segment: Segment) {
+    async fn store(&mut self, mut segment: BackupSegment) {
         let mut file = Vec::new();
         while let Some(piece) = segment.next().await.expect("nothing fails") {
             file.extend_from_slice(&piece);

@@ -15,6 +15,8 @@
 //! A message with an effect in some copy was sent before its sender held, so the sender's copy knows it: none is doubled. A message that a
 //! copy records as delivered was handled before its sender held, so the receiver's copy has its effect: none is lost. All other messages
 //! are sent again after a restore, and the receipts remove duplicates.
+//!
+//! For a continuous backup, each owner *marks* the last entry that it has applied, where it would freeze. The log up to there is the copy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,12 +39,13 @@ use crate::services::entities::backup::unusable_shards::{
     UnusableShard, add_empty_sections, unusable_shards,
 };
 use crate::services::entities::error::PlacementError;
-use crate::services::entities::messages::backup::{CutStep, SALVAGE_SLOTS, TakeCutStep};
+use crate::services::entities::messages::backup::{CutStep, MarkCut, SALVAGE_SLOTS, TakeCutStep};
 use crate::services::entities::messages::interfaces::ShardApi;
 use crate::services::entities::pool::{PLACEMENT_KEY, PoolName};
 use crate::services::entities::routing::locator::{RegionRef, status_on};
 use crate::services::kv::{Consistency, Kv};
 use crate::services::row_requests::list;
+use crate::storage::GroupMark;
 use crate::wire::decode;
 
 /// How long all owners may take to hold, or to freeze, in the first attempt. It doubles after each slow one.
@@ -75,6 +78,21 @@ enum CutMethod {
     HoldOutboxes,
 }
 
+/// What each owner gives.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CutProduct {
+    Copies,
+    /// Copies without their damaged records.
+    ReadableCopies,
+    Marks,
+}
+
+struct ShardCut {
+    /// A section for each shard. With marks, these have no data.
+    parts: Vec<BackupPart>,
+    marks: Vec<u64>,
+}
+
 impl Service for EntityBackup {
     fn local_backup_parts(&self) -> Option<Vec<String>> {
         // The first map lists all shards, and a cut needs each of them.
@@ -93,36 +111,13 @@ impl Service for EntityBackup {
 
     fn backup<'a>(&'a self, part: &'a str) -> BoxFuture<'a, Result<Vec<BackupPart>, BackupError>> {
         Box::pin(async move {
-            let first_slot = match part {
-                ENTITIES => 0,
-                READABLE_ENTITIES => SALVAGE_SLOTS,
+            let product = match part {
+                ENTITIES => CutProduct::Copies,
+                READABLE_ENTITIES => CutProduct::ReadableCopies,
                 _ => return Err(BackupError::Elsewhere),
             };
             let (node, map) = self.context().map_err(|_| BackupError::Elsewhere)?;
-            let (mut failure, mut slow) = (BackupError::Elsewhere, 0);
-            for _ in 0..ATTEMPTS {
-                // A shard without a host is reported at once, before the time of the backup is over. The backup asks again.
-                let pools = started_pools(&map).await?;
-                let unusable = match part {
-                    READABLE_ENTITIES => unusable_shards(node.system(), &pools).await,
-                    _ => Vec::new(),
-                };
-                let owners = find_owners(node.system(), &pools, &unusable).await?;
-                let (method, limit) = if slow < SLOW_PAUSES_MAX && can_pause(node.system(), &owners) {
-                    (CutMethod::PauseWrites, PAUSE_MAX)
-                } else {
-                    (CutMethod::HoldOutboxes, STEP_TIMEOUT * (1_u32 << slow))
-                };
-                let begun = Instant::now();
-                match cut(&node, &map, &pools, (&owners, first_slot), method, limit).await {
-                    Ok(parts) => return add_empty_sections(&map, parts, unusable).await,
-                    Err(error) => failure = error,
-                }
-                slow += u32::from(begun.elapsed() >= limit);
-                tracing::debug!(node = %node.name(), %failure, "a cut of the shards is void");
-                sleep(limit.min(Duration::from_millis(500))).await;
-            }
-            Err(failure)
+            Ok(cut_with_retries(&node, &map, product, &mut 0).await?.parts)
         })
     }
 
@@ -163,6 +158,59 @@ impl EntityBackup {
     }
 }
 
+/// Takes a cut that only marks the applied entry of each shard. Also says whether it is a moment.
+///
+/// `slow` carries over from the last cut, so that distant hosts are not paused in vain each time.
+pub(crate) async fn mark_shards(node: &Node, slow: &mut u32) -> Result<(Vec<GroupMark>, bool), BackupError> {
+    let map = node.cluster().map_err(BackupError::of)?.map().clone();
+    *slow = if *slow < SLOW_PAUSES_MAX { 0 } else { SLOW_PAUSES_MAX };
+    let ShardCut { parts, marks } = cut_with_retries(node, &map, CutProduct::Marks, slow).await?;
+    let is_moment = parts.first().is_some_and(|part| part.is_moment);
+    let mark = |(part, index): (BackupPart, u64)| GroupMark {
+        part: part.name,
+        section: part.section,
+        index: LogIndex(index),
+        checksum: 0,
+    };
+    Ok((parts.into_iter().zip(marks).map(mark).collect(), is_moment))
+}
+
+/// `slow` counts the attempts that took too long.
+async fn cut_with_retries(
+    node: &Node,
+    map: &Kv,
+    product: CutProduct,
+    slow: &mut u32,
+) -> Result<ShardCut, BackupError> {
+    let mut failure = BackupError::Elsewhere;
+    for _ in 0..ATTEMPTS {
+        // A shard without a host is reported at once, before the time of the backup is over. The backup asks again.
+        let pools = started_pools(map).await?;
+        let unusable = match product {
+            CutProduct::ReadableCopies => unusable_shards(node.system(), &pools).await,
+            CutProduct::Copies | CutProduct::Marks => Vec::new(),
+        };
+        let owners = find_owners(node.system(), &pools, &unusable).await?;
+        let is_alone = product == CutProduct::Marks && owners.len() == 1;
+        let (method, limit) = if is_alone || (*slow < SLOW_PAUSES_MAX && can_pause(node.system(), &owners)) {
+            (CutMethod::PauseWrites, PAUSE_MAX)
+        } else {
+            (CutMethod::HoldOutboxes, STEP_TIMEOUT * (1_u32 << *slow))
+        };
+        let begun = Instant::now();
+        match cut(node, map, &pools, (&owners, product), method, limit).await {
+            Ok(ShardCut { parts, marks }) => {
+                return Ok(ShardCut { parts: add_empty_sections(map, parts, unusable).await?, marks });
+            }
+            Err(error) => failure = error,
+        }
+        *slow += u32::from(begun.elapsed() >= limit);
+        tracing::debug!(node = %node.name(), %failure, "a cut of the shards is void");
+        sleep(limit.min(Duration::from_millis(500))).await;
+    }
+    Err(failure)
+}
+
 /// The placements of all pools. Fails if a restored one has none yet.
 async fn started_pools(map: &Kv) -> Result<BTreeMap<PoolName, Placement>, BackupError> {
     let pending = pending_parts(map).await.map_err(BackupError::of)?;
@@ -190,15 +238,16 @@ fn can_pause(system: &ActorSystem, owners: &[ShardOwner]) -> bool {
     })
 }
 
-/// One attempt. Gives a section for each shard.
+/// One attempt.
 async fn cut(
     node: &Node,
     map: &Kv,
     pools: &BTreeMap<PoolName, Placement>,
-    (owners, first_slot): (&[ShardOwner], u64),
+    (owners, product): (&[ShardOwner], CutProduct),
     method: CutMethod,
     limit: Duration,
-) -> Result<Vec<BackupPart>, BackupError> {
+) -> Result<ShardCut, BackupError> {
+    let first_slot = if product == CutProduct::ReadableCopies { SALVAGE_SLOTS } else { 0 };
     let exports = RemoteExports::new(node, owners.iter().map(|owner| owner.node.clone()).collect());
     let all = |step: fn(u64, Duration) -> CutStep, deadline| {
         let ask = move |(slot, owner): (u64, &ShardOwner)| {
@@ -212,20 +261,31 @@ async fn cut(
         async { answers.await.into_iter().all(|answer| answer == Ok(true)) }
     };
     let is_moment = method == CutMethod::PauseWrites;
-    let has_begun = if is_moment {
+    // Each entry of a cluster's only shard is a moment.
+    let is_alone = product == CutProduct::Marks && owners.len() == 1;
+    let has_begun = if is_alone {
+        true
+    } else if is_moment {
         all(|_, limit| CutStep::Pause { lease_ms: limit.as_millis() as u64 }, limit).await
     } else {
         all(|_, limit| CutStep::Hold { lease_ms: 3 * limit.as_millis() as u64 }, limit).await
     };
-    let is_frozen =
-        has_begun && all(|slot, _| CutStep::Freeze { slot }, if is_moment { TIMEOUT } else { limit }).await;
+    let (deadline, mut marks) = (if is_moment { TIMEOUT } else { limit }, Vec::new());
+    let is_frozen = if has_begun && product == CutProduct::Marks {
+        let request = MarkCut { id: (!is_alone).then_some(exports.id) };
+        let asks = owners.iter().map(|owner| owner.region.ask(request).deadline(deadline).into_future());
+        marks.extend(join_all(asks).await.into_iter().flatten().flatten());
+        marks.len() == owners.len()
+    } else {
+        has_begun && all(|slot, _| CutStep::Freeze { slot }, deadline).await
+    };
     // After a pause, the answer to the freeze is the proof.
     let has_lasted = (is_moment && is_frozen) || all(|_, _| CutStep::Release, TIMEOUT).await;
     // A pool that began meanwhile may have received messages.
     if !is_frozen || !has_lasted || !placements(map).await?.keys().eq(pools.keys()) {
         return Err(BackupError::of("the hosts of the shards kept changing, or answered too slowly"));
     }
-    if !is_moment {
+    if !is_moment && product != CutProduct::Marks {
         tracing::warn!(node = %node.name(), "this backup is not of one moment: hosts run an earlier release, or answer too slowly");
     }
     let section = |(slot, ShardOwner { pool, shard, node, .. }): (u64, &ShardOwner)| BackupPart {
@@ -237,7 +297,7 @@ async fn cut(
     for (slot, owner) in (first_slot..).zip(owners).filter(|(slot, _)| *slot >= SALVAGE_SLOTS) {
         parts.push(BackupPart::new(DAMAGED, exports.data(&owner.node, slot + SALVAGE_SLOTS)));
     }
-    Ok(parts)
+    Ok(ShardCut { parts, marks })
 }
 
 /// The owners of all shards but the `unusable` ones, in order.

@@ -99,7 +99,7 @@ async fn purge_shards(
         copies.push(journal.inspect(Journal::copies_so_far));
     }
     sleep(SETTLING).await;
-    snapshots.iter().for_each(|(_, journal, _)| journal.replica().compact_log());
+    join_all(snapshots.iter().map(|(_, journal, index)| journal.replica().purge_log(*index))).await;
     for (shard, _, index) in snapshots {
         let machine = machine_of(shard);
         // A shard that has moved away meanwhile has no log.

@@ -13,7 +13,7 @@ use crate::services::StateMachine;
 use crate::services::backup_parts::exports::Exports;
 use crate::services::entities::backup::export::{export, losses};
 use crate::services::entities::hosting::region::{Region, RegionHandler};
-use crate::services::entities::messages::backup::{CutStep, SALVAGE_SLOTS, TakeCutStep};
+use crate::services::entities::messages::backup::{CutStep, MarkCut, SALVAGE_SLOTS, TakeCutStep};
 use crate::services::entities::persistence::change::ShardCommand;
 use crate::services::entities::persistence::salvage::ShardSalvage;
 use crate::services::replicated::{Audience, Execute, LeaderRequest, Proof, pack};
@@ -64,6 +64,23 @@ impl RegionHandler<TakeCutStep> for Region {
             }
         };
         Box::pin(ready(is_done))
+    }
+}
+
+impl RegionHandler<MarkCut> for Region {
+    type Result = ResponseFuture<Option<u64>>;
+
+    fn handle(&mut self, MarkCut { id }: MarkCut) -> Self::Result {
+        let Some(tenure) = self.owner.tenure() else { return Box::pin(ready(None)) };
+        let applied = self.journal.replica().shared.state().application.applied.0;
+        match id {
+            Some(id) if self.backlog.pauses.iter().any(|it| it.0 == id) => self.release(id),
+            // After a hold, the release is the proof.
+            Some(id) => return Box::pin(ready(self.outbox.holds.contains(&id).then_some(applied))),
+            None => {}
+        }
+        let has_lasted = self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Round));
+        Box::pin(async move { has_lasted.await.then_some(applied) })
     }
 }
 

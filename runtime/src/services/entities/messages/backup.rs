@@ -16,6 +16,15 @@ pub(crate) struct TakeCutStep {
     pub(crate) step: CutStep,
 }
 
+/// Takes the place of [`CutStep::Freeze`], and copies nothing. The answer is the last entry that the journal has applied.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<u64>")]
+#[wire(id = "synod.entities.Mark")]
+pub(crate) struct MarkCut {
+    /// `None` for the only shard of a cluster, which needs no pause.
+    pub(crate) id: Option<u64>,
+}
+
 /// The steps of a consistent cut.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, Wire)]
 pub(crate) enum CutStep {

@@ -5,7 +5,7 @@ use synod_macros::interface;
 use crate::services::entities::messages::admin::{
     AskEntity, AskFailedSends, AskIds, AskKinds, AskPending, DropSend, RetrySend,
 };
-use crate::services::entities::messages::backup::TakeCutStep;
+use crate::services::entities::messages::backup::{MarkCut, TakeCutStep};
 use crate::services::entities::messages::delivery::{
     BundleRequest, BundleRequestOfClient, Deliver, DeliverForClient,
 };
@@ -49,7 +49,7 @@ interface!(
         Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica, AskGatewayAccess,
         AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient, AskFeed, AskIntents,
         AskIndex, AskIndexForClient, PollWatches,
-        AskWorkflows, AskWorkflow, BundleRequest, AskErasures, AskHistory, VerifySnapshot, AskJson
+        AskWorkflows, AskWorkflow, BundleRequest, AskErasures, AskHistory, VerifySnapshot, AskJson, MarkCut
     }
 );
 

@@ -32,6 +32,7 @@ use crate::services::replicated::hosting::server::{
 };
 use crate::services::replicated::interner::Interner;
 use crate::services::replicated::leader_status::LeaderStatus;
+use crate::services::replicated::local::log_pins::LogPins;
 use crate::services::replicated::local::replica::Replica;
 use crate::services::replicated::membership::names::{Names, SHARD_GROUPS, VOTER_MACHINES, readds_members};
 use crate::services::replicated::request::LeaderRequest;
@@ -53,6 +54,7 @@ pub(crate) struct Replicas {
     pub(crate) system: ActorSystem,
     services: Arc<OpenReplicas>,
     pub(crate) catch_up: Arc<CatchUp>,
+    pub(crate) pins: Arc<LogPins>,
     /// Whether the last probe of the disk failed, or the present one is late.
     pub(crate) is_disk_slow: Arc<AtomicBool>,
     /// The actors that were brought to life, one after another.
@@ -93,6 +95,7 @@ impl Replicas {
         Self {
             system: system.clone(),
             catch_up: Arc::new(CatchUp::new(system.clone(), services.clone(), refs.clone())),
+            pins: Arc::default(),
             is_disk_slow: Arc::default(),
             services,
             servers: tokio::sync::Mutex::default(),
@@ -163,6 +166,24 @@ impl Replicas {
     /// The role, term and leader of each open replica, in order.
     pub(crate) fn standings(&self) -> Vec<(Arc<str>, LeaderStatus)> {
         self.services.0.lock().iter().map(|(name, open)| (name.clone(), open.replica.standing())).collect()
+    }
+
+    /// The replicas that continuous backups cover, each with the last entry that has to be saved, and the last applied one.
+    pub(crate) fn written(&self) -> Vec<(String, LogIndex, LogIndex)> {
+        let mut found = Vec::new();
+        for (name, open) in self.services.0.lock().iter() {
+            found.extend(
+                open.replica.written().map(|(written, applied)| (name.to_string(), written, applied)),
+            );
+        }
+        found
+    }
+
+    /// Lets those replicas learn that the pins have changed.
+    pub(crate) fn move_pins(&self) {
+        for open in self.services.0.lock().values().filter(|open| open.replica.written().is_some()) {
+            open.replica.move_pin();
+        }
     }
 
     /// How this node's replica of a service stands; `None` if it is not open.

@@ -46,6 +46,9 @@ pub(crate) trait ErasedReplica: Send + Sync {
     fn standing(&self) -> LeaderStatus;
     fn stop(&self) -> Option<ReplicaStop>;
     fn digests(&self) -> Option<&Digests>;
+    /// The last entry that a continuous backup has to save, and the last applied one. `None` if none covers the group.
+    fn written(&self) -> Option<(LogIndex, LogIndex)>;
+    fn move_pin(&self);
     fn snapshot_refusal(&self) -> Option<String>;
     fn follow_early(&self, term: Term, leader: NodeId);
     fn backup(&self, cluster: String, names: Names) -> BoxFuture<'static, Result<BackupPart, BackupError>>;
@@ -91,6 +94,14 @@ impl<S: StateMachine> ErasedReplica for Replica<S> {
 
     fn digests(&self) -> Option<&Digests> {
         self.shared.digests.as_deref()
+    }
+
+    fn written(&self) -> Option<(LogIndex, LogIndex)> {
+        Some((self.shared.pin.as_ref()?.written(), self.shared.applied()))
+    }
+
+    fn move_pin(&self) {
+        Self::move_pin(self);
     }
 
     fn snapshot_refusal(&self) -> Option<String> {

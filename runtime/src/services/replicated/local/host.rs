@@ -92,10 +92,26 @@ impl<S: StateMachine> ReplicaHost<S> {
         state.is_torn = false;
         state.is_stuck = is_stuck;
         let (wake, applied) = (state.application.machine.wake(), state.application.applied);
+        if let Some(pin) = &self.shared.pin {
+            let written = state.application.machine.last_lasting_change();
+            pin.note_write(written.unwrap_or_else(|| last_command(&entries[..taken])));
+        }
         drop(state);
         self.shared.reach(applied);
         Effected { results: Vec::new(), wake, left: entries.into_slice(taken..usize::MAX), is_stuck }
     }
+}
+
+/// The index of the last of these entries that may have changed the state, or zero.
+fn last_command(entries: &[Entry]) -> LogIndex {
+    let is_command = |entry: &&Entry| match &entry.body {
+        Body::Command { payload, .. } if ControlEntry::is_in(payload) => {
+            matches!(ControlEntry::unpack(payload), Some(ControlEntry::Adopt { .. }))
+        }
+        Body::Command { .. } => true,
+        Body::Noop | Body::Configuration(_) | Body::Withheld => false,
+    };
+    entries.iter().rev().find(is_command).map_or(LogIndex::ZERO, |entry| entry.index)
 }
 
 /// A command that this version cannot read, and others can: to go on without it would be to have another state than they.
@@ -179,6 +195,12 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
 
     fn stepped(&mut self, machine: &Raft) {
         self.shared.set_current_until(machine.current_until().unwrap_or_default());
+    }
+
+    fn retain_log(&mut self, machine: &mut Raft) {
+        if let Some(pin) = &self.shared.pin {
+            pin.apply(machine);
+        }
     }
 
     fn failed(&mut self) {
@@ -265,6 +287,9 @@ fn thawed<S: StateMachine>(
         let previous = shared.state().replace(restored, sessions);
         if let Some(digests) = &shared.digests {
             digests.reset();
+        }
+        if let Some(pin) = &shared.pin {
+            pin.note_write(index);
         }
         shared.reach(index);
         previous

@@ -2,6 +2,7 @@
 
 pub(crate) mod application;
 pub(crate) mod host;
+pub(crate) mod log_pins;
 pub(crate) mod readback;
 pub(crate) mod replica;
 pub(crate) mod shared;

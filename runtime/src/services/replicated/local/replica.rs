@@ -167,6 +167,19 @@ impl<S: StateMachine> Replica<S> {
         self.driver.free_space(self.machine);
     }
 
+    /// Drops the entries up to `index`, which the newest snapshot covers. It first waits a while for continuous backups to save them.
+    pub(crate) async fn purge_log(&self, index: LogIndex) {
+        match &self.shared.pin {
+            Some(pin) if pin.purge(index).await => self.driver.purge_log(self.machine),
+            Some(_) | None => self.compact_log(),
+        }
+    }
+
+    /// Lets the machine learn that a pin has moved.
+    pub(crate) fn move_pin(&self) {
+        self.driver.retain_log(self.machine);
+    }
+
     /// Takes no further entries, as with a full disk. Repeat it from time to time.
     pub(crate) fn refuse_entries(&self) {
         self.driver.deny_space(self.machine);

@@ -16,6 +16,7 @@ use crate::env::Clock;
 use crate::services::replicated::digests::Digests;
 use crate::services::replicated::leader_status::LeaderStatus;
 use crate::services::replicated::local::application::Application;
+use crate::services::replicated::local::log_pins::ReplicaPin;
 use crate::services::replicated::local::readback::unknown_part_reason;
 use crate::services::replicated::routing::leader_cache::LeaderCache;
 use crate::services::replicated::watched::{Watched, WatchedReceiver};
@@ -63,6 +64,8 @@ pub(crate) struct SharedReplica<S> {
     pub(crate) greetings: OnceLock<Arc<Greetings>>,
     /// Set if the replicas compare their states.
     pub(crate) digests: Option<Arc<Digests>>,
+    /// Set if continuous backups cover the group.
+    pub(crate) pin: Option<Box<ReplicaPin>>,
 }
 
 impl<S: StateMachine> SharedReplica<S> {
@@ -104,6 +107,7 @@ impl<S> SharedReplica<S> {
             others: OnceLock::new(),
             greetings: OnceLock::new(),
             digests: None,
+            pin: None,
         }
     }
 
