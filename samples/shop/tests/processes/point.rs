@@ -100,6 +100,7 @@ fn a_damaged_or_missing_segment_is_never_a_silent_gap() {
     site.json(&format!("backup kept --at {early} accepted --accept-loss"));
 
     fs::remove_file(&victim).unwrap();
+    fails(&site, &format!("backup kept --at {early} out"), "is missing; without it");
     fails(&site, "backup kept --at latest out", "is missing");
     fails(&site, "restore kept --newest --config east.toml", "is missing");
 }

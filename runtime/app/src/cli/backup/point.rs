@@ -120,19 +120,26 @@ impl PointReader<'_> {
     }
 
     fn add_later<'p>(&self, fold: &mut BackupFold, point: &'p RestorePoint) -> Result<(), FoldFailure<'p>> {
+        if let Some(name) = &point.missing_later {
+            let place = self.location.path.display();
+            self.check_lost_erasures(&format!("{place}: the later segment {name} is missing"))?;
+        }
         let bar = steps(point.later.len(), "reading later erasures");
         for name in bar.wrap_iter(point.later.iter()) {
             let added = self.read(name, &mut |file, path| fold.add_later(file, path).map_err(Failure::of));
-            let Err(damage) = added.map_err(|cause| FoldFailure::in_file(name, cause))? else { continue };
-            let effect = "entities that were erased after the point may come back";
-            if !self.accepts_loss {
-                return Err(Failure::new(format!(
-                    "{damage}; without it, {effect}: give --accept-loss to go on"
-                ))
-                .into());
+            if let Err(damage) = added.map_err(|cause| FoldFailure::in_file(name, cause))? {
+                self.check_lost_erasures(&damage.to_string())?;
             }
-            bar.suspend(|| warn(&format!("{damage}; {effect}")));
         }
+        Ok(())
+    }
+
+    fn check_lost_erasures(&self, cause: &str) -> Result<(), Failure> {
+        let effect = "without it, entities that were erased after the point may come back";
+        if !self.accepts_loss {
+            return Err(Failure::new(format!("{cause}; {effect}: give --accept-loss to go on")));
+        }
+        warn(&format!("{cause}; {effect}"));
         Ok(())
     }
 
