@@ -92,6 +92,9 @@ impl ExportCommand {
         let (contents, kinds) = verify_for_program(app, &stored)?;
         warn_of_differing(&contents.differing);
         warn_of_damage(&contents.lost);
+        for part in contents.stale.iter().filter(|_| self.kind.is_empty()) {
+            warn(&format!("{} is older than the rest of the backup", printable(part)));
+        }
         let filter = ExportFilter::new(self.kind.clone(), self.from.clone(), self.before.clone());
         let machines = &app.program.machines;
         match &kinds {
