@@ -1,0 +1,393 @@
+//! The points of a place, from the names of its files: which times it covers, which files give a time, and which files are obsolete.
+//!
+//! It reads no file, so a damaged one shows only in a fold.
+
+use synod_protocols::small_code::SortCold;
+
+use super::names::{BaseMarker, SEGMENT_FOLDER, SegmentId, SegmentName, parse_partial, timeline_of};
+
+/// A backup that a schedule has written.
+#[derive(Clone, Debug)]
+pub struct FullBackup {
+    name: String,
+    timeline: Option<u64>,
+    taken_ms: u64,
+    is_complete: bool,
+}
+
+/// Times without a hole.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CoveredSpan {
+    /// The identity of the cluster.
+    pub timeline: String,
+    /// The first point, in milliseconds since 1970.
+    pub from_ms: u64,
+    /// The last point.
+    pub to_ms: u64,
+    /// The number of points.
+    pub points: usize,
+}
+
+/// The files of one point. Their names are relative to the place.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RestorePoint {
+    /// The identity of the cluster.
+    pub timeline: String,
+    /// Milliseconds since 1970. A point with a marked base has no later write.
+    pub time_ms: u64,
+    /// The full backup.
+    pub base: String,
+    /// The segments from the base to the point.
+    pub segments: Vec<String>,
+    /// The full backups and segments that have the erasures after the point.
+    pub later: Vec<String>,
+    /// The beginning of the name of a segment that `later` lacks, so that its erasures are unknown.
+    pub missing_later: Option<String>,
+    /// The time of the newest segment, if this is the last point and newer segments have no base.
+    pub unusable_ms: Option<u64>,
+}
+
+/// Why a place has no point for a time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum NoPoint {
+    /// It has no point at all.
+    Empty,
+    /// The time is before the first point.
+    TooEarly {
+        /// The first point.
+        first_ms: u64,
+    },
+    /// The time is between two spans.
+    Hole {
+        /// The point before it.
+        from_ms: u64,
+        /// The point after it.
+        to_ms: u64,
+    },
+    /// A segment is missing on the way to the newest one.
+    Missing {
+        /// The beginning of its name.
+        name: String,
+        /// The last point that restores.
+        last_ms: Option<u64>,
+    },
+}
+
+/// The points that one listing of a place shows.
+#[derive(Debug)]
+pub struct PlaceIndex {
+    backups: Vec<FullBackup>,
+    /// In the order of their ids.
+    segments: Vec<SegmentName>,
+    /// The markers whose base exists, in the order of their segments.
+    markers: Vec<BaseMarker>,
+    /// The markers whose base is gone, or about to get its name.
+    unused_markers: Vec<BaseMarker>,
+    partial_files: Vec<(SegmentId, String)>,
+    points: Vec<IndexedPoint>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct IndexedPoint {
+    timeline: u64,
+    time_ms: u64,
+    source: PointSource,
+    /// The number of the last segment that it has, and the segment at which its span begins. `None` for a backup without a marker.
+    position: Option<(u64, SegmentId)>,
+}
+
+/// A position in a list of the index.
+#[derive(Clone, Copy, Debug)]
+enum PointSource {
+    Backup(usize),
+    Segment(usize),
+}
+
+/// What a segment inherits from its parent, if its chain has a base.
+#[derive(Clone, Copy)]
+struct ChainState {
+    span: SegmentId,
+    /// The end of the first base, until a segment is later. No point is earlier, because the base may have writes up to then.
+    earliest_ms: u64,
+}
+
+impl FullBackup {
+    /// `timeline` is the identity of the cluster, and `taken_ms` the beginning of the backup.
+    #[must_use]
+    pub fn new(name: String, timeline: &str, taken_ms: u64, is_complete: bool) -> Self {
+        Self { name, timeline: timeline_of(timeline), taken_ms, is_complete }
+    }
+}
+
+impl PlaceIndex {
+    /// `names` are those in [`SEGMENT_FOLDER`]. List them after the backups, because a marker is stored before its base.
+    #[must_use]
+    pub fn new(backups: Vec<FullBackup>, names: &[String]) -> Self {
+        let mut segments = Vec::<SegmentName>::new();
+        let (mut markers, mut unused_markers) = (Vec::<BaseMarker>::new(), Vec::<BaseMarker>::new());
+        for name in names {
+            segments.extend(SegmentName::parse(name));
+            match BaseMarker::parse(name) {
+                Some(marker) if backups.iter().any(|it| it.name == marker.base) => markers.push(marker),
+                marker => unused_markers.extend(marker),
+            }
+        }
+        segments.sort_cold_by_key(|it| it.id);
+        markers.sort_cold_by_key(|it| (it.after, it.ended_ms));
+        let partial_files = names.iter().filter_map(|it| Some((parse_partial(it)?, it.clone()))).collect();
+        let mut index =
+            Self { backups, segments, markers, unused_markers, partial_files, points: Vec::new() };
+        let chains = index.add_segment_points();
+        index.add_backup_points(&chains);
+        index
+    }
+
+    /// Whether a continuous backup has written to the place.
+    #[must_use]
+    pub fn has_segments(&self) -> bool {
+        !self.segments.is_empty()
+    }
+
+    /// The covered times, from the oldest on. Spans overlap after a clock was set back.
+    #[must_use]
+    pub fn spans(&self) -> Vec<CoveredSpan> {
+        let (mut ids, mut spans) = (Vec::new(), Vec::<CoveredSpan>::new());
+        for &IndexedPoint { timeline, time_ms, position, .. } in &self.points {
+            let Some((_, id)) = position else { continue };
+            if let Some(at) = ids.iter().rposition(|it| *it == id) {
+                let span = &mut spans[at];
+                span.from_ms = span.from_ms.min(time_ms);
+                span.to_ms = span.to_ms.max(time_ms);
+                span.points += 1;
+            } else {
+                ids.push(id);
+                let timeline = format!("{timeline:016x}");
+                spans.push(CoveredSpan { timeline, from_ms: time_ms, to_ms: time_ms, points: 1 });
+            }
+        }
+        spans.sort_cold_by_key(|it| it.from_ms);
+        spans
+    }
+
+    /// The last point at or before a time, or without a time the latest point.
+    ///
+    /// # Errors
+    /// [`NoPoint`] if the result would lack writes from before that time, which the place should have.
+    pub fn point(&self, at_ms: Option<u64>) -> Result<RestorePoint, NoPoint> {
+        let Some(at_ms) = at_ms else { return self.last_point(self.latest()) };
+        let is_covered = self.spans().iter().any(|it| (it.from_ms..=it.to_ms).contains(&at_ms));
+        // A backup without a marker may have writes from long after its time.
+        let points = self.points.iter().filter(|it| !is_covered || it.position.is_some());
+        let found = points.filter(|it| it.time_ms <= at_ms).max_by_key(|it| (it.time_ms, it.position));
+        let next_ms = self.points.iter().map(|it| it.time_ms).filter(|it| *it > at_ms).min();
+        match (found, next_ms) {
+            (Some(point), _) if is_covered => Ok(self.files_of(point)),
+            (_, None) => self.last_point(self.latest()),
+            (None, Some(first_ms)) => Err(NoPoint::TooEarly { first_ms }),
+            (Some(point), Some(_)) if point.position.is_none() => Ok(self.files_of(point)),
+            (Some(point), Some(to_ms)) => Err(NoPoint::Hole { from_ms: point.time_ms, to_ms }),
+        }
+    }
+
+    /// The segments and markers of one timeline that no point needs, in the order in which to delete them.
+    #[must_use]
+    pub fn obsolete(&self, timeline: &str) -> Vec<String> {
+        let Some(timeline) = timeline_of(timeline) else { return Vec::new() };
+        let backups = self.backups.iter().filter(|it| it.timeline == Some(timeline));
+        let oldest_ms = backups.map(|it| it.taken_ms).min().unwrap_or(0);
+        let first_marker = self.markers.iter().find(|it| it.after.timeline == timeline);
+        let head = self.head(timeline).map_or(0, |it| it.id.number);
+        let is_obsolete = |id: SegmentId| match first_marker {
+            // The next writer continues from the marks of the last segment.
+            Some(marker) => id.number <= marker.after.number && id.number < head,
+            None => id.time_ms < oldest_ms,
+        };
+        let segments = self.segments.iter().filter(|it| it.id.timeline == timeline && is_obsolete(it.id));
+        let markers = self.unused_markers.iter();
+        let markers = markers.filter(|it| it.after.timeline == timeline && it.ended_ms < oldest_ms);
+        let partial =
+            self.partial_files.iter().filter(|(id, _)| id.timeline == timeline && id.number <= head);
+        let partial = partial.map(|(_, name)| format!("{SEGMENT_FOLDER}{name}"));
+        segments.map(SegmentName::path).chain(markers.map(BaseMarker::path)).chain(partial).collect()
+    }
+
+    /// The last segment of a timeline.
+    pub(super) fn head(&self, timeline: u64) -> Option<SegmentName> {
+        self.segments.iter().rfind(|it| it.id.timeline == timeline).copied()
+    }
+
+    /// Whether a segment that continues this one is a point.
+    pub(super) fn has_base(&self, id: SegmentId) -> bool {
+        self.ancestors(id).any(|it| self.markers_at(it).next().is_some())
+    }
+
+    /// Returns the state of each segment's chain.
+    fn add_segment_points(&mut self) -> Vec<Option<ChainState>> {
+        let mut chains = Vec::with_capacity(self.segments.len());
+        for (at, segment) in self.segments.iter().enumerate() {
+            let mut chain = segment.parent().and_then(|parent| self.chain_after(parent, &chains));
+            if let Some(chain) = &mut chain {
+                let SegmentId { timeline, number, time_ms } = segment.id;
+                if time_ms < segment.parent_ms {
+                    // The clock was set back, so earlier times say nothing about this segment.
+                    *chain = ChainState { span: segment.id, earliest_ms: 0 };
+                } else if time_ms >= chain.earliest_ms {
+                    chain.earliest_ms = 0;
+                }
+                let (source, position) = (PointSource::Segment(at), Some((number, chain.span)));
+                let time_ms = time_ms.max(chain.earliest_ms);
+                self.points.push(IndexedPoint { timeline, time_ms, source, position });
+            }
+            chains.push(chain);
+        }
+        chains
+    }
+
+    fn add_backup_points(&mut self, chains: &[Option<ChainState>]) {
+        for (at, backup) in self.backups.iter().enumerate() {
+            let Some(timeline) = backup.timeline else { continue };
+            let (time_ms, position) = match self.marker_of(backup) {
+                Some(&BaseMarker { after, ended_ms, .. }) => {
+                    // A segment that was cut while the base was taken may have writes that the base lacks.
+                    if self.segments.iter().any(|it| it.parent() == Some(after) && it.id.time_ms <= ended_ms)
+                    {
+                        continue;
+                    }
+                    (ended_ms, self.chain_after(after, chains).map(|it| (after.number, it.span)))
+                }
+                None if backup.is_complete => (backup.taken_ms, None),
+                None => continue,
+            };
+            self.points.push(IndexedPoint { timeline, time_ms, source: PointSource::Backup(at), position });
+        }
+    }
+
+    /// What the segments that continue `id` inherit. `None` if they have no base.
+    fn chain_after(&self, id: SegmentId, chains: &[Option<ChainState>]) -> Option<ChainState> {
+        let inherited = self.position_of(id).and_then(|at| chains[at]);
+        let Some(marker) = self.markers_at(id).next() else { return inherited };
+        let chain = inherited.unwrap_or(ChainState { span: id, earliest_ms: u64::MAX });
+        Some(ChainState { earliest_ms: chain.earliest_ms.min(marker.ended_ms), ..chain })
+    }
+
+    /// Times choose the timeline, and numbers the point in it.
+    fn latest(&self) -> Option<&IndexedPoint> {
+        let newest = self.points.iter().max_by_key(|it| (it.time_ms, it.position))?;
+        if newest.position.is_none() {
+            return Some(newest);
+        }
+        let points = self.points.iter().filter(|it| it.timeline == newest.timeline);
+        points.max_by_key(|it| (it.position.map(|(number, _)| number), it.time_ms))
+    }
+
+    /// The files of the latest point, unless newer segments show that one is missing.
+    fn last_point(&self, point: Option<&IndexedPoint>) -> Result<RestorePoint, NoPoint> {
+        let last_ms = point.map(|it| it.time_ms);
+        let is_newer = |id: SegmentId| match point {
+            Some(IndexedPoint { timeline, position: Some((number, _)), .. }) if *timeline == id.timeline => {
+                id.number > *number
+            }
+            _ => Some(id.time_ms) > last_ms,
+        };
+        let newest =
+            self.segments.iter().map(|it| it.id).filter(|it| is_newer(*it)).max_by_key(|it| it.time_ms);
+        let first = newest.and_then(|id| self.ancestors(id).last());
+        if let Some(missing) = first.filter(|id| self.position_of(*id).is_none()) {
+            return Err(NoPoint::Missing { name: format!("{SEGMENT_FOLDER}{missing}"), last_ms });
+        }
+        let files = self.files_of(point.ok_or(NoPoint::Empty)?);
+        Ok(RestorePoint { unusable_ms: newest.map(|it| it.time_ms), ..files })
+    }
+
+    fn files_of(&self, point: &IndexedPoint) -> RestorePoint {
+        let (base, segments) = match point.source {
+            PointSource::Backup(at) => (self.backups[at].name.clone(), Vec::new()),
+            PointSource::Segment(at) => self.way_to(self.segments[at].id, point.time_ms),
+        };
+        let (later, missing) = self.later_than(point, &base);
+        let missing_later = missing.map(|id| format!("{SEGMENT_FOLDER}{id}"));
+        let timeline = format!("{:016x}", point.timeline);
+        RestorePoint {
+            timeline,
+            time_ms: point.time_ms,
+            base,
+            segments,
+            later,
+            missing_later,
+            unusable_ms: None,
+        }
+    }
+
+    /// The best base of the point `last`, and the segments after that base.
+    fn way_to(&self, last: SegmentId, time_ms: u64) -> (String, Vec<String>) {
+        let is_complete = |name: &str| self.backups.iter().any(|it| it.name == name && it.is_complete);
+        let markers = self.ancestors(last).skip(1).flat_map(|id| self.markers_at(id));
+        // A base that ended later has writes from after the point. All bases seem so if the clock was set back.
+        let rank = |it: &&BaseMarker| {
+            let excess_ms = it.ended_ms.saturating_sub(time_ms);
+            (u64::MAX - excess_ms, is_complete(&it.base), it.after)
+        };
+        let marker = markers.max_by_key(rank).expect("a segment is a point only if its chain has a base");
+        let ids = self.ancestors(last).take_while(|id| *id != marker.after);
+        let mut segments: Vec<String> =
+            ids.filter_map(|id| self.position_of(id)).map(|at| self.segments[at].path()).collect();
+        segments.reverse();
+        (marker.base.clone(), segments)
+    }
+
+    /// For each timeline, its newest backup after the point, and the segments that this backup may lack. Also one of those that is missing.
+    fn later_than(&self, point: &IndexedPoint, base: &str) -> (Vec<String>, Option<SegmentId>) {
+        let is_beyond = |id: SegmentId| match point.position {
+            Some((number, _)) if id.timeline == point.timeline => {
+                (id.number, id.time_ms) > (number, point.time_ms)
+            }
+            _ => id.time_ms > point.time_ms,
+        };
+        let is_later = |backup: &FullBackup| match self.marker_of(backup) {
+            Some(marker) => is_beyond(marker.after) || marker.ended_ms > point.time_ms,
+            None => backup.taken_ms > point.time_ms,
+        };
+        let mut backups = Vec::<&FullBackup>::new();
+        for backup in self.backups.iter().filter(|it| it.name != base && is_later(it)) {
+            match backups.iter_mut().find(|it| it.timeline == backup.timeline) {
+                Some(newest) if newest.taken_ms < backup.taken_ms => *newest = backup,
+                Some(_) => {}
+                None => backups.push(backup),
+            }
+        }
+        let saved: Vec<SegmentId> = backups.iter().filter_map(|it| Some(self.marker_of(it)?.after)).collect();
+        let is_saved = |id: SegmentId| saved.iter().any(|it| it.timeline == id.timeline && id <= *it);
+        let is_needed = |id: SegmentId| is_beyond(id) && !is_saved(id);
+        let segments = self.segments.iter().filter(|it| is_needed(it.id));
+        // Pruning also takes the segments before a backup without a marker.
+        let is_replaced = |id: SegmentId| {
+            backups.iter().any(|it| it.timeline == Some(id.timeline) && it.taken_ms > id.time_ms)
+        };
+        let mut parents = segments.clone().filter_map(SegmentName::parent);
+        let missing =
+            parents.find(|id| self.position_of(*id).is_none() && is_needed(*id) && !is_replaced(*id));
+        (backups.iter().map(|it| it.name.clone()).chain(segments.map(SegmentName::path)).collect(), missing)
+    }
+
+    /// `id` and its parents, up to the beginning of the chain or to the first one that the place lacks.
+    fn ancestors(&self, id: SegmentId) -> impl Iterator<Item = SegmentId> {
+        std::iter::successors(Some(id), move |id| self.segments[self.position_of(*id)?].parent())
+    }
+
+    fn position_of(&self, id: SegmentId) -> Option<usize> {
+        self.segments.binary_search_by_key(&id, |it| it.id).ok()
+    }
+
+    /// From the earliest end on.
+    fn markers_at(&self, id: SegmentId) -> impl Iterator<Item = &BaseMarker> {
+        let first = self.markers.partition_point(|it| it.after < id);
+        self.markers[first..].iter().take_while(move |it| it.after == id)
+    }
+
+    fn marker_of(&self, backup: &FullBackup) -> Option<&BaseMarker> {
+        self.markers.iter().find(|it| it.base == backup.name)
+    }
+}

@@ -1,0 +1,224 @@
+//! Tests of the index, on listings that are written as short lines.
+
+use synod_protocols::prng::Prng;
+
+use super::index::{FullBackup, NoPoint, PlaceIndex, RestorePoint};
+use super::names::{BaseMarker, SEGMENT_FOLDER, SegmentId, SegmentName};
+
+/// The files of a place. Each segment and base is named by its time.
+#[derive(Clone, Default)]
+struct Files {
+    /// The name of each, its timeline, and its beginning.
+    backups: Vec<(String, u64, u64)>,
+    incomplete: Vec<String>,
+    names: Vec<String>,
+    segments: Vec<SegmentName>,
+}
+
+impl Files {
+    /// Adds segments that continue the one at `parent_ms`. With 0, they begin a chain.
+    fn chain(mut self, timeline: u64, mut parent_ms: u64, times: &[u64]) -> Self {
+        for &time_ms in times {
+            let mut own = self.segments.iter().map(|it| it.id).filter(|it| it.timeline == timeline);
+            let parent = if parent_ms == 0 { own.max() } else { own.rfind(|it| it.time_ms == parent_ms) };
+            let id = SegmentId { timeline, number: parent.map_or(1, |it| it.number + 1), time_ms };
+            let segment = SegmentName { id, parent_ms };
+            self.names.push(segment.path().replace(SEGMENT_FOLDER, ""));
+            self.segments.push(segment);
+            parent_ms = time_ms;
+        }
+        self
+    }
+
+    fn base(mut self, after_ms: u64, ended_ms: u64) -> Self {
+        let (after, base) = (self.segment(after_ms).id, format!("n.{ended_ms}.backup"));
+        self.backups.push((base.clone(), after.timeline, after_ms));
+        self.names.push(BaseMarker { after, ended_ms, base }.path().replace(SEGMENT_FOLDER, ""));
+        self
+    }
+
+    fn unmarked(mut self, timeline: u64, taken_ms: u64) -> Self {
+        self.backups.push((format!("n.{taken_ms}.backup"), timeline, taken_ms));
+        self
+    }
+
+    fn without_segment(self, time_ms: u64) -> Self {
+        let path = self.segment(time_ms).path();
+        self.without(&path)
+    }
+
+    fn without(mut self, path: &str) -> Self {
+        self.backups.retain(|it| it.0 != path);
+        self.names.retain(|it| Some(it.as_str()) != path.strip_prefix(SEGMENT_FOLDER));
+        self
+    }
+
+    fn segment(&self, time_ms: u64) -> SegmentName {
+        *self.segments.iter().rfind(|it| it.id.time_ms == time_ms).unwrap()
+    }
+
+    fn index(&self) -> PlaceIndex {
+        let backups = self.backups.iter().map(|(name, timeline, taken_ms)| {
+            FullBackup::new(
+                name.clone(),
+                &format!("{timeline:x}"),
+                *taken_ms,
+                !self.incomplete.contains(name),
+            )
+        });
+        PlaceIndex::new(backups.collect(), &self.names)
+    }
+
+    fn spans(&self) -> Vec<(u64, u64)> {
+        self.index().spans().iter().map(|it| (it.from_ms, it.to_ms)).collect()
+    }
+
+    /// `TIME = BASE SEGMENTS | LATER`
+    fn point(&self, at_ms: Option<u64>) -> Result<String, NoPoint> {
+        let RestorePoint { time_ms, base, segments, later, .. } = self.index().point(at_ms)?;
+        Ok(format!("{time_ms} = {}{} |{}", short(&[base]).trim(), short(&segments), short(&later)))
+    }
+}
+
+fn short(paths: &[String]) -> String {
+    let one = |path: &String| match path.strip_prefix(SEGMENT_FOLDER) {
+        Some(name) => {
+            SegmentName::parse(name).map_or(" marker".to_owned(), |it| format!(" {}", it.id.time_ms))
+        }
+        None => format!(" b{}", path.split('.').nth(1).unwrap()),
+    };
+    paths.iter().map(one).collect()
+}
+
+/// The segment at 40 was cut while the second base was taken.
+fn two_bases() -> Files {
+    Files::default().chain(1, 0, &[10, 20, 30, 40, 50, 60]).base(10, 15).base(30, 45)
+}
+
+#[test]
+fn a_point_has_no_write_after_its_time() {
+    let files = two_bases();
+    assert_eq!(files.spans(), [(15, 60)]);
+    assert_eq!(files.point(Some(14)), Err(NoPoint::TooEarly { first_ms: 15 }));
+    for (at_ms, expected) in [
+        (Some(19), "15 = b15 | b45 40 50 60"),
+        (Some(47), "40 = b15 20 30 40 | b45 50 60"),
+        (Some(50), "50 = b45 40 50 | 60"),
+        (Some(99), "60 = b45 40 50 60 |"),
+        (None, "60 = b45 40 50 60 |"),
+    ] {
+        assert_eq!(files.point(at_ms).unwrap(), expected);
+    }
+    let pruned = files.without("n.15.backup");
+    assert_eq!(pruned.point(Some(47)).unwrap(), "45 = b45 40 | 50 60");
+    assert_eq!(pruned.point(Some(44)), Err(NoPoint::TooEarly { first_ms: 45 }));
+}
+
+#[test]
+fn a_complete_base_is_preferred() {
+    let files = Files { incomplete: vec!["n.45.backup".to_owned()], ..two_bases() };
+    assert_eq!(files.point(None).unwrap(), "60 = b15 20 30 40 50 60 |");
+}
+
+#[test]
+fn a_missing_segment_is_an_error_and_no_earlier_point() {
+    let files = two_bases().without_segment(50);
+    let name = format!("{SEGMENT_FOLDER}{}", files.segment(50).id);
+    for at_ms in [None, Some(55)] {
+        assert_eq!(files.point(at_ms), Err(NoPoint::Missing { name: name.clone(), last_ms: Some(40) }));
+    }
+    assert_eq!(files.index().point(Some(30)).unwrap().missing_later, Some(name));
+    assert!(!files.index().has_base(files.segment(60).id));
+
+    let files = two_bases().without_segment(30);
+    assert_eq!(files.spans(), [(15, 20), (45, 60)]);
+    assert_eq!(files.point(Some(35)), Err(NoPoint::Hole { from_ms: 20, to_ms: 45 }));
+    assert_eq!(files.index().point(Some(20)).unwrap().missing_later, None, "the second base has it");
+}
+
+#[test]
+fn a_new_chain_gives_points_once_it_has_a_base() {
+    let files = two_bases().chain(1, 0, &[100, 110]);
+    let point = files.index().point(None).unwrap();
+    assert_eq!((point.time_ms, point.unusable_ms), (60, Some(110)));
+    let files = files.base(100, 105);
+    assert_eq!(files.spans(), [(15, 60), (105, 110)]);
+    assert_eq!(files.point(Some(70)), Err(NoPoint::Hole { from_ms: 60, to_ms: 105 }));
+    assert_eq!(files.point(Some(60)).unwrap(), "60 = b45 40 50 60 | b105 110");
+}
+
+#[test]
+fn a_restored_cluster_has_the_latest_point_and_later_erasures() {
+    let files = two_bases().chain(0xa, 0, &[100, 110, 120]).base(100, 105).base(110, 115);
+    assert_eq!(files.point(None).unwrap(), "120 = b115 120 |");
+    assert_eq!(files.point(Some(50)).unwrap(), "50 = b45 40 50 | b115 60 120");
+    assert_eq!(short(&files.without("n.15.backup").index().obsolete("a")), " 100");
+}
+
+#[test]
+fn a_backup_without_segments_is_a_point_only_outside_the_spans() {
+    let files = two_bases().unmarked(1, 5).unmarked(1, 52).unmarked(1, 200);
+    for (at_ms, expected) in [(Some(9), 5), (Some(55), 50), (None, 200)] {
+        assert_eq!(files.index().point(at_ms).unwrap().time_ms, expected);
+    }
+    let files = files.without("n.5.backup").without("n.15.backup").without("n.45.backup");
+    assert_eq!(short(&files.index().obsolete("1")), " 10 20 30 40 50 marker marker");
+}
+
+#[test]
+fn the_segments_of_two_writers_are_all_points() {
+    let files = two_bases().chain(1, 40, &[55]);
+    assert_eq!(files.spans(), [(15, 60)]);
+    assert_eq!(files.point(Some(56)).unwrap(), "55 = b45 40 55 | 60");
+    assert_eq!(files.point(None).unwrap(), "60 = b45 40 50 60 |");
+}
+
+#[test]
+fn the_latest_point_is_the_last_one_after_the_clock_was_set_back() {
+    let files = two_bases().chain(1, 60, &[11, 21]).unmarked(1, 25);
+    assert_eq!(files.spans(), [(11, 21), (15, 60)]);
+    assert_eq!(files.point(None).unwrap().split(" |").next(), Some("21 = b15 20 30 40 50 60 11 21"));
+    assert!(files.point(Some(50)).unwrap().ends_with("| 60 11 21"));
+    let pruned = files.without("n.15.backup").without_segment(30).index().point(None).unwrap();
+    assert_eq!((pruned.time_ms, pruned.missing_later), (21, None));
+    let ahead = Files::default().chain(1, 0, &[10, 20, 9000, 40, 50]).base(10, 15);
+    assert_eq!(ahead.index().point(Some(45)).unwrap().time_ms, 40);
+    assert_eq!(ahead.index().point(None).unwrap().time_ms, 50);
+}
+
+#[test]
+fn a_partial_file_goes_once_its_number_is_taken() {
+    let mut files = two_bases();
+    let partial = |files: &Files, time_ms| format!("{}.x7.part", files.segment(time_ms).path());
+    let (left, open) = (partial(&files, 60), partial(&files.clone().chain(1, 60, &[70]), 70));
+    files.names.extend([&left, &open].map(|it| it.replace(SEGMENT_FOLDER, "")));
+    assert_eq!(files.index().obsolete("1"), [files.segment(10).path(), left]);
+}
+
+#[test]
+fn pruning_takes_no_point_at_any_step_and_keeps_the_last_segment() {
+    for seed in 0..100 {
+        let (mut rng, mut files) = (Prng::fork(seed, 0), Files::default().chain(1, 0, &[10]).base(10, 15));
+        let mut head = 10;
+        for time in (20..200).step_by(10) {
+            (files, head) = match rng.next_u64() % 8 {
+                0 => (files.chain(1, 0, &[time]), time),
+                1 => (files.chain(1, head, &[time - 1]).chain(1, head, &[time]), time),
+                2 | 3 => (files.base(head, time + rng.next_u64() % 2 * 11), head),
+                _ => (files.chain(1, head, &[time]), time),
+            };
+            if files.backups.len() > 2 {
+                files.backups.remove(0);
+            }
+            let points = |files: &Files| [None, Some(time - 10)].map(|at_ms| files.point(at_ms));
+            let before = (files.spans(), points(&files));
+            for name in files.index().obsolete("1") {
+                files = files.without(&name);
+                assert_eq!(files.spans(), before.0, "seed {seed}");
+            }
+            let own_files = |it: Result<String, NoPoint>| it.map(|it| it[..it.find('|').unwrap()].to_owned());
+            assert_eq!(points(&files).map(own_files), before.1.map(own_files), "seed {seed}");
+            assert_eq!(files.index().head(1), Some(files.segment(head)), "seed {seed}");
+        }
+    }
+}

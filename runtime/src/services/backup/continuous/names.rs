@@ -1,0 +1,92 @@
+//! The names of segments and of the markers of bases. A listing alone shows from them which points restore.
+//!
+//! Numbers give the order, so a clock that is set back does not change it. Two writers may use one number, so the time is part of an id.
+
+use std::fmt;
+
+/// The folder of these files in a place. Earlier releases neither list nor prune it.
+pub const SEGMENT_FOLDER: &str = "segments/";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct SegmentId {
+    /// The identity of the cluster, which each restore and recovery changes.
+    pub(super) timeline: u64,
+    pub(super) number: u64,
+    /// When its cut had ended. It has no later write.
+    pub(super) time_ms: u64,
+}
+
+/// `TIMELINE.NUMBER.TIME.PARENT_TIME.segment`
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct SegmentName {
+    pub(super) id: SegmentId,
+    /// 0 in the first segment of a chain.
+    pub(super) parent_ms: u64,
+}
+
+/// `TIMELINE.NUMBER.TIME.END_TIME.BASE.base`
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct BaseMarker {
+    /// A segment that was stored before the base began.
+    pub(super) after: SegmentId,
+    /// The base has no later write.
+    pub(super) ended_ms: u64,
+    pub(super) base: String,
+}
+
+impl SegmentName {
+    pub(super) fn parse(name: &str) -> Option<Self> {
+        let (id, parent_ms) = parse_id(name.strip_suffix(".segment")?)?;
+        let parsed = Self { id, parent_ms: parent_ms.parse().ok()? };
+        (parsed.path().strip_prefix(SEGMENT_FOLDER) == Some(name)).then_some(parsed)
+    }
+
+    /// Its name in the place.
+    pub(super) fn path(&self) -> String {
+        format!("{SEGMENT_FOLDER}{}.{:013}.segment", self.id, self.parent_ms)
+    }
+
+    pub(super) fn parent(&self) -> Option<SegmentId> {
+        let number = self.id.number.checked_sub(1)?;
+        (self.parent_ms != 0).then_some(SegmentId { number, time_ms: self.parent_ms, ..self.id })
+    }
+}
+
+impl BaseMarker {
+    pub(super) fn parse(name: &str) -> Option<Self> {
+        let (after, rest) = parse_id(name.strip_suffix(".base")?)?;
+        let (ended_ms, base) = rest.split_once('.')?;
+        Some(Self { after, ended_ms: ended_ms.parse().ok()?, base: base.to_owned() })
+    }
+
+    /// Its name in the place.
+    pub(super) fn path(&self) -> String {
+        format!("{SEGMENT_FOLDER}{}.{:013}.{}.base", self.after, self.ended_ms, self.base)
+    }
+}
+
+impl fmt::Display for SegmentId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}.{:010}.{:013}", self.timeline, self.number, self.time_ms)
+    }
+}
+
+/// The number of a cluster's identity.
+pub(super) fn timeline_of(identity: &str) -> Option<u64> {
+    u64::from_str_radix(identity, 16).ok()
+}
+
+/// The segment of which a killed writer has left this partial file.
+pub(super) fn parse_partial(name: &str) -> Option<SegmentId> {
+    let (whole, _random) = name.strip_suffix(".part")?.rsplit_once('.')?;
+    SegmentName::parse(whole).map(|it| it.id)
+}
+
+/// The id at the beginning of a name, and the rest after its dot.
+fn parse_id(name: &str) -> Option<(SegmentId, &str)> {
+    let mut parts = name.splitn(4, '.');
+    let timeline = timeline_of(parts.next()?)?;
+    let number = parts.next()?.parse().ok()?;
+    let time_ms = parts.next()?.parse().ok()?;
+    Some((SegmentId { timeline, number, time_ms }, parts.next()?))
+}

@@ -1,0 +1,203 @@
+//! A bucket in memory that can fail, and a schedule that writes a continuous backup into it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt, TryStreamExt};
+use parking_lot::Mutex;
+use synod::Node;
+use synod::node::Service;
+use synod::protocols::prng::Prng;
+use synod::services::backup::{
+    BackupPlace, ClusterBackupOptions, ContinuousBackup, FullBackup, PlaceIndex, SEGMENT_FOLDER,
+};
+use tokio::time::sleep;
+
+use crate::entities::backup::{back_up, contents};
+
+/// Clones share the files.
+#[derive(Clone, Default)]
+pub(crate) struct SimPlace(Arc<Mutex<PlaceState>>);
+
+#[derive(Clone, Copy)]
+pub(crate) struct SimSchedule {
+    pub(crate) log_interval: Duration,
+    pub(crate) base_interval: Duration,
+    /// The number of full backups that stay.
+    pub(crate) keep: usize,
+}
+
+#[derive(Default)]
+struct PlaceState {
+    files: BTreeMap<String, Bytes>,
+    /// In the order in which they were stored.
+    bases: Vec<StoredBase>,
+    is_down: bool,
+    /// The source of failures, and their share in percent.
+    failures: Option<(Prng, u64)>,
+    puts: usize,
+}
+
+struct StoredBase {
+    name: String,
+    identity: String,
+    taken: Duration,
+    is_complete: bool,
+}
+
+impl SimPlace {
+    /// Lets a node write segments and bases, and prune them, until it ends.
+    pub(crate) fn attach(&self, node: &Node, schedule: SimSchedule) {
+        let continuous = ContinuousBackup::add_to(node, Arc::new(self.clone()), schedule.log_interval);
+        let (place, own) = (self.clone(), node.clone());
+        let task = move || async move {
+            tokio::select! {
+                biased;
+                () = continuous.run(own.clone(), BTreeSet::new()) => {}
+                () = place.take_bases(&own, &continuous, schedule) => {}
+            }
+        };
+        node.env().spawner.start_at(0, Box::new(move || drop(actix::spawn(task()))));
+    }
+
+    pub(crate) fn set_down(&self, is_down: bool) {
+        self.0.lock().is_down = is_down;
+    }
+
+    /// Lets requests take up to 2 s, and fail before or after their effect. With 0 they are quick again.
+    pub(crate) fn set_failures(&self, seed: u64, percent: u64) {
+        self.0.lock().failures = (percent > 0).then(|| (Prng::fork(seed, 77), percent));
+    }
+
+    pub(crate) fn index(&self) -> PlaceIndex {
+        let describe = |it: &StoredBase| {
+            FullBackup::new(it.name.clone(), &it.identity, it.taken.as_millis() as u64, it.is_complete)
+        };
+        let backups = self.0.lock().bases.iter().map(describe).collect();
+        PlaceIndex::new(backups, &self.names(SEGMENT_FOLDER))
+    }
+
+    pub(crate) fn read(&self, name: &str) -> Option<Bytes> {
+        self.0.lock().files.get(name).cloned()
+    }
+
+    pub(crate) fn names(&self, folder: &str) -> Vec<String> {
+        let state = self.0.lock();
+        let names = state.files.keys().filter_map(|it| it.strip_prefix(folder));
+        names.filter(|it| !it.contains('/')).map(str::to_owned).collect()
+    }
+
+    pub(crate) fn delete(&self, name: &str) {
+        let mut state = self.0.lock();
+        state.files.remove(name);
+        state.bases.retain(|it| it.name != name);
+    }
+
+    /// The number of files that were ever stored.
+    pub(crate) fn puts(&self) -> usize {
+        self.0.lock().puts
+    }
+
+    /// Only the writer of the segments takes bases here.
+    async fn take_bases(&self, node: &Node, continuous: &ContinuousBackup, schedule: SimSchedule) {
+        loop {
+            sleep(Duration::from_secs(1)).await;
+            if let Some(identity) = node.cluster().ok().and_then(|it| it.identity())
+                && continuous.status().await.is_some_and(|it| it.1["is_writer"] == true)
+            {
+                let _tried_again = self.take_base(node, continuous, &identity, schedule).await;
+            }
+        }
+    }
+
+    async fn take_base(
+        &self,
+        node: &Node,
+        continuous: &ContinuousBackup,
+        identity: &str,
+        schedule: SimSchedule,
+    ) -> io::Result<()> {
+        let taken = node.env().clock.wall();
+        let last = self.0.lock().bases.last().map(|it| it.taken);
+        let is_due = last.is_none_or(|last| taken >= last + schedule.base_interval);
+        if !is_due && !continuous.wants_base() {
+            return Ok(());
+        }
+        let start = continuous.begin_base(identity).await?;
+        let Some(start) = start.filter(|_| is_due || continuous.wants_base()) else { return Ok(()) };
+        let mut options = ClusterBackupOptions::default();
+        options.timeout = Duration::from_secs(10);
+        let file = back_up(node, options).await.map_err(io::Error::other)?;
+        let name = format!("{}.{identity}.{}.backup", node.name(), taken.as_millis());
+        let is_complete = contents(&file).silent.is_empty();
+        continuous.mark_base(start, &name).await?;
+        let stored = self.put(&name, stream::iter([Ok(Bytes::from(file))]).boxed()).await;
+        if self.read(&name).is_some() {
+            self.0.lock().bases.push(StoredBase { name, identity: identity.to_owned(), taken, is_complete });
+        }
+        stored?;
+        self.prune(identity, schedule.keep).await
+    }
+
+    async fn prune(&self, identity: &str, keep: usize) -> io::Result<()> {
+        let own = |it: &&StoredBase| it.identity == identity;
+        let replaced: Vec<String> =
+            self.0.lock().bases.iter().rev().filter(own).skip(keep).map(|it| it.name.clone()).collect();
+        for name in replaced {
+            self.request(|| self.delete(&name)).await?;
+        }
+        for name in self.index().obsolete(identity) {
+            self.request(|| self.delete(&name)).await?;
+        }
+        Ok(())
+    }
+
+    async fn request<T>(&self, effect: impl FnOnce() -> T) -> io::Result<T> {
+        let (delay, draw, percent) = match &mut self.0.lock().failures {
+            Some((rng, percent)) => {
+                (rng.duration(Duration::ZERO, Duration::from_secs(2)), rng.next_u64() % 200, *percent)
+            }
+            None => (Duration::from_millis(5), 0, 0),
+        };
+        sleep(delay).await;
+        if self.0.lock().is_down || draw < percent {
+            return Err(io::Error::other("the bucket is down"));
+        }
+        let result = effect();
+        if draw < 2 * percent { Err(io::Error::other("the bucket's answer is lost")) } else { Ok(result) }
+    }
+}
+
+impl BackupPlace for SimPlace {
+    fn put<'a>(
+        &'a self,
+        name: &'a str,
+        pieces: BoxStream<'a, io::Result<Bytes>>,
+    ) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            let pieces: Vec<Bytes> = pieces.try_collect().await?;
+            let store = move || {
+                let mut state = self.0.lock();
+                state.puts += 1;
+                state.files.entry(name.to_owned()).or_insert_with(|| pieces.concat().into());
+            };
+            self.request(store).await
+        })
+    }
+
+    fn list<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>> {
+        Box::pin(self.request(move || self.names(folder)))
+    }
+
+    fn get<'a>(&'a self, name: &'a str, bytes_max: u64) -> BoxFuture<'a, io::Result<Vec<u8>>> {
+        Box::pin(async move {
+            let file = self.request(move || self.read(name)).await?.ok_or(io::ErrorKind::NotFound)?;
+            Ok(file[..file.len().min(bytes_max as usize)].to_vec())
+        })
+    }
+}
