@@ -245,7 +245,7 @@ impl BackupDirectory {
         format!(".{name}{TAG}{}", self.tag)
     }
 
-    fn name(&self, time: u64) -> String {
+    pub(super) fn name(&self, time: u64) -> String {
         format!("{}{}", self.prefix, name_suffix(time))
     }
 
@@ -320,6 +320,7 @@ mod tests {
         for settings in [
             ScheduleSettings { keep: 1, ..Default::default() },
             ScheduleSettings { interval_ms: 1000, ..Default::default() },
+            ScheduleSettings { log_interval_ms: 1000, ..Default::default() },
             ScheduleSettings { skip: ["entities".to_owned()].into(), ..Default::default() },
         ] {
             let root = tempfile::tempdir().unwrap();

@@ -3,7 +3,6 @@
 use std::error::Error;
 use std::pin::pin;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
 
 use actix_web::web::Bytes;
@@ -11,12 +10,16 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use synod::env::Clock;
 use synod::node::{Node, Problem, Service};
-use synod::services::backup::{BackupError, ClusterBackup, ClusterBackupOptions};
+use synod::services::backup::{
+    BackupError, BaseStart, ClusterBackup, ClusterBackupOptions, ContinuousBackup,
+};
 use synod::telemetry::{Counter, Gauge};
-use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{sleep, timeout};
 
+use super::blocking::{PIECES_MAX, on_thread};
 use super::directory::BackupDirectory;
+use super::place::prune_segments;
 use super::settings::{SECTION, ScheduleSettings};
 use super::status::ScheduleStatus;
 use crate::cli::backup::BackupLocation;
@@ -41,8 +44,8 @@ const CLOCK_OFFSET_MAX: Duration = Duration::from_secs(60);
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the task reads the clock, which may be set or suspended.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Maximum number of pieces that wait for the disk.
-const PIECES_MAX: usize = 4;
+/// The pause between two bases after holes doubles, unless the last one has served so much longer than that pause.
+const BASE_SERVICE_MIN: Duration = Duration::from_secs(600);
 
 /// The feature, and its service.
 pub(super) struct BackupSchedule {
@@ -66,6 +69,10 @@ struct Scheduler {
     delay: Duration,
     /// The uptime at which this node found the lock taken.
     waiting_since: Option<Duration>,
+    /// `None` without `log_interval_ms`.
+    continuous: Option<Arc<ContinuousBackup>>,
+    /// The uptime at which this node last began a base that was not yet due, and the pause after that.
+    extra_base: (Duration, Duration),
     last_gauge: Gauge,
     failures: Counter,
 }
@@ -96,6 +103,7 @@ impl Feature for BackupSchedule {
             "When the last good scheduled backup in the directory of this node began; 0 if there is none";
         let last_gauge = metrics.gauge("synod_backup_last_success_timestamp_seconds", help);
         let failures = metrics.counter("synod_backup_failures", "Failed attempts of the schedule of backups");
+        let continuous = start_continuous(&node, &location, &settings);
         let scheduler = Scheduler {
             node,
             settings,
@@ -105,6 +113,8 @@ impl Feature for BackupSchedule {
             repeat_after: None,
             delay: Duration::ZERO,
             waiting_since: None,
+            continuous,
+            extra_base: (Duration::ZERO, Duration::ZERO),
             last_gauge,
             failures,
         };
@@ -166,7 +176,7 @@ impl Scheduler {
         if self.last.is_none() {
             return self.catch_up(directory).await;
         }
-        if self.node.uptime() < earliest || !self.is_due() {
+        if self.node.uptime() < earliest || !(self.is_due() || self.is_base_due()) {
             return Ok(());
         }
         // The lock only saves work. A cluster that cannot grant it, as with full disks, still gets its backup.
@@ -176,7 +186,7 @@ impl Scheduler {
             return Ok(());
         }
         self.waiting_since = None;
-        let mut backup = pin!(self.back_up(directory));
+        let mut backup = pin!(self.back_up(directory, identity));
         let in_time = timeout(interval.max(LOCK_TIME_MIN), &mut backup).await;
         drop(lock);
         match in_time {
@@ -201,12 +211,27 @@ impl Scheduler {
         is_due(self.service.clock.wall().as_secs(), self.last.unwrap_or(0), pause)
     }
 
+    /// Whether the segments lack a base. The pause keeps a cluster with one hole after the other from taking backups without end.
+    fn is_base_due(&self) -> bool {
+        let (began, pause) = self.extra_base;
+        // Two backups of one second would have one name.
+        self.continuous.as_ref().is_some_and(|it| it.wants_base())
+            && self.node.uptime() >= began + pause
+            && self.last != Some(self.service.clock.wall().as_secs())
+    }
+
     /// Takes the backup that is due, unless another node has written it. Then deletes old ones.
-    async fn back_up(&mut self, directory: BackupDirectory) -> Result<(), Failure> {
+    async fn back_up(&mut self, directory: BackupDirectory, identity: String) -> Result<(), Failure> {
         self.catch_up(directory.clone()).await?;
-        if self.is_due() {
-            let now = self.service.clock.wall().as_secs();
-            let gaps = self.take(directory.clone(), now).await?;
+        let start = self.begin_base(&identity).await;
+        let is_extra = !self.is_due() && self.is_base_due();
+        if self.is_due() || is_extra {
+            let (now, began) = (self.service.clock.wall().as_secs(), self.node.uptime());
+            let gaps = self.take(directory.clone(), now, start).await?;
+            if is_extra {
+                let (last, pause) = self.extra_base;
+                self.extra_base = (began, next_pause(began - last, pause).min(self.service.interval));
+            }
             tracing::info!(node = %self.node.name(), file = %directory.file(now).display(), "a backup is written");
             if let Some(gaps) = &gaps {
                 tracing::warn!(%gaps, "the backup may lack parts");
@@ -216,8 +241,14 @@ impl Scheduler {
         }
         let (last, keep, interval_ms) =
             (self.last.unwrap_or(0), self.settings.keep, self.settings.interval_ms);
+        // Bases after holes must not shorten the history, so age decides up to twice the count.
+        let count_max = if self.continuous.is_some() { keep.saturating_mul(2) } else { keep };
+        let location = self.location.clone();
         let prune = move || {
-            directory.prune(last, keep).and_then(|()| directory.prune_shared(last, keep, interval_ms))
+            directory.prune(last, count_max)?;
+            directory.prune_shared(last, keep, interval_ms)?;
+            // Also without the setting, because segments from earlier have data that was erased since.
+            prune_segments(&location, &identity)
         };
         if let Err(failure) = on_thread(prune).await {
             tracing::warn!(%failure, "old backups stay");
@@ -227,6 +258,12 @@ impl Scheduler {
             }
         }
         Ok(())
+    }
+
+    /// `None` if the backup cannot be a base. It is taken all the same.
+    async fn begin_base(&self, identity: &str) -> Option<BaseStart> {
+        let start = self.continuous.as_ref()?.begin_base(identity).await;
+        start.inspect_err(|error| tracing::warn!(%error, "the backup is no base for segments")).ok()?
     }
 
     /// Continues from the backups that other nodes or an earlier process have written.
@@ -271,16 +308,47 @@ impl Scheduler {
     }
 
     /// Returns why the backup is incomplete, if it is.
-    async fn take(&self, directory: BackupDirectory, time: u64) -> Result<Option<String>, Failure> {
+    async fn take(
+        &self,
+        directory: BackupDirectory,
+        time: u64,
+        start: Option<BaseStart>,
+    ) -> Result<Option<String>, Failure> {
         let mut options = ClusterBackupOptions::default();
         options.timeout = Duration::from_millis(self.settings.timeout_ms);
         options.skip.clone_from(&self.settings.skip);
         let backup = self.node.backup_all(options).await.map_err(Failure::of)?;
         let (sender, pieces) = mpsc::channel(PIECES_MAX);
-        let (sent, written) =
-            tokio::join!(send(backup, sender), on_thread(move || directory.write(time, pieces)));
-        sent.map_err(Failure::of).and(written)
+        let name = directory.name(time);
+        let sending = async move {
+            let is_read = send(backup, &sender).await.map_err(Failure::of)?;
+            if let (true, Some(continuous), Some(start)) = (is_read, &self.continuous, start) {
+                continuous.mark_base(start, &name).await.map_err(Failure::of)?;
+            }
+            // A writer that has failed has its own error.
+            let _ = sender.send(None).await;
+            Ok::<(), Failure>(())
+        };
+        let (sent, written) = tokio::join!(sending, on_thread(move || directory.write(time, pieces)));
+        sent.and(written)
     }
+}
+
+fn start_continuous(
+    node: &Node,
+    location: &BackupLocation,
+    settings: &ScheduleSettings,
+) -> Option<Arc<ContinuousBackup>> {
+    let interval = settings.is_continuous().then_some(Duration::from_millis(settings.log_interval_ms))?;
+    let continuous = ContinuousBackup::add_to(node, Arc::new(location.clone()), interval);
+    let (writer, node, skip) = (continuous.clone(), node.clone(), settings.skip.clone());
+    actix_rt::spawn(async move { writer.run(node, skip).await }.boxed_local());
+    Some(continuous)
+}
+
+/// The pause after a base for a hole, which came `since` the last one.
+fn next_pause(since: Duration, pause: Duration) -> Duration {
+    if since > pause + BASE_SERVICE_MIN { RETRY_FIRST } else { RETRY_FIRST.max(pause * 2) }
 }
 
 /// Reports a bucket that is down before the next backup needs it.
@@ -304,32 +372,27 @@ fn latest_plausible(now: u64, interval: Duration) -> u64 {
     now + interval.min(CLOCK_OFFSET_MAX).as_secs()
 }
 
-/// Sends the pieces, then `None`. It ends early if the writer has failed, which has its own error.
-async fn send(mut backup: ClusterBackup, sender: mpsc::Sender<Option<Bytes>>) -> Result<(), BackupError> {
-    loop {
-        let piece = backup.next().await?;
-        let is_last = piece.is_none();
-        if sender.send(piece).await.is_err() || is_last {
-            return Ok(());
+/// Sends the pieces, without the final `None`. Returns `false` if the writer has failed before the end.
+async fn send(mut backup: ClusterBackup, sender: &mpsc::Sender<Option<Bytes>>) -> Result<bool, BackupError> {
+    while let Some(piece) = backup.next().await? {
+        if sender.send(Some(piece)).await.is_err() {
+            return Ok(false);
         }
     }
-}
-
-/// Runs a blocking job on a thread of its own. Unlike with tokio's pool, a disk that hangs does not delay the end of the process.
-async fn on_thread<T: Send + 'static>(
-    job: impl FnOnce() -> Result<T, Failure> + Send + 'static,
-) -> Result<T, Failure> {
-    let (sender, done) = oneshot::channel();
-    // Boxed, so that the code that starts a thread is compiled once.
-    let run: Box<dyn FnOnce() + Send> = Box::new(move || drop(sender.send(job())));
-    let started = thread::Builder::new().name("backup".to_owned()).spawn(run);
-    started.map_err(|error| Failure::new(format!("cannot start a thread: {error}")))?;
-    done.await.map_err(|_| Failure::new("the thread that writes it has panicked"))?
+    Ok(true)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_pause_between_bases_for_holes_doubles_until_one_has_served() {
+        for (since, pause, expected) in [(12, 0, 5), (5, 5, 10), (640, 40, 80), (641, 40, 5)] {
+            let [since, pause, expected] = [since, pause, expected].map(Duration::from_secs);
+            assert_eq!(next_pause(since, pause), expected);
+        }
+    }
 
     #[test]
     fn a_backup_is_due_one_interval_after_the_last() {

@@ -10,6 +10,8 @@ use crate::cli::backup::PARTIAL;
 use crate::cli::s3::S3Settings;
 
 pub(crate) const SECTION: &str = "backup";
+/// The listing of a bucket has room for twice as many.
+const SEGMENTS_MAX: u64 = 500_000;
 
 /// The keys, which `docs/reference/configuration-features.md` describes.
 #[derive(Deserialize)]
@@ -18,6 +20,7 @@ pub(super) struct ScheduleSettings {
     pub(super) directory: PathBuf,
     pub(super) interval_ms: u64,
     pub(super) keep: usize,
+    pub(super) log_interval_ms: u64,
     pub(super) s3: S3Settings,
     pub(super) skip: BTreeSet<String>,
     pub(super) timeout_ms: u64,
@@ -32,6 +35,7 @@ impl Default for ScheduleSettings {
             directory: PathBuf::new(),
             interval_ms: 3_600_000,
             keep: 24,
+            log_interval_ms: 0,
             s3: S3Settings::default(),
             skip: BTreeSet::new(),
             timeout_ms: 60_000,
@@ -41,9 +45,15 @@ impl Default for ScheduleSettings {
 }
 
 impl ScheduleSettings {
+    pub(super) fn is_continuous(&self) -> bool {
+        self.log_interval_ms > 0
+    }
+
     /// Equal for two nodes if a backup of one can stand for that of the other. It is stored in names of files.
     pub(super) fn tag(&self) -> String {
-        let numbers = format!("{} {}", self.interval_ms, self.keep);
+        // A node that writes no segments, such as one of an earlier release, must neither replace nor delete their bases.
+        let mode = if self.is_continuous() { " continuous" } else { "" };
+        let numbers = format!("{} {}{mode}", self.interval_ms, self.keep);
         let text = self.skip.iter().fold(numbers, |text, part| format!("{text}\n{part}"));
         let digest = Md5::digest(text.as_bytes());
         let number = digest.iter().take(8).fold(0_u64, |number, byte| (number << 8) | u64::from(*byte));
@@ -61,7 +71,42 @@ impl ScheduleSettings {
         } else if !(1..=3_600_000).contains(&self.timeout_ms) {
             Some(("backup.timeout_ms", "has to be 1 to 3600000"))
         } else {
+            self.log_flaw().map(|reason| ("backup.log_interval_ms", reason))
+        }
+    }
+
+    fn log_flaw(&self) -> Option<&'static str> {
+        let segments = self.interval_ms.saturating_mul(self.keep as u64).checked_div(self.log_interval_ms)?;
+        if !(1_000..=self.interval_ms).contains(&self.log_interval_ms) {
+            Some("has to be 0, or from 1000 up to backup.interval_ms")
+        } else if segments > SEGMENTS_MAX {
+            Some("would keep more than 500000 segments: raise it, or lower backup.keep or backup.interval_ms")
+        } else if self.skip.contains("entities") {
+            Some("needs the entities in its full backups: remove them from backup.skip")
+        } else {
             None
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_interval_has_to_fit_the_schedule() {
+        for (keys, flaw) in [
+            ("log_interval_ms = 0", None),
+            ("log_interval_ms = 10000\ninterval_ms = 86400000", None),
+            ("log_interval_ms = 999", Some("from 1000")),
+            ("log_interval_ms = 3600001", Some("from 1000")),
+            ("log_interval_ms = 1000\ninterval_ms = 86400000", Some("500000 segments")),
+            ("log_interval_ms = 1000\nskip = ['entities']", Some("backup.skip")),
+        ] {
+            let settings: ScheduleSettings = toml::from_str(&format!("directory = 'a'\n{keys}")).unwrap();
+            let found = settings.flaw().map(|(_, reason)| reason);
+            assert_eq!(found.is_some(), flaw.is_some(), "{keys}");
+            assert!(found.unwrap_or("").contains(flaw.unwrap_or("")), "{keys}");
         }
     }
 }

@@ -142,3 +142,30 @@ fn relative_folders_of_earlier_releases_get_backups() {
         assert_eq!(status.contains("resembles a URL"), folder != "kept", "{status}");
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn segments_go_with_their_bases_also_after_the_setting_is_removed() {
+    let site = Site::new();
+    let settings =
+        ["backup.directory=kept", "backup.interval_ms=3000", "backup.keep=1", "backup.log_interval_ms=1000"];
+    let shop = site.start("east", &settings);
+    let segments = || {
+        let mut names = site.names("kept/segments");
+        names.retain(|name| name.ends_with(".segment"));
+        names
+    };
+    let first = until("a segment is stored", || segments().into_iter().next());
+    until("it is pruned", || {
+        shop.ok("POST /payment/create_user");
+        (!segments().contains(&first)).then_some(())
+    });
+    let status = shop.request("http", 0, "GET /status").1;
+    assert_eq!(status["services"]["continuous_backup"]["is_writer"], true, "{status}");
+    assert_eq!(metric(&shop, "synod_backup_holes_total"), 0);
+    drop(shop);
+    site.json("backup kept --at latest folded");
+
+    let _shop = site.start("east", &settings[..3]);
+    until("no segment is left", || segments().is_empty().then_some(()));
+}

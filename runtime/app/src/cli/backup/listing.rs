@@ -5,7 +5,9 @@
 use std::io::Read;
 
 use serde_json::{Value, json};
-use synod::services::backup::{ArchiveHeader, ArchiveReader, is_archive};
+use synod::services::backup::{
+    ArchiveHeader, ArchiveReader, FullBackup, PlaceIndex, SEGMENT_FOLDER, is_archive,
+};
 use synod::storage::{BackupFault, BackupReader};
 use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
@@ -43,6 +45,19 @@ pub(crate) enum ListedState {
 pub(super) enum ListedHeader {
     Cluster(ArchiveHeader),
     Map,
+}
+
+impl BackupLocation {
+    /// The points of its scheduled backups and its segments. It reads no file.
+    pub(crate) fn index(&self) -> Result<PlaceIndex, Failure> {
+        let names = self.names("")?;
+        let backups = names.iter().filter_map(|name| {
+            let (identity, time) = parse_name(name)?;
+            let is_complete = names.binary_search(&format!("{name}{MARKER}")).is_err();
+            Some(FullBackup::new(name.clone(), identity, time * 1000, is_complete))
+        });
+        Ok(PlaceIndex::new(backups.collect(), &self.folder(SEGMENT_FOLDER).names_if_any()?))
+    }
 }
 
 /// The end of the name of a scheduled backup that began at `time`, in seconds since 1970.

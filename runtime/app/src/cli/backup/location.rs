@@ -5,6 +5,8 @@ use std::io::{self, Read};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+use synod::services::backup::SEGMENT_FOLDER;
+
 use super::destination::Destination;
 use crate::cli::failure::Failure;
 use crate::cli::s3::{Bucket, Download, S3Settings, is_url};
@@ -31,6 +33,12 @@ impl BackupLocation {
 
     pub(crate) fn is_local(&self) -> bool {
         self.bucket.is_none()
+    }
+
+    /// The folder `name` in this place, which ends with a slash. An empty name gives the place itself.
+    pub(crate) fn folder(&self, name: &str) -> Self {
+        let bucket = self.bucket.as_ref().map(|(bucket, folder)| (bucket.clone(), format!("{folder}{name}")));
+        Self { path: self.path.join(name), bucket }
     }
 
     /// Checks that a bucket answers.
@@ -61,14 +69,26 @@ impl BackupLocation {
         Ok(names)
     }
 
+    /// All sorted names. A directory that does not exist has none.
+    pub(crate) fn names_if_any(&self) -> Result<Vec<String>, Failure> {
+        let is_missing = || match fs::metadata(&self.path) {
+            Ok(metadata) => !metadata.is_dir(),
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        };
+        if self.is_local() && is_missing() { Ok(Vec::new()) } else { self.names("") }
+    }
+
     /// `None` for a directory or a special file.
-    pub(super) fn open(&self, name: &str) -> io::Result<Option<Box<dyn Read>>> {
+    pub(crate) fn open(&self, name: &str) -> io::Result<Option<Box<dyn Read>>> {
         let path = self.path.join(name);
         let file: Box<dyn Read> = match &self.bucket {
             Some((bucket, folder)) if !name.is_empty() => {
                 Box::new(Download::new(bucket.clone(), format!("{folder}{name}"))?)
             }
             None if path.is_file() => Box::new(File::open(&path)?),
+            None if name.starts_with(SEGMENT_FOLDER) && !path.exists() => {
+                return Err(io::ErrorKind::NotFound.into());
+            }
             _ => return Ok(None),
         };
         Ok(Some(file))

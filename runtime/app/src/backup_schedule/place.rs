@@ -1,0 +1,102 @@
+//! A directory or a bucket as the place of a continuous backup. Each request runs on a thread of its own.
+
+use std::io::{self, Read, Write};
+
+use actix_web::web::Bytes;
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
+use synod::services::backup::{BackupPlace, SEGMENT_FOLDER};
+use tokio::sync::mpsc::{self, Receiver};
+
+use super::blocking::{PIECES_MAX, on_thread};
+use crate::cli::backup::BackupLocation;
+use crate::cli::failure::Failure;
+
+impl BackupPlace for BackupLocation {
+    fn put<'a>(
+        &'a self,
+        name: &'a str,
+        mut pieces: BoxStream<'a, io::Result<Bytes>>,
+    ) -> BoxFuture<'a, io::Result<()>> {
+        let (folder, name) = match name.strip_prefix(SEGMENT_FOLDER) {
+            Some(name) => (self.folder(SEGMENT_FOLDER), name.to_owned()),
+            None => (self.clone(), name.to_owned()),
+        };
+        let (sender, receiver) = mpsc::channel(PIECES_MAX);
+        let send = async move {
+            loop {
+                let piece = pieces.next().await.transpose()?;
+                let is_last = piece.is_none();
+                // A thread that has failed has its own error.
+                if sender.send(piece).await.is_err() || is_last {
+                    return Ok::<(), io::Error>(());
+                }
+            }
+        };
+        Box::pin(async move {
+            let (sent, written) = tokio::join!(send, on_thread(move || write(&folder, &name, receiver)));
+            sent.and(written.map_err(io::Error::other))
+        })
+    }
+
+    fn list<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>> {
+        let folder = self.folder(folder);
+        Box::pin(async move { on_thread(move || folder.names_if_any()).await.map_err(io::Error::other) })
+    }
+
+    fn get<'a>(&'a self, name: &'a str, bytes_max: u64) -> BoxFuture<'a, io::Result<Vec<u8>>> {
+        let (location, name) = (self.clone(), name.to_owned());
+        let read = move || {
+            let unread = |error: io::Error| Failure::at(&location.path.join(&name), "read it", error);
+            let mut beginning = Vec::new();
+            if let Some(file) = location.open(&name).map_err(unread)? {
+                file.take(bytes_max).read_to_end(&mut beginning).map_err(unread)?;
+            }
+            Ok::<_, Failure>(beginning)
+        };
+        Box::pin(async move { on_thread(read).await.map_err(io::Error::other) })
+    }
+}
+
+/// Deletes the segments of this cluster that no point needs.
+pub(super) fn prune_segments(location: &BackupLocation, identity: &str) -> Result<(), Failure> {
+    location.index()?.obsolete(identity).iter().try_for_each(|name| location.remove(name))
+}
+
+/// Writes the pieces up to the final `None`. Without that end, it leaves no file.
+fn write(folder: &BackupLocation, name: &str, mut pieces: Receiver<Option<Bytes>>) -> Result<(), Failure> {
+    let unwritten = |error: io::Error| Failure::at(&folder.path.join(name), "write it", error);
+    let mut next = || pieces.blocking_recv().ok_or_else(|| unwritten(io::Error::other("it broke off")));
+    folder.create()?;
+    let Some(first) = next()? else { return folder.create_empty(name) };
+    let mut destination = folder.destination(name)?;
+    destination.write_all(&first).map_err(unwritten)?;
+    while let Some(piece) = next()? {
+        destination.write_all(&piece).map_err(unwritten)?;
+    }
+    destination.keep()
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::stream;
+
+    use super::*;
+
+    #[actix_web::test]
+    async fn a_file_appears_whole_or_not_at_all() {
+        let root = tempfile::tempdir().unwrap();
+        let place = BackupLocation::new(root.path().join("new"), &Default::default()).unwrap();
+        assert!(place.list(SEGMENT_FOLDER).await.unwrap().is_empty());
+        let pieces = |last: io::Result<Bytes>| stream::iter([Ok(Bytes::from("first ")), last]).boxed();
+        let broken = place.put("segments/a", pieces(Err(io::Error::other("no host")))).await;
+        assert_eq!(broken.unwrap_err().to_string(), "no host");
+        place.put("segments/b", pieces(Ok(Bytes::from("second")))).await.unwrap();
+        place.put("segments/c", stream::empty().boxed()).await.unwrap();
+        assert_eq!(place.list(SEGMENT_FOLDER).await.unwrap(), ["b", "c"]);
+        assert_eq!(place.get("segments/b", 9).await.unwrap(), b"first sec");
+        assert!(place.get("segments/a", 9).await.is_err());
+        assert!(crate::cli::backup::list(&place, &place.names("").unwrap(), None).unwrap().is_empty());
+    }
+}
