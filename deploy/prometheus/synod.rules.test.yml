@@ -295,6 +295,24 @@ tests:
               action: "synod status has the error of its sink. Without one, the sink is too slow, or it copies the states after a reset."
   - interval: 1m
     input_series:
+      - { series: 'synod_backup_log_interval_seconds{instance="a:8080"}', values: "10x10" }
+      - { series: 'synod_backup_unsaved_age_seconds{instance="a:8080"}', values: "5+60x10" }
+      # A failover delays one segment.
+      - { series: 'synod_backup_log_interval_seconds{instance="b:8080"}', values: "10x10" }
+      - { series: 'synod_backup_unsaved_age_seconds{instance="b:8080"}', values: "9 9 9 9 90 9x5" }
+      - { series: 'synod_backup_log_interval_seconds{instance="c:8080"}', values: "600x10" }
+      - { series: 'synod_backup_unsaved_age_seconds{instance="c:8080"}', values: "0+60x10" }
+    alert_rule_test:
+      - { eval_time: 3m, alertname: SynodWritesNotBackedUp, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: SynodWritesNotBackedUp
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: "a:8080" }
+            exp_annotations:
+              summary: "The continuous backup of a:8080 lacks recent writes"
+              action: "synod status names the cause. If the cluster is lost now, these writes are lost too."
+  - interval: 1m
+    input_series:
       - { series: 'synod_backup_interval_seconds{instance="a:8080"}', values: "600x60" }
       - { series: 'synod_backup_last_success_timestamp_seconds{instance="a:8080"}', values: "0x9 600x50" }
       - { series: 'synod_backup_interval_seconds{instance="b:8080"}', values: "600x60" }

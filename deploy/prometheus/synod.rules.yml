@@ -312,6 +312,14 @@ groups:
           summary: "A certificate of {{ $labels.instance }} ({{ $labels.purpose }}) ends in {{ $value | humanizeDuration }}"
           action: "Replace the files. The node reads them within seconds."
 
+      - alert: SynodWritesNotBackedUp
+        expr: synod_backup_unsaved_age_seconds > 2 * synod_backup_log_interval_seconds + 60
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The continuous backup of {{ $labels.instance }} lacks recent writes"
+          action: "synod status names the cause. If the cluster is lost now, these writes are lost too."
+
       - alert: SynodBackupOld
         expr: time() - synod_backup_last_success_timestamp_seconds > 2 * synod_backup_interval_seconds
         for: 15m

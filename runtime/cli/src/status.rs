@@ -238,7 +238,8 @@ fn text(answers: &[Answered]) -> String {
             "note: members without an address serve no HTTP to other machines. The problems cover them too\n",
         );
     }
-    table.render() + &registry_line(answers).unwrap_or_default() + &silences + &troubles(answers)
+    let backup = backup_line(answers).unwrap_or_default();
+    table.render() + &registry_line(answers).unwrap_or_default() + &backup + &silences + &troubles(answers)
 }
 
 /// The members that could not be asked, each with the state of the first node's link to it.
@@ -270,6 +271,16 @@ fn registry_line(answers: &[Answered]) -> Option<String> {
             counted(services, "service"),
             counted(passing.saturating_add(warning).saturating_add(critical), "instance"),
         ),
+    })
+}
+
+/// The age of the oldest write that the continuous backup of some node lacks.
+fn backup_line(answers: &[Answered]) -> Option<String> {
+    let reports = answers.iter().flat_map(|answer| &answer.status);
+    let ages = reports.filter_map(|it| it.services.get("continuous_backup")?["unsaved_age_ms"].as_u64());
+    Some(match ages.max()? {
+        0 => "continuous backup: all writes are saved\n".to_owned(),
+        age_ms => format!("continuous backup: the oldest unsaved write is {} s old\n", age_ms / 1000),
     })
 }
 

@@ -243,7 +243,8 @@ fn a_feature_reads_its_section_and_serves_its_route_on_the_operators_port() {
 
 #[test]
 fn the_metrics_of_backups_that_the_alerts_read_are_served() {
-    let mut process = Program::start("routes", "greeting = ''\n[backup]\ndirectory = 'backups'", &[]);
+    let settings = "greeting = ''\n[backup]\ndirectory = 'backups'\nlog_interval_ms = 1000";
+    let mut process = Program::start("routes", settings, &[]);
     let request = "GET /metrics HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
     let served = process.exchange_with("serving HTTP address=", request);
     let deploy = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy");

@@ -14,6 +14,7 @@ const BUILT_IN = new Map([
   ["bft", "the Byzantine groups"],
   ["calls", "calls to services by name"],
   ["config", "the configuration centre"],
+  ["continuous_backup", "the continuous backup"],
   ["dns", "the registry's DNS server"],
   ["projections", "the read sides of entities"],
   ["proxy", "the API gateway's routes"],
