@@ -11,7 +11,7 @@ use synod::node::{RestoreOptions, Service};
 use synod::protocols::Timestamp;
 use synod::protocols::sim::NetworkConfig;
 use synod::services::ProgramMachines;
-use synod::services::backup::{BackupFold, ContinuousBackup, RestorePoint, SEGMENT_FOLDER};
+use synod::services::backup::{BackupFold, ContinuousBackup, NoPoint, RestorePoint, SEGMENT_FOLDER};
 use synod::services::members::Cluster;
 use synod::storage::SimDisk;
 use tokio::time::sleep;
@@ -272,6 +272,32 @@ fn a_new_base_follows_when_somebody_deletes_the_base_a_segment_or_all() {
             until(&|| place.index().point(None).is_ok()).await;
         }
         check(&world, &place, None, 6).await;
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_hole_is_counted_and_ends_with_a_base_and_a_restored_cluster_gets_its_own() {
+    run_cluster(&NAMES, 9, |world| async move {
+        let place = start(&world, &NAMES, SCHEDULE).await;
+        let before = write_and_save(&world, &place, 0).await;
+        // Without the setting, the pins expire, and the replicas drop their logs.
+        world.restart(None).await;
+        for number in 1..300 {
+            write(&world, number).await;
+            sleep(SECOND).await;
+        }
+        place.attach(&world.node("a"), SCHEDULE);
+        until(&|| place.index().spans().len() == 2).await;
+        assert_eq!(world.gauge("a", "synod_backup_holes_total"), 1);
+        assert!(matches!(place.index().point(Some(before + 100_000)), Err(NoPoint::Hole { .. })));
+        check(&world, &place, None, 300).await;
+
+        check(&world, &place, Some(before), 1).await;
+        place.attach(&world.node("e"), SCHEDULE);
+        until(&|| place.index().spans().len() == 3).await;
+        write_and_save(&world, &place, 1).await;
+        check(&world, &place, None, 2).await;
     });
 }
 

@@ -1,6 +1,7 @@
 //! A place with backups: a local directory, or a prefix in a bucket. All calls block.
 
 use std::fs::{self, DirBuilder, File};
+use std::io::ErrorKind::{NotADirectory, NotFound};
 use std::io::{self, Read};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -71,11 +72,12 @@ impl BackupLocation {
 
     /// All sorted names. A directory that does not exist has none.
     pub(crate) fn names_if_any(&self) -> Result<Vec<String>, Failure> {
-        let is_missing = || match fs::metadata(&self.path) {
-            Ok(metadata) => !metadata.is_dir(),
-            Err(error) => error.kind() == io::ErrorKind::NotFound,
-        };
-        if self.is_local() && is_missing() { Ok(Vec::new()) } else { self.names("") }
+        let is_missing = |error: io::Error| matches!(error.kind(), NotFound | NotADirectory);
+        if self.is_local() && fs::read_dir(&self.path).is_err_and(is_missing) {
+            Ok(Vec::new())
+        } else {
+            self.names("")
+        }
     }
 
     /// `None` for a directory or a special file.
@@ -87,7 +89,7 @@ impl BackupLocation {
             }
             None if path.is_file() => Box::new(File::open(&path)?),
             None if name.starts_with(SEGMENT_FOLDER) && !path.exists() => {
-                return Err(io::ErrorKind::NotFound.into());
+                return Err(NotFound.into());
             }
             _ => return Ok(None),
         };
@@ -123,9 +125,7 @@ impl BackupLocation {
             None => fs::remove_file(&path),
         };
         match removed {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(Failure::at(&path, "delete it", error))
-            }
+            Err(error) if error.kind() != NotFound => Err(Failure::at(&path, "delete it", error)),
             _ => Ok(()),
         }
     }
