@@ -12,7 +12,7 @@ use crate::actor::ActorSystem;
 use crate::node::Node;
 use crate::services::backup_parts::messages::{GroupProgress, PinLogs, PinSettings};
 use crate::services::replicated::{PinnedPlace, Replicas};
-use crate::storage::Disk;
+use crate::storage::{Disk, read_page, write_page};
 use crate::wire::{Form, decode, encode};
 
 /// How long a pin lasts without a word from a node that has the setting.
@@ -135,26 +135,19 @@ fn leased_places(replicas: &Replicas) -> Vec<PinSettings> {
     table.places.iter().map(settings).collect()
 }
 
-/// `None` if there is none, or it is torn. The logs are then pinned by the next message.
+/// `None` if there is none, or it is damaged. The next message then pins the logs.
 fn read_file(disk: &dyn Disk) -> Option<Vec<PinSettings>> {
-    let file = disk.open(Path::new(FILE), false).ok()?;
-    let mut bytes = vec![0; FILE_BYTES_MAX];
-    let length = file.read_at(0, &mut bytes).ok()?;
-    decode(&bytes[..length], FILE_BYTES_MAX).ok()
+    decode(&read_page(disk, Path::new(FILE), FILE_BYTES_MAX).ok()??, FILE_BYTES_MAX).ok()
 }
 
 fn write_file(disk: &dyn Disk, places: &[PinSettings]) -> io::Result<()> {
-    let file = disk.open(Path::new(FILE), true)?;
     if places.is_empty() {
-        drop(file);
-        disk.remove(Path::new(FILE))?;
-    } else {
-        let mut bytes = BytesMut::new();
-        encode(places, Form::Named, &mut bytes).map_err(io::Error::other)?;
-        // In this order, the usual rewrite with the same bytes is never torn.
-        file.write_at(0, &bytes)?;
-        file.set_length(bytes.len() as u64)?;
-        file.sync()?;
+        return match disk.remove(Path::new(FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        };
     }
-    disk.sync_directory(Path::new(""))
+    let mut bytes = BytesMut::new();
+    encode(places, Form::Named, &mut bytes).map_err(io::Error::other)?;
+    write_page(disk, Path::new(FILE), &bytes)
 }
