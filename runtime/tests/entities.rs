@@ -30,6 +30,7 @@ mod large_shards;
 pub(crate) mod ledger;
 mod limits;
 mod live;
+mod log_pins;
 mod order;
 mod passivation;
 mod persistence;
