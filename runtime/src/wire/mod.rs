@@ -63,7 +63,7 @@ pub(crate) use json::codec::{JsonCodec, JsonRefusal, marked_as_json};
 #[doc(hidden)]
 pub use json::codec::{with_argument, with_literal_text};
 pub(crate) use json::signal::{check_arguments, decode_any_json};
-pub(crate) use json::stored::{ProgramValue, StoredJson};
+pub(crate) use json::stored::{ProgramValue, StoredJson, missing_field};
 pub(crate) use json::untyped::widened;
 pub(crate) use json_schema::builder::SchemaBuilder;
 pub(crate) use json_schema::declared::JsonDirection;

@@ -30,23 +30,30 @@ impl Field<'_> {
 pub fn record(text: &str, delimiter: char, quotes: bool) -> Result<(&str, Vec<Field<'_>>), (usize, String)> {
     let (mut fields, mut at) = (Vec::new(), 0);
     loop {
-        let (begun, rest) = (at, &text[at..]);
-        if let Some(inside) = rest.strip_prefix('"').filter(|_| quotes) {
-            let length = closing(inside, delimiter).ok_or_else(|| (begun, unclosed(rest)))?;
-            let said = &inside[..length];
-            let text = if said.contains('"') { said.replace("\"\"", "\"").into() } else { said.into() };
-            fields.push(Field { text, quoted: true });
-            at += length + 2;
-        } else {
-            let length = rest.find([delimiter, '\n']).unwrap_or(rest.len());
-            fields.push(Field { text: rest[..length].into(), quoted: false });
-            at += length;
-        }
+        let rest = &text[at..];
+        let found = if quotes { first_field(rest, delimiter) } else { Ok(unquoted(rest, delimiter)) };
+        let (field, length) = found.map_err(|reason| (at, reason))?;
+        fields.push(field);
+        at += length;
         if !text[at..].starts_with(delimiter) {
             return Ok((&text[..at], fields));
         }
         at += delimiter.len_utf8();
     }
+}
+
+/// The first field of a text, and its length there.
+pub(crate) fn first_field(text: &str, delimiter: char) -> Result<(Field<'_>, usize), String> {
+    let Some(inside) = text.strip_prefix('"') else { return Ok(unquoted(text, delimiter)) };
+    let length = closing(inside, delimiter).ok_or_else(|| unclosed(text))?;
+    let said = &inside[..length];
+    let text = if said.contains('"') { said.replace("\"\"", "\"").into() } else { said.into() };
+    Ok((Field { text, quoted: true }, length + 2))
+}
+
+fn unquoted(text: &str, delimiter: char) -> (Field<'_>, usize) {
+    let length = text.find([delimiter, '\n']).unwrap_or(text.len());
+    (Field { text: text[..length].into(), quoted: false }, length)
 }
 
 /// Where the quote stands that ends a field, if the field ends there.

@@ -71,6 +71,7 @@ impl ExportCommand {
             for entity in &report.inexact {
                 note(format!("{}: an import would refuse or change one of its values", printable(entity)));
             }
+            report.duplicates.iter().for_each(|it| warn(&printable(it)));
             report.failures.iter().for_each(|it| note(printable(it)));
         }
         if report.left_out.contains_key(DAMAGED) {
@@ -95,7 +96,7 @@ impl ExportCommand {
         for part in contents.stale.iter().filter(|_| self.kind.is_empty()) {
             warn(&format!("{} is older than the rest of the backup", printable(part)));
         }
-        let filter = ExportFilter::new(self.kind.clone(), self.from.clone(), self.before.clone());
+        let mut filter = ExportFilter::new(self.kind.clone(), self.from.clone(), self.before.clone());
         let machines = &app.program.machines;
         match &kinds {
             Some((kinds, _)) => kinds.check_filter(&filter).map_err(|error| self.failure(&error))?,
@@ -109,6 +110,10 @@ impl ExportCommand {
         let report = ExportReport::enclose(&mut out, &mut |out| {
             let mut report = ExportReport::default();
             if let Some((kinds, pool)) = &kinds {
+                let (mut backup, bar) = open()?;
+                let counted = kinds.count_events(pool, (&mut backup, path), &mut filter);
+                bar.finish_and_clear();
+                counted?;
                 let (mut backup, bar) = open()?;
                 let exported = kinds.export_lines(pool, (&mut backup, path), &filter, out);
                 bar.finish_and_clear();

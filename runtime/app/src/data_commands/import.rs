@@ -1,12 +1,12 @@
 //! The command `import`: checks a whole file, and then sends its states and after them its rows.
 
 use std::fs::File;
-use std::io::{self, BufReader};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::json;
-use synod::services::entities::{ImportCheck, ImportSpool, Kinds};
+use synod::services::entities::{ImportCheck, ImportColumns, ImportSpool, Kinds};
 
 use crate::app::App;
 use crate::backup_check::limit_panic_messages;
@@ -16,6 +16,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print, print_json, warn};
 use crate::cli::table::{printable, shortened};
 use crate::data_commands::source::{ImportSource, LINE_BYTES_MAX};
+use crate::data_commands::table_rows::{Escaping, TableDialect};
 use crate::data_commands::upload::{ImportUpload, spool_failure};
 
 /// Maximum number of bad lines that a check prints.
@@ -26,7 +27,7 @@ const SHOWN_MAX: u64 = 20;
 /// It checks the whole file first. After an interruption, run it again.
 #[derive(Args, Debug)]
 pub(crate) struct ImportCommand {
-    /// A file, `s3://BUCKET/NAME`, or - for standard input.
+    /// A file, `s3://BUCKET/NAME`, or - for standard input. It may be compressed with gzip.
     file: PathBuf,
     /// The file is CSV with states of this kind. Its header has `id` and the fields.
     #[arg(long)]
@@ -34,6 +35,12 @@ pub(crate) struct ImportCommand {
     /// The CSV has rows of this collection. Its header also has `key`.
     #[arg(long, value_name = "NAME", requires = "kind")]
     collection: Option<String>,
+    /// PostgreSQL's COPY has written the file in its text format, with \N and other escapes.
+    #[arg(long)]
+    postgres_text: bool,
+    /// Store states of the file that have the same unique value.
+    #[arg(long)]
+    allow_duplicates: bool,
     /// Replace states and rows that exist with other contents.
     #[arg(long)]
     overwrite: bool,
@@ -59,12 +66,11 @@ impl ImportCommand {
         let path = format!("/admin/entities/import?overwrite={}", self.overwrite);
         let mut upload = ImportUpload::new(&self.connection, path, &self.file)?;
         let create = || tempfile::tempfile().map_err(spool_failure);
-        let mut files = [create()?, create()?];
+        let mut files = [create()?, create()?, create()?];
         limit_panic_messages();
         let checked = self.check_file(kinds, &mut files)?;
         if !self.check {
-            let [states, rows] = files;
-            upload.send_all(states, rows)?;
+            upload.send_all(files)?;
         }
         let (written, unchanged, refused) = (upload.written, upload.unchanged, upload.refused);
         match form {
@@ -80,15 +86,23 @@ impl ImportCommand {
         Ok(())
     }
 
-    /// Writes the states into the first file, and the rows into the second. Gives their number.
-    fn check_file(&self, kinds: &Kinds, files: &mut [File; 2]) -> Result<u64, Failure> {
+    /// Writes the states into the first file, their duplicates into the second, and the rows into the third. Gives their number.
+    fn check_file(&self, kinds: &Kinds, files: &mut [File; 3]) -> Result<u64, Failure> {
         let is_input = self.file == Path::new(STANDARD_STREAM);
         let place = if is_input { Path::new("/dev/stdin") } else { self.file.as_path() };
         let (file, bar) = StoredBackup::new(place, self.config.as_deref()).open("checking")?;
-        let (mut file, mut check, name) =
-            (BufReader::new(file), ImportCheck::new(kinds), self.file.display());
+        let (mut check, name) = (ImportCheck::new(kinds), self.file.display());
+        let unfit = |reason: String| {
+            bar.finish_and_clear();
+            Failure::new(format!("{name}:{}; nothing is imported", shortened(&printable(&reason), 500)))
+        };
+        let escaping = if self.postgres_text { Escaping::PostgresText } else { Escaping::Usual };
+        let mut source =
+            ImportSource::open(Box::new(file), escaping).map_err(|it| unfit(format!(" {it}")))?;
+        let table = self.prepare(kinds, &mut source, &mut check);
+        let table = table.map_err(|reason| unfit(format!("{}: {reason}", source.number)))?;
         let (mut good, mut bad, mut spooled) = (0_u64, 0_u64, io::Result::Ok(()));
-        let mut spools = [ImportSpool::default(), ImportSpool::default()];
+        let mut spools = <[ImportSpool; 3]>::default();
         let mut visit = |number: u64, line: Result<&str, String>| {
             let reason = match line.and_then(|line| check.line(line)) {
                 Ok(Some(line)) if line.text.len() > LINE_BYTES_MAX => {
@@ -97,7 +111,7 @@ impl ImportCommand {
                 Ok(Some(line)) => {
                     good += 1;
                     if spooled.is_ok() && bad == 0 && !self.check {
-                        let part = usize::from(line.is_row);
+                        let part = if line.is_row { 2 } else { usize::from(line.is_duplicate) };
                         spooled = spools[part].push(number, &line, &mut files[part]);
                     }
                     return;
@@ -110,21 +124,20 @@ impl ImportCommand {
                 bar.suspend(|| note(format!("{name}:{number}: {}", shortened(&printable(&reason), 500))));
             }
         };
-        let mut source = ImportSource::new(&mut file);
-        let read = match self.kind.as_deref() {
-            Some(kind) => {
-                source.read_table(kinds, (kind, self.collection.as_deref()), self.overwrite, &mut visit)
-            }
+        let read = match &table {
+            Some((dialect, columns)) => source.read_rows(*dialect, columns, &mut visit),
             None => source.read_json(&mut visit),
         };
         bar.finish_and_clear();
-        let unfit =
-            |reason: String| Failure::new(format!("{name}:{}; nothing is imported", printable(&reason)));
+        if let Some((number, doubt)) = source.doubt {
+            warn(&format!("{name}:{number}: {doubt}"));
+        }
         read.map_err(|reason| unfit(format!("{}: {reason}", source.number)))?;
-        spooled
-            .and(spools[0].flush(&mut files[0]))
-            .and(spools[1].flush(&mut files[1]))
-            .map_err(spool_failure)?;
+        for (spool, file) in spools.iter_mut().zip(files) {
+            spooled = spooled.and_then(|()| spool.flush(file));
+        }
+        spooled.map_err(spool_failure)?;
+        let warnings = check.warnings();
         let (warning, skipped) = (check.overwrite_warning, check.skipped.join(", "));
         let left_out = check.finish().map_err(|reason| unfit(format!(" {reason}")))?.join(", ");
         if bad > 0 {
@@ -149,6 +162,34 @@ impl ImportCommand {
         {
             warn(warning);
         }
+        warnings.iter().for_each(|it| warn(it));
         Ok(good)
+    }
+
+    /// Sets the check up, and reads the header if the file is a table.
+    fn prepare(
+        &self,
+        kinds: &Kinds,
+        source: &mut ImportSource<'_>,
+        check: &mut ImportCheck<'_>,
+    ) -> Result<Option<(TableDialect, ImportColumns)>, String> {
+        let (mut table, mut header) = (None, Vec::new());
+        if let Some(kind) = &self.kind {
+            let (dialect, names) = source.read_header()?;
+            let borrowed = Vec::from_iter(names.iter().map(String::as_str));
+            let columns = ImportColumns::new(kinds, kind, self.collection.as_deref(), &borrowed)?;
+            if self.overwrite {
+                columns.check_complete()?;
+            }
+            table = Some((dialect, columns));
+            header = names;
+        }
+        if self.overwrite {
+            check.guard_omitted_fields(header);
+        }
+        if self.allow_duplicates {
+            check.allow_duplicates();
+        }
+        Ok(table)
     }
 }

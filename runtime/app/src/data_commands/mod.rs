@@ -4,6 +4,7 @@ mod export;
 mod import;
 mod patch;
 mod source;
+mod table_rows;
 mod upload;
 
 pub(crate) use export::ExportCommand;

@@ -6,6 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use synod::services::entities::ExportFilter;
 
@@ -96,17 +97,16 @@ impl PatchCommand {
     }
 
     fn line(&self, kind: &str) -> Result<String, Failure> {
-        let parse = |name: &str, text: &str| {
-            serde_json::from_str::<Value>(text)
-                .map_err(|error| Failure::new(format!("the {name} is no JSON: {error}")))
+        // It stays a text, because a `Value` would round its numbers.
+        let checked = |name: &str, text: &str| match serde_json::from_str::<IgnoredAny>(text) {
+            Ok(IgnoredAny) => Ok(text.replace(['\r', '\n'], " ")),
+            Err(error) => Err(Failure::new(format!("the {name} is no JSON: {error}"))),
         };
-        let value = parse("value", self.value.as_deref().unwrap_or("null"))?;
-        let [collection, key] = &self.row[..] else {
-            return Ok(json!({ "kind": kind, "id": self.id, "state": value }).to_string());
-        };
-        let key = if key.starts_with('[') { parse("key", key)? } else { json!(key) };
-        Ok(json!({ "kind": kind, "id": self.id, "collection": collection, "key": key, "value": value })
-            .to_string())
+        let value = checked("value", self.value.as_deref().unwrap_or("null"))?;
+        let head = format!(r#""kind":{},"id":{}"#, json!(kind), json!(self.id));
+        let [collection, key] = &self.row[..] else { return Ok(format!(r#"{{{head},"state":{value}}}"#)) };
+        let key = if key.starts_with('[') { checked("key", key)? } else { json!(key).to_string() };
+        Ok(format!(r#"{{{head},"collection":{},"key":{key},"value":{value}}}"#, json!(collection)))
     }
 
     fn lines_in(&self, app: &App, place: &Path) -> Result<String, Failure> {
@@ -115,7 +115,11 @@ impl PatchCommand {
         let stored = StoredBackup::new(place, self.config.as_deref());
         let (kinds, pool) =
             kinds_for_backup(app, &stored)?.ok_or_else(|| unfit("this program has no entities"))?;
-        let filter = ExportFilter::of_entity(&self.kind, &self.id);
+        let mut filter = ExportFilter::of_entity(&self.kind, &self.id);
+        let (mut backup, bar) = stored.open("counting events")?;
+        let counted = kinds.count_events(pool, (&mut backup, place), &mut filter);
+        bar.finish_and_clear();
+        counted.map_err(|error| unfit(&error.to_string()))?;
         let (mut backup, bar) = stored.open("searching")?;
         let mut out = Cursor::new(vec![0_u8; LINES_BYTES_MAX].into_boxed_slice());
         let report = kinds.export_backup(pool, (&mut backup, place), &filter, &mut out);

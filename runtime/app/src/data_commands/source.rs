@@ -1,71 +1,127 @@
 //! Reads the file of an import front to back, as lines of JSON or as a table. Memory holds one line or row.
 
-use std::io::{self, BufRead, Read};
+use std::io::{self, BufRead, BufReader, Cursor, Read};
 
-use synod::services::entities::{ImportColumns, Kinds};
+use flate2::read::MultiGzDecoder;
+use synod::services::entities::ImportColumns;
 
-use crate::cli::csv_row::record;
+use crate::cli::csv_row::first_field;
+use crate::data_commands::table_rows::{Escaping, TableDialect, unescaped};
 
 pub(super) const LINE_BYTES_MAX: usize = 8 << 20;
+/// The first bytes of a file show its format, its encoding and its line ends.
+const HEAD_BYTES: u64 = 64 << 10;
+/// A longer state of a state machine is not parsed, because it may exceed the limits of a line.
+const MACHINE_BYTES_MAX: usize = 256 << 10;
+const GZIP: &[u8] = b"\x1F\x8B";
+/// The first bytes of other files that people try, with the way out.
+const UNREAD_FORMATS: [(&[u8], &str); 6] = [
+    (b"PK\x03\x04", "it is a ZIP archive or a spreadsheet: unpack it, or save it as CSV"),
+    (b"\x28\xB5\x2F\xFD", "it is compressed: pipe `zstd -dc FILE` into `import -`"),
+    (b"\xFD7zXZ\0", "it is compressed: pipe `xz -dc FILE` into `import -`"),
+    (b"BZh91AY", "it is compressed: pipe `bzip2 -dc FILE` into `import -`"),
+    (b"PGCOPY\n", "it has the binary format of COPY: write it with CSV HEADER"),
+    (b"PGDMP", "it is a dump of PostgreSQL: write each table with COPY and CSV HEADER"),
+];
+const DOUBLED: &str =
+    "all backslashes are doubled: if COPY has written this file without CSV, give --postgres-text";
 
 /// Takes the number of a line, and its JSON or the reason why it has none.
 pub(super) type LineVisitor<'a> = &'a mut dyn FnMut(u64, Result<&str, String>);
 
 /// After an error of its methods, the rest of the file cannot be read.
 pub(super) struct ImportSource<'a> {
-    file: &'a mut dyn BufRead,
+    file: BufReader<Box<dyn Read + 'a>>,
+    escaping: Escaping,
     lines_read: u64,
     /// The line with which `text` begins.
     pub(super) number: u64,
     text: String,
     /// The byte order, if the file is UTF-16.
     utf16: Option<fn([u8; 2]) -> u16>,
+    line_end: u8,
+    /// The first line that may mean something else than it is taken for, and what to do then.
+    pub(super) doubt: Option<(u64, &'static str)>,
 }
 
 impl<'a> ImportSource<'a> {
-    pub(super) fn new(file: &'a mut dyn BufRead) -> Self {
-        Self { file, lines_read: 0, number: 0, text: String::new(), utf16: None }
+    pub(super) fn open(mut file: Box<dyn Read + 'a>, escaping: Escaping) -> Result<Self, String> {
+        let mut head = read_head(&mut file)?;
+        if head.starts_with(GZIP) {
+            file = Box::new(MultiGzDecoder::new(Cursor::new(head).chain(file)));
+            head = read_head(&mut file)?;
+        }
+        if let Some((_, advice)) = UNREAD_FORMATS.iter().find(|it| head.starts_with(it.0)) {
+            return Err((*advice).to_owned());
+        }
+        let utf16: Option<fn([u8; 2]) -> u16> = match head[..] {
+            [0xFF, 0xFE, ..] | [1..=255, 0, ..] => Some(u16::from_le_bytes),
+            [0xFE, 0xFF, ..] | [0, 1..=255, ..] => Some(u16::from_be_bytes),
+            _ => None,
+        };
+        let line_end = line_end_in(&head, utf16);
+        let file: Box<dyn Read + 'a> = Box::new(Cursor::new(head).chain(file));
+        let file = BufReader::new(file);
+        Ok(Self {
+            file,
+            escaping,
+            lines_read: 0,
+            number: 0,
+            text: String::new(),
+            utf16,
+            line_end,
+            doubt: None,
+        })
     }
 
     pub(super) fn read_json(&mut self, visit: LineVisitor<'_>) -> Result<(), String> {
         let mut has_line = self.advance()?;
-        if has_line && !self.row().trim_start().starts_with('{') {
+        // `COPY` with `CSV` puts each object in quotes.
+        let is_quoted = self.row().starts_with("\"{");
+        if has_line && !is_quoted && !self.row().trim_start().starts_with('{') {
             return Err("each line has to be an object of JSON; for CSV, give --kind".to_owned());
         }
+        let mut may_be_text_format = !self.row().starts_with(r#"{"export""#);
         while has_line {
-            visit(self.number, Ok(self.row()));
+            let row = self.row();
+            if self.escaping == Escaping::PostgresText {
+                visit(self.number, unescaped(row).as_deref().map_err(String::clone));
+            } else if is_quoted {
+                let cell = first_field(row, '\n');
+                visit(self.number, cell.as_ref().map(|it| &*it.0.text).map_err(String::clone));
+            } else {
+                visit(self.number, Ok(row));
+                if may_be_text_format && row.contains('\\') {
+                    may_be_text_format = !row.replace("\\\\", "").contains('\\');
+                    self.doubt = self.doubt.or(Some((self.number, DOUBLED))).filter(|_| may_be_text_format);
+                }
+            }
             has_line = self.advance()?;
         }
         Ok(())
     }
 
-    pub(super) fn read_table(
-        &mut self,
-        kinds: &Kinds,
-        (kind, collection): (&str, Option<&str>),
-        overwrites: bool,
-        visit: LineVisitor<'_>,
-    ) -> Result<(), String> {
+    /// Also gives the names of the columns.
+    pub(super) fn read_header(&mut self) -> Result<(TableDialect, Vec<String>), String> {
         // Excel may declare the delimiter, which the header shows too.
         while self.advance()? && self.row().trim_matches('"').starts_with("sep=") {}
         if self.row().contains('\r') {
             return Err("its lines end without a line feed: save it as CSV UTF-8".to_owned());
         }
-        let found = [',', ';', '\t', '|'].into_iter().find_map(|delimiter| {
-            let (_, header) = record(self.row(), delimiter, true).ok()?;
-            header.iter().any(|it| it.text.trim().eq_ignore_ascii_case("id")).then_some((delimiter, header))
-        });
-        let (delimiter, header) = found
-            .ok_or("CSV has to begin with a header that has the column \"id\": remove any title above it")?;
-        let columns =
-            ImportColumns::new(kinds, kind, collection, &Vec::from_iter(header.iter().map(|it| &*it.text)))?;
-        drop(header);
-        if overwrites {
-            columns.check_complete()?;
-        }
+        Ok(TableDialect::of_header(self.row(), self.escaping)?)
+    }
+
+    pub(super) fn read_rows(
+        &mut self,
+        dialect: TableDialect,
+        columns: &ImportColumns,
+        visit: LineVisitor<'_>,
+    ) -> Result<(), String> {
         while self.advance()? {
-            self.close_quotes(delimiter)?;
-            let (_, fields) = record(self.row(), delimiter, true).map_err(|(_, reason)| reason)?;
+            if self.escaping == Escaping::Usual {
+                self.close_quotes(dialect)?;
+            }
+            let fields = dialect.split(self.row()).map_err(|(_, reason)| reason)?;
             if fields.iter().all(|it| it.text.trim().is_empty()) {
                 continue;
             }
@@ -75,14 +131,16 @@ impl<'a> ImportSource<'a> {
                 Ok(line) => visit(self.number, Ok(line.as_str())),
                 Err(reason) => visit(self.number, Err(reason)),
             }
+            let doubt = fields.iter().find_map(|it| dialect.doubt(it));
+            self.doubt = self.doubt.or(doubt.map(|it| (self.number, it)));
         }
         Ok(())
     }
 
     /// Adds lines while the row ends inside quotes.
-    fn close_quotes(&mut self, delimiter: char) -> Result<(), String> {
+    fn close_quotes(&mut self, dialect: TableDialect) -> Result<(), String> {
         let is_odd = |text: &str| text.matches('"').count() % 2 == 1;
-        while record(self.row(), delimiter, true).is_err_and(|(at, _)| is_odd(&self.row()[at..])) {
+        while dialect.split(self.row()).is_err_and(|(at, _)| is_odd(&self.row()[at..])) {
             loop {
                 let start = self.text.len();
                 if !self.append()? {
@@ -110,7 +168,7 @@ impl<'a> ImportSource<'a> {
 
     fn append(&mut self) -> Result<bool, String> {
         let room = LINE_BYTES_MAX - self.text.len();
-        let line = self.next_line(room).map_err(|error| format!("cannot read it: {error}"))?;
+        let line = self.next_line(room).map_err(unread)?;
         if line.len() > room {
             return Err("the line has more than 8 MiB, or a quote that does not end".to_owned());
         }
@@ -123,30 +181,24 @@ impl<'a> ImportSource<'a> {
 
     /// Converts UTF-16 to UTF-8. It stops when the line has more than `room` bytes.
     fn next_line(&mut self, room: usize) -> io::Result<Vec<u8>> {
-        if self.lines_read == 0 {
-            match self.file.fill_buf()? {
-                [0xFF, 0xFE, ..] | [1..=255, 0, ..] => self.utf16 = Some(u16::from_le_bytes),
-                [0xFE, 0xFF, ..] | [0, 1..=255, ..] => self.utf16 = Some(u16::from_be_bytes),
-                _ => {}
-            }
-        }
         let Some(unit_of) = self.utf16 else {
             let mut line = Vec::new();
-            Read::take(&mut *self.file, room as u64 + 1).read_until(b'\n', &mut line)?;
-            if line.len() > room
+            Read::take(&mut self.file, room as u64 + 1).read_until(self.line_end, &mut line)?;
+            if line.len() > MACHINE_BYTES_MAX
                 && let Some(head) = without_machine_state(&line)
             {
-                if !line.ends_with(b"\n") {
-                    self.file.skip_until(b'\n')?;
+                if !line.ends_with(&[self.line_end]) {
+                    self.file.skip_until(self.line_end)?;
                 }
                 return Ok(head);
             }
             return Ok(line);
         };
         let broken = || io::Error::other("its UTF-16 has half a character");
-        let (mut units, mut bytes) = (Vec::<u16>::new(), Read::bytes(&mut *self.file));
+        let end = u16::from(self.line_end);
+        let (mut units, mut bytes) = (Vec::<u16>::new(), Read::bytes(&mut self.file));
         while units.len() <= room
-            && !units.ends_with(&[u16::from(b'\n')])
+            && !units.ends_with(&[end])
             && let Some(first) = bytes.next()
         {
             units.push(unit_of([first?, bytes.next().ok_or_else(broken)??]));
@@ -156,6 +208,30 @@ impl<'a> ImportSource<'a> {
 
     fn row(&self) -> &str {
         self.text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n'])
+    }
+}
+
+fn read_head(file: &mut dyn Read) -> Result<Vec<u8>, String> {
+    let mut head = Vec::new();
+    Read::take(file, HEAD_BYTES).read_to_end(&mut head).map_err(unread)?;
+    Ok(head)
+}
+
+fn unread(error: io::Error) -> String {
+    format!("cannot read it: {error}")
+}
+
+/// A carriage return, if that alone ends the first line, as in the files of old Macs. Otherwise a line feed.
+fn line_end_in(head: &[u8], utf16: Option<fn([u8; 2]) -> u16>) -> u8 {
+    let units: Vec<u16> = match utf16 {
+        Some(unit_of) => head.as_chunks::<2>().0.iter().map(|pair| unit_of(*pair)).collect(),
+        None => head.iter().map(|byte| u16::from(*byte)).collect(),
+    };
+    let [carriage_return, line_feed] = [b'\r', b'\n'].map(u16::from);
+    let from_end = units.iter().skip_while(|it| **it != carriage_return && **it != line_feed);
+    match from_end.copied().find(|it| *it != carriage_return) {
+        Some(next) if next != line_feed => b'\r',
+        Some(_) | None => b'\n',
     }
 }
 

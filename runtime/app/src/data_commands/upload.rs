@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Seek};
+use std::io::{self, BufRead, BufReader, Seek, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -19,6 +19,10 @@ use crate::cli::table::printable;
 
 /// A batch ends with so many lines, or bytes.
 const BATCH_MAX: (usize, usize) = (1_024, 2 << 20);
+/// The same for the states that were refused for unique values. In one batch, they can take those from each other.
+const EXCHANGE_MAX: (usize, usize) = (3_000, 4 << 20);
+/// Ends the reason for such a refusal.
+const TAKEN: &str = "belongs to another entity";
 /// Maximum number of unanswered batches. They leave other callers room in the queue of one shard, which takes 4,096 calls.
 const WINDOW: usize = 3;
 /// How long a batch is repeated by default, and how long one request may take.
@@ -34,6 +38,8 @@ pub(super) struct ImportUpload<'a> {
     pub(super) written: u64,
     pub(super) unchanged: u64,
     pub(super) refused: u64,
+    /// The number of lines that wait for the exchange, and their text as in the temporary files. `None` once that has begun.
+    blocked: Option<(usize, String)>,
 }
 
 struct BatchSender<'a> {
@@ -52,15 +58,20 @@ impl<'a> ImportUpload<'a> {
     pub(super) fn new(connection: &'a Connection, path: String, file: &'a Path) -> Result<Self, Failure> {
         let agent = connection.agent_with_timeout(REQUEST_TIMEOUT + Duration::from_secs(2))?;
         let sender = BatchSender { connection, agent, path, failures: AtomicUsize::new(0) };
-        Ok(Self { sender, file, written: 0, unchanged: 0, refused: 0 })
+        Ok(Self { sender, file, written: 0, unchanged: 0, refused: 0, blocked: Some((0, String::new())) })
     }
 
     /// An entity that refuses its state gets none of its rows, which would mix with its own.
-    pub(super) fn send_all(&mut self, states: File, rows: File) -> Result<(), Failure> {
+    pub(super) fn send_all(&mut self, [states, duplicates, rows]: [File; 3]) -> Result<(), Failure> {
         // A node that refuses the token closes the connection, and a long request would never read why.
         self.sender.post("").map_err(Failure::new)?;
-        let refusing = self.send(states, "importing states", &BTreeSet::new())?;
-        self.send(rows, "importing rows", &refusing).map(drop)
+        let mut refusing = self.send(states, "importing states", BATCH_MAX, &BTreeSet::new())?;
+        let mut blocked = tempfile::tempfile().map_err(spool_failure)?;
+        blocked.write_all(self.blocked.take().unwrap_or_default().1.as_bytes()).map_err(spool_failure)?;
+        for (file, batch_max) in [(blocked, EXCHANGE_MAX), (duplicates, BATCH_MAX)] {
+            refusing.append(&mut self.send(file, "importing states", batch_max, &BTreeSet::new())?);
+        }
+        self.send(rows, "importing rows", BATCH_MAX, &refusing).map(drop)
     }
 
     /// Gives the entities that have refused a line.
@@ -68,6 +79,7 @@ impl<'a> ImportUpload<'a> {
         &mut self,
         mut file: File,
         verb: &'static str,
+        (lines_max, bytes_max): (usize, usize),
         skipped: &BTreeSet<String>,
     ) -> Result<BTreeSet<String>, Failure> {
         let bar = bar(file.stream_position().ok(), verb);
@@ -77,8 +89,8 @@ impl<'a> ImportUpload<'a> {
         thread::scope(|scope| -> Result<BTreeSet<String>, Failure> {
             let mut unanswered = VecDeque::new();
             while refusing.len() < REFUSED_MAX {
-                let (mut body, mut places) = (String::new(), Vec::new());
-                while places.len() < BATCH_MAX.0 && body.len() < BATCH_MAX.1 {
+                let (mut body, mut places) = (String::new(), Vec::<(String, String)>::new());
+                while places.len() < lines_max && body.len() < bytes_max {
                     let Some(line) = lines.next().transpose().map_err(spool_failure)? else { break };
                     let (number, rest) = line.split_once('\t').unwrap_or_default();
                     let (entity, json) = rest.split_once('\t').unwrap_or_default();
@@ -91,7 +103,7 @@ impl<'a> ImportUpload<'a> {
                     }
                 }
                 if !places.is_empty() {
-                    unanswered.push_back((scope.spawn(move || sender.post(&body)), places));
+                    unanswered.push_back((scope.spawn(move || (sender.post(&body), body)), places));
                     if unanswered.len() < WINDOW {
                         continue;
                     }
@@ -100,16 +112,27 @@ impl<'a> ImportUpload<'a> {
                     bar.finish_and_clear();
                     return Ok(refusing);
                 };
-                let report = request.join().expect("a request does not panic").map_err(Failure::new)?;
+                let (report, body) = request.join().expect("a request does not panic");
+                let (report, sent) = (report.map_err(Failure::new)?, Vec::from_iter(body.lines()));
                 self.written += report["written"].as_u64().unwrap_or_default();
                 self.unchanged += report["unchanged"].as_u64().unwrap_or_default();
                 for refusal in report["refused"].as_array().into_iter().flatten() {
-                    self.refused += 1;
-                    let Some((number, entity)) = refusal[0].as_u64().and_then(|at| places.get(at as usize))
-                    else {
+                    let at = refusal[0].as_u64().unwrap_or(u64::MAX) as usize;
+                    let reason = printable(refusal[1].as_str().unwrap_or_default());
+                    let Some((number, entity)) = places.get(at) else {
+                        self.refused += 1;
                         continue;
                     };
-                    let reason = printable(refusal[1].as_str().unwrap_or_default());
+                    if let Some((count, text)) = &mut self.blocked
+                        && reason.ends_with(TAKEN)
+                        && *count < EXCHANGE_MAX.0
+                        && text.len() < EXCHANGE_MAX.1
+                    {
+                        *count += 1;
+                        text.extend([number.as_str(), "\t", entity.as_str(), "\t", sent[at], "\n"]);
+                        continue;
+                    }
+                    self.refused += 1;
                     bar.suspend(|| note(format!("{}:{number}: {entity}: {reason}", self.file.display())));
                     refusing.insert(entity.clone());
                 }

@@ -130,6 +130,8 @@ pub(crate) struct EntityTurn {
     pub(crate) now: SystemTime,
     /// The number of the entity's last event.
     pub(crate) event_number: u64,
+    /// The event number of an imported state, if it does not simply count as the next event.
+    pub(crate) imported_number: Option<u64>,
     pub(crate) settings: EntitySettings,
     /// The node to which references in events are bound.
     pub(crate) node: Option<AnyNode>,
@@ -158,6 +160,7 @@ impl EntityTurn {
             token: 0,
             now,
             event_number: 0,
+            imported_number: None,
             settings,
             node: None,
             actions: Vec::new(),

@@ -204,6 +204,8 @@ pub(crate) struct Changed {
     pub(crate) undone: Option<UndoneTurn>,
     /// The declared unique values that are new, and so need a claim in the same transaction.
     pub(crate) unclaimed: Vec<&'static str>,
+    /// How many event numbers an imported state has passed over.
+    pub(crate) skipped_numbers: u64,
 }
 
 /// What a turn whose changes are dropped has left in memory.

@@ -25,6 +25,8 @@ use crate::wire::json::untyped::{append_json, json_of, sorted_fields};
 
 /// Most values are encoded without growing a buffer of this size.
 const BUFFER_BYTES: usize = 256;
+/// A larger value is not searched for unknown fields. No entity can store it, and its JSON could take a hundred times the memory.
+const SEARCHED_BYTES_MAX: usize = 2 << 20;
 
 /// A value of a program's type.
 pub(crate) trait ProgramValue: Encodable + Any {}
@@ -45,6 +47,10 @@ impl StoredJson {
     pub(crate) fn of<T: Serialize + DeserializeOwned + 'static>() -> Self {
         let decode: ReadProgramValue = |reader| Ok(Box::new(T::deserialize(reader)?));
         Self { type_id: TypeId::of::<T>(), decode, rewriter: Rewriter::of::<T>() }
+    }
+
+    pub(crate) fn is_of<T: 'static>(self) -> bool {
+        self.type_id == TypeId::of::<T>()
     }
 
     /// Also gives whether the value has a `Some` of nothing, which JSON cannot tell from `None`.
@@ -85,6 +91,9 @@ impl StoredJson {
         if is_alike(&packed, &readable) {
             return encoded;
         }
+        if encoded.as_ref().is_ok_and(|it| it.len() > SEARCHED_BYTES_MAX) {
+            return encoded;
+        }
         let written = json_of(&readable).map_err(|_| unwritten())?;
         if json.is_null() && written.is_object() {
             return Err(format!("{name}: it is null, and its type needs an object"));
@@ -96,6 +105,26 @@ impl StoredJson {
             return Err(format!("{name}: its type has no field or variant {unknown:?}"));
         }
         encoded
+    }
+
+    /// The path and the reason, if the type cannot decode some JSON in any guessed form. Unlike `read`, it accepts unknown fields.
+    pub(crate) fn refusal(self, json: &Value) -> Option<String> {
+        let is_fitting =
+            |refusal: &Option<String>| refusal.as_ref().is_none_or(|it| missing_field(it).is_some());
+        let find = || {
+            let packed = encode_body(json);
+            let refusal = self.read_packed(&packed).err();
+            if is_fitting(&refusal) || check_nesting(&packed).is_err() {
+                return refusal;
+            }
+            guessed_forms(&packed)
+                .iter()
+                .map(|it| self.read_packed(it).err())
+                .find(is_fitting)
+                .unwrap_or(refusal)
+        };
+        catch_unwind(AssertUnwindSafe(find))
+            .unwrap_or_else(|_| Some(": the code of its type panicked".to_owned()))
     }
 
     /// Whether `read` takes the JSON of a value, and gives the same value in at most `bytes_max`.
@@ -153,6 +182,11 @@ impl StoredJson {
             (unordered_hash(&encode_body(&written)) == unordered_hash(packed)).then_some(value)
         })
     }
+}
+
+/// The field whose absence is the reason for a [`StoredJson::refusal`].
+pub(crate) fn missing_field(refusal: &str) -> Option<&str> {
+    refusal.strip_prefix(": missing field `")?.strip_suffix('`')
 }
 
 /// Whether JSON can hold an encoded value without any conversion.

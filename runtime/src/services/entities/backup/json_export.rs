@@ -1,5 +1,6 @@
 //! Writes the states, rows and histories of a backup as lines of JSON, by the program's types. It counts all else that entities have stored.
 
+use std::any::Any;
 use std::cell::OnceCell;
 use std::io::{self, Read, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -7,10 +8,12 @@ use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
+use ring::digest::{SHA256, digest};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::actor::number_of;
+use crate::services::entities::backup::seen_values::SeenValues;
 use crate::services::entities::backup::walk::{BackupItem, BackupRow, walk_backup};
 use crate::services::entities::collections::conversion::converted_row;
 use crate::services::entities::collections::stored_form::{row_key, split_row_key};
@@ -43,6 +46,8 @@ pub struct ExportFilter {
     from: Option<String>,
     before: Option<String>,
     skips_events: bool,
+    /// The number of events that each saved state replaces, sorted by the hash of its entity. Without them, no line has an event number.
+    counts: Option<Vec<([u8; 16], u64)>>,
 }
 
 /// What an export has, and what it lacks.
@@ -63,6 +68,8 @@ pub struct ExportReport {
     pub failures: Vec<String>,
     /// The first entities with a state or row that an import would refuse, or read as another value.
     pub inexact: Vec<String>,
+    /// A sentence for each of the first entities that share a unique value with another.
+    pub duplicates: Vec<String>,
 }
 
 struct JsonExport<'a> {
@@ -72,6 +79,7 @@ struct JsonExport<'a> {
     line: Vec<u8>,
     write_error: &'a OnceCell<io::Error>,
     report: ExportReport,
+    unique_values: SeenValues,
 }
 
 /// A backup that fails once the output has, which ends the walk.
@@ -93,20 +101,35 @@ impl ExportFilter {
     /// These kinds, or all if there are none. Ids compare by their bytes.
     #[must_use]
     pub const fn new(kinds: Vec<String>, from: Option<String>, before: Option<String>) -> Self {
-        Self { kinds, from, before, skips_events: false }
+        Self { kinds, from, before, skips_events: false, counts: None }
     }
 
     /// The state and rows of one entity, without its history.
     #[must_use]
     pub fn of_entity(kind: &str, id: &str) -> Self {
         let (from, before) = (Some(id.to_owned()), Some(format!("{id}\0")));
-        Self { kinds: vec![kind.to_owned()], from, before, skips_events: true }
+        Self { kinds: vec![kind.to_owned()], from, before, skips_events: true, counts: None }
     }
 
     /// Whether it selects nothing, so that the export also has the data outside entities.
     #[must_use]
     pub const fn is_whole(&self) -> bool {
         self.kinds.is_empty() && self.from.is_none() && self.before.is_none()
+    }
+
+    fn has_id(&self, id: &str) -> bool {
+        self.from.as_deref().is_none_or(|from| from <= id)
+            && self.before.as_deref().is_none_or(|before| id < before)
+    }
+
+    fn has_kind(&self, kinds: &Kinds, kind: &str) -> bool {
+        self.kinds.is_empty() || self.kinds.iter().any(|it| kinds.stored_name(it) == kind)
+    }
+
+    fn event_number(&self, entity: &str, record: &EntityRecord) -> Option<u64> {
+        let (counts, hash) = (self.counts.as_ref()?, hash_of(entity));
+        let saved = counts.binary_search_by(|it| it.0.cmp(&hash)).map_or(0, |at| counts[at].1);
+        Some(saved + u64::from(record.unsaved().0))
     }
 }
 
@@ -160,6 +183,31 @@ impl Kinds {
         ExportReport::enclose(out, &mut |out| self.export_lines(pool, (&mut *backup, path), filter, out))
     }
 
+    /// Lets the exports with this filter have event numbers. It takes a pass of its own, because a count may follow its state. Blocks.
+    ///
+    /// # Errors
+    /// The backup is damaged.
+    #[doc(hidden)]
+    pub fn count_events(
+        &self,
+        pool: &str,
+        backup: (&mut dyn Read, &Path),
+        filter: &mut ExportFilter,
+    ) -> io::Result<()> {
+        let mut counts = Vec::new();
+        let walked = walk_backup(backup, &PoolName::new(pool), &mut |item| {
+            if let BackupItem::Count(entity, count) = item
+                && filter.has_kind(self, kind_of(entity))
+                && filter.has_id(id_of(entity))
+            {
+                counts.push((hash_of(entity), count));
+            }
+        });
+        counts.sort_unstable();
+        filter.counts = Some(counts);
+        walked.map_err(io::Error::other)
+    }
+
     /// Call it before the first line of an export.
     ///
     /// # Errors
@@ -193,6 +241,7 @@ impl Kinds {
             line: Vec::new(),
             write_error: &write_error,
             report,
+            unique_values: SeenValues::default(),
         };
         let walked = walk_backup((source, path), &PoolName::new(pool), &mut |item| export.visit(item));
         let report = export.report;
@@ -223,6 +272,7 @@ impl JsonExport<'_> {
                     Some(_) | None => self.attempt(name, &|export| export.state(name, &record)),
                 }
             }
+            BackupItem::Count(..) => {}
             BackupItem::Workflow(name, _) => self.leave_out_of(name.entity(), "open workflows"),
             BackupItem::Message(message) | BackupItem::Reminder(message)
                 if [number_of(EXPIRE), HISTORY_EXPIRY].contains(&message.message) => {}
@@ -275,7 +325,13 @@ impl JsonExport<'_> {
         let json = kind.present_version().1.json;
         let state =
             entity.encoded().and_then(|it| json.decoded(&it)).ok_or("its state does not read back")?;
-        self.write(name, r#""state""#, &*state, entity.unknown())?;
+        // An imported state without a number counts as one event.
+        let fields = match self.filter.event_number(name, record) {
+            None | Some(1) => r#""state""#.to_owned(),
+            Some(number) => format!(r#""event_number":{number},"state""#),
+        };
+        self.write(name, &fields, &*state, entity.unknown())?;
+        self.check_unique(name, &*state);
         self.check_exact(name, json, &*state);
         self.report.states += 1;
         Ok(())
@@ -385,15 +441,26 @@ impl JsonExport<'_> {
         }
     }
 
+    fn check_unique(&mut self, entity: &str, state: &dyn Any) {
+        for unique in UniqueDefinition::declared(&self.kinds.settings, entity) {
+            if let Ok(Some(value)) = unique.value_of(state)
+                && !self.unique_values.insert(unique.name, value.as_bytes())
+                && self.report.duplicates.len() < EXAMPLES_MAX
+            {
+                self.report.duplicates.push(format!(
+                    "{entity} shares its unique value {} with another entity, so an import needs --allow-duplicates",
+                    unique.name
+                ));
+            }
+        }
+    }
+
     fn has(&self, entity: &str) -> bool {
-        let (ExportFilter { from, before, .. }, id) = (self.filter, id_of(entity));
-        self.has_kind(kind_of(entity))
-            && from.as_deref().is_none_or(|from| from <= id)
-            && before.as_deref().is_none_or(|before| id < before)
+        self.has_kind(kind_of(entity)) && self.filter.has_id(id_of(entity))
     }
 
     fn has_kind(&self, kind: &str) -> bool {
-        self.filter.kinds.is_empty() || self.filter.kinds.iter().any(|it| self.kinds.stored_name(it) == kind)
+        self.filter.has_kind(self.kinds, kind)
     }
 
     fn leave_out_of(&mut self, entity: &str, what: &str) {
@@ -405,4 +472,8 @@ impl JsonExport<'_> {
     fn leave_out(&mut self, what: &str) {
         self.report.leave_out(what, 1);
     }
+}
+
+fn hash_of(entity: &str) -> [u8; 16] {
+    *digest(&SHA256, entity.as_bytes()).as_ref().first_chunk().expect("SHA-256 has 32 bytes")
 }

@@ -5,6 +5,7 @@ pub(crate) mod export;
 pub(crate) mod json_export;
 pub(crate) mod later_erasures;
 pub(crate) mod restore;
+pub(crate) mod seen_values;
 pub(crate) mod shard_replay;
 mod trial;
 mod trial_conversion;

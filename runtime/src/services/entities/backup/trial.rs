@@ -56,7 +56,7 @@ impl Kinds {
                 replay(self, &name, WorkflowHistory::read(&record).ok_or("a later release wrote a workflow")?)
             }),
             BackupItem::Message(it) | BackupItem::Reminder(it) => try_message(self, it, &mut trial),
-            BackupItem::Event(..) | BackupItem::Intent | BackupItem::Other(_) => {}
+            BackupItem::Event(..) | BackupItem::Count(..) | BackupItem::Intent | BackupItem::Other(_) => {}
         })?;
         Ok(trial)
     }

@@ -7,7 +7,7 @@ use crate::node::KV;
 use crate::services::entities::backup::export::read_head;
 use crate::services::entities::collections::stored_form::split_row_key;
 use crate::services::entities::history::layout::event_of_key;
-use crate::services::entities::persistence::annotations::is_counter;
+use crate::services::entities::persistence::annotations::{count_in, counted_entity, is_counter};
 use crate::services::entities::persistence::far_reminders::FarReminder;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::record::EntityRecord;
@@ -30,6 +30,8 @@ pub(crate) enum BackupItem<'a> {
     Event(&'a str, u64, &'a [u8]),
     /// With its name. An entity that has only rows or reminders has no record.
     Entity(&'a str, EntityRecord),
+    /// How many events the saved state of this entity replaces. Most entities lack it, which means none.
+    Count(&'a str, u64),
     /// The history of one that has not ended.
     Workflow(WorkflowName, EntityRecord),
     /// A send. Those of all pools come, because a sender keeps them.
@@ -122,7 +124,10 @@ fn walk_shard(section: &mut dyn Read, visit: &mut dyn FnMut(BackupItem<'_>)) -> 
             JournalEntry::Record(row) if row.name.starts_with(FAR_REMINDERS) => {
                 visit(BackupItem::Reminder(&FarReminder::of(&row.record()?)?.posted));
             }
-            JournalEntry::Record(row) if is_counter(row.name) => visit(BackupItem::Other(row.name)),
+            JournalEntry::Record(row) if is_counter(row.name) => match counted_entity(row.name) {
+                Some(entity) => visit(BackupItem::Count(entity, count_in(&row.record()?))),
+                None => visit(BackupItem::Other(row.name)),
+            },
             JournalEntry::Record(row) => visit(BackupItem::Entity(row.name, row.record()?)),
         }
         Ok(())

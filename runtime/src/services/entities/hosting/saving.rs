@@ -95,6 +95,17 @@ impl Saving {
         self.saved + u64::from(self.unsaved.0)
     }
 
+    /// Makes `number` that of the next event, unless it is used. Gives how many numbers that passes over. A state has to follow.
+    pub(crate) fn skip_to(&mut self, number: u64) -> u64 {
+        let skipped = number.saturating_sub(self.event_number() + 1);
+        if skipped > 0 {
+            self.saved += skipped;
+            // The record would become a base at a number that it never had.
+            self.woken_from = None;
+        }
+        skipped
+    }
+
     /// Measures the state if the next event causes a save, which then shows whether its message made the state larger.
     pub(crate) fn prepare(&mut self, entity: &dyn ErasedEntity) {
         if self.unmeasured > 0 && self.unsaved.0 + 1 >= self.due.0 {

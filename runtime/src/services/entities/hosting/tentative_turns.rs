@@ -79,6 +79,7 @@ impl LinkTurn for Region {
             }
         };
         if let Some(changed) = changed {
+            let event_number = event_number + changed.skipped_numbers;
             let mut turn = TentativeTurn { entity: name.to_owned(), event_number, changed };
             if let Some(before) = earlier.iter_mut().rfind(|it| it.entity == name) {
                 carry_state(

@@ -59,6 +59,8 @@ pub(crate) fn run_turn(
         changed.undone = Some(if is_torn { UndoneTurn::Torn } else { UndoneTurn::Intact });
         return Ok((answer, changed));
     }
+    let imported_number = turn.imported_number;
+    changed.skipped_numbers = imported_number.map_or(0, |number| saving.skip_to(number));
     let history =
         record_turn(&turn, message, caller, saving.event_number(), &mut saving.woken_from, round_bytes_max)?;
     let EntityTurn { name, mut actions, start, rows, now, settings, is_erasure, .. } = turn;
@@ -93,7 +95,7 @@ pub(crate) fn run_turn(
     changed.actions.extend(trace);
     changed.lacks_start = start.is_lost(round_bytes_max);
     changed.actions.extend(has_count.then(|| set_count(&name, 0)));
-    if rows.changes.iter().any(|change| matches!(change, RowUpdate::Put { .. }))
+    if (imported_number == Some(0) || rows.changes.iter().any(|it| matches!(it, RowUpdate::Put { .. })))
         && let Some(state) = saving.first_state(&**entity)?
     {
         if DeclaredHistory::of(&settings, &name).is_some() {

@@ -5,16 +5,20 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use synod_macros::boxed;
 use synod_protocols::Outcome;
+use tokio::sync::Semaphore;
 
 use crate::actor::{ActorSystem, EntityTarget};
 use crate::boxed_join::join_all;
 use crate::error::{AskError, Cause};
-use crate::services::entities::import::line::{entity_of_line, parse_line};
+use crate::services::entities::import::exchange::{BlockedState, can_move};
+use crate::services::entities::import::json_text::parse_line;
+use crate::services::entities::import::line::entity_of_line;
 use crate::services::entities::messages::import::{LineOutcome, PutLines};
+use crate::services::entities::messages::unique_values::ClaimAction;
 use crate::services::entities::name::checked_name;
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::transactions::error::TransactionError;
-use crate::services::entities::unique_values::imported::put_with_claims;
+use crate::services::entities::unique_values::imported::{ClaimHolder, find_holders, put_with_claims};
 
 /// Maximum number of rows in one turn, and of the bytes of their lines.
 const PAGE_MAX: (usize, usize) = (256, 256 << 10);
@@ -52,6 +56,28 @@ struct LinePage<'a> {
     room: usize,
 }
 
+/// One call of [`Entities::import_lines`].
+struct ImportCall<'a> {
+    system: &'a ActorSystem,
+    mode: ImportMode,
+    transactions: Semaphore,
+    limit: Duration,
+}
+
+#[derive(Default)]
+struct PageAnswer {
+    outcomes: Vec<LineOutcome>,
+    /// If its state may replace another one, and was refused for unique values: their claims, and who has those.
+    claims: Vec<(String, String)>,
+    holders: Vec<ClaimHolder>,
+}
+
+/// The unique values that a state may have together with other entities.
+#[derive(Default, Deserialize)]
+struct SharedValues {
+    shares: Vec<String>,
+}
+
 /// The fields that route a line, if they are texts without escapes.
 #[derive(Deserialize)]
 struct LineHead<'a> {
@@ -75,15 +101,17 @@ impl Entities {
     ) -> Result<ImportReport, AskError> {
         let mut report = ImportReport::default();
         let pages = pages_of(lines, &mut report);
-        let transactions = tokio::sync::Semaphore::new(TRANSACTIONS_MAX);
+        let transactions = Semaphore::new(TRANSACTIONS_MAX);
+        let call = ImportCall { system: self.system(), mode, transactions, limit };
         let mut sent = Vec::new();
         for page in &pages {
-            sent.push(page.send(self.system(), mode, &transactions, limit));
+            sent.push(call.send(page));
         }
-        let answers = join_all(sent).await;
+        let mut answers = join_all(sent).await;
+        call.exchange(&pages, &mut answers).await;
         for (page, answer) in pages.iter().zip(answers) {
             let outcomes = match answer {
-                Ok(outcomes) => outcomes,
+                Ok(answer) => answer.outcomes,
                 Err(error) => vec![LineOutcome::Refused(lasting_reason(error)?); page.lines.len()],
             };
             for (at, outcome) in (page.first..).zip(outcomes) {
@@ -101,25 +129,64 @@ impl Entities {
     }
 }
 
-impl LinePage<'_> {
-    async fn send(
-        &self,
-        system: &ActorSystem,
-        mode: ImportMode,
-        transactions: &tokio::sync::Semaphore,
-        limit: Duration,
-    ) -> Result<Vec<LineOutcome>, TransactionError> {
-        let entity = EntityTarget::new(self.entity.as_str().into(), Some(system.core.clone()));
-        let outcomes = entity.ask(self.message(mode), limit).await?;
-        let [LineOutcome::Unclaimed(claims)] = &outcomes[..] else { return Ok(outcomes) };
-        let _permit = transactions.acquire().await;
-        let put = PutLines { has_claims: true, ..self.message(mode) };
-        put_with_claims(system, &self.entity, put, claims).await
+impl ImportCall<'_> {
+    async fn send(&self, page: &LinePage<'_>) -> Result<PageAnswer, TransactionError> {
+        let entity = EntityTarget::new(page.entity.as_str().into(), Some(self.system.core.clone()));
+        let outcomes = entity.ask(self.message(page), self.limit).await?;
+        let [LineOutcome::Unclaimed(claims)] = &outcomes[..] else {
+            return Ok(PageAnswer { outcomes, ..PageAnswer::default() });
+        };
+        let SharedValues { shares } = serde_json::from_str(page.lines[0]).unwrap_or_default();
+        let mut actions = Vec::new();
+        for (name, _) in claims {
+            actions.push(if shares.contains(name) { ClaimAction::Share } else { ClaimAction::Take });
+        }
+        let mut answer = self.claim(page, claims.clone(), actions).await?;
+        if self.mode == ImportMode::Overwrite && matches!(answer.outcomes[..], [LineOutcome::Refused(_)]) {
+            let _permit = self.transactions.acquire().await;
+            answer.holders = find_holders(self.system, &page.entity, &answer.claims).await?;
+        }
+        Ok(answer)
     }
 
-    fn message(&self, mode: ImportMode) -> PutLines {
-        let lines = self.lines.iter().map(|line| (*line).to_owned()).collect();
-        PutLines { lines, overwrites: mode == ImportMode::Overwrite, has_claims: false, patch: None }
+    /// Sends the states again whose unique values only belong to entities that get other ones.
+    async fn exchange(&self, pages: &[LinePage<'_>], answers: &mut [Result<PageAnswer, TransactionError>]) {
+        let (mut blocked, mut refused) = (Vec::new(), Vec::new());
+        for (at, answer) in answers.iter_mut().enumerate() {
+            if let Ok(PageAnswer { claims, holders, .. }) = answer
+                && !holders.is_empty()
+            {
+                blocked.push(BlockedState { entity: &pages[at].entity, holders: std::mem::take(holders) });
+                refused.push((at, std::mem::take(claims)));
+            }
+        }
+        let (moves, mut places, mut sent) = (can_move(&blocked), Vec::new(), Vec::new());
+        for (((at, claims), state), _) in refused.into_iter().zip(blocked).zip(moves).filter(|it| it.1) {
+            let take = |holder: ClaimHolder| holder.id.map_or(ClaimAction::Take, ClaimAction::TakeFrom);
+            sent.push(self.claim(&pages[at], claims, state.holders.into_iter().map(take).collect()));
+            places.push(at);
+        }
+        let again = join_all(sent).await;
+        for (at, answer) in places.into_iter().zip(again) {
+            answers[at] = answer;
+        }
+    }
+
+    async fn claim(
+        &self,
+        page: &LinePage<'_>,
+        claims: Vec<(String, String)>,
+        actions: Vec<ClaimAction>,
+    ) -> Result<PageAnswer, TransactionError> {
+        let _permit = self.transactions.acquire().await;
+        let put = PutLines { has_claims: true, ..self.message(page) };
+        let outcomes = put_with_claims(self.system, &page.entity, put, &claims, actions).await?;
+        Ok(PageAnswer { outcomes, claims, holders: Vec::new() })
+    }
+
+    fn message(&self, page: &LinePage<'_>) -> PutLines {
+        let lines = page.lines.iter().map(|line| (*line).to_owned()).collect();
+        PutLines { lines, overwrites: self.mode == ImportMode::Overwrite, has_claims: false, patch: None }
     }
 }
 

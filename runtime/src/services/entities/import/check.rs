@@ -1,20 +1,22 @@
 //! Checks the lines of a file with the program's types, before any of them is sent. It needs no node.
 
 use std::any::Any;
-use std::collections::BTreeSet;
-use std::hash::{DefaultHasher, Hash, Hasher};
 
 use serde_json::Value;
 
 use crate::services::entities::backup::json_export::BESIDE_ENTITIES;
+use crate::services::entities::backup::seen_values::SeenValues;
 use crate::services::entities::history::declaration::{BASE_WARNING, DeclaredHistory};
-use crate::services::entities::import::line::{LineTarget, entity_of_line, parse_line, read_line};
+use crate::services::entities::import::json_text::parse_line;
+use crate::services::entities::import::line::{
+    LineTarget, LineValue, declared_kind, entity_of_line, read_line,
+};
+use crate::services::entities::import::omitted_fields::list_omitted;
+use crate::services::entities::jobs::imported::{cancel_exported, stores_jobs};
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::name::kind_of;
 
-/// Maximum number of kept ids, keys and unique values. Further ones are compared only with these.
-const SEEN_MAX: usize = 4_000_000;
 /// Maximum number of items outside entities that a warning names.
 const SKIPPED_MAX: usize = 100;
 const CUT_OFF: &str = "the export is cut off: its last line is missing";
@@ -22,12 +24,17 @@ const CUT_OFF: &str = "the export is cut off: its last line is missing";
 /// The check of one file.
 pub struct ImportCheck<'a> {
     kinds: &'a Kinds,
-    seen: BTreeSet<u64>,
+    seen: SeenValues,
     /// Whether an export has begun and not ended.
     is_open: bool,
     left_out: Vec<String>,
     /// The number of lines from histories.
     events: u64,
+    running_jobs: u64,
+    /// The number of states whose unique value an earlier one has. `None` if they are refused.
+    duplicates: Option<u64>,
+    /// If lines replace stored values: the columns of their table, whose empty cells may reset a field.
+    columns: Option<Vec<String>>,
     /// For the user, if the lines so far may replace states.
     pub overwrite_warning: Option<&'static str>,
     /// For the user: the data outside entities that the lines so far have or name. No import carries it.
@@ -42,6 +49,8 @@ pub struct CheckedLine {
     pub entity: String,
     /// Otherwise it has a state.
     pub is_row: bool,
+    /// Whether it has a unique value of an earlier line, and so has to be sent after that.
+    pub is_duplicate: bool,
     /// Its JSON, with the stored name of its kind.
     pub text: String,
 }
@@ -52,13 +61,41 @@ impl<'a> ImportCheck<'a> {
     pub fn new(kinds: &'a Kinds) -> Self {
         Self {
             kinds,
-            seen: BTreeSet::new(),
+            seen: SeenValues::default(),
             is_open: false,
             left_out: Vec::new(),
             events: 0,
+            running_jobs: 0,
+            duplicates: None,
+            columns: None,
             overwrite_warning: None,
             skipped: Vec::new(),
         }
+    }
+
+    /// Accepts states that have the same unique value.
+    pub const fn allow_duplicates(&mut self) {
+        self.duplicates = Some(0);
+    }
+
+    /// Makes each line list the fields that it omits, other than these columns. A host refuses to reset those.
+    pub fn guard_omitted_fields(&mut self, columns: Vec<String>) {
+        self.columns = Some(columns);
+    }
+
+    /// For the user: what an import of the lines so far stores otherwise than expected.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if self.running_jobs > 0 {
+            let count = self.running_jobs;
+            warnings
+                .push(format!("{count} running jobs are imported as cancelled: start them under new names"));
+        }
+        if let Some(count @ 1..) = self.duplicates {
+            warnings.push(format!("{count} states share a unique value: `synod entities claim` lists them"));
+        }
+        warnings
     }
 
     /// Takes the next line. `None` for the first and the last one of an export, and for an event or a state machine, which no import carries.
@@ -83,14 +120,26 @@ impl<'a> ImportCheck<'a> {
             line["kind"] = kind.into();
         }
         let entity = entity_of_line(&line)?;
-        let (target, value) = read_line(&kinds.settings, &entity, &line)?;
-        match &target {
-            LineTarget::Row(_, key) => self.add("key", key)?,
-            LineTarget::State(_) => self.check_state(&entity, &*value.typed)?,
+        if stores_jobs(declared_kind(&kinds.settings, kind_of(&entity))?) {
+            // Only a running job has rows.
+            let Some(state) = line.get_mut("state") else { return Ok(None) };
+            self.running_jobs += u64::from(cancel_exported(state));
+        }
+        let (target, value) = read_line(&kinds.settings, &entity, &mut line)?;
+        let (content, shares) = match &target {
+            LineTarget::Row(_, key) => ("value", self.add("key", key).map(|()| Vec::new())?),
+            LineTarget::State(_) => ("state", self.check_state(&entity, &*value.typed)?),
+        };
+        let is_duplicate = !shares.is_empty();
+        for (name, list) in [("omitted", self.omitted(&line[content], &value)), ("shares", shares)] {
+            if !list.is_empty() {
+                line[name] = list.into();
+            }
         }
         Ok(Some(CheckedLine {
             entity,
             is_row: matches!(target, LineTarget::Row(..)),
+            is_duplicate,
             text: serde_json::to_string(&line).map_err(|error| error.to_string())?,
         }))
     }
@@ -102,6 +151,9 @@ impl<'a> ImportCheck<'a> {
     pub fn finish(mut self) -> Result<Vec<String>, String> {
         if self.events > 0 {
             self.left_out.push(format!("events of histories: {}", self.events));
+        }
+        if self.running_jobs > 0 {
+            self.left_out.push(format!("running jobs: {}", self.running_jobs));
         }
         if self.is_open { Err(CUT_OFF.to_owned()) } else { Ok(self.left_out) }
     }
@@ -128,8 +180,9 @@ impl<'a> ImportCheck<'a> {
         }
     }
 
-    fn check_state(&mut self, entity: &str, state: &dyn Any) -> Result<(), String> {
-        let kinds = self.kinds;
+    /// Gives the names of the unique values that it shares with earlier states.
+    fn check_state(&mut self, entity: &str, state: &dyn Any) -> Result<Vec<String>, String> {
+        let (kinds, mut shares) = (self.kinds, Vec::new());
         self.add("id", entity.as_bytes())?;
         if DeclaredHistory::of(&kinds.settings, entity).is_some() {
             self.overwrite_warning = Some(BASE_WARNING);
@@ -139,19 +192,31 @@ impl<'a> ImportCheck<'a> {
         }
         for unique in UniqueDefinition::declared(&kinds.settings, entity) {
             let what = format!("unique value {}", unique.name);
-            if let Some(value) = unique.value_of(state).map_err(|_| format!("its {what} panicked"))? {
-                self.add(&what, value.as_bytes())?;
+            if let Some(value) = unique.value_of(state).map_err(|_| format!("its {what} panicked"))?
+                && let Err(reason) = self.add(&what, value.as_bytes())
+            {
+                self.duplicates.ok_or_else(|| format!("{reason}: change it, or give --allow-duplicates"))?;
+                shares.push(unique.name.to_owned());
             }
         }
-        Ok(())
+        self.duplicates = self.duplicates.map(|count| count + u64::from(!shares.is_empty()));
+        Ok(shares)
+    }
+
+    fn omitted(&self, given: &Value, value: &LineValue) -> Vec<String> {
+        let mut omitted = Vec::new();
+        if let Some(columns) = &self.columns {
+            list_omitted(given, &value.json_of(&value.encoded), "", &mut omitted);
+            omitted.retain(|field| !columns.iter().any(|it| it.trim().eq_ignore_ascii_case(&field[1..])));
+        }
+        omitted
     }
 
     fn add(&mut self, what: &str, value: &[u8]) -> Result<(), String> {
-        let mut hasher = DefaultHasher::new();
-        (what, value).hash(&mut hasher);
-        let hash = hasher.finish();
-        let is_new =
-            if self.seen.len() < SEEN_MAX { self.seen.insert(hash) } else { !self.seen.contains(&hash) };
-        if is_new { Ok(()) } else { Err(format!("an earlier line has the same {what}")) }
+        if self.seen.insert(what, value) {
+            Ok(())
+        } else {
+            Err(format!("an earlier line has the same {what}"))
+        }
     }
 }

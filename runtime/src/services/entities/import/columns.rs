@@ -1,10 +1,13 @@
-//! Makes lines of JSON from the cells of a table. The type of its field decides what a cell means, so `007` can stay a text.
+//! Finds the field of each column of a table, and makes lines of JSON from its rows.
 
-use serde_json::{Map, Number, Value};
+use serde_json::Value;
 
+use crate::services::entities::import::cell::spellings;
+use crate::services::entities::import::json_text::{OBJECTS_MAX, TOO_MANY, VALUES_MAX};
 use crate::services::entities::import::line::declared_kind;
+use crate::services::entities::import::spelling::{FieldSpellings, choose_fields, preferred};
 use crate::services::entities::kinds::registry::Kinds;
-use crate::wire::{SchemaNode, UNCHECKED, json_integer, round_json, trace_value};
+use crate::wire::{SchemaNode, StoredJson, UNCHECKED, trace_value};
 
 /// The header of a table with the states of one kind, or the rows of one collection.
 pub struct ImportColumns {
@@ -16,6 +19,7 @@ pub struct ImportColumns {
     roles: Vec<(usize, ColumnRole)>,
     width: usize,
     schema: SchemaNode,
+    json: StoredJson,
 }
 
 enum ColumnRole {
@@ -36,10 +40,12 @@ impl ImportColumns {
     pub fn new(kinds: &Kinds, kind: &str, collection: Option<&str>, header: &[&str]) -> Result<Self, String> {
         let (declared, mut head) = (declared_kind(&kinds.settings, kinds.stored_name(kind))?, Value::Null);
         let (mut content, mut trace) = ("state", declared.present_version().1.state);
+        let mut json = declared.present_version().1.json;
         head["kind"] = kind.into();
         if let Some(name) = collection {
-            let row = declared.definitions_of(name).find_map(|it| Some(it.rows.last()?.trace));
-            trace = row.ok_or_else(|| format!("the kind {kind:?} declares no collection {name:?}"))?;
+            let row = declared.definitions_of(name).find_map(|it| Some((it.rows.last()?.trace, it.json)));
+            (trace, json) =
+                row.ok_or_else(|| format!("the kind {kind:?} declares no collection {name:?}"))?;
             (content, head["collection"]) = ("value", name.into());
         }
         let (schema, mut roles, mut parts) = (trace_value(content, trace), Vec::new(), 0);
@@ -70,7 +76,7 @@ impl ImportColumns {
             };
             roles.extend(role.into_iter().chain(field.filter(|_| is_shared)).map(|role| (at, role)));
         }
-        Ok(Self { head, content, roles, width: header.len(), schema })
+        Ok(Self { head, content, roles, width: header.len(), schema, json })
     }
 
     /// Checks that the table can replace stored values.
@@ -103,7 +109,8 @@ impl ImportColumns {
         if cells.len() != self.width {
             return Err(format!("it has {} cells, and the header has {}", cells.len(), self.width));
         }
-        let (mut line, mut key, mut fields, mut whole) = (self.head.clone(), Vec::new(), Map::new(), None);
+        check_size(cells)?;
+        let (mut line, mut key, mut fields, mut whole) = (self.head.clone(), Vec::new(), Vec::new(), None);
         for (at, role) in &self.roles {
             let text = cells[*at].unwrap_or_default();
             match role {
@@ -113,19 +120,23 @@ impl ImportColumns {
                 ColumnRole::Id => line["id"] = text.into(),
                 ColumnRole::KeyPart => key.push(cells[*at].map_or(Value::Null, Value::from)),
                 ColumnRole::Field(name, node) => {
-                    check_integer(node, text)
-                        .map_err(|reason| format!("{}.{name}: {reason}", self.content))?;
-                    fields.extend(value_of(node, cells[*at]).map(|value| (name.clone(), value)));
+                    let field = spellings(name, node, cells[*at]);
+                    fields.push(field.map_err(|reason| format!("{}.{name}: {reason:.200}", self.content))?);
                 }
                 ColumnRole::Whole(node) => {
-                    check_integer(node, text).map_err(|reason| format!("{}: {reason}", self.content))?;
-                    whole = Some(value_of(node, cells[*at]).unwrap_or_default());
+                    let value = spellings("", node, cells[*at]);
+                    whole = Some(value.map_err(|reason| format!("{}: {reason:.200}", self.content))?);
                 }
                 ColumnRole::Unnamed if text.trim().is_empty() => {}
                 ColumnRole::Unnamed => return Err(format!("column {} has a value and no name", at + 1)),
             }
         }
-        if whole.is_some() && fields.keys().any(|name| name != "id") {
+        let object = if whole.is_none() && fields.iter().any(FieldSpellings::has_choice) {
+            choose_fields(self.json, self.content, &fields)?
+        } else {
+            preferred(&fields)
+        };
+        if whole.is_some() && object.as_object().is_some_and(|it| it.keys().any(|name| name != "id")) {
             return Err(format!(
                 "the column {:?} is the whole value, so no field may have one",
                 self.content
@@ -134,7 +145,14 @@ impl ImportColumns {
         if !key.is_empty() {
             line["key"] = Value::Array(key);
         }
-        line[self.content] = whole.unwrap_or(Value::Object(fields));
+        line[self.content] = match whole {
+            // The check of the line looks into an object, and names the field at fault.
+            Some(whole) if whole.has_choice() => {
+                whole.choose_whole(self.json).unwrap_or_else(|_| whole.first())
+            }
+            Some(whole) => whole.first(),
+            None => object,
+        };
         Ok(line.to_string())
     }
 }
@@ -146,46 +164,9 @@ fn field_of(schema: &SchemaNode, column: &str) -> Option<ColumnRole> {
     })
 }
 
-/// Even zeros after a point are refused, because `1.000` may mean a thousand.
-fn check_integer(node: &SchemaNode, text: &str) -> Result<(), String> {
-    match (node.base(), node.parts.first()) {
-        ("option" | "newtype", Some(inner)) => check_integer(inner, text),
-        _ if node.integer().is_some() && !node.is_custom() && text.contains(['.', ',']) => {
-            Err(format!("it takes an integer, so save {text:?} without decimals or groups of digits"))
-        }
-        _ => Ok(()),
-    }
-}
-
-/// `None` leaves the field to its default. A cell that does not fit stays a text, which its type then refuses.
-fn value_of(node: &SchemaNode, cell: Option<&str>) -> Option<Value> {
-    let text = cell.unwrap_or_default();
-    let word = text.trim();
-    let typed = match (node.base(), node.parts.first()) {
-        ("option", Some(inner)) => Some(cell.and_then(|_| value_of(inner, cell)).unwrap_or_default()),
-        ("newtype", Some(inner)) => return value_of(inner, cell),
-        ("text", _) if !node.is_custom() => None,
-        ("char", _) if !text.is_empty() => None,
-        _ if word.is_empty() => return None,
-        ("text", _) => None,
-        ("bool", _) => match word.to_ascii_lowercase().as_str() {
-            "true" | "t" | "yes" | "1" => Some(Value::Bool(true)),
-            "false" | "f" | "no" | "0" => Some(Value::Bool(false)),
-            _ => None,
-        },
-        ("f32" | "f64", _) => {
-            let number = word.parse::<f64>().ok();
-            number.map(|it| Number::from_f64(it).map_or_else(|| it.to_string().into(), Value::Number))
-        }
-        _ if node.integer().is_some() => json_integer(word).map(Value::Number),
-        _ if word.starts_with(['[', '{']) => serde_json::from_str(word).ok(),
-        // A decimal such as 1.50 keeps its digits.
-        (UNCHECKED, _) => {
-            let mut value = serde_json::from_str(word).ok();
-            value.iter_mut().for_each(round_json);
-            value.filter(|it| it.to_string().as_str() == word)
-        }
-        _ => None,
-    };
-    Some(typed.unwrap_or_else(|| text.into()))
+/// Each cell could be within the limits of a line, and all of them together still take the memory.
+fn check_size(cells: &[Option<&str>]) -> Result<(), String> {
+    let nested = || cells.iter().flatten().filter(|it| it.trim_start().starts_with(['[', '{']));
+    let count = |sign: char| nested().map(|it| it.matches(sign).count()).sum::<usize>();
+    if count('{') > OBJECTS_MAX || count(',') > VALUES_MAX { Err(TOO_MANY.to_owned()) } else { Ok(()) }
 }

@@ -13,8 +13,9 @@ use crate::services::entities::entity::{EntityTurn, encoded};
 use crate::services::entities::history::declaration::{BASE_WARNING, DeclaredHistory};
 use crate::services::entities::history::layout::span_without_history;
 use crate::services::entities::import::difference::{PresentValue, ShownChanges, sorted_text};
+use crate::services::entities::import::json_text::parse_line;
 use crate::services::entities::import::line::{
-    LineTarget, LineValue, declared_kind, key_of_line, parse_line, read_line,
+    LineTarget, LineValue, declared_kind, event_number, key_of_line, read_line,
 };
 use crate::services::entities::import::put::{put_state, refusal_of};
 use crate::services::entities::keys::json::key_to_json;
@@ -41,6 +42,8 @@ struct PatchPlan<'a> {
     version: String,
     /// A state comes first.
     puts: Vec<(LineTarget<'a>, LineValue)>,
+    /// That of the state's line.
+    event_number: Option<u64>,
     removals: Vec<Bytes>,
     shown: ShownChanges,
 }
@@ -116,11 +119,17 @@ impl<'a> PatchPlan<'a> {
                     .ok_or("nothing is stored there: check id and key, or create it with --replace")?;
                 line.get_mut(field).map_or(Ok(()), |given| before.complete(given))?;
             }
-            let (target, mut value) = read_line(settings, &turn.name, &line)?;
+            let (target, mut value) = read_line(settings, &turn.name, &mut line)?;
             if let Some(before) = &before {
                 value = value.ordered_like(&before.encoded)?;
             }
-            if !before.as_ref().is_some_and(|it| value.equals(&it.encoded)) {
+            let number = event_number(&line).filter(|it| *it > 0 || before.is_none());
+            plan.event_number = plan.event_number.or(number);
+            let raised = number.filter(|it| *it > turn.event_number);
+            if let Some(number) = raised {
+                plan.shown.add(format!("event number: {} -> {number}", turn.event_number));
+            }
+            if raised.is_some() || !before.as_ref().is_some_and(|it| value.equals(&it.encoded)) {
                 let (after, _) = StoredJson::write(&*value.typed).unwrap_or_default();
                 if let Some(before) = before.as_ref().filter(|_| mode == PatchMode::Merge) {
                     before.check_visible(&value.encoded, &line[field], &after)?;
@@ -156,7 +165,7 @@ impl<'a> PatchPlan<'a> {
         for (target, value) in self.puts {
             match target {
                 LineTarget::State(types) => {
-                    let outcome = put_state(put, types, value, state, turn)?;
+                    let outcome = put_state(put, types, (value, self.event_number), state, turn)?;
                     if !matches!(outcome, LineOutcome::Written) {
                         return Ok(outcome);
                     }

@@ -10,7 +10,8 @@ use crate::actor::EntityTarget;
 use crate::error::{AskError, Cause};
 use crate::services::entities::history::calls::RebuildMode;
 use crate::services::entities::import::calls::lasting_reason;
-use crate::services::entities::import::line::{entity_of_line, parse_line};
+use crate::services::entities::import::json_text::parse_line;
+use crate::services::entities::import::line::entity_of_line;
 use crate::services::entities::messages::import::{LineOutcome, PatchMode, PutLines};
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::transactions::error::TransactionError;
@@ -50,7 +51,7 @@ impl Entities {
         let mut answer = entity.ask(message(false), limit).await.map_err(TransactionError::from);
         if let Ok([LineOutcome::Unclaimed(claims)]) = answer.as_deref() {
             let claims = claims.clone();
-            answer = put_with_claims(self.system(), name, message(true), &claims).await;
+            answer = put_with_claims(self.system(), name, message(true), &claims, Vec::new()).await;
         }
         let mut result = match answer.map(|mut outcomes| outcomes.pop()) {
             Ok(Some(LineOutcome::Compared(report))) => parse_line(&report),

@@ -3,12 +3,17 @@
 use std::any::Any;
 
 use bytes::Bytes;
+use serde_json::Value;
 
 use crate::error::Cause;
 use crate::services::entities::collections::compatibility::mark_key;
 use crate::services::entities::collections::stored_form::split_row_key;
 use crate::services::entities::entity::{EntityTurn, encoded};
-use crate::services::entities::import::line::{LineTarget, LineValue, declared_kind, parse_line, read_line};
+use crate::services::entities::import::json_text::parse_line;
+use crate::services::entities::import::line::{
+    LineTarget, LineValue, declared_kind, event_number, read_line,
+};
+use crate::services::entities::import::omitted_fields::first_reset;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::messages::import::{LineOutcome, PutLines};
 use crate::services::entities::messages::unique_values::claim_of_value;
@@ -35,15 +40,29 @@ pub(crate) fn put_work(
         let (settings, mut outcomes) = (turn.settings.clone(), Vec::new());
         for text in &put.lines {
             let line = refusal.map_or_else(|| parse_line(text), |reason| Err(reason.to_owned()));
-            outcomes.push(match line.and_then(|line| read_line(&settings, &turn.name, &line)) {
-                Err(reason) => LineOutcome::Refused(format!("{reason:.500}")),
-                Ok((LineTarget::State(_), _)) if !turn.actions.is_empty() => return Err(Cause::Decode),
-                Ok((LineTarget::State(types), value)) => match obstacle(&put, &value, present.as_deref()) {
-                    Some(outcome) => outcome,
-                    None => put_state(&put, types, value, state, turn)?,
-                },
+            let read = line.and_then(|mut line| Ok((read_line(&settings, &turn.name, &mut line)?, line)));
+            let ((target, value), line) = match read {
+                Ok(read) => read,
+                Err(reason) => {
+                    outcomes.push(LineOutcome::Refused(format!("{reason:.500}")));
+                    continue;
+                }
+            };
+            outcomes.push(match target {
+                LineTarget::State(_) if !turn.actions.is_empty() => return Err(Cause::Decode),
+                LineTarget::State(types) => {
+                    let number = event_number(&line).filter(|it| *it > 0 || present.is_none());
+                    let raises_number = number.is_some_and(|it| it > turn.event_number);
+                    match obstacle(&put, &line, &value, present.as_deref()) {
+                        Some(LineOutcome::Unchanged) if raises_number => {
+                            put_state(&put, types, (value, number), state, turn)?
+                        }
+                        Some(outcome) => outcome,
+                        None => put_state(&put, types, (value, number), state, turn)?,
+                    }
+                }
                 // It goes on after a miss, so that one read of the disk fetches the blocks of all keys.
-                Ok((LineTarget::Row(collection, key), value)) => put_row(&put, collection, key, &value, turn)
+                LineTarget::Row(collection, key) => put_row(&put, collection, key, (&line, &value), turn)
                     .unwrap_or_else(|fault| {
                         turn.rows.fail(fault);
                         LineOutcome::Unchanged
@@ -66,21 +85,35 @@ pub(super) fn refusal_of(shard: ShardContext<'_>, entity: &str) -> Option<&'stat
 }
 
 /// Why a value does not replace the present one.
-fn obstacle(put: &PutLines, value: &LineValue, present: Option<&[u8]>) -> Option<LineOutcome> {
+fn obstacle(put: &PutLines, line: &Value, value: &LineValue, present: Option<&[u8]>) -> Option<LineOutcome> {
     if value.equals(present?) {
         return Some(LineOutcome::Unchanged);
+    }
+    if let Some(omitted) = line["omitted"].as_array()
+        && let Some(field) = first_reset(omitted, &value.json_of(present?), &value.json_of(&value.encoded))
+    {
+        return Some(LineOutcome::Refused(format!(
+            "--overwrite would reset its field {:.200}, which the line omits: add it, or use `patch`",
+            field.trim_start_matches('.')
+        )));
     }
     let reason = "it exists with other contents, which only --overwrite replaces";
     (!put.overwrites).then(|| LineOutcome::Refused(reason.to_owned()))
 }
 
+/// The state counts as one event, or gets its `number` if that is larger. Only an entity that is not stored may get the number 0.
 pub(super) fn put_state(
     put: &PutLines,
     types: &VersionTypes,
-    mut value: LineValue,
+    (mut value, number): (LineValue, Option<u64>),
     state: &mut dyn Any,
     turn: &mut EntityTurn,
 ) -> Result<LineOutcome, Cause> {
+    // An entity that has only had rows is saved without an event, as by its first row.
+    if number == Some(0) && (types.default)().is_some_and(|default| value.equals(&default)) {
+        turn.imported_number = number;
+        return Ok(LineOutcome::Written);
+    }
     let (stored, mut claims) = (value.stored(), Vec::new());
     let new: &mut dyn Any = &mut *value.typed;
     for unique in UniqueDefinition::declared(&turn.settings, &turn.name) {
@@ -93,6 +126,7 @@ pub(super) fn put_state(
         return Ok(LineOutcome::Unclaimed(claims));
     }
     turn.add_action(EntityAction::State(stored));
+    turn.imported_number = number;
     (types.swap)(state, new);
     Ok(LineOutcome::Written)
 }
@@ -101,7 +135,7 @@ fn put_row(
     put: &PutLines,
     collection: &CollectionDefinition,
     key: Bytes,
-    value: &LineValue,
+    (line, value): (&Value, &LineValue),
     turn: &mut EntityTurn,
 ) -> Result<LineOutcome, RowFault> {
     mark_key(turn, collection.name, collection.key)?;
@@ -113,7 +147,7 @@ fn put_row(
         let read = (collection.read)(split_row_key(key).unwrap_or_default().1, stored, removed);
         read.ok().and_then(|(row, _)| encode_named(&*row, None)).unwrap_or_default()
     });
-    if let Some(outcome) = obstacle(put, value, present.as_deref()) {
+    if let Some(outcome) = obstacle(put, line, value, present.as_deref()) {
         return Ok(outcome);
     }
     turn.rows.write_counted(RowUpdate::Put { key, value: value.stored() });

@@ -46,7 +46,12 @@ mod tests {
     use super::*;
 
     fn line(number: u64, bytes: usize) -> CheckedLine {
-        CheckedLine { entity: format!("user/{}", number % 500), is_row: true, text: "x".repeat(bytes) }
+        CheckedLine {
+            entity: format!("user/{}", number % 500),
+            is_row: true,
+            is_duplicate: false,
+            text: "x".repeat(bytes),
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 pub(crate) mod handle;
 pub(crate) mod host;
+pub(crate) mod imported;
 pub(crate) mod progress;
 mod runner;
 mod running;

@@ -26,6 +26,11 @@ pub(crate) fn is_counter(name: &str) -> bool {
     name.starts_with(MARK)
 }
 
+/// The entity whose count has this name. `None` for a side record.
+pub(crate) fn counted_entity(name: &str) -> Option<&str> {
+    name.strip_prefix(MARK).filter(|entity| !entity.starts_with(':'))
+}
+
 /// The count in such a record. It is too short to be paged out.
 pub(crate) fn count_in(record: &EntityRecord) -> u64 {
     record.read().0.and_then(|count| count.try_into().ok()).map_or(0, u64::from_le_bytes)

@@ -174,7 +174,7 @@ async fn claim_stored(
 }
 
 /// The id of the claim that an owner's state needs, and of the one that it holds.
-async fn read_declared(
+pub(super) async fn read_declared(
     system: &ActorSystem,
     name: &str,
     kind: &str,

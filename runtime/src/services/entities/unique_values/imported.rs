@@ -7,7 +7,7 @@ use crate::services::entities::name::{id_of, kind_of};
 use crate::services::entities::transactions::calls::Transaction;
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::typed::EntityKind;
-use crate::services::entities::unique_values::claim::{claim_call, reference};
+use crate::services::entities::unique_values::claim::{claim_call, read_claim, read_declared, reference};
 
 crate::interface!(ImportedOwnerApi = "synod.unique.imported" { PutLines });
 
@@ -17,17 +17,48 @@ impl EntityKind for ImportedOwnerApi {
     type Ref = ActorRef<Self>;
 }
 
+/// The entity that has a value which an imported state needs.
+pub(crate) struct ClaimHolder {
+    /// The name of the unique value.
+    pub(crate) name: String,
+    /// The id in the value's claim. That entity may have given the value up, while its free is under way.
+    pub(crate) id: Option<String>,
+    /// The same with its kind, if its state has the value.
+    pub(crate) owner: Option<String>,
+}
+
 /// `claims` are those of [`LineOutcome::Unclaimed`].
+pub(crate) async fn find_holders(
+    system: &ActorSystem,
+    entity: &str,
+    claims: &[(String, String)],
+) -> Result<Vec<ClaimHolder>, TransactionError> {
+    let (kind, mut holders) = (kind_of(entity), Vec::new());
+    for (name, claim) in claims {
+        let (id, mut owner) = (read_claim(system, name, claim).await?, None);
+        if let Some(id) = &id
+            && read_declared(system, name, kind, id).await?.0.as_ref() == Some(claim)
+        {
+            owner = Some(format!("{kind}/{id}"));
+        }
+        holders.push(ClaimHolder { name: name.clone(), id, owner });
+    }
+    Ok(holders)
+}
+
+/// `actions` has one for each claim. A missing one is a plain take.
 pub(crate) async fn put_with_claims(
     system: &ActorSystem,
     entity: &str,
     put: PutLines,
     claims: &[(String, String)],
+    actions: Vec<ClaimAction>,
 ) -> Result<Vec<LineOutcome>, TransactionError> {
     let (kind, id, mut calls) = (kind_of(entity), id_of(entity), Vec::new());
+    let mut actions = actions.into_iter();
     for (name, claim) in claims {
         let replace = ClaimAction::Replace { kind: name.clone(), new: Some(claim.clone()) };
-        calls.push(claim_call(None, name, claim, id, ClaimAction::Take));
+        calls.push(claim_call(None, name, claim, id, actions.next().unwrap_or(ClaimAction::Take)));
         calls.push(claim_call(None, kind, id, id, replace));
     }
     let put = reference::<ImportedOwnerApi>(Some(system), kind, id).invoke(put);
