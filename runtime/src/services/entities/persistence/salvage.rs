@@ -56,7 +56,7 @@ impl ShardSalvage {
             match loss {
                 ScanLoss::Block(_, error) if error.kind() != io::ErrorKind::InvalidData => return Err(error),
                 ScanLoss::Block(first, _) => {
-                    self.note(format!("a block of records that begins with {first:?}"))
+                    self.note(format!("a block of records from {first:?} on, perhaps with event numbers"))
                 }
                 ScanLoss::Record(name) if matches!(table.lookup(name), RecordLookup::Known(_)) => {}
                 ScanLoss::Record(name) => self.note(format!("the record {name:?}")),
