@@ -220,6 +220,7 @@ pub use principal::Principal;
 pub use quarantine::list::{SetAsideState, SetAsideWork};
 pub use recovery::coordinator::WithoutReplica;
 pub use recovery::verdict::{LostShard, ShardFate, SurvivingReplica};
+pub(crate) use recovery_epoch::STRIDE as RESTORE_STRIDE;
 #[doc(hidden)]
 pub use refusal_conversion::{NoRefusalConversion, RefusalConversion, RefusalProbe};
 pub use routing::handle::Entities;

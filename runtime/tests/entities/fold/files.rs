@@ -22,6 +22,7 @@ pub(super) struct PointFiles {
     pub(super) base: Vec<u8>,
     pub(super) segments: Vec<Vec<u8>>,
     pub(super) later: Vec<Vec<u8>>,
+    pub(super) skip: Vec<String>,
 }
 
 /// Takes a segment whenever the test asks for one.
@@ -35,7 +36,7 @@ impl PointFiles {
     /// The point of the segment at this position. The segments after it are its later files.
     pub(super) fn at(&self, position: usize) -> Self {
         let (segments, later) = self.segments.split_at(position + 1);
-        Self { base: self.base.clone(), segments: segments.to_vec(), later: later.to_vec() }
+        Self { segments: segments.to_vec(), later: later.to_vec(), ..self.clone() }
     }
 
     pub(super) fn fold(
@@ -56,6 +57,7 @@ impl PointFiles {
 
     fn begin(&self, machines: &ProgramMachines, budget: usize) -> Result<BackupFold, BackupError> {
         let mut fold = BackupFold::within(Arc::new(SimDisk::default()), &[machines], budget)?;
+        fold.leave_at_base(&self.skip);
         for (number, segment) in self.segments.iter().enumerate() {
             fold.add_segment(&mut &segment[..], Path::new(&format!("segment-{number}")))?;
         }

@@ -101,6 +101,9 @@ fn a_program_without_the_machine_or_with_another_update_is_told() {
         assert_eq!(contents(&file).stale, [MACHINE_PART]);
         assert_eq!(machine_in(&file), machine_in(&files.base));
 
+        let skipping = PointFiles { skip: vec![MACHINE_PART.to_owned()], ..files.clone() };
+        assert!(skipping.fold(&machines::<2>(), BUDGETS[2]).unwrap().0 == file);
+
         let (file, report) = files.fold(&machines::<2>(), BUDGETS[2]).unwrap();
         assert_eq!(report.differing, [MACHINE]);
         assert_eq!(contents(&file).differing, [MACHINE]);

@@ -43,7 +43,12 @@ impl Auditor {
         let point = self.place.index().point(at_ms).ok()?;
         let read = |name: &String| self.place.read(name).expect("a listed point has its files").to_vec();
         let (segments, later) = (point.segments.iter().map(read), point.later.iter().map(read));
-        Some(PointFiles { base: read(&point.base), segments: segments.collect(), later: later.collect() })
+        Some(PointFiles {
+            base: read(&point.base),
+            segments: segments.collect(),
+            later: later.collect(),
+            skip: Vec::new(),
+        })
     }
 
     fn budget(&mut self) -> usize {

@@ -89,6 +89,11 @@ impl BackupFold {
         Ok(Self { scratch, spool, memory_bytes, services, point: None, later: LaterHistory::default() })
     }
 
+    /// Keeps these declared state machines as the base has them, and runs none of their code. Other names have no effect.
+    pub fn leave_at_base(&mut self, parts: &[String]) {
+        self.services.retain(|(part, _)| !parts.contains(part) || *part == part_of_service(KV));
+    }
+
     /// Verifies a segment, and takes its entries. Segments may overlap each other and the base. The last one is the point.
     ///
     /// # Errors
@@ -136,7 +141,8 @@ impl BackupFold {
         let mut parts = point.uncovered.clone();
         for part in point.marks.groups.iter().map(|mark| &mark.part) {
             let is_folded = PoolName::is_backup_part(part) || replay_of(&self.services, part).is_some();
-            if !is_folded || point.behind.contains(part) {
+            // A machine that is behind may have been removed, which only the base shows.
+            if !is_folded && !point.behind.contains(part) {
                 add_once(&mut parts, part);
             }
         }
@@ -227,15 +233,13 @@ fn update_contents(
     report: &mut FoldReport,
 ) -> Result<(), BackupError> {
     for mark in &point.marks.groups {
-        if contents.parts.iter().any(|part| part.name == mark.part && mark.section < part.sections) {
-            continue;
-        }
-        if PoolName::is_backup_part(&mark.part) {
+        let is_in_base =
+            contents.parts.iter().any(|part| part.name == mark.part && mark.section < part.sections);
+        if !is_in_base && PoolName::is_backup_part(&mark.part) {
             return Err(BackupError::of(format!("the base lacks shard {} of {}", mark.section, mark.part)));
         }
-        if point.behind.contains(&mark.part) {
-            report.stale.retain(|part| *part != mark.part);
-        } else {
+        // If it is behind and the base lacks it, the program has removed it.
+        if is_in_base == point.behind.contains(&mark.part) {
             add_once(&mut report.stale, &mark.part);
         }
     }
@@ -294,7 +298,10 @@ fn add_once(names: &mut Vec<String>, name: &str) {
 
 fn failed(SectionHeader { part, section }: &SectionHeader, error: &io::Error) -> BackupError {
     let shard = if PoolName::is_backup_part(part) { format!("shard {section} of ") } else { String::new() };
-    BackupError::of(format!("cannot fold {shard}{part}: {error}"))
+    let is_machine = service_of_part(part).is_some_and(|service| service.starts_with(VOTER_MACHINES));
+    let advice =
+        if is_machine { format!(". To keep it as in the base, give `--skip {part}`") } else { String::new() };
+    BackupError::of(format!("cannot fold {shard}{part}: {error}{advice}"))
 }
 
 fn no_scratch(error: io::Error) -> BackupError {

@@ -7,12 +7,9 @@ use std::path::Path;
 use synod_protocols::LogIndex;
 
 use crate::node::KV;
-use crate::services::entities::{LaterErasures, PoolName};
+use crate::services::entities::{LaterErasures, PoolName, RESTORE_STRIDE};
 use crate::services::replicated::part_of_service;
 use crate::storage::{ArchiveReader, BackupReader, SegmentHeader, SegmentReader, is_segment};
-
-/// A restore continues indexes at the next multiple of this.
-const RESTORE_STRIDE: u64 = 1 << 40;
 
 #[derive(Default)]
 pub(super) struct LaterHistory {

@@ -45,7 +45,7 @@ impl SectionFold<'_> {
         let group = group_of(&section.part, section.section);
         let mut shard = ShardReplay::open(self.scratch, group, base, self.memory_bytes)?;
         self.replay(section, shard.index(), &mut |entries| shard.apply(entries))?;
-        self.erased += shard.erase(&self.erasures, (pool, section.section), self.marks.taken_ms)?;
+        self.erased += shard.erase(&mut self.erasures, (pool, section.section), self.marks.taken_ms)?;
         shard.finish(out)
     }
 

@@ -41,6 +41,9 @@ pub(crate) struct LaterErasures {
     entities: BTreeMap<String, LaterErasure>,
     /// A pool, one of its declared unique values, and the kind that declares it.
     unique_values: Vec<(PoolName, String, String)>,
+    /// The pool of the last shard, and its erased entities in the shards that are still to come.
+    sorted_pool: PoolName,
+    by_shard: Vec<Vec<String>>,
 }
 
 struct LaterErasure {
@@ -79,7 +82,7 @@ impl LaterErasures {
             if let ShardChange::Entity { name, deed: EntityAction::Forget(time) } = change
                 && let Some(entity) = name.strip_prefix(TOMBSTONES)
             {
-                let erased_ms = time.parse().unwrap_or_default();
+                let erased_ms = time.parse().map_err(io::Error::other)?;
                 self.add(entity, LaterErasure { pool: pool.clone(), erased_ms, follows_point });
             }
         }
@@ -116,27 +119,26 @@ impl LaterErasures {
 
     /// Applies those that a shard lacks, and gives their number. `at` is its last entry, and `point_ms` the time of the point.
     pub(super) fn apply(
-        &self,
+        &mut self,
         journal: &mut Journal,
         (pool, shard): (&PoolName, u32),
         at: Applied,
         point_ms: u64,
     ) -> io::Result<u64> {
         self.withdraw_messages(journal, point_ms);
-        let (mut erased, shards) = (BTreeSet::new(), journal.shards().max(1));
-        for (entity, erasure) in &self.entities {
-            if erasure.pool == *pool
-                && shard_of(entity.as_bytes(), shards) == shard
-                && erasure.is_missing_in(journal, entity)
-            {
-                let mut changes = vec![erasure_of(entity, erasure.erased_ms)];
-                changes.extend(stored_index_removal(journal.row_view(), entity)?);
-                for name in self.unique_values_of(journal, pool, entity) {
-                    changes.extend(stored_claim_removal(journal.row_view(), entity, name)?);
-                }
-                journal.amend(at, changes);
-                erased.insert(entity.as_str());
+        let mut erased = BTreeSet::new();
+        for entity in self.take_names(pool, shard, journal.shards()) {
+            let erasure = &self.entities[&entity];
+            if !erasure.is_missing_in(journal, &entity) {
+                continue;
             }
+            let mut changes = vec![erasure_of(&entity, erasure.erased_ms)];
+            changes.extend(stored_index_removal(journal.row_view(), &entity)?);
+            for name in self.unique_values_of(journal, pool, &entity) {
+                changes.extend(stored_claim_removal(journal.row_view(), &entity, name)?);
+            }
+            journal.amend(at, changes);
+            erased.insert(entity);
         }
         let intents = intents_without(journal, &|entity| erased.contains(entity));
         journal.amend(at, intents);
@@ -149,6 +151,21 @@ impl LaterErasures {
             erasure.follows_point |= known.follows_point;
         }
         self.entities.insert(entity.to_owned(), erasure);
+    }
+
+    /// The erased entities of one of so many shards. A shard that was never claimed has no number of shards, and no entities.
+    fn take_names(&mut self, pool: &PoolName, shard: u32, shards: u32) -> Vec<String> {
+        if shards == 0 {
+            return Vec::new();
+        }
+        if self.by_shard.is_empty() || self.sorted_pool != *pool {
+            self.sorted_pool = pool.clone();
+            self.by_shard = vec![Vec::new(); shards as usize];
+            for (entity, _) in self.entities.iter().filter(|(_, it)| it.pool == *pool) {
+                self.by_shard[shard_of(entity.as_bytes(), shards) as usize].push(entity.clone());
+            }
+        }
+        self.by_shard.get_mut(shard as usize).map(std::mem::take).unwrap_or_default()
     }
 
     /// The tombstone of a receiver is in another shard, so the clocks decide where the log does not.

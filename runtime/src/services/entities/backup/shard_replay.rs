@@ -79,7 +79,7 @@ impl<'a> ShardReplay<'a> {
     /// Applies the erasures that it lacks, and gives their number. Call it after the last entries.
     pub(crate) fn erase(
         &self,
-        erasures: &LaterErasures,
+        erasures: &mut LaterErasures,
         shard: (&PoolName, u32),
         point_ms: u64,
     ) -> io::Result<u64> {
