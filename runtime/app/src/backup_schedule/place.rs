@@ -6,7 +6,7 @@ use actix_web::web::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use synod::services::backup::{BackupPlace, SEGMENT_FOLDER};
+use synod::services::backup::{BackupPlace, PLACE_FILE, SEGMENT_FOLDER};
 use tokio::sync::mpsc::{self, Receiver};
 
 use super::blocking::{PIECES_MAX, on_thread};
@@ -61,6 +61,9 @@ impl BackupPlace for BackupLocation {
 
 /// Deletes the segments of this cluster that no point needs.
 pub(super) fn prune_segments(location: &BackupLocation, identity: &str) -> Result<(), Failure> {
+    if !location.names(PLACE_FILE)?.iter().any(|name| name.starts_with(PLACE_FILE)) {
+        return Ok(());
+    }
     location.index()?.obsolete(identity).iter().try_for_each(|name| location.remove(name))
 }
 

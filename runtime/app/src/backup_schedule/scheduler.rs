@@ -241,10 +241,14 @@ impl Scheduler {
         }
         let (last, keep, interval_ms) =
             (self.last.unwrap_or(0), self.settings.keep, self.settings.interval_ms);
+        let is_continuous = self.continuous.is_some();
         // Bases after holes must not shorten the history, so age decides up to twice the count.
-        let count_max = if self.continuous.is_some() { keep.saturating_mul(2) } else { keep };
+        let count_max = if is_continuous { keep.saturating_mul(2) } else { keep };
         let location = self.location.clone();
         let prune = move || {
+            if is_continuous && location.index()?.lacks_marker(&identity, last * 1000) {
+                return Ok(());
+            }
             directory.prune(last, count_max)?;
             directory.prune_shared(last, keep, interval_ms)?;
             // Also without the setting, because segments from earlier have data that was erased since.

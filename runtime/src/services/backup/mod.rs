@@ -22,8 +22,8 @@ pub use crate::storage::{
 pub use crate::storage::{GroupMark, LogMarks, SegmentHeader, SegmentReader, is_segment};
 #[doc(hidden)]
 pub use continuous::{
-    BackupPlace, BaseStart, ContinuousBackup, CoveredSpan, FullBackup, NoPoint, PlaceIndex, RestorePoint,
-    SEGMENT_FOLDER,
+    BackupPlace, BaseStart, ContinuousBackup, CoveredSpan, FullBackup, NoPoint, PLACE_FILE, PlaceIndex,
+    RestorePoint, SEGMENT_FOLDER,
 };
 pub use coordinator::{ClusterBackup, ClusterBackupOptions};
 #[doc(hidden)]

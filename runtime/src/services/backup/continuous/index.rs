@@ -199,10 +199,9 @@ impl PlaceIndex {
         let backups = self.backups.iter().filter(|it| it.timeline == Some(timeline));
         let oldest_ms = backups.map(|it| it.taken_ms).min().unwrap_or(0);
         let first_marker = self.markers.iter().find(|it| it.after.timeline == timeline);
-        let head = self.head(timeline).map_or(0, |it| it.id.number);
+        let head = self.head(timeline).map_or(0, |it| it.number);
         let is_obsolete = |id: SegmentId| match first_marker {
-            // The next writer continues from the marks of the last segment.
-            Some(marker) => id.number <= marker.after.number && id.number < head,
+            Some(marker) => id.number <= marker.after.number,
             None => id.time_ms < oldest_ms,
         };
         let segments = self.segments.iter().filter(|it| it.id.timeline == timeline && is_obsolete(it.id));
@@ -214,9 +213,24 @@ impl PlaceIndex {
         segments.map(SegmentName::path).chain(markers.map(BaseMarker::path)).chain(partial).collect()
     }
 
-    /// The last segment of a timeline.
-    pub(super) fn head(&self, timeline: u64) -> Option<SegmentName> {
-        self.segments.iter().rfind(|it| it.id.timeline == timeline).copied()
+    /// Whether a timeline has bases, and its backup that began at `taken_ms` is none. That backup must not replace them.
+    #[must_use]
+    pub fn lacks_marker(&self, timeline: &str, taken_ms: u64) -> bool {
+        let timeline = timeline_of(timeline);
+        let mut bases =
+            self.backups.iter().filter(|it| it.timeline == timeline && self.marker_of(it).is_some());
+        bases.clone().next().is_some() && !bases.any(|it| it.taken_ms == taken_ms)
+    }
+
+    /// The last segment of a timeline. Once all bases are newer than it, only their markers name it.
+    pub(super) fn head(&self, timeline: u64) -> Option<SegmentId> {
+        let ids = self.segments.iter().map(|it| it.id).chain(self.markers.iter().map(|it| it.after));
+        ids.filter(|it| it.timeline == timeline).max()
+    }
+
+    /// `None` if the place lacks it.
+    pub(super) fn segment(&self, id: SegmentId) -> Option<&SegmentName> {
+        self.segments.get(self.position_of(id)?)
     }
 
     /// Whether a segment that continues this one is a point.
@@ -374,7 +388,7 @@ impl PlaceIndex {
 
     /// `id` and its parents, up to the beginning of the chain or to the first one that the place lacks.
     fn ancestors(&self, id: SegmentId) -> impl Iterator<Item = SegmentId> {
-        std::iter::successors(Some(id), move |id| self.segments[self.position_of(*id)?].parent())
+        std::iter::successors(Some(id), move |id| self.segment(*id)?.parent())
     }
 
     fn position_of(&self, id: SegmentId) -> Option<usize> {

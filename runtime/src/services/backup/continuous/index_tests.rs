@@ -187,6 +187,21 @@ fn the_latest_point_is_the_last_one_after_the_clock_was_set_back() {
 }
 
 #[test]
+fn the_last_segment_goes_with_its_base_because_it_may_have_erased_data() {
+    let files = Files::default().chain(1, 0, &[10, 20]).base(20, 35);
+    assert_eq!(short(&files.index().obsolete("1")), " 10 20");
+    let files = files.without_segment(10).without_segment(20);
+    assert_eq!(files.index().head(1), Some(files.segment(20).id));
+    assert_eq!(files.chain(1, 20, &[40]).point(None).unwrap(), "40 = b35 40 |");
+}
+
+#[test]
+fn a_backup_without_a_marker_is_told_from_a_base() {
+    let index = two_bases().unmarked(1, 70).unmarked(2, 80).index();
+    assert!(index.lacks_marker("1", 70) && !index.lacks_marker("1", 30) && !index.lacks_marker("2", 80));
+}
+
+#[test]
 fn a_partial_file_goes_once_its_number_is_taken() {
     let mut files = two_bases();
     let partial = |files: &Files, time_ms| format!("{}.x7.part", files.segment(time_ms).path());
@@ -196,7 +211,7 @@ fn a_partial_file_goes_once_its_number_is_taken() {
 }
 
 #[test]
-fn pruning_takes_no_point_at_any_step_and_keeps_the_last_segment() {
+fn pruning_takes_no_point_at_any_step_and_the_last_segment_stays_known() {
     for seed in 0..100 {
         let (mut rng, mut files) = (Prng::fork(seed, 0), Files::default().chain(1, 0, &[10]).base(10, 15));
         let mut head = 10;
@@ -218,7 +233,7 @@ fn pruning_takes_no_point_at_any_step_and_keeps_the_last_segment() {
             }
             let own_files = |it: Result<String, NoPoint>| it.map(|it| it[..it.find('|').unwrap()].to_owned());
             assert_eq!(points(&files).map(own_files), before.1.map(own_files), "seed {seed}");
-            assert_eq!(files.index().head(1), Some(files.segment(head)), "seed {seed}");
+            assert_eq!(files.index().head(1), Some(files.segment(head).id), "seed {seed}");
         }
     }
 }

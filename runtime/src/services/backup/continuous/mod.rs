@@ -16,6 +16,6 @@ mod status;
 mod writer;
 
 pub use index::{CoveredSpan, FullBackup, NoPoint, PlaceIndex, RestorePoint};
-pub use names::SEGMENT_FOLDER;
+pub use names::{PLACE_FILE, SEGMENT_FOLDER};
 pub use place::BackupPlace;
 pub use service::{BaseStart, ContinuousBackup};

@@ -6,6 +6,8 @@ use std::fmt;
 
 /// The folder of these files in a place. Earlier releases neither list nor prune it.
 pub const SEGMENT_FOLDER: &str = "segments/";
+/// The beginning of the name of the empty file that identifies a place with segments.
+pub const PLACE_FILE: &str = ".segments.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct SegmentId {

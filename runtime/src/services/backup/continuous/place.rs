@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 
 use super::index::{FullBackup, PlaceIndex};
-use super::names::SEGMENT_FOLDER;
+use super::names::{PLACE_FILE, SEGMENT_FOLDER};
 
 /// A folder or a bucket. Names are relative to it.
 pub trait BackupPlace: Send + Sync {
@@ -41,7 +41,7 @@ pub(super) async fn read_chains(place: &dyn BackupPlace) -> io::Result<PlaceInde
 ///
 /// It comes from the first of the empty files `.segments.IDENTITY.TIME.NODE`. The caller adds `TIME.NODE` as `proposal` if there is none.
 pub(super) async fn identify(place: &dyn BackupPlace, identity: &str, proposal: &str) -> io::Result<String> {
-    let prefix = format!(".segments.{identity}.");
+    let prefix = format!("{PLACE_FILE}{identity}.");
     for is_first_look in [true, false] {
         let names = place.list("").await?;
         let stored = names.iter().filter_map(|it| it.strip_prefix(&prefix));

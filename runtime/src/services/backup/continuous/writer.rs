@@ -31,7 +31,7 @@ const PLACE_KEYS: &str = "synod/names/cluster/backup-places/";
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// After so many failed rounds, another node gets the lock. It may reach the hosts and the place that this one does not.
 const FAILURES_MAX: u32 = 3;
-/// The time that other nodes then get to take the lock.
+/// The time that other nodes then get to take the lock. It doubles up to the interval, because each failed round may pause writes.
 const RELEASE_PAUSE: Duration = Duration::from_secs(5);
 /// A node that hangs in a round releases the lock after this time.
 const ROUND_TIME_MAX: Duration = Duration::from_secs(60);
@@ -72,6 +72,8 @@ struct ChainHead {
     id: SegmentId,
     /// `None` if no segment can continue it.
     marks: Option<LogMarks>,
+    /// The fault for which a new chain has to begin.
+    hole: Option<String>,
 }
 
 impl WriterContext {
@@ -86,7 +88,7 @@ impl WriterContext {
         if let Some(head) = head.filter(|_| status.chains == chains) {
             status.note_base(&index, head);
         }
-        Ok(status.head.or(index.head(timeline).map(|it| it.id)))
+        Ok(status.head.or(index.head(timeline)))
     }
 }
 
@@ -188,28 +190,37 @@ impl SegmentWriter {
     /// Ends after the last round of a node that shuts down.
     async fn write_in_turn(&self, log: &LogBackup, name: &str, timeline: u64) {
         let name = format!("synod/backup/segments/{name}");
+        let mut failures = 0_u32;
         loop {
             let mut locking = pin!(self.node.lock(&name));
             let lock = match timeout(TAKEOVER_TIME, &mut locking).await {
                 Ok(lock) => lock,
                 Err(_) => {
                     self.forget_failures();
+                    failures = 0;
                     locking.await
                 }
             };
             // A cluster that refuses the lock, as with full disks, still gets its segments.
-            self.write_while_held(log, lock.ok(), timeline).await;
+            self.write_while_held(log, lock.ok(), timeline, &mut failures).await;
             self.context.status.lock().head = None;
             if *self.context.phase.borrow() != WriterPhase::Running {
                 return;
             }
-            sleep(RELEASE_PAUSE).await;
+            let pause = RELEASE_PAUSE * 2_u32.pow(failures.saturating_sub(FAILURES_MAX).min(10));
+            sleep(pause.min(self.context.interval).max(RELEASE_PAUSE)).await;
         }
     }
 
-    /// Does one round at least.
-    async fn write_while_held(&self, log: &LogBackup, mut lock: Option<Lock>, timeline: u64) {
-        let (mut head, mut failures, mut phase) = (None, 0, self.context.phase.subscribe());
+    /// Does one round at least. `failures` counts the failed rounds since the last good one, over all turns.
+    async fn write_while_held(
+        &self,
+        log: &LogBackup,
+        mut lock: Option<Lock>,
+        timeline: u64,
+        failures: &mut u32,
+    ) {
+        let (mut head, mut phase) = (None, self.context.phase.subscribe());
         loop {
             let (began, is_last) = (Instant::now(), *phase.borrow() != WriterPhase::Running);
             self.context.status.lock().pending_since.get_or_insert(began);
@@ -223,16 +234,16 @@ impl SegmentWriter {
             };
             let next = if let Err(error) = outcome {
                 self.note_failure(&error);
-                failures += 1;
+                *failures += 1;
                 Instant::now() + RETRY_PAUSE
             } else {
                 let mut status = self.context.status.lock();
                 status.pending_since = None;
                 status.failure = None;
-                failures = 0;
+                *failures = 0;
                 began + self.context.interval
             };
-            if is_last || failures == FAILURES_MAX {
+            if is_last || *failures >= FAILURES_MAX {
                 return;
             }
             let _is_due = timeout_at(next, phase.wait_for(|it| *it != WriterPhase::Running)).await.is_err();
@@ -258,7 +269,7 @@ impl SegmentWriter {
             match cut {
                 LogCut::Unchanged => return Ok(()),
                 LogCut::Segment(segment) => return self.store(log, segment, head).await,
-                LogCut::NeedsBase(cause) => self.note_hole(cause),
+                LogCut::NeedsBase(cause) => head.hole = Some(cause),
             }
             head.marks = None;
         }
@@ -268,19 +279,27 @@ impl SegmentWriter {
     async fn read_head(&self, timeline: u64) -> Result<ChainHead, BackupError> {
         let place = &*self.context.place;
         let index = read_chains(place).await.map_err(BackupError::of)?;
-        let Some(last) = index.head(timeline) else {
-            return Ok(ChainHead { id: SegmentId { timeline, number: 0, time_ms: 0 }, marks: None });
+        let Some(id) = index.head(timeline) else {
+            return Ok(ChainHead {
+                id: SegmentId { timeline, number: 0, time_ms: 0 },
+                marks: None,
+                hole: None,
+            });
         };
-        let path = last.path();
-        let beginning = place.get(&path, HEADER_BYTES_MAX).await.map_err(BackupError::of)?;
-        let header = SegmentReader::open(beginning.as_slice(), Path::new(&path));
-        let marks = header.map(|it| it.header().marks.clone());
-        let marks = marks.map_err(|fault| self.note_hole(fault.to_string())).ok();
+        let mut head = ChainHead { id, marks: None, hole: None };
+        // It is pruned if the cluster has been idle since its oldest base. A new chain begins then.
+        if let Some(path) = index.segment(id).map(SegmentName::path) {
+            let beginning = place.get(&path, HEADER_BYTES_MAX).await.map_err(BackupError::of)?;
+            match SegmentReader::open(beginning.as_slice(), Path::new(&path)) {
+                Ok(segment) => head.marks = Some(segment.header().marks.clone()),
+                Err(fault) => head.hole = Some(fault.to_string()),
+            }
+        }
         let mut status = self.context.status.lock();
         status.chains += 1;
-        status.head = Some(last.id);
-        status.note_base(&index, last.id);
-        Ok(ChainHead { id: last.id, marks })
+        status.head = Some(id);
+        status.note_base(&index, id);
+        Ok(head)
     }
 
     /// Stores the segment after `head`. It begins a chain if `head` has no marks.
@@ -305,6 +324,9 @@ impl SegmentWriter {
                 status.chains += 1;
                 status.baseless_since = status.baseless_since.or(status.pending_since);
             }
+        }
+        if let Some(cause) = head.hole.take() {
+            self.note_hole(cause);
         }
         head.id = id;
         log.confirm(head.marks.insert(marks)).await;
