@@ -57,6 +57,7 @@ async fn read(mut segment: BackupSegment) -> (SegmentHeader, u32) {
 async fn begin(log: &LogBackup) -> LogMarks {
     let (header, entries) = read(log.begin().await.expect("all shards have hosts")).await;
     assert_eq!((entries, &header.after.groups), (0, &header.marks.groups));
+    log.confirm(&header.marks).await;
     header.marks
 }
 
@@ -247,4 +248,24 @@ fn one_shard_needs_no_pause_and_two_distant_ones_hold_their_outboxes() {
             assert!(header.is_moment == is_moment && entries > 0, "{header:?}");
         });
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_host_that_cannot_prove_its_tenure_gives_no_mark() {
+    const BANK: Pool = Pool { name: "bank", founders: &NAMES, kinds: &["account"], shards: 1 };
+    pool_site::run(1, &[BANK], |site| async move {
+        let log = site.node(CORE).log_backup("test", LogBackupOptions::default());
+        give(&site.node(CORE), "account/ann", "account/bob").await.unwrap();
+        sleep(SECOND).await;
+        begin(&log).await;
+        // The host still answers the core. For all it knows, the other two have elected another one.
+        for from in NAMES {
+            for to in NAMES.into_iter().filter(|to| *to != from) {
+                site.simulation.cut_path(&named(from), &named(to));
+            }
+        }
+        let cut = log.begin().await;
+        assert!(cut.is_err(), "{cut:?}");
+    });
 }

@@ -68,6 +68,8 @@ struct CutHistory {
     slow: u32,
     /// The stores of registers that hold data.
     used_stores: Vec<String>,
+    /// Those of the last segment. They stay if a member does not list its parts.
+    uncovered: Vec<String>,
 }
 
 impl Node {
@@ -93,7 +95,7 @@ impl Node {
 }
 
 impl LogBackup {
-    /// Begins a chain: takes a cut, moves the pins there, and gives a segment without entries. Its base has to be taken afterwards.
+    /// Begins a chain: takes a cut, and gives a segment without entries. Confirm it like any other, and take its base afterwards.
     ///
     /// # Errors
     /// [`BackupError`] if a shard or the first map does not answer, or a member runs an earlier release.
@@ -103,7 +105,6 @@ impl LogBackup {
         let progress = self.pin(None).await?;
         let empty = LogMarks { timeline: Exports::new_id(&node), ..LogMarks::default() };
         let cut = self.mark(&node, &progress, &empty).await?;
-        self.confirm(&cut.marks).await;
         let after = LogMarks { taken_ms: 0, ..cut.marks.clone() };
         match self.segment(&node, &progress, after, cut).await? {
             LogCut::Segment(segment) => Ok(segment),
@@ -209,27 +210,31 @@ impl LogBackup {
     async fn uncovered(&self, node: &Node, progress: &MemberProgress, marks: &LogMarks) -> Vec<String> {
         let listings = progress.0.iter().map(|(member, _)| timeout(TIMEOUT, parts_at(node, member)));
         let listings = join_all(listings).await;
-        let (mut seen, mut uncovered) = (vec![ENTITIES.to_owned()], Vec::new());
+        let (mut parts, mut empty, mut is_complete) = (BTreeSet::new(), BTreeSet::new(), true);
         for ((member, _), listed) in progress.0.iter().zip(listings) {
-            for name in listed.ok().and_then(Result::ok).unwrap_or_default() {
+            let Ok(Ok(names)) = listed else {
+                is_complete = false;
+                continue;
+            };
+            for name in names {
                 let part = split_variant(&name).0.to_owned();
-                if seen.contains(&part) || marks.index_of(&part, 0).is_some() {
-                    continue;
+                // Every cluster has a store of registers, and few use it. One that nobody can examine counts as used.
+                if part.starts_with(REGISTER_PARTS)
+                    && !empty.contains(&part)
+                    && self.has_registers(node, (member.clone(), name)).await == Some(false)
+                {
+                    empty.insert(part.clone());
                 }
-                let source = (member.clone(), name);
-                // Every cluster has a store of registers, and few use it.
-                let has_data = if part.starts_with(REGISTER_PARTS) {
-                    self.has_registers(node, source).await
-                } else {
-                    Some(true)
-                };
-                if has_data == Some(true) {
-                    uncovered.push(part.clone());
-                }
-                seen.extend(has_data.map(|_| part));
+                parts.insert(part);
             }
         }
-        uncovered
+        let mut history = self.history.lock();
+        if !is_complete {
+            parts.extend(std::mem::take(&mut history.uncovered));
+        }
+        parts.retain(|part| part != ENTITIES && !empty.contains(part) && marks.index_of(part, 0).is_none());
+        history.uncovered = parts.into_iter().collect();
+        history.uncovered.clone()
     }
 
     /// `None` if this member cannot tell.

@@ -22,7 +22,7 @@ use crate::storage::{GroupMark, LogMarks};
 const MARK_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// The members that have answered, this node first, each with its replicas.
+/// The members that have answered, this node first, each with its replicas in the order of their names.
 pub(super) struct MemberProgress(pub(super) Vec<(String, Vec<GroupProgress>)>);
 
 pub(super) struct MarkedCut {
@@ -37,7 +37,9 @@ impl MemberProgress {
     pub(super) fn of<'a>(&'a self, service: &str) -> Vec<(&'a str, &'a GroupProgress)> {
         let mut found = Vec::new();
         for (member, groups) in &self.0 {
-            found.extend(groups.iter().find(|it| it.service == service).map(|it| (member.as_str(), it)));
+            if let Ok(at) = groups.binary_search_by(|it| it.service.as_str().cmp(service)) {
+                found.push((member.as_str(), &groups[at]));
+            }
         }
         found
     }

@@ -62,7 +62,7 @@ pub(crate) enum ExportPiece {
     },
 }
 
-/// Sets or renews the pin of a place on a node. The answer lists its replicas that continuous backups cover.
+/// Sets or renews the pin of a place on a node. The answer lists its replicas that continuous backups cover, sorted by name.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "Vec<GroupProgress>")]
 #[wire(id = "synod.backup.Pin")]

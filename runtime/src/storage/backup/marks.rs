@@ -33,7 +33,8 @@ impl LogMarks {
     /// The mark of a group, if it has one.
     #[must_use]
     pub fn index_of(&self, part: &str, section: u32) -> Option<LogIndex> {
-        self.groups.iter().find(|it| it.part == part && it.section == section).map(|it| it.index)
+        let found = self.groups.binary_search_by(|it| (it.part.as_str(), it.section).cmp(&(part, section)));
+        found.ok().map(|at| self.groups[at].index)
     }
 
     /// Whether both have the same groups in the same order.

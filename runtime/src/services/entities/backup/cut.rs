@@ -205,6 +205,10 @@ async fn cut_with_retries(
             Err(error) => failure = error,
         }
         *slow += u32::from(begun.elapsed() >= limit);
+        if product == CutProduct::Marks {
+            // This cut comes every few seconds, so it rather fails than holds the outboxes for longer.
+            *slow = SLOW_PAUSES_MAX.min(*slow);
+        }
         tracing::debug!(node = %node.name(), %failure, "a cut of the shards is void");
         sleep(limit.min(Duration::from_millis(500))).await;
     }
