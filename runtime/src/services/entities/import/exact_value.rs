@@ -10,7 +10,7 @@ use serde_json::{Number, Value};
 use crate::services::entities::entity::EVENT_BYTES_MAX;
 use crate::services::entities::import::json_text::{digits_of, fields_of, literal_of, without_literals};
 use crate::services::entities::import::postgres::bytes_of;
-use crate::services::entities::import::spelling::respelt;
+use crate::services::entities::import::spelling::{converted, respelt};
 use crate::wire::StoredJson;
 
 /// A float keeps so many digits, and each decimal does.
@@ -32,7 +32,12 @@ pub(super) fn read_exactly(
         Ok(encoded) => encoded,
         Err(_) => {
             *given = respelt(json, name, given)?;
-            read(given)?
+            match read(given) {
+                Ok(encoded) => encoded,
+                Err(reason) => {
+                    return read_with_hidden_floats(json, name, given, removed).unwrap_or(Err(reason));
+                }
+            }
         }
     };
     if !is_delicate(given) || encoded.len() > EVENT_BYTES_MAX {
@@ -56,6 +61,38 @@ pub(super) fn read_exactly(
     }
     *given = without_literals(given);
     Ok(encoded)
+}
+
+/// Inside `flatten`, a type takes `"inf"` or `"NaN"` only if all its other fields are as it writes them. `None` if no field has such a text.
+fn read_with_hidden_floats(
+    json: StoredJson,
+    name: &str,
+    given: &mut Value,
+    removed: &[&str],
+) -> Option<Result<Bytes, String>> {
+    let (mut finite, mut hidden) = (given.clone(), Vec::new());
+    for (field, value) in fields_of(given)? {
+        if let Some(stand_in) = converted(value, |it| is_no_number(it).then(|| 0.5.into())) {
+            finite[field] = stand_in;
+            hidden.push((field.clone(), without_literals(value)));
+        }
+    }
+    hidden.first()?;
+    Some(read_exactly(json, name, &mut finite, removed).and_then(|encoded| {
+        let mut written = written_for(json, &encoded);
+        for (field, value) in hidden {
+            if let Some(fields) = written.as_object_mut() {
+                fields.insert(field.clone(), value.clone());
+            }
+            finite[field] = value;
+        }
+        *given = finite;
+        json.read(name, &written, removed)
+    }))
+}
+
+fn is_no_number(value: &Value) -> bool {
+    matches!(value.as_str(), Some("inf" | "-inf" | "NaN"))
 }
 
 /// Whether it has an element that a type may accept and still change.
@@ -150,7 +187,8 @@ fn check_digits(
     }
     let Some(number) = number_in(given) else { return Ok(()) };
     let stored = number_in(written);
-    let may_round = is_long(given) || (written.is_string() && stored.is_some() && is_delicate(given));
+    let is_decimal = written.is_string() && stored.is_some() && is_delicate(given);
+    let may_round = is_long(given) || is_decimal || is_no_number(written);
     if !may_round || stored.as_ref() == Some(&number) || listed.is_some_and(|it| it.contains(&number)) {
         return Ok(());
     }

@@ -153,9 +153,13 @@ impl FieldSpellings {
             }
         }
         let Some((value, reason)) = first.filter(|_| !self.may_omit) else { return Ok(None) };
-        let lacks_path = reason.starts_with(':') && !self.name.is_empty();
-        let path = if lacks_path { format!(".{:.64}", self.name) } else { String::new() };
-        Err(format!("{path}{reason}{}", advice(value, &mut refusal).unwrap_or_default()))
+        // Inside `flatten`, the reader has passed the field, and gives no path or that of a later one.
+        let field = if self.name.is_empty() { String::new() } else { format!(".{:.64}", self.name) };
+        let reason = match reason.strip_prefix(&field).filter(|rest| rest.starts_with([':', '.', '['])) {
+            Some(rest) => rest,
+            None => &reason[reason.find(": ").unwrap_or_default()..],
+        };
+        Err(format!("{field}{reason}{}", advice(value, &mut refusal).unwrap_or_default()))
     }
 }
 
