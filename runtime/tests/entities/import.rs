@@ -1,6 +1,8 @@
 //! Data leaves a backup as lines of JSON, and enters a cluster through the turns of its entities.
 
+mod event_numbers;
 mod exactness;
+mod overwrite;
 mod patch;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -226,6 +228,7 @@ fn kinds() -> Kinds {
         .entity::<PlacedSample>()
         .entity::<Guest>()
         .entity::<exactness::Sensor>()
+        .entity::<event_numbers::Cashbook>()
         .with_feed("guest")
         .open_to_gateway("sample")
 }

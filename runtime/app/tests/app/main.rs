@@ -11,6 +11,7 @@ mod full_port;
 mod gateway;
 mod greeter;
 mod guest;
+mod import;
 #[cfg(feature = "sim")]
 mod jobs;
 #[cfg(feature = "sim")]

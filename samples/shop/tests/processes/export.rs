@@ -141,6 +141,14 @@ fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
             assert_eq!(site.json(check)["checked"], 2);
         }
     }
+    for (file, command) in [
+        ("id\tpieces\na\\nb\t1\n", check),
+        (r#"{"kind":"stock","id":"a\\nb","state":{}}"#, "import file --check"),
+    ] {
+        save(file.as_bytes());
+        let said = String::from_utf8(site.run(command, Stdio::null()).stderr).unwrap();
+        assert!(said.contains("give --postgres-text"), "{said}");
+    }
     let refuses = |bytes: &[u8], command: &str, cause: &str| {
         save(bytes);
         let said = complaint(&site, command);
@@ -155,6 +163,10 @@ fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
     refuses(b"id,pieces\n", "import file --check", "give --kind");
     refuses(b"id,pieces\na,1\n", &format!("{check} --overwrite"), "no column: add price");
     refuses(b"", "import file --check", "it is empty");
+    refuses(b"PK\x03\x04", check, "save it as CSV");
+    refuses(format!("id{}", ",".repeat(20_000)).as_bytes(), check, "file:1: it has more than 16,384 columns");
+    let objects = format!(r#"{{"kind":"stock","id":"a","state":[{}0]}}"#, "{},".repeat(300_000));
+    refuses(objects.as_bytes(), "import file --check", "file:1: it has more than 2,000,000 values");
     refuses(
         br#"{"export":"end","left_out":{"open workflows":2}}"#,
         "import file --check",

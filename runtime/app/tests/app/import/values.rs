@@ -1,0 +1,149 @@
+//! The check of an import gives each value exactly, or refuses it with its column and what to write.
+
+use serde_json::Value;
+use synod::services::entities::{ImportCheck, ImportColumns};
+use synod_app::prelude::*;
+
+use super::{Customer, with_entities};
+
+const KINDS: [&str; 2] = ["customer", "firm"];
+
+/// The state that a host would store for a line.
+fn state_of(kinds: &Kinds, line: &str) -> Result<Value, String> {
+    let checked = ImportCheck::new(kinds).line(line)?.unwrap().text;
+    assert_eq!(
+        ImportCheck::new(kinds).line(&checked).unwrap().unwrap().text,
+        checked,
+        "a host reads the same"
+    );
+    let sent: Value = serde_json::from_str(&checked).unwrap();
+    Ok(json!(serde_json::from_value::<Customer>(sent["state"].clone()).unwrap()))
+}
+
+fn from_json(kinds: &Kinds, kind: &str, field: &str, json: &str) -> Result<Value, String> {
+    let line = format!(r#"{{"kind":"{kind}","id":1,"state":{{"name":"n","{field}":{json}}}}}"#);
+    Ok(state_of(kinds, &line.replace(r#""name":"n","name""#, r#""name""#))?[field].clone())
+}
+
+fn from_cell(kinds: &Kinds, kind: &str, field: &str, cell: Option<&str>) -> Result<Value, String> {
+    let columns = ImportColumns::new(kinds, kind, None, &["id", field]).unwrap();
+    Ok(state_of(kinds, &columns.line(&[Some("1"), cell])?)?[field].clone())
+}
+
+#[test]
+fn a_decimal_keeps_its_digits_or_is_refused() {
+    let kinds = with_entities(Kinds::default());
+    for (length, scale, last) in (1..=32).flat_map(|it| [(it, 0, "9"), (it, it / 2, "0"), (it, it - 1, "7")])
+    {
+        let all = format!("{}{last}", &"123456789".repeat(4)[..length - 1]);
+        let (whole, fraction) = all.split_at(length - scale);
+        let digits = format!("{whole}.{fraction}").trim_end_matches('.').to_owned();
+        // A decimal has at most 29 digits, but a zero at its end may go.
+        let kept = if length == 30 && last == "0" { &digits[..30] } else { &digits[..] };
+        for (field, json, cell, stored) in [
+            ("balance", "#", "#", json!(kept)),
+            ("balance", "\"#\"", " # ", json!(kept)),
+            ("fees", "[1,#]", "{1,#}", json!(["1", kept])),
+            ("limits", "[#,-1]", "[#,-1]", json!(["-1", kept])),
+        ] {
+            let (json, cell) = (json.replace('#', &digits), cell.replace('#', &digits));
+            for kind in KINDS {
+                for read in
+                    [from_json(&kinds, kind, field, &json), from_cell(&kinds, kind, field, Some(&cell))]
+                {
+                    let is_right = match &read {
+                        Ok(value) => *value == stored,
+                        Err(reason) => length > 28 && reason.starts_with(&format!("state.{field}")),
+                    };
+                    assert!(is_right, "{kind}.{field}: {digits} gives {read:?}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn only_a_float_takes_the_nearest_value() {
+    let (kinds, long) = (with_entities(Kinds::default()), "0.1000000000000000055511");
+    for kind in KINDS {
+        let read = |field: &str, json: &str| from_json(&kinds, kind, field, &json.replace('#', long));
+        assert_eq!(read("score", "#"), Ok(json!(0.1)));
+        assert_eq!(read("prices", r#"{"a":#,"b":2.0}"#), Ok(json!({ "a": long, "b": "2.0" })));
+        assert_eq!(read("meta", "[1.10,1000000000000000000000000000000]"), Ok(json!([1.1, 1e30])));
+        for (field, json) in [("meta", r#"{"a":[#]}"#), ("meta", "123456789012345678901234567890")] {
+            assert!(read(field, json).is_err_and(|it| it.contains("would round")), "{kind}: {json}");
+        }
+        assert!(read("ratio", "1e300").is_err_and(|it| it.starts_with("state.ratio")), "{kind}");
+        assert!(read("big", "1.00000000000000000001").is_err_and(|it| it.starts_with("state.big")));
+    }
+}
+
+#[test]
+fn a_cell_means_the_same_inside_flatten() {
+    let kinds = with_entities(Kinds::default());
+    let texts =
+        ["\"Acme\"", "null", "t", "01067", "1.50", "[1]", "{a}", "\\x41", " a ", "2024-03-04 05:06:07", ""];
+    let mut cases = vec![
+        ("note", None, json!(null)),
+        ("name", None, json!("")),
+        ("big", None, json!(0)),
+        ("big", Some(" +007"), json!(7)),
+        ("active", Some("t"), json!(true)),
+        ("active", Some("1"), json!(true)),
+        ("score", Some("1e+100"), json!(1e100)),
+        ("joined", Some("2024-07-04 05:06:07.123456+02"), json!("2024-07-04T03:06:07.123456Z")),
+        ("seen", Some("2024-03-04 05:06:07"), json!("2024-03-04T05:06:07")),
+        ("born", Some(" 2024-03-04 "), json!("2024-03-04")),
+        ("tags", Some(r#"{1,"a b",NULL,"NULL",""}"#), json!(["1", "a b", null, "NULL", ""])),
+        ("tags", Some("{}"), json!([])),
+        ("grid", Some("{{1,2},{3,4}}"), json!([[1, 2], [3, 4]])),
+        ("flags", Some("{t,f}"), json!([true, false])),
+        ("visits", Some(r#"{"2024-03-04 05:06:07+05:30"}"#), json!(["2024-03-03T23:36:07Z"])),
+        ("prices", Some(r#"{"a": 1.10}"#), json!({ "a": "1.10" })),
+        ("meta", Some(r#""123""#), json!("123")),
+        ("meta", Some("123"), json!(123)),
+        ("meta", Some("{}"), json!({})),
+        ("photo", Some("\\x00ff"), json!([0, 255])),
+        ("plan", Some("paid"), json!("paid")),
+    ];
+    for text in texts {
+        cases.extend(["name", "note"].map(|field| (field, Some(text), json!(text))));
+    }
+    for (field, cell, stored) in cases {
+        for kind in KINDS {
+            assert_eq!(
+                from_cell(&kinds, kind, field, cell).as_ref(),
+                Ok(&stored),
+                "{kind}.{field}: {cell:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_refusal_names_its_column_and_what_to_write() {
+    let kinds = with_entities(Kinds::default());
+    for (field, cell, advice) in [
+        ("balance", "1,5", "like 1234.5, not \"1,5\""),
+        ("score", "1e400", "like 1234.5"),
+        ("big", "1.000", "1.000"),
+        ("active", "maybe", "like true"),
+        ("born", "03/04/2024", "like \"2024-03-04\""),
+        ("joined", "2024-03-04 05:06:07", "like \"2024-03-04T05:06:07Z\""),
+        ("joined", "infinity", "like \"2024-03-04T05:06:07Z\""),
+        ("flags", "[0:1]={t,f}", "like [true]"),
+        ("plan", "gold", "`free` or `paid`"),
+    ] {
+        for kind in KINDS {
+            let reason = from_cell(&kinds, kind, field, Some(cell)).unwrap_err();
+            assert!(
+                reason.starts_with(&format!("state.{field}")) && reason.contains(advice),
+                "{kind}: {reason}"
+            );
+        }
+    }
+    for kind in KINDS {
+        let reason = from_json(&kinds, kind, "name", "5").unwrap_err();
+        assert!(reason.starts_with("state.name") && reason.contains("like \"text\""), "{kind}: {reason}");
+    }
+}
