@@ -14,7 +14,7 @@ use synod::services::ProgramMachines;
 
 use crate::cli::backup::{
     BackupLocation, Description, PointReader, RestoreTime, STANDARD_STREAM, StoredBackup, described,
-    left_out, newest_point, parts_table, utc, warn_of_gaps,
+    left_out, newest_point, parts_table, point_for_cluster, utc, warn_of_gaps,
 };
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json, warn};
@@ -147,9 +147,10 @@ impl RestoreCommand {
         // A fold takes long, so mistakes in the files and directories are told first.
         let nodes = self.nodes(None)?;
         nodes.iter().try_for_each(NodeConfig::has_room_for_restore).map_err(Failure::of)?;
+        let cluster = nodes.first().map_or("", |node| node.cluster.as_str());
         match self.at {
-            Some(at) => Ok(points.fold(at.time_ms())?.0),
-            None => newest_point(&points, nodes.first().map_or("", |node| &node.cluster)),
+            Some(at) => point_for_cluster(&points, at.time_ms(), cluster),
+            None => newest_point(&points, cluster),
         }
     }
 

@@ -118,3 +118,26 @@ fn the_newest_is_a_full_backup_if_that_is_later_than_the_last_point() {
     fs::remove_dir_all(site.path("east")).unwrap();
     assert_eq!(site.json("restore kept --newest --config east.toml")["file"], "kept/later");
 }
+
+#[test]
+#[ignore = "slow"]
+fn an_earlier_full_backup_stands_in_for_a_damaged_one() {
+    let site = Site::new();
+    let bases = || site.names("kept").into_iter().filter(|it| it.ends_with(".backup")).collect::<Vec<_>>();
+    let shop = site.start("east", &[SETTINGS[0], SETTINGS[1], "backup.interval_ms=1000", "backup.keep=1000"]);
+    await_point(&site, &shop);
+    let first = bases().len();
+    until("another full backup follows", || (bases().len() > first).then_some(()));
+    drop(shop);
+    let shop = site.start("east", &SETTINGS);
+    await_point(&site, &shop);
+    shop.ok("POST /stock/batch_init/1/10/1");
+    await_point(&site, &shop);
+    drop(shop);
+
+    let intact = site.json("backup kept --at latest intact");
+    fs::write(site.path("kept").join(bases().last().unwrap()), "damaged").unwrap();
+    fs::remove_dir_all(site.path("east")).unwrap();
+    assert_eq!(site.json("restore kept --newest --config east.toml")["taken_ms"], intact["taken_ms"]);
+    assert_eq!(site.start("east", &[]).ok("GET /stock/find/0")["stock"], 10);
+}

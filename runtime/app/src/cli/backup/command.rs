@@ -23,7 +23,7 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print};
 
 /// An option that requires --at names these too, because clap drops a requirement that conflicts with a given option.
-const NOT_WITH_AT: [&str; 5] = ["all", "skip", "check", "list", "group"];
+const NOT_WITH_AT: [&str; 4] = ["all", "check", "list", "group"];
 
 /// Saves a whole cluster or one map to a file, checks or lists such files, or makes one from a continuous backup.
 ///
@@ -48,7 +48,7 @@ pub struct BackupCommand {
     #[arg(long)]
     all: bool,
     /// Leave this part out of --all, such as service/stock. Repeat this option for each part. With `damaged`, it saves all
-    /// that shards can read, and lists the rest.
+    /// that shards can read, and lists the rest. With --at, the part stays as old as the last full backup.
     #[arg(long, value_name = "PART")]
     skip: Vec<String>,
     /// Check an existing backup, and show what it contains. With --all, a backup of one map fails the check.
@@ -132,8 +132,8 @@ impl BackupCommand {
             Some("--all contains every group: leave out --group, or --all for a backup of that group alone")
         } else if self.all && self.config.is_some() {
             Some("--all needs a running cluster: leave out --config, or --all for one map of a stopped node")
-        } else if !self.skip.is_empty() && (!self.all || self.check) {
-            Some("--skip applies only when you take a backup with --all")
+        } else if !self.skip.is_empty() && (!self.all || self.check) && self.at.is_none() {
+            Some("--skip applies only when you take a backup with --all or --at")
         } else if self.is_stream() && !self.all && !self.check && self.at.is_none() {
             Some("only a backup with --all goes to standard output: add --all, or name a file")
         } else {
@@ -179,7 +179,8 @@ impl BackupCommand {
         let mut destination = self.destination()?;
         let config = self.config.as_deref();
         let location = BackupLocation::of_command(&self.file, config)?;
-        let points = PointReader { location, config, machines, skip: &[], accepts_loss: self.accept_loss };
+        let points =
+            PointReader { location, config, machines, skip: &self.skip, accepts_loss: self.accept_loss };
         let (stored, _) = points.fold(at.time_ms())?;
         let (mut source, bar) = stored.open("writing")?;
         let folded = destination.copy(&mut source, |copied, name| verify(copied, name, &bar))??;

@@ -50,7 +50,13 @@ pub(super) enum ListedHeader {
 impl BackupLocation {
     /// The points of its scheduled backups and its segments. It reads no file.
     pub(crate) fn index(&self) -> Result<PlaceIndex, Failure> {
-        let names = self.names("")?;
+        self.index_without(&[])
+    }
+
+    /// The same as if the `damaged` backups were gone.
+    pub(super) fn index_without(&self, damaged: &[String]) -> Result<PlaceIndex, Failure> {
+        let mut names = self.names("")?;
+        names.retain(|name| !damaged.contains(name));
         let backups = names.iter().filter_map(|name| {
             let (identity, time) = parse_name(name)?;
             let is_complete = names.binary_search(&format!("{name}{MARKER}")).is_err();

@@ -24,7 +24,7 @@ pub(crate) use listing::{
     ListedBackup, ListedState, MARKER, PARTIAL, TAG, after, list, name_suffix, parse_name, tag_of,
 };
 pub(crate) use location::BackupLocation;
-pub(crate) use newest::{newest_complete, newest_point};
+pub(crate) use newest::{newest_complete, newest_point, point_for_cluster};
 pub(crate) use point::PointReader;
 pub(crate) use progress::bar;
 pub use report::utc;

@@ -28,7 +28,7 @@ pub(crate) fn newest_complete<'a>(
 
 /// As [`newest_complete`], but folds the latest point of a continuous backup if no complete backup is newer. Says which it took.
 pub(crate) fn newest_point<'a>(points: &PointReader<'a>, cluster: &str) -> Result<StoredBackup<'a>, Failure> {
-    let (location, latest_ms) = (&points.location, points.latest_ms()?);
+    let (location, latest_ms) = (&points.location, points.covered_ms()?);
     let backups = list(location, &location.names("")?, None)?;
     let (since_ms, skip) = (latest_ms.map_or(0, |it| it + 1), points.skip.iter().cloned().collect());
     if let Some(stored) = newest_since(since_ms, (location, &backups), points.config, cluster, &skip)? {
@@ -38,9 +38,18 @@ pub(crate) fn newest_point<'a>(points: &PointReader<'a>, cluster: &str) -> Resul
     if latest_ms.is_none() {
         return Err(none_complete(&location.path));
     }
-    let (stored, report) = points.fold(None)?;
+    point_for_cluster(points, None, cluster)
+}
+
+/// Folds the last point at or before a time, or the latest point, for nodes whose files have the name `cluster`.
+pub(crate) fn point_for_cluster(
+    points: &PointReader<'_>,
+    at_ms: Option<u64>,
+    cluster: &str,
+) -> Result<StoredBackup<'static>, Failure> {
+    let (location, (stored, report)) = (&points.location, points.fold(at_ms)?);
     if report.header.cluster != cluster {
-        check_one_cluster(location, &backups, &report.header.cluster)?;
+        check_one_cluster(location, &list(location, &location.names("")?, None)?, &report.header.cluster)?;
     }
     Ok(stored)
 }
@@ -99,7 +108,7 @@ fn check_one_cluster(
         {
             let (place, other) = (location.path.display(), other.cluster);
             return Err(Failure::new(format!(
-                "{place}: it has backups of the clusters {cluster:?} and {other:?}: name one file, without --newest"
+                "{place}: it has backups of the clusters {cluster:?} and {other:?}: name one file, without --newest or --at"
             )));
         }
     }

@@ -10,6 +10,8 @@ use synod::services::ProgramMachines;
 use synod::services::backup::{BackupFold, FoldReport, NoPoint, RestorePoint};
 use synod::storage::RealDisk;
 
+use super::description::Description;
+use super::listing::skip_damaged;
 use super::location::BackupLocation;
 use super::progress::steps;
 use super::report::utc_ms;
@@ -29,7 +31,7 @@ pub(crate) struct PointReader<'a> {
     pub(crate) config: Option<&'a Path>,
     /// The declared state machines of each service of the program.
     pub(crate) machines: &'a [&'a ProgramMachines],
-    /// The parts that a restore leaves out, which therefore may stay at the base.
+    /// The parts that stay at the base on purpose.
     pub(crate) skip: &'a [String],
     pub(crate) accepts_loss: bool,
 }
@@ -37,46 +39,54 @@ pub(crate) struct PointReader<'a> {
 impl PointReader<'_> {
     /// Folds the last point at or before a time, or the latest point.
     pub(crate) fn fold(&self, at_ms: Option<u64>) -> Result<(StoredBackup<'static>, FoldReport), Failure> {
-        let mut attempt = 1;
+        let choose = |damaged: &[String]| {
+            self.location.index_without(damaged)?.point(at_ms).map_err(|reason| self.refusal(&reason))
+        };
+        let (mut point, mut damaged, mut attempt) = (choose(&[])?, Vec::new(), 1);
         loop {
-            let point = self.location.index()?.point(at_ms).map_err(|reason| self.refusal(&reason))?;
             self.warn_of_unusable(&point);
-            let failure = match self.fold_point(&point) {
+            point = match self.fold_point(&point) {
                 Ok(folded) => return Ok(folded),
-                Err(failure) => failure,
+                Err(FoldFailure::Unread { name, cause }) if attempt < ATTEMPTS && self.is_gone(&name) => {
+                    warn(&format!("{cause}; it was deleted meanwhile, so the point is chosen again"));
+                    attempt += 1;
+                    choose(&damaged)?
+                }
+                Err(FoldFailure::DamagedBase) => {
+                    damaged.push(point.base.clone());
+                    let other = choose(&damaged)?;
+                    if other.time_ms < point.time_ms {
+                        let (base, time) = (self.location.path.join(&point.base), utc_ms(other.time_ms));
+                        let advice = format!("give --at {time} and lose later writes");
+                        return Err(Failure::at(&base, "do without this damaged backup", advice));
+                    }
+                    other
+                }
+                Err(FoldFailure::Unread { cause, .. } | FoldFailure::Other(cause)) => return Err(cause),
             };
-            if attempt == ATTEMPTS || !failure.file.is_some_and(|name| self.is_gone(name)) {
-                return Err(failure.cause);
-            }
-            warn(&format!("{}; it was deleted meanwhile, so the point is chosen again", failure.cause));
-            attempt += 1;
         }
     }
 
-    /// The time of the latest point, unless that point is only a full backup.
-    pub(super) fn latest_ms(&self) -> Result<Option<u64>, Failure> {
+    /// The last time that the continuous backup covers, if the place has one.
+    pub(super) fn covered_ms(&self) -> Result<Option<u64>, Failure> {
         let index = self.location.index()?;
+        let covered_ms = index.spans().iter().map(|span| span.to_ms).max();
         match index.point(None) {
-            _ if !index.has_segments() => Ok(None),
-            Ok(point) if point.segments.is_empty() => {
-                self.warn_of_unusable(&point);
-                Ok(None)
-            }
-            Ok(point) => Ok(Some(point.time_ms)),
-            Err(NoPoint::Empty) => Ok(None),
-            Err(reason) => Err(self.refusal(&reason)),
+            // No fold follows, which would warn.
+            Ok(point) if Some(point.time_ms) > covered_ms => self.warn_of_unusable(&point),
+            Ok(_) | Err(NoPoint::Empty) => {}
+            Err(reason) => return Err(self.refusal(&reason)),
         }
+        Ok(covered_ms)
     }
 
-    fn fold_point<'p>(
-        &self,
-        point: &'p RestorePoint,
-    ) -> Result<(StoredBackup<'static>, FoldReport), FoldFailure<'p>> {
+    fn fold_point(&self, point: &RestorePoint) -> Result<(StoredBackup<'static>, FoldReport), FoldFailure> {
         let temporary = std::env::temp_dir();
         let unkept = |error: io::Error| Failure::at(&temporary, "fold a backup there (TMPDIR)", error);
         let scratch = ScratchFolder::new(&temporary).map_err(unkept)?;
         let disk = Arc::new(RealDisk::new(scratch.disk()).map_err(unkept)?);
         let mut fold = BackupFold::new(disk, self.machines).map_err(Failure::of)?;
+        fold.leave_at_base(self.skip);
         let (time, count) = (utc_ms(point.time_ms), point.segments.len());
         warn(&format!("the point is {time}, from {} and {count} segments", point.base));
 
@@ -94,7 +104,7 @@ impl PointReader<'_> {
         let written =
             fold.write((&mut source, base.place.as_path()), &mut out, &mut |it| bar.set_position(it));
         bar.finish_and_clear();
-        let report = written.map_err(Failure::of)?;
+        let report = written.map_err(|error| cause_of(&base, Failure::of(error)))?;
         out.flush().map_err(unkept)?;
         drop(out);
         self.check_stale(&report.stale, point)?;
@@ -102,11 +112,7 @@ impl PointReader<'_> {
         Ok((StoredBackup::of_file(&self.location.path, file), report))
     }
 
-    fn add_segments<'p>(
-        &self,
-        fold: &mut BackupFold,
-        point: &'p RestorePoint,
-    ) -> Result<(), FoldFailure<'p>> {
+    fn add_segments(&self, fold: &mut BackupFold, point: &RestorePoint) -> Result<(), FoldFailure> {
         let bar = steps(point.segments.len(), "reading segments");
         for name in bar.wrap_iter(point.segments.iter()) {
             let added = self.read(name, &mut |file, path| fold.add_segment(file, path).map_err(Failure::of));
@@ -119,7 +125,7 @@ impl PointReader<'_> {
         Ok(())
     }
 
-    fn add_later<'p>(&self, fold: &mut BackupFold, point: &'p RestorePoint) -> Result<(), FoldFailure<'p>> {
+    fn add_later(&self, fold: &mut BackupFold, point: &RestorePoint) -> Result<(), FoldFailure> {
         if let Some(name) = &point.missing_later {
             let place = self.location.path.display();
             self.check_lost_erasures(&format!("{place}: the later segment {name} is missing"))?;
@@ -225,23 +231,37 @@ impl PointReader<'_> {
     }
 }
 
-type ParseFile<'a> = dyn FnMut(&mut dyn Read, &Path) -> Result<(), Failure> + 'a;
-
-struct FoldFailure<'a> {
-    cause: Failure,
-    /// The file of the place that could not be read.
-    file: Option<&'a str>,
-}
-
-impl<'a> FoldFailure<'a> {
-    fn in_file(name: &'a str, cause: Failure) -> Self {
-        Self { cause, file: Some(name) }
+/// Verifies the base after a fold has failed.
+fn cause_of(base: &StoredBackup<'_>, failure: Failure) -> FoldFailure {
+    let Ok((mut source, _bar)) = base.open("verifying") else { return failure.into() };
+    match Description::of_cluster(&mut source, &base.place).map_err(skip_damaged) {
+        Err(Ok(())) => FoldFailure::DamagedBase,
+        Ok(_) | Err(Err(_)) => failure.into(),
     }
 }
 
-impl From<Failure> for FoldFailure<'_> {
+type ParseFile<'a> = dyn FnMut(&mut dyn Read, &Path) -> Result<(), Failure> + 'a;
+
+enum FoldFailure {
+    /// This file of the place could not be read.
+    Unread {
+        name: String,
+        cause: Failure,
+    },
+    /// An earlier full backup may lead to the same point.
+    DamagedBase,
+    Other(Failure),
+}
+
+impl FoldFailure {
+    fn in_file(name: &str, cause: Failure) -> Self {
+        Self::Unread { name: name.to_owned(), cause }
+    }
+}
+
+impl From<Failure> for FoldFailure {
     fn from(cause: Failure) -> Self {
-        Self { cause, file: None }
+        Self::Other(cause)
     }
 }
 
