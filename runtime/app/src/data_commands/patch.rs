@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use synod::services::entities::ExportFilter;
 
 use crate::app::App;
-use crate::backup_check::{kinds_for_backup, refuse_pipe};
-use crate::cli::backup::StoredBackup;
+use crate::backup_check::{refuse_pipe, verify_for_program};
+use crate::cli::backup::{StoredBackup, warn_of_damage};
 use crate::cli::connection::{Connection, is_for_another_node};
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json, warn};
@@ -113,8 +113,14 @@ impl PatchCommand {
         refuse_pipe(place)?;
         let unfit = |reason: &str| Failure::at(place, "take the entity from it", printable(reason));
         let stored = StoredBackup::new(place, self.config.as_deref());
-        let (kinds, pool) =
-            kinds_for_backup(app, &stored)?.ok_or_else(|| unfit("this program has no entities"))?;
+        let (contents, kinds) = verify_for_program(app, &stored)?;
+        let (kinds, pool) = kinds.ok_or_else(|| unfit("this program has no entities"))?;
+        if !contents.lost.is_empty() {
+            warn_of_damage(&contents.lost);
+            return Err(unfit(
+                "it lacks damaged data, and a patch would remove the rows that it lacks: use `export` and `import --overwrite`",
+            ));
+        }
         let mut filter = ExportFilter::of_entity(&self.kind, &self.id);
         let (mut backup, bar) = stored.open("counting events")?;
         let counted = kinds.count_events(pool, (&mut backup, place), &mut filter);
