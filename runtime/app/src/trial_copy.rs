@@ -71,8 +71,11 @@ pub(crate) fn open_copy(
 
 /// Creates and locks the file `unfinished`, and removes what an interrupted copy has left.
 fn begin_anew(unfinished: &Path, places: &[Place]) -> Result<File, Failure> {
-    let file = File::create(unfinished).map_err(|error| Failure::at(unfinished, "write it", error))?;
-    if matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
+    // Beside data the file is never created, because another command may just have finished that data.
+    let is_new = places.iter().all(|it| !it.data().exists());
+    let file = File::options().append(true).create(is_new).open(unfinished);
+    let file = file.map_err(|error| Failure::at(unfinished, "write it", error))?;
+    if matches!(file.try_lock(), Err(TryLockError::WouldBlock)) || !unfinished.exists() {
         return Err(Failure::new("--copy-of: another command is making a copy in this --dir"));
     }
     for data in places.iter().map(Place::data).filter(|data| data.exists()) {

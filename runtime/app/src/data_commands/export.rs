@@ -76,7 +76,7 @@ impl ExportCommand {
         }
         if report.left_out.contains_key(DAMAGED) {
             return Err(Failure::new(
-                "the export has all that is readable, and lacks the damaged data that is listed above",
+                "the export has all that is readable, and may lack the damaged data that is listed above",
             ));
         }
         if report.failures.is_empty() {
