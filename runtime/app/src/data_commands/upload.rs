@@ -9,6 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use synod::services::entities::ImportReport;
 use ureq::Agent;
 
 use crate::cli::backup::bar;
@@ -21,8 +22,6 @@ use crate::cli::table::printable;
 const BATCH_MAX: (usize, usize) = (1_024, 2 << 20);
 /// The same for the states that were refused for unique values. In one batch, they can take those from each other.
 const EXCHANGE_MAX: (usize, usize) = (3_000, 4 << 20);
-/// Ends the reason for such a refusal.
-const TAKEN: &str = "belongs to another entity";
 /// Maximum number of unanswered batches. They leave other callers room in the queue of one shard, which takes 4,096 calls.
 const WINDOW: usize = 3;
 /// How long a batch is repeated by default, and how long one request may take.
@@ -124,7 +123,7 @@ impl<'a> ImportUpload<'a> {
                         continue;
                     };
                     if let Some((count, text)) = &mut self.blocked
-                        && reason.ends_with(TAKEN)
+                        && reason.ends_with(ImportReport::TAKEN)
                         && *count < EXCHANGE_MAX.0
                         && text.len() < EXCHANGE_MAX.1
                     {

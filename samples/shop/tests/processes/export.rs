@@ -166,7 +166,7 @@ fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
     refuses(b"PK\x03\x04", check, "save it as CSV");
     refuses(format!("id{}", ",".repeat(20_000)).as_bytes(), check, "file:1: it has more than 16,384 columns");
     let objects = format!(r#"{{"kind":"stock","id":"a","state":[{}0]}}"#, "{},".repeat(300_000));
-    refuses(objects.as_bytes(), "import file --check", "file:1: it has more than 2,000,000 values");
+    refuses(objects.as_bytes(), "import file --check", "file:1: it has more than 1,100,000 values");
     refuses(
         br#"{"export":"end","left_out":{"open workflows":2}}"#,
         "import file --check",

@@ -120,6 +120,44 @@ fn a_cell_means_the_same_inside_flatten() {
     }
 }
 
+/// Like the civil types of jiff, it reads a longer text and keeps its date.
+#[derive(Default, Serialize, Deserialize)]
+struct Invoice {
+    #[serde(deserialize_with = "date_only")]
+    due: String,
+    #[serde(default, alias = "memo", skip_serializing_if = "Option::is_none")]
+    note: Option<String>,
+}
+
+fn date_only<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    Ok(format!("{:.10}", String::deserialize(deserializer)?))
+}
+
+#[entity("invoice", strict)]
+impl Invoice {
+    fn apply(&mut self, (): ()) {}
+
+    pub(crate) fn due(&self) -> String {
+        self.due.clone()
+    }
+}
+
+#[test]
+fn a_time_keeps_its_end_and_a_skipped_field_counts_as_omitted() {
+    let kinds = Kinds::default().entity::<Invoice>();
+    let omitted = |head: &str, state: Value| {
+        let mut check = ImportCheck::new(&kinds);
+        check.guard_omitted_fields(Vec::new());
+        head.lines().for_each(|line| assert!(check.line(line).unwrap().is_none()));
+        let line = check.line(&json!({ "kind": "invoice", "id": 1, "state": state }).to_string());
+        line.map(|it| serde_json::from_str::<Value>(&it.unwrap().text).unwrap()["omitted"].clone())
+    };
+    assert!(omitted("", json!({ "due": "2024-03-04 05:06:07" })).unwrap_err().contains("would drop the end"));
+    assert_eq!(omitted("", json!({ "due": "2024-03-04" })), Ok(json!(["/memo", "/note"])));
+    assert_eq!(omitted("", json!({ "due": "2024-03-04", "memo": "m" })), Ok(Value::Null));
+    assert_eq!(omitted(r#"{"export":"begin"}"#, json!({ "due": "2024-03-04" })), Ok(Value::Null));
+}
+
 #[test]
 fn a_refusal_names_its_column_and_what_to_write() {
     let kinds = with_entities(Kinds::default());

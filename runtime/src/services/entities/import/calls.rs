@@ -18,7 +18,7 @@ use crate::services::entities::messages::unique_values::ClaimAction;
 use crate::services::entities::name::checked_name;
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::transactions::error::TransactionError;
-use crate::services::entities::unique_values::imported::{ClaimHolder, find_holders, put_with_claims};
+use crate::services::entities::unique_values::imported::{ClaimHolder, TAKEN, find_holders, put_with_claims};
 
 /// Maximum number of rows in one turn, and of the bytes of their lines.
 const PAGE_MAX: (usize, usize) = (256, 256 << 10);
@@ -45,6 +45,12 @@ pub struct ImportReport {
     pub unchanged: u64,
     /// The index of each other line, from 0, with the reason.
     pub refused: Vec<(usize, String)>,
+}
+
+impl ImportReport {
+    /// Ends the reason of a state that was refused for a unique value. It may be stored if it is sent together with that value's owner.
+    #[doc(hidden)]
+    pub const TAKEN: &'static str = TAKEN;
 }
 
 /// One state, or rows of one entity that follow each other.

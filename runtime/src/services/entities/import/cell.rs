@@ -56,7 +56,7 @@ pub(super) fn spellings(name: &str, node: &SchemaNode, cell: Option<&str>) -> Re
     Ok(field)
 }
 
-fn unwrapped(node: &SchemaNode) -> &SchemaNode {
+pub(super) fn unwrapped(node: &SchemaNode) -> &SchemaNode {
     node.parts.first().filter(|_| matches!(node.base(), "option" | "newtype")).map_or(node, unwrapped)
 }
 

@@ -16,9 +16,12 @@ use crate::services::entities::jobs::imported::{cancel_exported, stores_jobs};
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::name::kind_of;
+use crate::wire::{SchemaNode, TraceFn, trace_value};
 
 /// Maximum number of items outside entities that a warning names.
 const SKIPPED_MAX: usize = 100;
+const NO_NUMBERS: &str = "the export has rows and no event numbers, so each entity goes on from 1: if release 0.3.0 has written it, \
+    export its backup again with this program";
 const CUT_OFF: &str = "the export is cut off: its last line is missing";
 
 /// The check of one file.
@@ -35,6 +38,10 @@ pub struct ImportCheck<'a> {
     duplicates: Option<u64>,
     /// If lines replace stored values: the columns of their table, whose empty cells may reset a field.
     columns: Option<Vec<String>>,
+    /// Those of the types that such lines have had.
+    schemas: Vec<(TraceFn, SchemaNode)>,
+    has_exported_rows: bool,
+    has_event_numbers: bool,
     /// For the user, if the lines so far may replace states.
     pub overwrite_warning: Option<&'static str>,
     /// For the user: the data outside entities that the lines so far have or name. No import carries it.
@@ -68,6 +75,9 @@ impl<'a> ImportCheck<'a> {
             running_jobs: 0,
             duplicates: None,
             columns: None,
+            schemas: Vec::new(),
+            has_exported_rows: false,
+            has_event_numbers: false,
             overwrite_warning: None,
             skipped: Vec::new(),
         }
@@ -91,6 +101,9 @@ impl<'a> ImportCheck<'a> {
             let count = self.running_jobs;
             warnings
                 .push(format!("{count} running jobs are imported as cancelled: start them under new names"));
+        }
+        if self.has_exported_rows && !self.has_event_numbers {
+            warnings.push(NO_NUMBERS.to_owned());
         }
         if let Some(count @ 1..) = self.duplicates {
             warnings.push(format!("{count} states share a unique value: `synod entities claim` lists them"));
@@ -126,12 +139,14 @@ impl<'a> ImportCheck<'a> {
             self.running_jobs += u64::from(cancel_exported(state));
         }
         let (target, value) = read_line(&kinds.settings, &entity, &mut line)?;
-        let (content, shares) = match &target {
-            LineTarget::Row(_, key) => ("value", self.add("key", key).map(|()| Vec::new())?),
-            LineTarget::State(_) => ("state", self.check_state(&entity, &*value.typed)?),
+        let shares = match &target {
+            LineTarget::Row(_, key) => self.add("key", key).map(|()| Vec::new())?,
+            LineTarget::State(_) => self.check_state(&entity, &*value.typed)?,
         };
+        self.has_exported_rows |= self.is_open && matches!(target, LineTarget::Row(..));
+        self.has_event_numbers |= line.get("event_number").is_some();
         let is_duplicate = !shares.is_empty();
-        for (name, list) in [("omitted", self.omitted(&line[content], &value)), ("shares", shares)] {
+        for (name, list) in [("omitted", self.omitted(&line, &target, &value)), ("shares", shares)] {
             if !list.is_empty() {
                 line[name] = list.into();
             }
@@ -203,12 +218,23 @@ impl<'a> ImportCheck<'a> {
         Ok(shares)
     }
 
-    fn omitted(&self, given: &Value, value: &LineValue) -> Vec<String> {
-        let mut omitted = Vec::new();
-        if let Some(columns) = &self.columns {
-            list_omitted(given, &value.json_of(&value.encoded), "", &mut omitted);
-            omitted.retain(|field| !columns.iter().any(|it| it.trim().eq_ignore_ascii_case(&field[1..])));
-        }
+    fn omitted(&mut self, line: &Value, target: &LineTarget<'_>, value: &LineValue) -> Vec<String> {
+        let Some(columns) = &self.columns else { return Vec::new() };
+        let (given, trace) = match target {
+            LineTarget::State(types) => (&line["state"], Some(types.state)),
+            LineTarget::Row(collection, _) => (&line["value"], collection.rows.last().map(|it| it.trace)),
+        };
+        // An export omits a field only if that is empty, by `skip_serializing_if`.
+        let schema = trace.filter(|_| !self.is_open).map(|trace| {
+            let at = self.schemas.iter().position(|it| std::ptr::fn_addr_eq(it.0, trace));
+            at.unwrap_or_else(|| {
+                self.schemas.push((trace, trace_value("", trace)));
+                self.schemas.len() - 1
+            })
+        });
+        let (schema, mut omitted) = (schema.map(|at| &self.schemas[at].1), Vec::new());
+        list_omitted((given, &value.json_of(&value.encoded)), schema, "", &mut omitted);
+        omitted.retain(|field| !columns.iter().any(|it| it.trim().eq_ignore_ascii_case(&field[1..])));
         omitted
     }
 

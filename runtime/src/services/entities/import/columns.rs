@@ -7,7 +7,7 @@ use crate::services::entities::import::json_text::{OBJECTS_MAX, TOO_MANY, VALUES
 use crate::services::entities::import::line::declared_kind;
 use crate::services::entities::import::spelling::{FieldSpellings, choose_fields, preferred};
 use crate::services::entities::kinds::registry::Kinds;
-use crate::wire::{SchemaNode, StoredJson, UNCHECKED, trace_value};
+use crate::wire::{SchemaNode, StoredJson, UNCHECKED, json_integer, trace_value};
 
 /// The header of a table with the states of one kind, or the rows of one collection.
 pub struct ImportColumns {
@@ -25,6 +25,7 @@ pub struct ImportColumns {
 enum ColumnRole {
     Id,
     KeyPart,
+    EventNumber,
     Field(String, SchemaNode),
     /// The state or value as a whole.
     Whole(SchemaNode),
@@ -67,6 +68,9 @@ impl ImportColumns {
                     Some(ColumnRole::KeyPart)
                 }
                 _ if field.is_some() => None,
+                "event_number" if collection.is_none() && schema.base() == "struct" => {
+                    Some(ColumnRole::EventNumber)
+                }
                 _ if lower == content => Some(ColumnRole::Whole(schema.clone())),
                 // The schema escapes other names. The check of each line finds an unknown one.
                 _ if schema.base() == "struct" && name.is_ascii() && !name.contains(' ') => {
@@ -118,6 +122,8 @@ impl ImportColumns {
                     return Err(format!("id: {text:?} is empty, or has spaces around it"));
                 }
                 ColumnRole::Id => line["id"] = text.into(),
+                ColumnRole::EventNumber if text.trim().is_empty() => {}
+                ColumnRole::EventNumber => line["event_number"] = json_integer(text.trim()).into(),
                 ColumnRole::KeyPart => key.push(cells[*at].map_or(Value::Null, Value::from)),
                 ColumnRole::Field(name, node) => {
                     let field = spellings(name, node, cells[*at]);

@@ -10,7 +10,7 @@ use serde_json::{Number, Value};
 use crate::services::entities::entity::EVENT_BYTES_MAX;
 use crate::services::entities::import::json_text::{digits_of, fields_of, literal_of, without_literals};
 use crate::services::entities::import::postgres::bytes_of;
-use crate::services::entities::import::spelling::{converted, respelt};
+use crate::services::entities::import::spelling::{can_search, converted, respelt};
 use crate::wire::StoredJson;
 
 /// A float keeps so many digits, and each decimal does.
@@ -30,6 +30,7 @@ pub(super) fn read_exactly(
     let first = if is_delicate(given) { read(given) } else { json.read(name, given, removed) };
     let mut encoded = match first {
         Ok(encoded) => encoded,
+        Err(reason) if !can_search(given) => return Err(reason),
         Err(_) => {
             *given = respelt(json, name, given)?;
             match read(given) {
@@ -100,7 +101,9 @@ fn is_delicate(value: &Value) -> bool {
     match value {
         Value::Number(number) => number.is_f64(),
         Value::String(text) => {
-            text.starts_with("\\x") || (text.len() > SAFE_DIGITS && normal(text).is_some())
+            text.starts_with("\\x")
+                || time_parts(text) > 1
+                || (text.len() > SAFE_DIGITS && normal(text).is_some())
         }
         Value::Array(items) => items.iter().any(is_delicate),
         Value::Object(fields) => literal_of(value).is_some() || fields.values().any(is_delicate),
@@ -158,7 +161,7 @@ fn item_at(list: &Value, at: usize) -> &Value {
     list.get(at).unwrap_or(&list[0])
 }
 
-/// `listed` has the written numbers of the enclosing list, because a set has another order.
+/// `listed` has the written numbers and times of the enclosing list, because a set has another order.
 fn check_digits(
     given: &Value,
     written: &Value,
@@ -185,6 +188,12 @@ fn check_digits(
         }
         return Ok(());
     }
+    if let (Some(text), Some(stored)) = (given.as_str(), written.as_str())
+        && (1..time_parts(text)).contains(&time_parts(stored))
+        && !listed.is_some_and(|it| it.contains(text))
+    {
+        return Err(format!(": its type would drop the end of {text:.60}; write it like {stored:.60}"));
+    }
     let Some(number) = number_in(given) else { return Ok(()) };
     let stored = number_in(written);
     let is_decimal = written.is_string() && stored.is_some() && is_delicate(given);
@@ -196,10 +205,22 @@ fn check_digits(
     Err(format!(": its type would round {digits:.60}; write fewer digits, or store it as a text"))
 }
 
+/// How many of a date, a time and an offset a text has.
+fn time_parts(text: &str) -> usize {
+    match text.as_bytes() {
+        [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, _] => 1,
+        [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, _, b' ' | b'T', _, _, b':', rest @ ..] => {
+            2 + usize::from(rest.iter().any(|it| b"+-Z".contains(it)))
+        }
+        _ => 0,
+    }
+}
+
 fn collect_numbers(value: &Value, numbers: &mut BTreeSet<String>) {
     match value {
         Value::Array(items) => items.iter().for_each(|it| collect_numbers(it, numbers)),
         Value::Object(fields) => fields.values().for_each(|it| collect_numbers(it, numbers)),
+        Value::String(text) if time_parts(text) > 1 => numbers.extend([text.clone()]),
         _ => numbers.extend(number_in(value)),
     }
 }

@@ -10,10 +10,10 @@ use crate::wire::json_integer;
 
 const LITERAL: &str = "\0digits";
 /// Maximum number of values in a line, and of the objects and literals among them. An object takes over 600 bytes of memory.
-pub(super) const VALUES_MAX: usize = 2_000_000;
+pub(super) const VALUES_MAX: usize = 1_100_000;
 pub(super) const OBJECTS_MAX: usize = 250_000;
 pub(super) const TOO_MANY: &str =
-    "it has more than 2,000,000 values, or 250,000 objects and decimals: move them into rows of a collection";
+    "it has more than 1,100,000 values, or 250,000 objects and decimals: move them into rows of a collection";
 
 #[derive(Default)]
 struct JsonOutline {
@@ -121,6 +121,14 @@ fn end_of_text(bytes: &[u8], mut at: usize) -> usize {
 fn is_respelt(digits: &str) -> bool {
     let float = || serde_json::from_str::<f64>(digits).ok().and_then(Number::from_f64);
     json_integer(digits).is_none() && float().is_some_and(|it| it.to_string() != digits)
+}
+
+pub(super) fn count_values(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(count_values).sum::<usize>(),
+        Value::Object(fields) => 1 + fields.values().map(count_values).sum::<usize>(),
+        _ => 1,
+    }
 }
 
 fn count_names(value: &Value) -> usize {

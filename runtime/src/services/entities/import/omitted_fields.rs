@@ -2,22 +2,34 @@
 
 use serde_json::Value;
 
+use crate::services::entities::import::cell::unwrapped;
 use crate::services::entities::import::difference::sorted_text;
+use crate::wire::SchemaNode;
 
 /// Maximum number of listed fields in a line.
 const OMITTED_MAX: usize = 1_024;
 
-/// Adds a JSON pointer for each field that a type has written, and that was not given to it.
-pub(super) fn list_omitted(given: &Value, written: &Value, path: &str, found: &mut Vec<String>) {
+/// Adds a JSON pointer for each field that was not given to a type. Where there is no schema, it finds only those that the type has `written`.
+pub(super) fn list_omitted(
+    (given, written): (&Value, &Value),
+    schema: Option<&SchemaNode>,
+    path: &str,
+    found: &mut Vec<String>,
+) {
     let (Some(given), Some(written)) = (given.as_object(), written.as_object()) else { return };
-    // An alias is written under another name.
-    let aliases = given.iter().filter(|(name, it)| !written.contains_key(*name) && !it.is_null()).count();
-    let lacks_fields = written.keys().filter(|name| !given.contains_key(*name)).count() > aliases;
+    let schema = schema.map(unwrapped).filter(|it| it.base() == "struct");
+    let pointer = |name: &str| format!("{path}/{}", name.replace('~', "~0").replace('/', "~1"));
+    for field in schema.iter().flat_map(|it| &it.parts) {
+        if !given.keys().any(|name| field.has_name(&SchemaNode::escaped(name))) {
+            found.extend(field.name.split('|').filter(|name| !written.contains_key(*name)).map(pointer));
+        }
+    }
     for (name, value) in written {
-        let pointer = || format!("{path}/{}", name.replace('~', "~0").replace('/', "~1"));
-        match given.get(name) {
-            Some(inner) if inner.is_object() => list_omitted(inner, value, &pointer(), found),
-            None if lacks_fields && found.len() < OMITTED_MAX => found.push(pointer()),
+        let field = schema.and_then(|it| it.part(&SchemaNode::escaped(name)));
+        let alias = || field?.name.split('|').find_map(|alias| given.get(alias));
+        match given.get(name).or_else(alias) {
+            Some(inner) if inner.is_object() => list_omitted((inner, value), field, &pointer(name), found),
+            None if found.len() < OMITTED_MAX => found.push(pointer(name)),
             Some(_) | None => {}
         }
     }

@@ -5,12 +5,13 @@
 
 use serde_json::{Map, Value};
 
-use crate::services::entities::import::json_text::{digits_of, fields_of, without_literals};
+use crate::services::entities::import::json_text::{count_values, digits_of, fields_of, without_literals};
 use crate::services::entities::import::postgres::CONVERSIONS;
 use crate::wire::{StoredJson, missing_field, round_json};
 
-/// A larger object is a map, and is read only as it stands.
-const FIELDS_MAX: usize = 1_024;
+/// Maximum number of fields, and of all values, for a search in a line of JSON. Each trial copies the values.
+const FIELDS_MAX: usize = 256;
+const SEARCHED_VALUES_MAX: usize = 100_000;
 /// A refusal shows the first of these that the field takes.
 const EXAMPLES: [&str; 9] = [
     r#""text""#,
@@ -49,6 +50,11 @@ pub(super) enum SpellingCondition {
     Required,
 }
 
+/// Whether a value is small enough for [`respelt`].
+pub(super) fn can_search(given: &Value) -> bool {
+    given.as_object().is_none_or(|it| it.len() <= FIELDS_MAX) && count_values(given) <= SEARCHED_VALUES_MAX
+}
+
 /// A value that its type has refused, with the spellings that it takes.
 ///
 /// # Errors
@@ -64,7 +70,6 @@ pub(super) fn respelt(json: StoredJson, name: &str, given: &Value) -> Result<Val
     };
     match fields_of(given) {
         None => spellings("", given).choose_whole(json).map_err(|reason| format!("{name}{reason}")),
-        Some(fields) if fields.len() > FIELDS_MAX => Ok(given.clone()),
         Some(fields) => {
             choose_fields(json, name, &Vec::from_iter(fields.iter().map(|(name, it)| spellings(name, it))))
         }

@@ -17,6 +17,8 @@ impl EntityKind for ImportedOwnerApi {
     type Ref = ActorRef<Self>;
 }
 
+pub(crate) const TAKEN: &str = "belongs to another entity";
+
 /// The entity that has a value which an imported state needs.
 pub(crate) struct ClaimHolder {
     /// The name of the unique value.
@@ -67,7 +69,7 @@ pub(crate) async fn put_with_claims(
         result => return Ok(result?.0),
     };
     let reason = match claims.get(position / 2).filter(|_| position % 2 == 1) {
-        Some((name, _)) => format!("its unique value {name} belongs to another entity"),
+        Some((name, _)) => format!("its unique value {name} {TAKEN}"),
         None => "it has changed meanwhile".to_owned(),
     };
     Ok(vec![LineOutcome::Refused(reason)])
