@@ -19,7 +19,6 @@ use super::status::WriterStatus;
 use crate::node::{BackupError, Node};
 use crate::services::backup::log_backup::{LogBackup, LogBackupOptions};
 use crate::services::backup::segment_source::{BackupSegment, LogCut};
-use crate::services::backup::segment_source::{BackupSegment, LogCut};
 use crate::services::kv::{Call, Consistency, Put};
 use crate::services::locks::Lock;
 use crate::services::members::Cluster;
