@@ -27,7 +27,7 @@ const SHOWN_MAX: u64 = 20;
 /// It checks the whole file first. After an interruption, run it again.
 #[derive(Args, Debug)]
 pub(crate) struct ImportCommand {
-    /// A file, `s3://BUCKET/NAME`, or - for standard input. It may be compressed with gzip.
+    /// A file, `s3://BUCKET/NAME`, or - for standard input.
     file: PathBuf,
     /// The file is CSV with states of this kind. Its header has `id` and the fields.
     #[arg(long)]

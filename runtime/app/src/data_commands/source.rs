@@ -2,7 +2,6 @@
 
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 
-use flate2::read::MultiGzDecoder;
 use synod::services::entities::ImportColumns;
 
 use crate::cli::csv_row::first_field;
@@ -13,9 +12,9 @@ pub(super) const LINE_BYTES_MAX: usize = 8 << 20;
 const HEAD_BYTES: u64 = 64 << 10;
 /// A longer state of a state machine is not parsed, because it may exceed the limits of a line.
 const MACHINE_BYTES_MAX: usize = 256 << 10;
-const GZIP: &[u8] = b"\x1F\x8B";
 /// The first bytes of other files that people try, with the way out.
-const UNREAD_FORMATS: [(&[u8], &str); 6] = [
+const UNREAD_FORMATS: [(&[u8], &str); 7] = [
+    (b"\x1F\x8B", "it is compressed: pipe `gzip -dc FILE` into `import -`"),
     (b"PK\x03\x04", "it is a ZIP archive or a spreadsheet: unpack it, or save it as CSV"),
     (b"\x28\xB5\x2F\xFD", "it is compressed: pipe `zstd -dc FILE` into `import -`"),
     (b"\xFD7zXZ\0", "it is compressed: pipe `xz -dc FILE` into `import -`"),
@@ -46,11 +45,8 @@ pub(super) struct ImportSource<'a> {
 
 impl<'a> ImportSource<'a> {
     pub(super) fn open(mut file: Box<dyn Read + 'a>, escaping: Escaping) -> Result<Self, String> {
-        let mut head = read_head(&mut file)?;
-        if head.starts_with(GZIP) {
-            file = Box::new(MultiGzDecoder::new(Cursor::new(head).chain(file)));
-            head = read_head(&mut file)?;
-        }
+        let mut head = Vec::new();
+        Read::take(&mut file, HEAD_BYTES).read_to_end(&mut head).map_err(unread)?;
         if let Some((_, advice)) = UNREAD_FORMATS.iter().find(|it| head.starts_with(it.0)) {
             return Err((*advice).to_owned());
         }
@@ -209,12 +205,6 @@ impl<'a> ImportSource<'a> {
     fn row(&self) -> &str {
         self.text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n'])
     }
-}
-
-fn read_head(file: &mut dyn Read) -> Result<Vec<u8>, String> {
-    let mut head = Vec::new();
-    Read::take(file, HEAD_BYTES).read_to_end(&mut head).map_err(unread)?;
-    Ok(head)
 }
 
 fn unread(error: io::Error) -> String {

@@ -5,13 +5,10 @@ mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io::Write;
 use std::net::IpAddr;
 use std::process::ExitCode;
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, Utc};
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use rust_decimal::Decimal;
 use serde_json::Value;
 use synod_app::cli::processes::{Place, prepare};
@@ -167,16 +164,11 @@ fn subscribers(mails: &[(&str, &str)]) -> String {
 #[ignore = "slow"]
 async fn a_table_is_read_as_it_was_saved() {
     let site = Site::start().await;
-    let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
-    gzip.write_all(b"id,name\n1,zipped\n").unwrap();
-    let zipped = gzip.finish().unwrap();
-    assert!(!site.import(&zipped[..zipped.len() - 4], "--kind customer"), "it is cut off");
-    assert!(site.import(zipped, "--kind customer"));
     assert!(site.import("name, id, balance, born\n\"a, b\", 2, 1.50, 2024-03-04\n", "--kind customer"));
     assert!(site.import("id,name\r3,\"two\nlines\"\r4,\"CR\rinside\"\r", "--kind customer"));
     assert!(site.import("id\tname\n5\tC:\\\\new\n", "--kind customer"));
     assert!(site.import("id\tname\n6\t\"C:\\\\new\"\\n\n", "--kind customer --postgres-text"));
-    let names = json!(["zipped", "a, b", "two\nlines", "CR\rinside", "C:\\\\new", "\"C:\\new\"\n"]);
+    let names = json!(["a, b", "two\nlines", "CR\rinside", "C:\\\\new", "\"C:\\new\"\n"]);
     assert_eq!(site.column("customer", "name"), names);
 
     // An empty cell may reset a field, and a missing column may not.
