@@ -27,7 +27,7 @@ impl BackupLocation {
     }
 
     /// `config` is the node's file that may have `[backup.s3]`.
-    pub(super) fn of_command(path: &Path, config: Option<&Path>) -> Result<Self, Failure> {
+    pub(crate) fn of_command(path: &Path, config: Option<&Path>) -> Result<Self, Failure> {
         let settings = if is_url(path) { S3Settings::read(config)? } else { S3Settings::default() };
         Self::new(path.to_owned(), &settings).map_err(|reason| Failure::at(path, "read it", reason))
     }
