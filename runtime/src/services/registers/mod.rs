@@ -23,8 +23,8 @@ mod window;
 
 pub(crate) use backup::RegisterBackup;
 pub use error::{RegisterCause, RegisterError};
-pub use handle::{Registers, Written};
 pub(crate) use export::{PART_PREFIX as REGISTER_PARTS, is_empty_frame};
+pub use handle::{Registers, Written};
 pub(crate) use records::StoreRecords;
 pub use status::StoreStatus;
 pub(crate) use stores::register_stores;
