@@ -196,7 +196,10 @@ fn the_advice_for_two_replicas_that_cannot_start_leads_to_a_shard_that_serves() 
 fn a_backup_that_skips_damage_lists_a_record_or_a_shard_and_restores_the_rest() {
     for (place, loss) in [(RECORD, "shard 0: a block of records"), (PROLOGUE, "shard 0: all of it")] {
         run_cluster(&["a"], 1, async |world| {
-            fill(&world).await;
+            // One checksum covers a page, so the neighbours of a small record share its fate.
+            let large = |number| (id_in("text", &format!("large {number}"), 0), vec!["x".repeat(5_000)]);
+            fill(&world).await.edit(&world, (0..8).map(large).collect()).await;
+            seconds(3).await;
             let whole = back_up(&world.node("a"), skipping_damage()).await.unwrap();
             assert!(contents(&whole).lost.is_empty() && contents(&whole).left_out.is_empty());
             damage(&world, "a", place);
