@@ -6,7 +6,6 @@ use std::thread;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
-use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use synod::services::entities::ExportFilter;
 
@@ -98,8 +97,8 @@ impl PatchCommand {
 
     fn line(&self, kind: &str) -> Result<String, Failure> {
         // It stays a text, because a `Value` would round its numbers.
-        let checked = |name: &str, text: &str| match serde_json::from_str::<IgnoredAny>(text) {
-            Ok(IgnoredAny) => Ok(text.replace(['\r', '\n'], " ")),
+        let checked = |name: &str, text: &str| match serde_json::from_str::<Value>(text) {
+            Ok(_) => Ok(text.replace(['\r', '\n'], " ")),
             Err(error) => Err(Failure::new(format!("the {name} is no JSON: {error}"))),
         };
         let value = checked("value", self.value.as_deref().unwrap_or("null"))?;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use synod_macros::boxed;
 use synod_protocols::Outcome;
 use tokio::sync::Semaphore;
@@ -78,12 +79,6 @@ struct PageAnswer {
     holders: Vec<ClaimHolder>,
 }
 
-/// The unique values that a state may have together with other entities.
-#[derive(Default, Deserialize)]
-struct SharedValues {
-    shares: Vec<String>,
-}
-
 /// The fields that route a line, if they are texts without escapes.
 #[derive(Deserialize)]
 struct LineHead<'a> {
@@ -142,11 +137,7 @@ impl ImportCall<'_> {
         let [LineOutcome::Unclaimed(claims)] = &outcomes[..] else {
             return Ok(PageAnswer { outcomes, ..PageAnswer::default() });
         };
-        let SharedValues { shares } = serde_json::from_str(page.lines[0]).unwrap_or_default();
-        let mut actions = Vec::new();
-        for (name, _) in claims {
-            actions.push(if shares.contains(name) { ClaimAction::Share } else { ClaimAction::Take });
-        }
+        let actions = claim_actions(page.lines[0], claims);
         let mut answer = self.claim(page, claims.clone(), actions).await?;
         if self.mode == ImportMode::Overwrite && matches!(answer.outcomes[..], [LineOutcome::Refused(_)]) {
             let _permit = self.transactions.acquire().await;
@@ -194,6 +185,17 @@ impl ImportCall<'_> {
         let lines = page.lines.iter().map(|line| (*line).to_owned()).collect();
         PutLines { lines, overwrites: self.mode == ImportMode::Overwrite, has_claims: false, patch: None }
     }
+}
+
+/// A state shares the unique values that its line lists, and takes the others.
+fn claim_actions(line: &str, claims: &[(String, String)]) -> Vec<ClaimAction> {
+    let line = if line.contains("\"shares\"") { parse_line(line).unwrap_or_default() } else { Value::Null };
+    let mut actions = Vec::new();
+    for (name, _) in claims {
+        let is_shared = line["shares"].as_array().is_some_and(|names| names.iter().any(|it| it == name));
+        actions.push(if is_shared { ClaimAction::Share } else { ClaimAction::Take });
+    }
+    actions
 }
 
 fn pages_of<'a>(lines: &'a str, report: &mut ImportReport) -> Vec<LinePage<'a>> {

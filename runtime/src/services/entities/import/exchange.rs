@@ -1,7 +1,5 @@
 //! Finds the imported states that may take unique values from each other, as two users do who swap their addresses.
 
-use synod_protocols::small_code::CollectMap;
-
 use crate::services::entities::unique_values::imported::ClaimHolder;
 
 /// A state that was refused, because other entities had its unique values.
@@ -11,16 +9,15 @@ pub(super) struct BlockedState<'a> {
     pub(super) holders: Vec<ClaimHolder>,
 }
 
-/// For each state, whether all owners of its values get other ones if these states are stored.
+/// For each state, whether all owners of its values get other ones if these states are stored. A request has at most 4,096.
 pub(super) fn can_move(states: &[BlockedState<'_>]) -> Vec<bool> {
-    let places = states.iter().enumerate().map(|(at, state)| (state.entity, at)).collect_map();
     let (mut stuck, mut waiting) = (Vec::<usize>::new(), vec![Vec::<usize>::new(); states.len()]);
     for (at, state) in states.iter().enumerate() {
         for holder in &state.holders {
             let Some(owner) = &holder.owner else { continue };
-            let gives_up = |giver: &&usize| states[**giver].holders.iter().any(|it| it.name == holder.name);
-            match places.get(owner.as_str()).filter(gives_up) {
-                Some(&giver) => waiting[giver].push(at),
+            let giver = states.iter().position(|it| it.entity == owner);
+            match giver.filter(|giver| states[*giver].holders.iter().any(|it| it.name == holder.name)) {
+                Some(giver) => waiting[giver].push(at),
                 None => stuck.push(at),
             }
         }

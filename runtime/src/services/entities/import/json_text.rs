@@ -3,7 +3,6 @@
 //! `serde_json` makes an `f64` of `1.50`, but only the type of its field shows whether it is a float. So such a number stays in the tree as a
 //! *literal*: an object whose only field has the digits. A literal survives being written and parsed again.
 
-use serde::de::IgnoredAny;
 use serde_json::{Map, Number, Value};
 
 use crate::wire::json_integer;
@@ -29,7 +28,7 @@ pub(super) fn parse_line(text: &str) -> Result<Value, String> {
     let marked = if outline.marked.is_empty() { text } else { &outline.marked };
     let value: Value = serde_json::from_str(marked).map_err(|error| {
         // The columns of the marked text differ.
-        let error = serde_json::from_str::<IgnoredAny>(text).err().unwrap_or(error);
+        let error = serde_json::from_str::<Value>(text).err().unwrap_or(error);
         format!("it is no JSON: {error}").replace(" at line 1 column", " at column")
     })?;
     if count_names(&value) < outline.names {
@@ -119,7 +118,7 @@ fn end_of_text(bytes: &[u8], mut at: usize) -> usize {
 
 /// Whether it is a number that `serde_json` would write with other digits.
 fn is_respelt(digits: &str) -> bool {
-    let float = || serde_json::from_str::<f64>(digits).ok().and_then(Number::from_f64);
+    let float = || digits.parse::<Number>().ok()?.as_f64().and_then(Number::from_f64);
     json_integer(digits).is_none() && float().is_some_and(|it| it.to_string() != digits)
 }
 
