@@ -210,7 +210,7 @@ fn hash_snapshots(snapshots: &SnapshotState, naming: Naming<'_>, into: &mut impl
         // It matters only beside snapshots of megabytes, which no model has.
         log_bytes: _,
         // No model pins a log.
-        first_base: _,
+        first_index: _,
         pin: _,
         has_pin_moved: _,
         counted_from,

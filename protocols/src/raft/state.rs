@@ -137,8 +137,8 @@ pub(crate) struct SnapshotState {
     pub(crate) bytes: u64,
     /// Estimated bytes of the applied entries that are still in the log.
     pub(crate) log_bytes: u64,
-    /// The base of the log when this machine started.
-    pub(crate) first_base: LogIndex,
+    /// The last index of the snapshot from which this machine started.
+    pub(crate) first_index: LogIndex,
     /// In a box, because most of a node's thousands of groups have none.
     pub(crate) pin: Option<Box<LogPin>>,
     /// Whether the pin has changed since the last timeout.

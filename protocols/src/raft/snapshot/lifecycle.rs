@@ -30,7 +30,7 @@ impl SnapshotState {
             index,
             bytes: 0,
             log_bytes: 0,
-            first_base: index,
+            first_index: index,
             pin: None,
             has_pin_moved: false,
             counted_from: index,

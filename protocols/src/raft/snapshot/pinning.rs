@@ -20,9 +20,9 @@ impl Raft {
     #[doc(hidden)]
     #[must_use]
     pub fn retained_bytes(&self, index: LogIndex) -> u64 {
-        let base = self.log.base().index;
-        // Until the first compaction, the disk also has the entries that an earlier process kept below the base.
-        let index = if base == self.snapshots.first_base { index } else { index.max(base) };
+        let base = self.log.base().index.max(self.snapshots.first_index);
+        // An earlier process may have kept entries below its snapshot. They count with the mean size of the later ones.
+        let index = if base == self.snapshots.first_index { index } else { index.max(base) };
         let entries_after = |index: LogIndex| u128::from(self.applying.issued.0.saturating_sub(index.0));
         let bytes = u128::from(self.snapshots.log_bytes) * entries_after(index) / entries_after(base).max(1);
         u64::try_from(bytes).unwrap_or(u64::MAX)

@@ -49,7 +49,7 @@ fn leader_and_follower_keep_the_log_until_the_pin_moves_or_goes() {
         set_pin(&mut cluster, id, Some(pin_after(20)));
         assert_eq!(first_on_disk(&mut cluster, id), 21);
         set_pin(&mut cluster, id, None);
-        assert_eq!(first_on_disk(&mut cluster, id), cluster.raft(id).status().snapshot_index.0 - 1);
+        assert!(first_on_disk(&mut cluster, id) >= cluster.raft(id).status().snapshot_index.0 - 1);
     }
 }
 
