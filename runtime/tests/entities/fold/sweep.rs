@@ -18,6 +18,7 @@ use crate::entities::sim_place::{SimPlace, SimSchedule};
 use crate::entities::sweep::trouble_while_shards_move;
 use crate::entities::world::{NAMES, TIMEOUT, World, run_cluster, with_run_seeds};
 use crate::seeds::seeds_or;
+use crate::sim_nodes::poll_until;
 
 const SECOND: Duration = Duration::from_secs(1);
 const SCHEDULE: SimSchedule =
@@ -84,8 +85,13 @@ impl Auditor {
         }
     }
 
-    async fn step(&mut self, world: &World) {
+    /// The place is down, slow and failing, or well.
+    fn disturb_place(&mut self) {
         self.place.set_down(self.rng.chance(0.2));
+        self.place.set_failures(self.rng.next_u64(), if self.rng.chance(0.4) { 10 } else { 0 });
+    }
+
+    async fn step(&mut self, world: &World) {
         let mut options = ClusterBackupOptions::default();
         options.timeout = 5 * SECOND;
         if let Ok(full) = back_up(&world.node("writer"), options).await {
@@ -94,8 +100,11 @@ impl Auditor {
         // An erasure makes all hosts purge. This entity has no money.
         let visitor = format!("visitor {}", self.rng.below(3));
         let _ = world.entities().erase("saver", &visitor, SECOND).await;
-        sleep(self.rng.duration(SECOND, 3 * SECOND)).await;
-        self.compare();
+        // The latest point soon has a newer base.
+        for _ in 0..self.rng.between(1, 3) {
+            sleep(SECOND).await;
+            self.compare();
+        }
         self.fold_random_point();
     }
 }
@@ -118,7 +127,7 @@ async fn audit(world: &World, seed: u64) {
         shared.attach(node, SCHEDULE);
     });
     NAMES.iter().for_each(|name| place.attach(&world.node(name), SCHEDULE));
-    place.set_failures(seed, 10);
+    poll_until(SECOND, &|| !place.index().spans().is_empty()).await;
     let rng = Prng::fork(seed, 300);
     let mut auditor =
         Auditor { place: place.clone(), rng, waiting: Vec::new(), compared: 0, folded: Vec::new() };
@@ -129,6 +138,7 @@ async fn audit(world: &World, seed: u64) {
     };
     let auditing = async {
         while !is_over.get() {
+            auditor.disturb_place();
             auditor.step(world).await;
         }
     };
@@ -137,8 +147,11 @@ async fn audit(world: &World, seed: u64) {
     world.simulation.weather(NetworkConfig::calm());
     place.set_down(false);
     place.set_failures(seed, 0);
+    println!("seed {seed}: {} folds and {} comparisons under faults", auditor.folded.len(), auditor.compared);
     sleep(TIMEOUT).await;
-    auditor.compare();
+    for _ in 0..3 {
+        auditor.step(world).await;
+    }
     clients.stop().await;
     let expected = (balances(world).await, turnover(world).await);
     sleep(TIMEOUT).await;
