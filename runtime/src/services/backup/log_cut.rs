@@ -5,17 +5,20 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use synod_protocols::LogIndex;
 use synod_protocols::raft::Restoration;
 use synod_protocols::small_code::SortCold;
+use synod_protocols::{LogIndex, NodeId};
 use tokio::time::{Instant, sleep};
 
 use crate::boxed_join::join_all;
 use crate::node::{BackupError, KV, Node};
-use crate::services::backup_parts::messages::{GroupProgress, MarkGroup};
-use crate::services::backup_parts::remote_export::server;
+use crate::services::backup_parts::messages::GroupProgress;
 use crate::services::entities::{PoolName, mark_shards};
-use crate::services::replicated::{VOTER_MACHINES, part_of_service, service_of_part};
+use crate::services::hosting::members_by_id;
+use crate::services::replicated::{
+    ActorForwarder, Forward, LeaderReply, LeaderRequest, Proof, VOTER_MACHINES, part_of_service,
+    service_of_part,
+};
 use crate::storage::{GroupMark, LogMarks};
 
 /// How long a group may take to find its leader.
@@ -129,13 +132,16 @@ fn is_machine(part: &str) -> bool {
 /// The commit index of a service. `None` if no leader answers in time.
 async fn mark_service(node: &Node, progress: &MemberProgress, part: &str) -> Option<LogIndex> {
     let service = service_of_part(part)?;
-    let (replicas, until) = (progress.of(service), Instant::now() + MARK_TIMEOUT);
-    while !replicas.is_empty() && Instant::now() < until {
-        for (member, _) in &replicas {
-            let (server, request) =
-                (server(node.system(), member), MarkGroup { service: service.to_owned() });
-            if let Ok(Some(index)) = server.ask(request).deadline(MARK_TIMEOUT).await {
-                return Some(LogIndex(index));
+    let members = members_by_id(progress.of(service).into_iter().map(|(member, _)| member)).ok()?;
+    let ids: Vec<NodeId> = members.keys().copied().collect();
+    let replicas = ActorForwarder::new(node.system().clone(), service, members);
+    let until = Instant::now() + MARK_TIMEOUT;
+    while !ids.is_empty() && Instant::now() < until {
+        for id in &ids {
+            // The round proves that no other leader has committed more.
+            let reply = replicas.ask(*id, LeaderRequest::ReadIndex(Proof::Round), MARK_TIMEOUT).await;
+            if let Ok(LeaderReply::Index(index)) = reply {
+                return Some(index);
             }
         }
         sleep(RETRY_DELAY).await;

@@ -1,4 +1,4 @@
-//! A node's answers to a continuous backup: it pins its logs, marks the groups that it leads, and exports their entries.
+//! A node's answers to a continuous backup: it pins its logs, and exports their entries.
 
 use std::io;
 use std::time::Duration;
@@ -13,9 +13,8 @@ use tokio::time::{Instant, sleep};
 use crate::address::MachineId;
 use crate::node::{BackupPart, Node};
 use crate::services::backup_parts::exports::{ExportServer, Exports};
-use crate::services::backup_parts::messages::{EntriesAnswer, MarkGroup, OpenEntries, PinLogs};
+use crate::services::backup_parts::messages::{EntriesAnswer, OpenEntries, PinLogs};
 use crate::services::backup_parts::pin_upkeep::pin_logs;
-use crate::services::replicated::{Audience, LeaderReply, LeaderRequest, Proof};
 use crate::storage::{SegmentEncoder, Store};
 
 /// How long a replica may take to get and sync the marked entry. Then another one is asked.
@@ -29,19 +28,6 @@ impl Handler<PinLogs> for ExportServer {
 
     fn handle(&mut self, request: PinLogs, _: &mut Context<Self>) -> Self::Result {
         MessageResult(Node::around(&self.system).map(|node| pin_logs(&node, request)).unwrap_or_default())
-    }
-}
-
-impl Handler<MarkGroup> for ExportServer {
-    type Result = ResponseFuture<Option<u64>>;
-
-    fn handle(&mut self, MarkGroup { service }: MarkGroup, _: &mut Context<Self>) -> Self::Result {
-        let replica = Node::around(&self.system).and_then(|node| node.replicas().replica(&service));
-        Box::pin(async move {
-            // The round proves that no other leader has committed more.
-            let reply = replica?.answer(Audience::Members, LeaderRequest::ReadIndex(Proof::Round)).await;
-            if let Ok(LeaderReply::Index(index)) = reply { Some(index.0) } else { None }
-        })
     }
 }
 

@@ -96,14 +96,6 @@ pub(crate) struct GroupProgress {
     pub(crate) applied: u64,
 }
 
-/// Asks for the commit index of a service. The answer is `None` unless the node leads it.
-#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
-#[rtype(result = "Option<u64>")]
-#[wire(id = "synod.backup.Mark")]
-pub(crate) struct MarkGroup {
-    pub(crate) service: String,
-}
-
 /// Asks a node to prepare committed entries as the export `(id, slot)`. The answer is `None` if its replica is behind.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "Option<EntriesAnswer>")]
@@ -130,7 +122,7 @@ pub(crate) enum EntriesAnswer {
 
 interface!(
     pub(crate) ExportApi = "synod.backup" {
-        ListParts, OpenExport, ReadExport, LeaseExports, PinLogs, MarkGroup, OpenEntries
+        ListParts, OpenExport, ReadExport, LeaseExports, PinLogs, OpenEntries
     }
 );
 
