@@ -6,8 +6,10 @@ use synod_protocols::small_code::SortCold;
 
 use super::names::{BaseMarker, SEGMENT_FOLDER, SegmentId, SegmentName, parse_partial, timeline_of};
 
+/// A cluster is idle if its last segment is so much older than its oldest backup.
+const IDLE_MS: u64 = 600_000;
+
 /// A backup that a schedule has written.
-#[derive(Clone, Debug)]
 pub struct FullBackup {
     name: String,
     timeline: Option<u64>,
@@ -77,7 +79,6 @@ pub enum NoPoint {
 }
 
 /// The points that one listing of a place shows.
-#[derive(Debug)]
 pub struct PlaceIndex {
     backups: Vec<FullBackup>,
     /// In the order of their ids.
@@ -90,7 +91,6 @@ pub struct PlaceIndex {
     points: Vec<IndexedPoint>,
 }
 
-#[derive(Clone, Copy, Debug)]
 struct IndexedPoint {
     timeline: u64,
     time_ms: u64,
@@ -100,7 +100,7 @@ struct IndexedPoint {
 }
 
 /// A position in a list of the index.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 enum PointSource {
     Backup(usize),
     Segment(usize),
@@ -200,11 +200,15 @@ impl PlaceIndex {
         let oldest_ms = backups.map(|it| it.taken_ms).min().unwrap_or(0);
         let first_marker = self.markers.iter().find(|it| it.after.timeline == timeline);
         let head = self.head(timeline).map_or(0, |it| it.number);
-        let is_obsolete = |id: SegmentId| match first_marker {
-            Some(marker) => id.number <= marker.after.number,
-            None => id.time_ms < oldest_ms,
+        // The next writer needs the marks of the last segment. That goes only if it may have erased data, and the cluster is idle.
+        let is_kept = |it: &SegmentName| {
+            it.id.number == head && (it.parent_ms == 0 || oldest_ms.saturating_sub(it.id.time_ms) < IDLE_MS)
         };
-        let segments = self.segments.iter().filter(|it| it.id.timeline == timeline && is_obsolete(it.id));
+        let is_obsolete = |it: &SegmentName| match first_marker {
+            Some(marker) => it.id.number <= marker.after.number && !is_kept(it),
+            None => it.id.time_ms < oldest_ms,
+        };
+        let segments = self.segments.iter().filter(|it| it.id.timeline == timeline && is_obsolete(it));
         let markers = self.unused_markers.iter();
         let markers = markers.filter(|it| it.after.timeline == timeline && it.ended_ms < oldest_ms);
         let partial =

@@ -187,8 +187,15 @@ fn the_latest_point_is_the_last_one_after_the_clock_was_set_back() {
 }
 
 #[test]
-fn the_last_segment_goes_with_its_base_because_it_may_have_erased_data() {
+fn the_last_segment_goes_only_if_it_has_entries_and_the_cluster_is_idle() {
+    let idle = |mut files: Files| {
+        files.backups[0].2 += 600_000;
+        files
+    };
+    assert!(idle(Files::default().chain(1, 0, &[10]).base(10, 15)).index().obsolete("1").is_empty());
     let files = Files::default().chain(1, 0, &[10, 20]).base(20, 35);
+    assert_eq!(short(&files.index().obsolete("1")), " 10");
+    let files = idle(files);
     assert_eq!(short(&files.index().obsolete("1")), " 10 20");
     let files = files.without_segment(10).without_segment(20);
     assert_eq!(files.index().head(1), Some(files.segment(20).id));

@@ -19,7 +19,7 @@ pub(super) struct SegmentId {
 }
 
 /// `TIMELINE.NUMBER.TIME.PARENT_TIME.segment`
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub(super) struct SegmentName {
     pub(super) id: SegmentId,
     /// 0 in the first segment of a chain.
@@ -27,7 +27,6 @@ pub(super) struct SegmentName {
 }
 
 /// `TIMELINE.NUMBER.TIME.END_TIME.BASE.base`
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct BaseMarker {
     /// A segment that was stored before the base began.
     pub(super) after: SegmentId,

@@ -1,9 +1,9 @@
 //! The service of a continuous backup on one node: it runs the writer, reports on it, and links full backups to the segments.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, io};
 
 use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
@@ -140,11 +140,5 @@ impl Service for ContinuousBackup {
 
     fn end(&self) {
         self.context.phase.send_replace(WriterPhase::Ended);
-    }
-}
-
-impl fmt::Debug for ContinuousBackup {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ContinuousBackup").field("interval", &self.context.interval).finish_non_exhaustive()
     }
 }
