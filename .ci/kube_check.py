@@ -8,13 +8,13 @@ import json
 import re
 import socket
 import sys
-import time
 from pathlib import Path
 
 from kube_cluster import MACHINES, ControlPlane, LocalPod
 from kube_rollouts import HookJob, check_rollouts, recreate, terminating
 from s3_store import Store
 from sandbox import TIMEOUT_SECONDS, Sandbox, request, sandbox
+from shop_backup import await_point
 
 DEPLOY = Path(__file__).resolve().parent.parent / "deploy"
 SHOP = "shop deploy/helm -f deploy/helm/examples/shop.yaml"
@@ -215,15 +215,12 @@ def small_shop(box: Sandbox, plane: ControlPlane, store: Store) -> None:
     token = (box.folder / "shop-keys/operator.token").read_text()
     box.succeeds(f"synod backup s3://backups/first/unsold.backup --all --addr {voter.host}:8080", **voter.env, SYNOD_TOKEN=token)
     call(box, pods, "POST /orders/checkout/0")
-    sold_ms = time.time() * 1000
 
-    def is_saved() -> bool:
-        # An idle cluster takes no point.
-        call(box, pods, "POST /payment/create_user")
+    def latest_point() -> float:
         lines = box.run("synod backup s3://backups/first --list --json", **voter.env).splitlines()
-        return any(it["state"] == "covered" and it["to_ms"] > sold_ms for it in map(json.loads, lines))
+        return max(int(it.get("to_ms", 0)) for it in map(json.loads, lines)) / 1000
 
-    box.until("a segment with the sale", is_saved)
+    await_point(box, latest_point, lambda: call(box, pods, "POST /payment/create_user"))
     box.kill(*pods)
 
 

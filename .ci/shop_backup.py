@@ -16,7 +16,7 @@ import os
 import shutil
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from statistics import median
@@ -67,14 +67,7 @@ class SavedShop(Shop):
         return max((int(it["to_ms"]) for it in map(json.loads, self.listed().splitlines()) if it["state"] == "covered"), default=0) / 1000
 
     def await_saved(self) -> None:
-        """Waits for a point with all earlier writes. An idle cluster takes no point, so this writes too."""
-        now = time.time()
-
-        def is_saved() -> bool:
-            self.post("/payment/create_user")
-            return self.latest_point() > now
-
-        self.box.until("a new point", is_saved)
+        await_point(self.box, self.latest_point, lambda: self.post("/payment/create_user"))
 
     def audit(self) -> int:
         """The number of checkouts, once those that were open at the restored point have ended."""
@@ -111,6 +104,22 @@ def saved_shop(options: argparse.Namespace, interval: int) -> Iterator[SavedShop
         yield SavedShop(box, "s3://backups/shop" if options.s3 else "backups", interval, options.shards)
 
 
+def await_point(box: Sandbox, latest: Callable[[], float], write: Callable[[], object]) -> tuple[float, float]:
+    """Waits for a point with all earlier writes, and gives the times of a point before it and of itself.
+
+    An idle cluster takes no point, so this writes. The time of a point is the end of its cut, so the first new one may lack some.
+    """
+    def point_after(start: float) -> float:
+        def is_listed() -> float | None:
+            write()
+            return point if (point := latest()) > start else None
+
+        return box.until("a new point", is_listed, pause_max=0)
+
+    earlier = point_after(time.time())
+    return earlier, point_after(earlier)
+
+
 def measure_loss(options: argparse.Namespace) -> None:
     with saved_shop(options, options.interval) as shop:
         lose_all_disks(shop, options.orders, rate=options.orders / options.interval / 10)
@@ -128,14 +137,13 @@ def lose_all_disks(shop: SavedShop, orders: int, rate: float) -> None:
             count = len(clients.run(0.1, rate).paid)
             paid.append((time.time(), paid[-1][1] + count))
 
-        def is_saved() -> bool:
+        def sell_more() -> None:
             for _ in range(5):
                 sell()
-            first = next((at for at, count in paid if count), None)
-            return first is not None and shop.latest_point() > first + shop.interval
 
-        box.until("a point with checkouts", is_saved, pause_max=0)
-        listed = shop.latest_point()
+        while not paid[-1][1]:
+            sell()
+        earlier, listed = await_point(box, shop.latest_point, sell_more)
         while time.time() < listed + shop.interval * 0.98:
             sell()
         assert shop.unpaid, "the orders ran out: raise --orders"
@@ -147,7 +155,7 @@ def lose_all_disks(shop: SavedShop, orders: int, rate: float) -> None:
         shutil.rmtree(box.folder / name)
     restored = (box.run(f"shop restore {shop.place} --newest --partly --json --config {name}.toml") for name in NODES)
     [point] = {int(json.loads(it)["taken_ms"]) / 1000 for it in restored}
-    assert point >= listed, f"the restore went back to {point}, and the list had {listed}"
+    assert point >= earlier, f"the restore went back to {point}, and the list had {listed}"
     shop.start_nodes()
     kept, due = shop.audit(), max(count for at, count in paid if at < point)
     assert kept >= due > 0, f"{due} checkouts were acknowledged before the point, and {kept} are restored"

@@ -61,12 +61,12 @@ fn a_point_has_the_tickets_and_names_the_seats_that_stay_at_the_full_backup() {
         assert!(is_folded, "{report}");
         let (_, lines) = run(&["export", "--backup", &file, "-"]);
         let state = lines.lines().find_map(|line| line.strip_prefix(r#"{"machine":"tickets","state":"#))?;
-        let has_seats = report.contains(r#""stale":["registers/seats"]"#);
+        let has_seats = report.contains(r#""stale":["registers/default"]"#);
         (state.trim_end_matches('}').parse::<u32>().unwrap() >= ticket && has_seats).then_some(())
     });
     assert!(program.stop().success());
     let (is_folded, refusal) = run(&["backup", &place, "--at", "latest", &format!("{folder}/refused")]);
-    assert!(!is_folded && refusal.contains(": registers/seats would lack all writes"), "{refusal}");
+    assert!(!is_folded && refusal.contains(": registers/default would lack all writes"), "{refusal}");
     std::fs::remove_dir_all(folder).unwrap();
 }
 

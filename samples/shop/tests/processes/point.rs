@@ -16,12 +16,17 @@ const SETTINGS: [&str; 2] = ["backup.directory=kept", "backup.log_interval_ms=10
 fn await_point(site: &Site, shop: &Shop) -> String {
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
     let list = |line: &str| String::from_utf8(site.run(line, Stdio::null()).stdout).unwrap();
-    until("a new point is listed", || {
-        // An idle cluster takes no point.
-        shop.ok("POST /payment/create_user");
-        let last: Value = serde_json::from_str(list("backup kept --list --json").lines().last()?).unwrap();
-        (last["to_ms"].as_u64()? > now_ms).then_some(())
-    });
+    let point_after = |time_ms: u64| {
+        until("a new point is listed", || {
+            // An idle cluster takes no point.
+            shop.ok("POST /payment/create_user");
+            let last: Value =
+                serde_json::from_str(list("backup kept --list --json").lines().last()?).unwrap();
+            last["to_ms"].as_u64().filter(|it| *it > time_ms)
+        })
+    };
+    // The list has the end of each cut, so the first one may have begun too early.
+    point_after(point_after(now_ms));
     list("backup kept --list").lines().last().unwrap().split_whitespace().nth(1).unwrap().to_owned()
 }
 
@@ -80,9 +85,7 @@ fn a_damaged_or_missing_segment_is_never_a_silent_gap() {
     let site = Site::new();
     let shop = site.start("east", &SETTINGS);
     let early = await_point(&site, &shop);
-    for _ in 0..3 {
-        await_point(&site, &shop);
-    }
+    await_point(&site, &shop);
     drop(shop);
     fs::remove_dir_all(site.path("east")).unwrap();
     let id = |file| site.json(&format!("backup kept --at latest {file}"))["id"].clone();
@@ -130,7 +133,6 @@ fn an_earlier_full_backup_stands_in_for_a_damaged_one() {
     until("another full backup follows", || (bases().len() > first).then_some(()));
     drop(shop);
     let shop = site.start("east", &SETTINGS);
-    await_point(&site, &shop);
     shop.ok("POST /stock/batch_init/1/10/1");
     await_point(&site, &shop);
     drop(shop);

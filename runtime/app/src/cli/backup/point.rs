@@ -88,7 +88,7 @@ impl PointReader<'_> {
         let mut fold = BackupFold::new(disk, self.machines).map_err(Failure::of)?;
         fold.leave_at_base(self.skip);
         let (time, count) = (utc_ms(point.time_ms), point.segments.len());
-        warn(&format!("the point is {time}, from {} and {count} segments", point.base));
+        warn(&format!("the point is {time} (full backup: {}, segments: {count})", point.base));
 
         // Pruning takes the base first. Once it is open, a deletion does no harm.
         let base = StoredBackup::new(&self.location.path.join(&point.base), self.config);
