@@ -10,9 +10,9 @@ use crate::wire::json_integer;
 const LITERAL: &str = "\0digits";
 /// Maximum number of values in a line, and of the objects and literals among them. An object takes over 600 bytes of memory.
 pub(super) const VALUES_MAX: usize = 1_100_000;
-pub(super) const OBJECTS_MAX: usize = 250_000;
+pub(super) const OBJECTS_MAX: usize = 150_000;
 pub(super) const TOO_MANY: &str =
-    "it has more than 1,100,000 values, or 250,000 objects and decimals: move them into rows of a collection";
+    "it has more than 1,100,000 values, or 150,000 objects and decimals: move them into rows of a collection";
 
 #[derive(Default)]
 struct JsonOutline {
