@@ -2,9 +2,10 @@
 
 use std::io::{self, BufReader, Read};
 use std::path::Path;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 
 use synod_protocols::log::SnapshotMeta;
+use tokio::sync::oneshot;
 
 use crate::address::MachineId;
 use crate::storage::backup::FileReader;
@@ -37,7 +38,7 @@ impl ScratchStore {
             seed: 1,
             metrics: Metrics::default(),
         };
-        let (sender, result) = mpsc::channel();
+        let (sender, mut result) = oneshot::channel();
         Store::open(request, move |opened| drop(sender.send(opened)));
         let opened = result.try_recv().map_err(io::Error::other)?;
         Ok(Self { disk, store: opened.map_err(io::Error::other)?.0 })
@@ -50,7 +51,7 @@ impl ScratchStore {
 
     /// Runs a job that writes a snapshot or a run, and gives its result.
     pub(crate) fn write(&self, job: impl FnOnce(&Snapshots, OnWritten)) -> io::Result<()> {
-        let (sender, result) = mpsc::channel();
+        let (sender, mut result) = oneshot::channel();
         job(self.snapshots(), Box::new(move |written| drop(sender.send(written))));
         result.try_recv().map_err(io::Error::other)?.map(drop).map_err(io::Error::other)
     }

@@ -1,12 +1,12 @@
 //! Keeps the entries of many segments in one temporary file, and gives those of one group in order, each once.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
 use synod_protocols::LogIndex;
 use synod_protocols::log::{Body, Entries, Entry};
 use synod_protocols::small_code::SortCold;
+use synod_protocols::vec_map::VecMap;
 
 use crate::address::MachineId;
 use crate::storage::{Disk, DiskFile};
@@ -18,7 +18,7 @@ const BUFFERS: usize = 4;
 
 pub(super) struct EntrySpool {
     file: SpoolFile,
-    groups: BTreeMap<MachineId, SpooledGroup>,
+    groups: VecMap<MachineId, SpooledGroup>,
     memory_bytes: usize,
     read_bytes: u64,
     /// The number of entries that it has given.
@@ -52,12 +52,12 @@ struct SpooledBatch {
 impl EntrySpool {
     pub(super) fn new(disk: &dyn Disk, memory_bytes: usize) -> io::Result<Self> {
         let file = SpoolFile { file: disk.open(Path::new("entries"), true)?, length: 0, buffered_bytes: 0 };
-        Ok(Self { file, groups: BTreeMap::new(), memory_bytes, read_bytes: 0, replayed: 0 })
+        Ok(Self { file, groups: VecMap::new(), memory_bytes, read_bytes: 0, replayed: 0 })
     }
 
     /// Adds an entry. It may have been added before.
     pub(super) fn push(&mut self, group: MachineId, entry: Entry) -> io::Result<()> {
-        let group = self.groups.entry(group).or_default();
+        let group = self.groups.entry(group, SpooledGroup::default);
         let is_next = group.buffer.last().is_none_or(|last| last.index.next() == entry.index);
         if !is_next || group.buffered_bytes >= self.memory_bytes / BATCHES {
             self.file.write(group)?;

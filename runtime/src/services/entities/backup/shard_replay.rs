@@ -3,12 +3,13 @@
 //! As on a node, changes beyond a budget are flushed to runs, so memory does not grow with the shard or with the entries.
 
 use std::io::{self, Read, Write};
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_protocols::LogIndex;
 use synod_protocols::log::{Entries, SnapshotMeta};
 use synod_protocols::session::SessionLimits;
+use tokio::sync::oneshot;
 
 use crate::address::MachineId;
 use crate::driver::Host;
@@ -111,7 +112,7 @@ impl<'a> ShardReplay<'a> {
     }
 
     fn open_runs(&mut self) -> io::Result<()> {
-        let (sender, opened) = mpsc::channel();
+        let (sender, mut opened) = oneshot::channel();
         let (thaw, snapshots) = (self.host.thaw(), self.scratch.snapshots());
         thaw.read_newest(snapshots, self.machine, Box::new(move |attempt| drop(sender.send(attempt))));
         let attempt = opened.try_recv().map_err(io::Error::other)?;
