@@ -280,6 +280,8 @@ impl Plan<'_> {
                 "Start the hosts of entities that have no vote. Then recover the shards: synod recover --shards --lost NODE,…"
                     .to_owned(),
             );
+        } else if self.maps.iter().any(|map| map.may_lack_the_end) {
+            steps.push("If it hosts entities, let their shards go on: synod recover --shards".to_owned());
         }
         steps.push(format!(
             "On each lost node, move the data directory aside and keep it: it may hold the last replicas of stores. In its file, remove [members] and [peers], and set join = \"{endpoint}\". Start it. \

@@ -90,7 +90,9 @@ impl ExportCommand {
             Some(place) => refuse_pipe(place).map(|()| StoredBackup::new(place, self.config.as_deref()))?,
             None => StoredBackup::take(&self.connection, &self.skip)?,
         };
-        let (contents, kinds) = verify_for_program(app, &stored)?;
+        let (mut contents, kinds) = verify_for_program(app, &stored)?;
+        // The losses are counted below, and not as a part outside entities.
+        contents.left_out.retain(|part| part != "damaged");
         warn_of_differing(&contents.differing);
         warn_of_damage(&contents.lost);
         for part in contents.stale.iter().filter(|_| self.kind.is_empty()) {
