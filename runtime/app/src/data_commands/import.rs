@@ -117,6 +117,9 @@ impl ImportCommand {
                     return;
                 }
                 Ok(None) => return,
+                Err(reason) if self.kind.is_some() && reason.contains(": missing field `") => {
+                    format!("{reason}, which has no default: give it a column, and fill its cell")
+                }
                 Err(reason) => reason,
             };
             bad += 1;
@@ -141,14 +144,19 @@ impl ImportCommand {
         let (warning, skipped) = (check.overwrite_warning, check.skipped.join(", "));
         let left_out = check.finish().map_err(|reason| unfit(format!(" {reason}")))?.join(", ");
         if bad > 0 {
-            return Err(unfit(format!(" {bad} of its lines do not fit this program")));
+            return Err(unfit(format!(" this program refuses {bad} of its lines")));
         }
         if source.number == 1 {
             return Err(unfit(" it is empty".to_owned()));
         }
         if !left_out.is_empty() && !self.only_states {
+            let erasures = if left_out.contains("erasures:") {
+                " (`synod entities erase-again` carries erasures)"
+            } else {
+                ""
+            };
             return Err(unfit(format!(
-                " an import cannot carry some items ({left_out}), which --only-states gives up"
+                " an import cannot carry some items ({left_out}), which --only-states gives up{erasures}"
             )));
         }
         if !skipped.is_empty() {

@@ -13,7 +13,8 @@ const HEAD_BYTES: u64 = 64 << 10;
 /// A longer state of a state machine is not parsed, because it may exceed the limits of a line.
 const MACHINE_BYTES_MAX: usize = 256 << 10;
 /// The first bytes of other files that people try, with the way out.
-const UNREAD_FORMATS: [(&[u8], &str); 7] = [
+const UNREAD_FORMATS: [(&[u8], &str); 8] = [
+    (b"synodbak", "it is a backup: use `restore`, or import what `export --backup` writes for it"),
     (b"\x1F\x8B", "it is compressed: pipe `gzip -dc FILE` into `import -`"),
     (b"PK\x03\x04", "it is a ZIP archive or a spreadsheet: unpack it, or save it as CSV"),
     (b"\x28\xB5\x2F\xFD", "it is compressed: pipe `zstd -dc FILE` into `import -`"),
@@ -104,7 +105,10 @@ impl<'a> ImportSource<'a> {
         if self.row().contains('\r') {
             return Err("its lines end without a line feed: save it as CSV UTF-8".to_owned());
         }
-        Ok(TableDialect::of_header(self.row(), self.escaping)?)
+        if self.row().starts_with("{\"") {
+            return Err("it has lines of JSON, which name their kinds: leave out --kind".to_owned());
+        }
+        TableDialect::of_header(self.row(), self.escaping)
     }
 
     pub(super) fn read_rows(

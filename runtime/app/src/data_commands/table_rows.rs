@@ -5,8 +5,6 @@ use crate::cli::csv_row::{Field, first_field};
 /// Excel has no more.
 const COLUMNS_MAX: usize = 16_384;
 const TOO_WIDE: &str = "it has more than 16,384 columns: check its line ends and its delimiter";
-const NO_HEADER: &str =
-    "CSV has to begin with a header that has the column \"id\": remove any title above it";
 
 /// How a file writes the characters that have a meaning in it.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -28,8 +26,11 @@ pub(super) struct TableDialect {
 
 impl TableDialect {
     /// Also gives the names of the columns.
-    pub(super) fn of_header(row: &str, escaping: Escaping) -> Result<(Self, Vec<String>), &'static str> {
-        let mut refusal = NO_HEADER;
+    pub(super) fn of_header(row: &str, escaping: Escaping) -> Result<(Self, Vec<String>), String> {
+        let mut refusal = format!(
+            "CSV has to begin with a header that has the column \"id\", and this is `{row:.80}`: rename a column, \
+             remove a title, or add a header, as COPY does with HEADER"
+        );
         for delimiter in [',', ';', '\t', '|'] {
             let dialect = Self { delimiter, escaping, is_padded: true };
             match dialect.split(row) {
@@ -39,7 +40,7 @@ impl TableDialect {
                     let names = names.into_iter().map(|it| it.text.into_owned()).collect();
                     return Ok((Self { is_padded, ..dialect }, names));
                 }
-                Err((_, reason)) if reason == TOO_WIDE => refusal = TOO_WIDE,
+                Err((_, reason)) if reason == TOO_WIDE => refusal = reason,
                 Ok(_) | Err(_) => {}
             }
         }

@@ -164,6 +164,9 @@ fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
     refuses(b"id,pieces\na,1\n", &format!("{check} --overwrite"), "no column: add price");
     refuses(b"", "import file --check", "it is empty");
     refuses(b"\x1F\x8B\x08\0", check, "pipe `gzip -dc FILE` into `import -`");
+    refuses(b"synodbak", check, "it is a backup");
+    refuses(br#"{"export":"begin"}"#, check, "leave out --kind");
+    refuses(b"id\n", "import file --kind stocks --check", "no kind \"stocks\", but ");
     refuses(b"PK\x03\x04", check, "save it as CSV");
     refuses(format!("id{}", ",".repeat(20_000)).as_bytes(), check, "file:1: it has more than 16,384 columns");
     let objects = format!(r#"{{"kind":"stock","id":"a","state":[{}0]}}"#, "{},".repeat(300_000));

@@ -87,7 +87,8 @@ pub(super) fn declared_kind<'a>(
     if UniqueDefinition::all(settings).iter().any(|it| it.name == kind && it.method.is_some()) {
         return Err(format!("the claims of {kind:?} follow from the states of their owners: leave them out"));
     }
-    DeclaredKind::find(settings, kind).ok_or_else(|| format!("this program has no kind {kind:?}"))
+    DeclaredKind::find(settings, kind)
+        .ok_or_else(|| format!("this program has no kind {kind:?}, but {}", DeclaredKind::names(settings)))
 }
 
 /// Leaves the value in `line` in the spelling that its type has read.

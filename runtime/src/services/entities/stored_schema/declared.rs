@@ -107,6 +107,12 @@ impl DeclaredKind {
         settings.peek::<Vec<Self>>()?.iter().find(|it| it.name == kind)
     }
 
+    /// The names of all kinds, with commas between them.
+    pub(crate) fn names(settings: &EntitySettings) -> String {
+        let all = settings.peek::<Vec<Self>>().map(Vec::as_slice).unwrap_or_default();
+        Vec::from_iter(all.iter().map(|it| it.name.as_str())).join(", ")
+    }
+
     pub(crate) fn conversions_of<'a>(settings: &'a EntitySettings, kind: &str) -> &'a [ConversionStep] {
         Self::find(settings, kind).map(|it| it.conversions.as_slice()).unwrap_or_default()
     }
