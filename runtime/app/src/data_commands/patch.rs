@@ -136,7 +136,9 @@ impl PatchCommand {
             _ => unfit(&error.to_string()),
         })?;
         if report.states == 0 || !report.failures.is_empty() {
-            return Err(unfit(report.failures.first().map_or("it has no such id", String::as_str)));
+            return Err(unfit(
+                report.failures.first().map_or("it has no such id, or the entity was erased", String::as_str),
+            ));
         }
         warn("other entities are not undone: they keep all that this one has sent or taken since the backup");
         for what in report.left_out.keys() {

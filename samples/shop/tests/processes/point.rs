@@ -63,6 +63,8 @@ fn a_mistake_is_undone_and_a_later_erasure_holds() {
     assert_eq!(folded, site.json("backup before --check"));
     site.refuses(&format!("backup kept --at {before} before"), "it is there already");
     site.refuses("backup kept --at 2020-01-01T00:00Z early", "its first point is");
+    site.refuses("backup before --at latest other", "not one file");
+    site.refuses("backup kept --check", "it is a folder");
     let patch = |id| format!("patch stock {id} --backup before --addr {}", shop.addresses());
     site.json(&format!("{} --write {}", patch(0), site.json(&patch(0))["version"].as_str().unwrap()));
     site.refuses(&patch(2), "no such id");

@@ -39,6 +39,10 @@ pub(crate) struct PointReader<'a> {
 impl PointReader<'_> {
     /// Folds the last point at or before a time, or the latest point.
     pub(crate) fn fold(&self, at_ms: Option<u64>) -> Result<(StoredBackup<'static>, FoldReport), Failure> {
+        if self.location.is_local() && self.location.path.is_file() {
+            let rule = "--at takes the place in `backup.directory`, not one file";
+            return Err(Failure::new(format!("{}: {rule}", self.location.path.display())));
+        }
         let choose = |damaged: &[String]| {
             self.location.index_without(damaged)?.point(at_ms).map_err(|reason| self.refusal(&reason))
         };
@@ -88,7 +92,7 @@ impl PointReader<'_> {
         let mut fold = BackupFold::new(disk, self.machines).map_err(Failure::of)?;
         fold.leave_at_base(self.skip);
         let (time, count) = (utc_ms(point.time_ms), point.segments.len());
-        warn(&format!("the point is {time} (full backup: {}, segments: {count})", point.base));
+        warn(&format!("folding the point {time} (full backup: {}, segments: {count})", point.base));
 
         // Pruning takes the base first. Once it is open, a deletion does no harm.
         let base = StoredBackup::new(&self.location.path.join(&point.base), self.config);
@@ -109,6 +113,10 @@ impl PointReader<'_> {
         drop(out);
         self.check_stale(&report.stale, point)?;
         self.check_report(&report)?;
+        if report.header.taken_ms < point.time_ms {
+            let begun = utc_ms(report.header.taken_ms);
+            warn(&format!("the point has all writes before {begun}, and none after {time}"));
+        }
         Ok((StoredBackup::of_file(&self.location.path, file), report))
     }
 
@@ -225,7 +233,7 @@ impl PointReader<'_> {
                 )
             }
             NoPoint::Missing { name, last_ms: None } => format!("the segment {name} is missing: put it back"),
-            _ => "it has no complete backup of a schedule: see `backup --list`".to_owned(),
+            _ => "it has no complete backup of a schedule: name the place in `backup.directory`".to_owned(),
         };
         Failure::new(format!("{}: {reason}", self.location.path.display()))
     }

@@ -50,6 +50,7 @@ impl<'a> StoredBackup<'a> {
 
     /// Reads it to its end. Gives its length too.
     pub(crate) fn verify(&self) -> Result<(Description, u64), Failure> {
+        self.refuse_folder()?;
         let (mut source, bar) = self.open("verifying")?;
         verify(&mut source, &self.place, &bar)
     }
@@ -65,6 +66,7 @@ impl<'a> StoredBackup<'a> {
 
     /// Whether it begins like a backup of a whole cluster.
     pub(crate) fn is_of_cluster(&self) -> Result<bool, Failure> {
+        self.refuse_folder()?;
         Ok(is_archive(&beginning_of(self.file()?).map_err(|error| self.unread(error))?))
     }
 
@@ -74,6 +76,14 @@ impl<'a> StoredBackup<'a> {
         let metadata = file.metadata().map_err(|error| self.unread(error))?;
         let bar = bar(metadata.is_file().then_some(metadata.len()), verb);
         Ok((reading(BufReader::new(file), &bar), bar))
+    }
+
+    fn refuse_folder(&self) -> Result<(), Failure> {
+        if self.downloaded.get().is_some() || !self.place.is_dir() {
+            return Ok(());
+        }
+        let advice = "it is a folder: name a file in it, write one with `backup FOLDER --at TIME FILE`, or restore with --newest";
+        Err(Failure::at(&self.place, "read it", advice))
     }
 
     fn file(&self) -> Result<File, Failure> {
