@@ -26,7 +26,7 @@ pub(super) struct RequestWindow {
 }
 
 /// A request's place in the window. Dropping it leaves the size as it is.
-pub(super) struct RequestSlot {
+pub(super) struct ProposalSlot {
     window: Arc<RequestWindow>,
     /// The permits that its end adds to the window.
     permits: usize,
@@ -48,7 +48,7 @@ impl RequestWindow {
     }
 
     /// Waits for room. `None` if there was none in time.
-    pub(super) async fn enter(self: &Arc<Self>) -> Option<RequestSlot> {
+    pub(super) async fn enter(self: &Arc<Self>) -> Option<ProposalSlot> {
         let permit = match self.room.try_acquire() {
             Ok(permit) => permit,
             Err(_) => timeout(WAIT_MAX, self.room.acquire()).await.ok()?.ok()?,
@@ -56,11 +56,11 @@ impl RequestWindow {
         permit.forget();
         let size = self.sizing.lock().size;
         let concurrent = size.saturating_sub(self.room.available_permits());
-        Some(RequestSlot { window: self.clone(), permits: 1, began: Instant::now(), concurrent })
+        Some(ProposalSlot { window: self.clone(), permits: 1, began: Instant::now(), concurrent })
     }
 }
 
-impl RequestSlot {
+impl ProposalSlot {
     /// The request has its answer. The window grows or shrinks by one, so it can double in each round trip.
     pub(super) fn finish(mut self) {
         let latency = self.began.elapsed();
@@ -80,7 +80,7 @@ impl RequestSlot {
     }
 }
 
-impl Drop for RequestSlot {
+impl Drop for ProposalSlot {
     fn drop(&mut self) {
         self.window.room.add_permits(self.permits);
     }

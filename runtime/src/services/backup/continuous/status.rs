@@ -1,4 +1,4 @@
-//! What one node knows about the continuous backup of its place, and the problem that follows from it.
+//! The state of the continuous backup of a place at one node, and the problem that follows from it.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What a cell of a table may mean for a field. The schema decides where it has the field's type, so `007` can stay a text.
+//! The values that a cell of a table may have for a field. The schema decides where it has the field's type, so `007` can stay a text.
 
 use serde_json::{Number, Value};
 
