@@ -330,7 +330,9 @@ fn troubles(answers: &[Answered]) -> String {
     }
     for status in answers.iter().flat_map(Answered::map) {
         for aside in &status.set_aside {
-            troubles.push_str(&format!("{}: a damaged log is kept in {}\n", status.node, printable(aside)));
+            let (node, aside) = (&status.node, printable(aside));
+            let advice = "once no problem is listed, you can delete it and any snapshots/*.damaged-N";
+            troubles.push_str(&format!("{node}: a damaged log is kept in {aside}: {advice}\n"));
         }
     }
     let problems = problems(answers)

@@ -103,6 +103,7 @@ fn damage_is_reported_never_served_and_repaired_from_a_replica() {
             seconds(1).await;
             assert_ne!(host(&world).await, damaged);
         }
+        assert!(has_problem(&world, &damaged, "another copy is intact").await);
         assert!(world.entities().plan(&[], &[]).await.unwrap().moves.is_empty(), "one other copy is too few");
         world.start(absent).await;
         assert_eq!(world.rest().await, 2, "the replica has left and come back");
@@ -144,6 +145,7 @@ fn two_damaged_replicas_are_repaired_and_three_all_stay() {
         NAMES.iter().for_each(|node| damage(&world, node, RECORD));
         seconds(22).await;
         assert_eq!(world.entities().shards().await[0].moves, 4);
+        assert!(has_problem(&world, "a", "no other node reports an intact copy").await);
     });
 }
 

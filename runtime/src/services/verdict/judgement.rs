@@ -249,10 +249,11 @@ impl Verdict {
     }
 }
 
-/// A broken link or a wrong program can cause most other findings, and failing requests can follow from any.
+/// A broken link or a wrong program can cause most other findings, and failing requests or purges can follow from any.
 fn causal_rank(finding: &Finding) -> u8 {
     let is_link = finding.kind == ProblemKind::Network && finding.advice.is_some();
-    u8::from(!is_link && !is_misreading(finding)) + u8::from(finding.kind == ProblemKind::FailingRequests)
+    let is_effect = finding.kind == ProblemKind::FailingRequests || finding.service == "erasure";
+    u8::from(!is_link && !is_misreading(finding)) + u8::from(is_effect)
 }
 
 fn too_few(sets: &[&MergedSet], absent: &[&str], slow_disks: &VecMap<String, Duration>) -> String {

@@ -330,7 +330,7 @@ async fn find_owners(
         return Ok(owners);
     }
     let (count, listed) = (missing.len(), missing[..missing.len().min(LISTED_MAX)].join(", "));
-    let advice = "Start their nodes. If those are lost, run `synod recover --shards`. If all copies are damaged, give --skip damaged to save the other shards";
+    let advice = "Start their nodes. If those are lost, run `synod recover --shards`. If all copies are damaged and no backup has them, give --skip damaged to save the other shards";
     Err(BackupError::Failed(format!("{count} shards have no host that answers: {listed}. {advice}")))
 }
 

@@ -75,6 +75,7 @@ fn with_advice(error: io::Error) -> io::Error {
         return error;
     }
     io::Error::other(format!(
-        "{error}. If no replica is intact, give --skip damaged to save all that is readable"
+        "{error}. If no replica is intact, a continuous backup still has this data (`backup PLACE --at latest FILE`). \
+         Without one, give --skip damaged to save all that is readable"
     ))
 }

@@ -109,8 +109,11 @@ impl PurgeSchedule {
 
 impl Service for PurgeSchedule {
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
-        let text =
-            |reason| format!("erased data may still be on the disk ({reason}): run `synod entities purge`");
+        let text = |reason| {
+            format!(
+                "erased data may still be on the disk ({reason}): mend that cause, and then run `synod entities purge`"
+            )
+        };
         let problem = self.failure.lock().clone().map(|reason| Problem::new("erasure", text(reason)));
         Box::pin(ready(problem.into_iter().collect()))
     }

@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
+use tokio::time::timeout;
+
 use crate::actor::ActorRef;
+use crate::boxed_join::join_all;
 use crate::error::Cause;
-use crate::services::entities::control::local_replicas::LocalReplicas;
+use crate::services::entities::control::local_replicas::{DamagedReplica, LocalReplicas};
 use crate::services::entities::messages::interfaces::ShardApi;
 use crate::services::entities::messages::recovery::{AskReplica, ReplicaReport, VerifySnapshot};
 use crate::services::entities::routing::locator::RegionRef;
@@ -18,6 +21,30 @@ const VERIFIED_BYTES_PER_SECOND: u64 = 4 << 20;
 /// Whether a node reports that its replica is damaged, or that it cannot merge. `None` without an answer.
 pub(super) async fn is_impaired(replicas: &LocalReplicas, node: &str, shard: u32) -> Option<bool> {
     Some(report_on(replicas, node, shard).await?.1.is_some_and(|it| it.is_impaired == Some(true)))
+}
+
+/// Whether an operator has to wait or to act, by the reports of the shard's other replicas. It takes at most a second.
+pub(super) async fn damage_advice(replicas: &LocalReplicas, damaged: &DamagedReplica) -> &'static str {
+    if !damaged.needs_other_replica {
+        return "check the disk, and wait while this node tries to write the file anew";
+    }
+    let mut others = replicas.host.placements.known().1.names(damaged.shard);
+    others.retain(|node| node != replicas.node.name().as_str());
+    let mut asks = Vec::new();
+    for node in &others {
+        asks.push(timeout(2 * TIMEOUT, is_impaired(replicas, node, damaged.shard)));
+    }
+    let reports = Vec::from_iter(join_all(asks).await.into_iter().flatten().flatten());
+    if !reports.contains(&false) {
+        "no other node reports an intact copy. Start all hosts, and put back any file that you have moved. \
+         Otherwise restore a backup: a continuous one has the latest writes (`synod backup PLACE --at latest FILE`). \
+         Only without a backup, save the rest with `synod backup FILE --all --skip damaged`"
+    } else if reports.len() >= 2 {
+        "check the disk, and wait: the cluster replaces this copy from an intact one"
+    } else {
+        "another copy is intact, but the repair needs two other replicas that run. \
+         Start or add a host, or run `synod recover --shards` if the shard has no majority"
+    }
 }
 
 /// Whether a node reads all of its snapshot now, and finds it whole.

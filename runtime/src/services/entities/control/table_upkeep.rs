@@ -1,6 +1,5 @@
 //! Keeps the tables of a host's shards within its memory budget, and checks their files in the background.
 
-use std::future::ready;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -17,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::address::MachineId;
 use crate::node::{Problem, ProblemKind, Service};
 use crate::services::entities::control::local_replicas::{DamagedReplica, LocalReplicas};
-use crate::services::entities::control::replica_health::is_impaired;
+use crate::services::entities::control::replica_health::{damage_advice, is_impaired};
 use crate::services::entities::control::run_merges::{KeptShard, RunMerges, writes_runs};
 use crate::services::entities::control::write_pace::WritePace;
 use crate::services::entities::memory_budget::MemoryBudget;
@@ -358,14 +357,20 @@ impl TableUpkeep {
 
 impl Service for TableUpkeep {
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
-        let damage = self.pools().into_iter().find_map(|pool| {
-            let DamagedReplica { shard, reason, .. } = pool.damaged().into_iter().next()?;
-            let advice = "check the disk. A cluster replaces this copy while two others are up and one is whole. \
-                Otherwise put the file back and restart the node, or save the rest with `synod backup --all --skip damaged`";
-            Some(pool.host.placements.pool.label(&format!("shard {shard}: {reason}: {advice}")))
-        });
-        let damage = damage.map(|text| Problem::new("shards", text));
-        Box::pin(ready(damage.into_iter().chain(self.write_problem()).chain(self.runs.problem()).collect()))
+        let damage =
+            self.pools().into_iter().find_map(|pool| Some((pool.damaged().into_iter().next()?, pool)));
+        let others = self.write_problem().into_iter().chain(self.runs.problem());
+        Box::pin(async move {
+            let mut problems = Vec::new();
+            if let Some((damaged, pool)) = damage {
+                let advice = damage_advice(&pool, &damaged).await;
+                let DamagedReplica { shard, reason, .. } = damaged;
+                let text = pool.host.placements.pool.label(&format!("shard {shard}: {reason}: {advice}"));
+                problems.push(Problem::new("shards", text));
+            }
+            problems.extend(others);
+            problems
+        })
     }
 }
 
