@@ -137,7 +137,7 @@ fn each_time_restores_what_was_written_before_it_and_an_idle_hour_stores_nothing
         assert_eq!((place.puts(), problems(&world).await), (puts, Vec::new()));
         write_and_save(&world, &place, 1).await;
         let spans = place.index().spans();
-        assert_eq!(spans.len(), 1, "{spans:?}");
+        assert_eq!((spans.len(), place.index().outages()), (1, Vec::new()), "{spans:?}");
         for (at_ms, notes) in [(spans[0].from_ms, 0), (first, 1), (first + 1_800_000, 1), (spans[0].to_ms, 2)]
         {
             check(&world, &place, Some(at_ms), notes).await;
@@ -221,7 +221,23 @@ fn a_bucket_that_is_down_for_an_hour_is_reported_and_leaves_no_hole() {
         place.set_down(false);
         write_and_save(&world, &place, 120).await;
         assert_eq!((place.index().spans().len(), problems(&world).await), (1, Vec::new()));
+        assert_eq!(place.index().outages().len(), 1);
         check(&world, &place, None, 121).await;
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_node_forgets_its_failure_once_another_one_saves() {
+    run_cluster(&NAMES, 10, |world| async move {
+        let place = start(&world, &NAMES, SCHEDULE).await;
+        place.set_down(true);
+        write(&world, 0).await;
+        sleep(30 * SECOND).await;
+        assert_eq!(problems(&world).await.len(), 3);
+        place.set_down(false);
+        sleep(10 * SECOND).await;
+        assert_eq!(problems(&world).await, Vec::<String>::new());
     });
 }
 

@@ -5,12 +5,14 @@ use serde_json::json;
 use super::location::BackupLocation;
 use super::report::utc_ms;
 use crate::cli::failure::Failure;
-use crate::cli::output::{Form, print, print_json};
+use crate::cli::output::{Form, print, print_json, warn};
 use crate::cli::table::{Align, Table};
 
 /// Prints a table, or one JSON object for each span and each hole. Prints nothing for a place without segments.
 pub(super) fn print_coverage(location: &BackupLocation, form: Form) -> Result<(), Failure> {
-    let spans = location.index()?.spans();
+    let index = location.index()?;
+    let spans = index.spans();
+    index.outages().into_iter().for_each(warn_of_outage);
     let mut table = Table::new(&[
         ("from", Align::Left),
         ("to", Align::Left),
@@ -39,4 +41,11 @@ pub(super) fn print_coverage(location: &BackupLocation, form: Form) -> Result<()
         covered_ms = covered_ms.max(Some(span.to_ms));
     }
     if form == Form::People && !spans.is_empty() { print(format!("\n{}", table.render())) } else { Ok(()) }
+}
+
+pub(super) fn warn_of_outage((from_ms, to_ms): (u64, u64)) {
+    let (from, to) = (utc_ms(from_ms), utc_ms(to_ms));
+    warn(&format!(
+        "the backup was interrupted from {from} to {to}: only later points have the writes of that time"
+    ));
 }

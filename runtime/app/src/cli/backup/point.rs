@@ -10,6 +10,7 @@ use synod::services::ProgramMachines;
 use synod::services::backup::{BackupFold, FoldReport, NoPoint, RestorePoint};
 use synod::storage::RealDisk;
 
+use super::coverage::warn_of_outage;
 use super::description::Description;
 use super::listing::skip_damaged;
 use super::location::BackupLocation;
@@ -44,7 +45,11 @@ impl PointReader<'_> {
             return Err(Failure::new(format!("{}: {rule}", self.location.path.display())));
         }
         let choose = |damaged: &[String]| {
-            self.location.index_without(damaged)?.point(at_ms).map_err(|reason| self.refusal(&reason))
+            let index = self.location.index_without(damaged)?;
+            let is_within =
+                |&(from_ms, to_ms): &(u64, u64)| at_ms.is_some_and(|at| from_ms < at && at < to_ms);
+            index.outages().into_iter().filter(is_within).for_each(warn_of_outage);
+            index.point(at_ms).map_err(|reason| self.refusal(&reason))
         };
         let (mut point, mut damaged, mut attempt) = (choose(&[])?, Vec::new(), 1);
         loop {

@@ -172,6 +172,12 @@ impl PlaceIndex {
         spans
     }
 
+    /// The pairs of points between which the cluster took writes for long, while no segment was stored. Only the second has those writes.
+    #[must_use]
+    pub fn outages(&self) -> Vec<(u64, u64)> {
+        self.segments.iter().filter(|it| it.is_late).map(|it| (it.parent_ms, it.id.time_ms)).collect()
+    }
+
     /// The last point at or before a time, or without a time the latest point.
     ///
     /// # Errors

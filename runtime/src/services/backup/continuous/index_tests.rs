@@ -22,7 +22,7 @@ impl Files {
             let mut own = self.segments.iter().map(|it| it.id).filter(|it| it.timeline == timeline);
             let parent = if parent_ms == 0 { own.max() } else { own.rfind(|it| it.time_ms == parent_ms) };
             let id = SegmentId { timeline, number: parent.map_or(1, |it| it.number + 1), time_ms };
-            let segment = SegmentName { id, parent_ms };
+            let segment = SegmentName { id, parent_ms, is_late: false };
             self.names.push(segment.path().replace(SEGMENT_FOLDER, ""));
             self.segments.push(segment);
             parent_ms = time_ms;
@@ -206,6 +206,15 @@ fn the_last_segment_goes_only_if_it_has_entries_and_the_cluster_is_idle() {
 fn a_backup_without_a_marker_is_told_from_a_base() {
     let index = two_bases().unmarked(1, 70).unmarked(2, 80).index();
     assert!(index.lacks_marker("1", 70) && !index.lacks_marker("1", 30) && !index.lacks_marker("2", 80));
+}
+
+#[test]
+fn a_late_segment_is_a_point_and_shows_an_outage() {
+    let mut files = two_bases();
+    let last = files.names.iter_mut().rfind(|it| it.ends_with(".segment")).unwrap();
+    *last = last.replace(".segment", ".late.segment");
+    assert_eq!((files.spans(), files.index().outages()), (vec![(15, 60)], vec![(50, 60)]));
+    assert!(files.index().point(None).unwrap().segments[2].ends_with(".late.segment"));
 }
 
 #[test]

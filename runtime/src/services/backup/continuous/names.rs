@@ -8,6 +8,7 @@ use std::fmt;
 pub const SEGMENT_FOLDER: &str = "segments/";
 /// The beginning of the name of the empty file that identifies a place with segments.
 pub const PLACE_FILE: &str = ".segments.";
+const LATE: &str = ".late";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct SegmentId {
@@ -18,12 +19,14 @@ pub(super) struct SegmentId {
     pub(super) time_ms: u64,
 }
 
-/// `TIMELINE.NUMBER.TIME.PARENT_TIME.segment`
+/// `TIMELINE.NUMBER.TIME.PARENT_TIME.segment`, or `….late.segment`
 #[derive(Clone, Copy)]
 pub(super) struct SegmentName {
     pub(super) id: SegmentId,
     /// 0 in the first segment of a chain.
     pub(super) parent_ms: u64,
+    /// Whether its writes waited for long. Otherwise a long time after its parent means that the cluster was idle.
+    pub(super) is_late: bool,
 }
 
 /// `TIMELINE.NUMBER.TIME.END_TIME.BASE.base`
@@ -37,14 +40,16 @@ pub(super) struct BaseMarker {
 
 impl SegmentName {
     pub(super) fn parse(name: &str) -> Option<Self> {
-        let (id, parent_ms) = parse_id(name.strip_suffix(".segment")?)?;
-        let parsed = Self { id, parent_ms: parent_ms.parse().ok()? };
+        let (id, rest) = parse_id(name.strip_suffix(".segment")?)?;
+        let parent_ms = rest.trim_end_matches(LATE).parse().ok()?;
+        let parsed = Self { id, parent_ms, is_late: rest.ends_with(LATE) };
         (parsed.path().strip_prefix(SEGMENT_FOLDER) == Some(name)).then_some(parsed)
     }
 
     /// Its name in the place.
     pub(super) fn path(&self) -> String {
-        format!("{SEGMENT_FOLDER}{}.{:013}.segment", self.id, self.parent_ms)
+        let late = if self.is_late { LATE } else { "" };
+        format!("{SEGMENT_FOLDER}{}.{:013}{late}.segment", self.id, self.parent_ms)
     }
 
     pub(super) fn parent(&self) -> Option<SegmentId> {

@@ -11,7 +11,7 @@ use super::names::SegmentId;
 use crate::node::{Problem, ProblemKind};
 use crate::services::backup::log_backup::LogBackup;
 
-/// Unsaved writes are a problem after two intervals and this time, which covers a failover.
+/// It covers a failover.
 const GRACE: Duration = Duration::from_secs(15);
 
 #[derive(Default)]
@@ -24,6 +24,8 @@ pub(super) struct WriterStatus {
     pub(super) chains: u64,
     /// The beginning of the first round that has not succeeded. It also covers the replicas of other nodes.
     pub(super) pending_since: Option<Instant>,
+    /// Whether this node tries to begin a chain.
+    pub(super) is_beginning: bool,
     /// Since when this node's segments have no base.
     pub(super) baseless_since: Option<Instant>,
     /// Why the last round failed.
@@ -35,16 +37,23 @@ pub(super) struct WriterStatus {
 impl WriterStatus {
     /// The age of the oldest write that the place cannot restore. `now` is the time since 1970.
     pub(super) fn unsaved_age(&self, now: Duration) -> Duration {
+        self.segment_delay(now).max(self.baseless_since.map(|it| it.elapsed()).unwrap_or_default())
+    }
+
+    /// The age of the oldest write that no segment has.
+    pub(super) fn segment_delay(&self, now: Duration) -> Duration {
+        self.local_age(now).max(self.pending_since.map(|it| it.elapsed()).unwrap_or_default())
+    }
+
+    /// The same for this node's replicas alone.
+    pub(super) fn local_age(&self, now: Duration) -> Duration {
         let unsaved_ms = self.log.as_ref().and_then(|log| log.unsaved_since_ms());
-        let local = unsaved_ms.map(|since| now.saturating_sub(Duration::from_millis(since)));
-        let [pending, baseless] =
-            [self.pending_since, self.baseless_since].map(|it| it.map(|at| at.elapsed()));
-        local.max(pending).max(baseless).unwrap_or_default()
+        unsaved_ms.map(|since| now.saturating_sub(Duration::from_millis(since))).unwrap_or_default()
     }
 
     pub(super) fn problem(&self, now: Duration, interval: Duration) -> Option<Problem> {
         let age = self.unsaved_age(now);
-        if age <= interval * 2 + GRACE {
+        if age <= delay_max(interval) {
             return None;
         }
         let cause = match (&self.failure, self.baseless_since, self.pending_since) {
@@ -76,4 +85,9 @@ impl WriterStatus {
         self.baseless_since =
             if index.has_base(head) { None } else { self.baseless_since.or(Some(Instant::now())) };
     }
+}
+
+/// An unsaved write that is older than this is a problem.
+pub(super) fn delay_max(interval: Duration) -> Duration {
+    interval * 2 + GRACE
 }

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::names::{SegmentId, SegmentName, timeline_of};
 use super::place::{BackupPlace, identify, read_chains};
-use super::status::WriterStatus;
+use super::status::{WriterStatus, delay_max};
 use crate::node::{BackupError, Node};
 use crate::services::backup::log_backup::{LogBackup, LogBackupOptions};
 use crate::services::backup::segment_source::{BackupSegment, LogCut};
@@ -191,13 +191,16 @@ impl SegmentWriter {
         let name = format!("synod/backup/segments/{name}");
         let mut failures = 0_u32;
         loop {
+            let began = Instant::now();
             let mut locking = pin!(self.node.lock(&name));
-            let lock = match timeout(TAKEOVER_TIME, &mut locking).await {
-                Ok(lock) => lock,
-                Err(_) => {
+            let lock = loop {
+                if let Ok(lock) = timeout(RETRY_PAUSE, &mut locking).await {
+                    break lock;
+                }
+                // Another node has the lock. This node's failures are out of date once that one saves.
+                if began.elapsed() >= TAKEOVER_TIME || self.seems_saved() {
                     self.forget_failures();
                     failures = 0;
-                    locking.await
                 }
             };
             // A cluster that refuses the lock, as with full disks, still gets its segments.
@@ -272,6 +275,7 @@ impl SegmentWriter {
             }
             head.marks = None;
         }
+        self.context.status.lock().is_beginning = true;
         self.store(log, log.begin().await?, head).await
     }
 
@@ -309,7 +313,10 @@ impl SegmentWriter {
         head: &mut ChainHead,
     ) -> Result<(), BackupError> {
         let id = SegmentId { number: head.id.number.saturating_add(1), time_ms: self.now_ms(), ..head.id };
-        let name = SegmentName { id, parent_ms: if head.marks.is_some() { head.id.time_ms } else { 0 } };
+        let parent_ms = if head.marks.is_some() { head.id.time_ms } else { 0 };
+        let delay = self.context.status.lock().segment_delay(self.node.env().clock.wall());
+        let is_late = parent_ms != 0 && delay > delay_max(self.context.interval);
+        let name = SegmentName { id, parent_ms, is_late };
         let marks = segment.header().marks.clone();
         let pieces = stream::try_unfold(segment, |mut segment| async move {
             let piece = segment.next().await.map_err(io::Error::other)?;
@@ -319,6 +326,7 @@ impl SegmentWriter {
         {
             let mut status = self.context.status.lock();
             status.head = Some(id);
+            status.is_beginning = false;
             if head.marks.is_none() {
                 status.chains += 1;
                 status.baseless_since = status.baseless_since.or(status.pending_since);
@@ -345,8 +353,15 @@ impl SegmentWriter {
         }
     }
 
+    /// Whether this node's replicas have no old unsaved write. That says nothing after an attempt to begin a chain, which moves the pins.
+    fn seems_saved(&self) -> bool {
+        let status = self.context.status.lock();
+        !status.is_beginning && status.local_age(self.node.env().clock.wall()) <= self.context.interval * 2
+    }
+
     fn forget_failures(&self) {
         let mut status = self.context.status.lock();
+        status.is_beginning = false;
         status.pending_since = None;
         status.baseless_since = None;
         status.failure = None;
