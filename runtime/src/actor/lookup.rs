@@ -216,7 +216,8 @@ fn reply_to(core: &Core, from: &Peer, question: &LookupRequest) -> Bytes {
     if question.interface == NODE {
         return node_search::answer(core, from, question);
     }
-    if question.interface == STOPPING && core.shutdown.needs_peers.load(Ordering::Relaxed) {
+    let reasons = [&core.shutdown.needs_peers, &core.shutdown.backup_needs_peers];
+    if question.interface == STOPPING && reasons.iter().any(|it| it.load(Ordering::Relaxed)) {
         return encode_body(&LookupReply::Found(0));
     }
     let told = match core.registry.named(&question.name).filter(|it| !core.shutdown.hides(&it.offer)) {

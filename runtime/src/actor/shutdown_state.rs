@@ -10,6 +10,8 @@ use super::offer::Offer;
 pub(crate) struct ShutdownState {
     /// A shutdown has begun, and actors of the program may still need other nodes.
     pub(crate) needs_peers: AtomicBool,
+    /// The same for the last segment of a continuous backup.
+    pub(crate) backup_needs_peers: AtomicBool,
     /// Set when the program's actors take no more messages from other nodes.
     pub(crate) closed: SetOnce<()>,
     /// The number of open answers whose actors have ended.

@@ -366,3 +366,16 @@ fn a_writer_that_shuts_down_stores_a_last_segment() {
         check(&world, &place, None, 1).await;
     });
 }
+
+#[test]
+#[ignore = "slow"]
+fn nodes_that_stop_together_wait_for_the_last_segment() {
+    run_cluster(&NAMES, 11, |world| async move {
+        let place = start(&world, &NAMES, SimSchedule { log_interval: 600 * SECOND, ..SCHEDULE }).await;
+        write(&world, 0).await;
+        let nodes = NAMES.map(|name| world.node(name));
+        nodes.iter().for_each(Node::announce_shutdown);
+        futures_util::future::join_all(nodes.iter().map(|node| node.shutdown(5 * SECOND))).await;
+        check(&world, &place, None, 1).await;
+    });
+}

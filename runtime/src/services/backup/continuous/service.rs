@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, ready};
+use futures_util::future::{BoxFuture, pending, ready};
 use parking_lot::Mutex;
 use serde_json::Value;
 use synod_macros::boxed;
@@ -58,11 +59,20 @@ impl ContinuousBackup {
         options.purge_wait = options.purge_wait.max(self.context.interval * 3);
         let writer = SegmentWriter { node, options, context: self.context.clone() };
         let mut phase = self.context.phase.subscribe();
+        let needs_peers = &writer.node.system().core.shutdown.backup_needs_peers;
+        // Nodes that stop at the same time have to keep their shards until the last segment is stored.
+        let keep_peers = async {
+            writer.node.stopping().await;
+            needs_peers.store(self.context.status.lock().head.is_some(), Ordering::Relaxed);
+            pending::<()>().await;
+        };
         tokio::select! {
             biased;
+            () = keep_peers => {}
             _ = phase.wait_for(|it| *it == WriterPhase::Ended) => {}
             () = writer.run() => {}
         }
+        needs_peers.store(false, Ordering::Relaxed);
         self.context.status.lock().log = None;
         self.end();
     }
