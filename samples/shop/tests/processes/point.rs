@@ -108,6 +108,13 @@ fn a_damaged_or_missing_segment_is_never_a_silent_gap() {
     fails(&site, &format!("backup kept --at {early} out"), "is missing; without it");
     fails(&site, "backup kept --at latest out", "is missing");
     fails(&site, "restore kept --newest --config east.toml", "is missing");
+    let said = |line: &str| String::from_utf8(site.run(line, Stdio::null()).stderr).unwrap();
+    let warning = said("backup kept --list");
+    let advice = warning.split_once("or give ").unwrap().1.split_once(" and lose").unwrap().0;
+    site.json(&format!("backup kept {advice} advised"));
+
+    fs::remove_dir_all(site.path("kept/segments")).unwrap();
+    assert!(said("restore kept --newest --config east.toml").contains("kept has no segments"));
 }
 
 #[test]

@@ -1,6 +1,7 @@
-//! Prints the times that a continuous backup covers, and the holes between them.
+//! Prints the times that a continuous backup covers, and says why other times have no point.
 
 use serde_json::json;
+use synod::services::backup::NoPoint;
 
 use super::location::BackupLocation;
 use super::report::utc_ms;
@@ -13,6 +14,9 @@ pub(super) fn print_coverage(location: &BackupLocation, form: Form) -> Result<()
     let index = location.index()?;
     let spans = index.spans();
     index.outages().into_iter().for_each(warn_of_outage);
+    if let Err(reason @ NoPoint::Missing { .. }) = index.point(None) {
+        warn(&format!("the last segments cannot be restored: {}", explain(&reason)));
+    }
     let mut table = Table::new(&[
         ("from", Align::Left),
         ("to", Align::Left),
@@ -48,4 +52,31 @@ pub(super) fn warn_of_outage((from_ms, to_ms): (u64, u64)) {
     warn(&format!(
         "the backup was interrupted from {from} to {to}: only later points have the writes of that time"
     ));
+}
+
+pub(super) fn warn_of_no_segments(location: &BackupLocation) {
+    let place = location.path.display();
+    warn(&format!(
+        "{place} has no segments, so it lacks the writes after this full backup: a continuous backup keeps those in the subfolder `segments`"
+    ));
+}
+
+pub(super) fn explain(reason: &NoPoint) -> String {
+    match reason {
+        NoPoint::TooEarly { first_ms } => format!("its first point is {}", utc_ms(*first_ms)),
+        NoPoint::Hole { from_ms, to_ms } => {
+            let (from, to) = (utc_ms(*from_ms), utc_ms(*to_ms));
+            format!("that time is in a hole: give --at {from} or --at {to}")
+        }
+        NoPoint::Missing { name, last_ms } => format!("the file {name} is missing: {}", way_back(*last_ms)),
+        _ => "it has no complete backup of a schedule: name the place in `backup.directory`".to_owned(),
+    }
+}
+
+/// What to do about a lost file. `last_ms` is the last point without it, which also lacks the erasures in that file.
+pub(super) fn way_back(last_ms: Option<u64>) -> String {
+    match last_ms.map(utc_ms) {
+        Some(last) => format!("put it back, or give --at {last} --accept-loss and lose later writes"),
+        None => "put it back".to_owned(),
+    }
 }

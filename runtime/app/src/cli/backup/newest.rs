@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::coverage::warn_of_no_segments;
 use super::description::Description;
 use super::listing::{ListedBackup, ListedHeader, ListedState, header_of, list, skip_damaged};
 use super::location::BackupLocation;
@@ -33,6 +34,9 @@ pub(crate) fn newest_point<'a>(points: &PointReader<'a>, cluster: &str) -> Resul
     let (since_ms, skip) = (latest_ms.map_or(0, |it| it + 1), points.skip.iter().cloned().collect());
     if let Some(stored) = newest_since(since_ms, (location, &backups), points.config, cluster, &skip)? {
         warn(&format!("the newest complete backup is {}", stored.place.display()));
+        if !location.index()?.has_segments() {
+            warn_of_no_segments(location);
+        }
         return Ok(stored);
     }
     if latest_ms.is_none() {

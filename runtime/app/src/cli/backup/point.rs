@@ -10,7 +10,7 @@ use synod::services::ProgramMachines;
 use synod::services::backup::{BackupFold, FoldReport, NoPoint, RestorePoint};
 use synod::storage::RealDisk;
 
-use super::coverage::warn_of_outage;
+use super::coverage::{explain, warn_of_no_segments, warn_of_outage, way_back};
 use super::description::Description;
 use super::listing::skip_damaged;
 use super::location::BackupLocation;
@@ -49,7 +49,16 @@ impl PointReader<'_> {
             let is_within =
                 |&(from_ms, to_ms): &(u64, u64)| at_ms.is_some_and(|at| from_ms < at && at < to_ms);
             index.outages().into_iter().filter(is_within).for_each(warn_of_outage);
-            index.point(at_ms).map_err(|reason| self.refusal(&reason))
+            let point = index.point(at_ms).map_err(|reason| self.refusal(&reason))?;
+            if !index.has_segments() {
+                warn_of_no_segments(&self.location);
+            }
+            if let Some(name) = at_ms.and_then(|at| index.backup_at(at)).filter(|it| *it != point.base) {
+                warn(&format!(
+                    "{name} began at that time and may have later writes, so this is the point before it; that file needs no --at"
+                ));
+            }
+            Ok::<RestorePoint, Failure>(point)
         };
         let (mut point, mut damaged, mut attempt) = (choose(&[])?, Vec::new(), 1);
         loop {
@@ -66,7 +75,7 @@ impl PointReader<'_> {
                     let other = choose(&damaged)?;
                     if other.time_ms < point.time_ms {
                         let (base, time) = (self.location.path.join(&point.base), utc_ms(other.time_ms));
-                        let advice = format!("give --at {time} and lose later writes");
+                        let advice = format!("give --at {time} --accept-loss, and lose later writes");
                         return Err(Failure::at(&base, "do without this damaged backup", advice));
                     }
                     other
@@ -96,8 +105,7 @@ impl PointReader<'_> {
         let disk = Arc::new(RealDisk::new(scratch.disk()).map_err(unkept)?);
         let mut fold = BackupFold::new(disk, self.machines).map_err(Failure::of)?;
         fold.leave_at_base(self.skip);
-        let (time, count) = (utc_ms(point.time_ms), point.segments.len());
-        warn(&format!("folding the point {time} (full backup: {}, segments: {count})", point.base));
+        warn(&format!("folding {} and its segments ({})", point.base, point.segments.len()));
 
         // Pruning takes the base first. Once it is open, a deletion does no harm.
         let base = StoredBackup::new(&self.location.path.join(&point.base), self.config);
@@ -119,8 +127,8 @@ impl PointReader<'_> {
         self.check_stale(&report.stale, point)?;
         self.check_report(&report)?;
         if report.header.taken_ms < point.time_ms {
-            let begun = utc_ms(report.header.taken_ms);
-            warn(&format!("the point has all writes before {begun}, and none after {time}"));
+            let (begun, ended) = (utc_ms(report.header.taken_ms), utc_ms(point.time_ms));
+            warn(&format!("the point has all writes before {begun}, and none after {ended}"));
         }
         Ok((StoredBackup::of_file(&self.location.path, file), report))
     }
@@ -129,11 +137,10 @@ impl PointReader<'_> {
         let bar = steps(point.segments.len(), "reading segments");
         for name in bar.wrap_iter(point.segments.iter()) {
             let added = self.read(name, &mut |file, path| fold.add_segment(file, path).map_err(Failure::of));
-            added.map_err(|cause| FoldFailure::in_file(name, cause))?.map_err(|damage| {
-                Failure::new(format!(
-                    "{damage}; `backup --at` with an earlier time does not need this segment"
-                ))
-            })?;
+            if let Err(damage) = added.map_err(|cause| FoldFailure::in_file(name, cause))? {
+                let advice = way_back(self.location.index()?.time_before(name));
+                return Err(Failure::new(format!("{damage}; {advice}")).into());
+            }
         }
         Ok(())
     }
@@ -141,7 +148,7 @@ impl PointReader<'_> {
     fn add_later(&self, fold: &mut BackupFold, point: &RestorePoint) -> Result<(), FoldFailure> {
         if let Some(name) = &point.missing_later {
             let place = self.location.path.display();
-            self.check_lost_erasures(&format!("{place}: the later segment {name} is missing"))?;
+            self.check_lost_erasures(&format!("{place}: the later file {name} is missing"))?;
         }
         let bar = steps(point.later.len(), "reading later erasures");
         for name in bar.wrap_iter(point.later.iter()) {
@@ -225,21 +232,7 @@ impl PointReader<'_> {
     }
 
     fn refusal(&self, reason: &NoPoint) -> Failure {
-        let reason = match reason {
-            NoPoint::TooEarly { first_ms } => format!("its first point is {}", utc_ms(*first_ms)),
-            NoPoint::Hole { from_ms, to_ms } => {
-                let (from, to) = (utc_ms(*from_ms), utc_ms(*to_ms));
-                format!("that time is in a hole: give --at {from} or --at {to}")
-            }
-            NoPoint::Missing { name, last_ms: Some(last_ms) } => {
-                let last = utc_ms(*last_ms);
-                format!(
-                    "the segment {name} is missing: put it back, or give --at {last} and lose later writes"
-                )
-            }
-            NoPoint::Missing { name, last_ms: None } => format!("the segment {name} is missing: put it back"),
-            _ => "it has no complete backup of a schedule: name the place in `backup.directory`".to_owned(),
-        };
+        let reason = explain(reason);
         Failure::new(format!("{}: {reason}", self.location.path.display()))
     }
 }

@@ -45,7 +45,7 @@ pub struct RestorePoint {
     pub segments: Vec<String>,
     /// The full backups and segments that have the erasures after the point.
     pub later: Vec<String>,
-    /// The beginning of the name of a segment that `later` lacks, so that its erasures are unknown.
+    /// The name or pattern of a file that `later` lacks, so that its erasures are unknown.
     pub missing_later: Option<String>,
     /// The time of the newest segment, if this is the last point and newer segments have no base.
     pub unusable_ms: Option<u64>,
@@ -69,9 +69,9 @@ pub enum NoPoint {
         /// The point after it.
         to_ms: u64,
     },
-    /// A segment is missing on the way to the newest one.
+    /// A file is missing on the way to the newest segment.
     Missing {
-        /// The beginning of its name.
+        /// Its name, or a pattern for it.
         name: String,
         /// The last point that restores.
         last_ms: Option<u64>,
@@ -198,6 +198,19 @@ impl PlaceIndex {
         }
     }
 
+    /// The last point that does without the segment at this path.
+    #[must_use]
+    pub fn time_before(&self, path: &str) -> Option<u64> {
+        let segment = SegmentName::parse(path.strip_prefix(SEGMENT_FOLDER)?)?;
+        self.points.iter().map(|it| it.time_ms).filter(|it| *it < segment.id.time_ms).max()
+    }
+
+    /// The name of a backup that began at this time.
+    #[must_use]
+    pub fn backup_at(&self, taken_ms: u64) -> Option<&str> {
+        self.backups.iter().find(|it| it.taken_ms == taken_ms).map(|it| it.name.as_str())
+    }
+
     /// The segments and markers of one timeline that no point needs, in the order in which to delete them.
     #[must_use]
     pub fn obsolete(&self, timeline: &str) -> Vec<String> {
@@ -320,7 +333,7 @@ impl PlaceIndex {
             self.segments.iter().map(|it| it.id).filter(|it| is_newer(*it)).max_by_key(|it| it.time_ms);
         let first = newest.and_then(|id| self.ancestors(id).last());
         if let Some(missing) = first.filter(|id| self.position_of(*id).is_none()) {
-            return Err(NoPoint::Missing { name: format!("{SEGMENT_FOLDER}{missing}"), last_ms });
+            return Err(NoPoint::Missing { name: self.missing_file(missing), last_ms });
         }
         let files = self.files_of(point.ok_or(NoPoint::Empty)?);
         Ok(RestorePoint { unusable_ms: newest.map(|it| it.time_ms), ..files })
@@ -332,7 +345,7 @@ impl PlaceIndex {
             PointSource::Segment(at) => self.way_to(self.segments[at].id, point.time_ms),
         };
         let (later, missing) = self.later_than(point, &base);
-        let missing_later = missing.map(|id| format!("{SEGMENT_FOLDER}{id}"));
+        let missing_later = missing.map(|id| self.missing_file(id));
         let timeline = format!("{:016x}", point.timeline);
         RestorePoint {
             timeline,
@@ -394,6 +407,15 @@ impl PlaceIndex {
         let missing =
             parents.find(|id| self.position_of(*id).is_none() && is_needed(*id) && !is_replaced(*id));
         (backups.iter().map(|it| it.name.clone()).chain(segments.map(SegmentName::path)).collect(), missing)
+    }
+
+    /// The file that would mend a chain which lacks the segment `id`. Pruning deletes that segment once a base follows it.
+    fn missing_file(&self, id: SegmentId) -> String {
+        match self.unused_markers.iter().find(|it| it.after == id) {
+            Some(marker) => marker.base.clone(),
+            // The name of a marker begins in the same way.
+            None => format!("{SEGMENT_FOLDER}{id}.*"),
+        }
     }
 
     /// `id` and its parents, up to the beginning of the chain or to the first one that the place lacks.

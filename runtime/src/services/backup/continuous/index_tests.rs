@@ -123,7 +123,7 @@ fn a_complete_base_is_preferred() {
 #[test]
 fn a_missing_segment_is_an_error_and_no_earlier_point() {
     let files = two_bases().without_segment(50);
-    let name = format!("{SEGMENT_FOLDER}{}", files.segment(50).id);
+    let name = format!("{SEGMENT_FOLDER}{}.*", files.segment(50).id);
     for at_ms in [None, Some(55)] {
         assert_eq!(files.point(at_ms), Err(NoPoint::Missing { name: name.clone(), last_ms: Some(40) }));
     }
@@ -134,6 +134,21 @@ fn a_missing_segment_is_an_error_and_no_earlier_point() {
     assert_eq!(files.spans(), [(15, 20), (45, 60)]);
     assert_eq!(files.point(Some(35)), Err(NoPoint::Hole { from_ms: 20, to_ms: 45 }));
     assert_eq!(files.index().point(Some(20)).unwrap().missing_later, None, "the second base has it");
+}
+
+#[test]
+fn a_missing_base_is_named_in_place_of_the_pruned_segment_before_it() {
+    let files = two_bases().chain(2, 0, &[100, 110]).base(100, 105).without_segment(100);
+    let (files, name) = (files.without("n.105.backup"), "n.105.backup".to_owned());
+    assert_eq!(files.point(None), Err(NoPoint::Missing { name: name.clone(), last_ms: Some(60) }));
+    assert_eq!(files.index().point(Some(60)).unwrap().missing_later, Some(name));
+}
+
+#[test]
+fn the_time_before_a_segment_is_a_point() {
+    let files = two_bases();
+    let before = |time_ms| files.index().time_before(&files.segment(time_ms).path());
+    assert_eq!([10, 20, 60].map(before), [None, Some(15), Some(50)]);
 }
 
 #[test]
