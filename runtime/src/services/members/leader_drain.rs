@@ -43,14 +43,14 @@ impl Cluster {
         loop {
             let (mut fences, written) = FenceRow::read(self.map(), Consistency::Linearizable).await?;
             if !fences.row.drained.insert(node) {
+                // The next plan of this node then shows the drain.
+                self.local.fencing.learn(fences);
                 return Ok(());
             }
             if view.present().all(|(other, _)| fences.row.drained.contains(&node_id(other))) {
                 return Err(LeaderDrainError::Last(name.to_owned()));
             }
-            if fences.row.write(self.map(), written).await? {
-                return Ok(());
-            }
+            fences.row.write(self.map(), written).await?;
         }
     }
 
