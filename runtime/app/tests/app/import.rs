@@ -43,7 +43,7 @@ struct Customer {
     grid: Vec<Vec<i32>>,
     flags: Vec<bool>,
     fees: Vec<Decimal>,
-    visits: Vec<DateTime<Utc>>,
+    logins: Vec<DateTime<Utc>>,
     limits: BTreeSet<Decimal>,
     prices: BTreeMap<String, Decimal>,
     meta: Value,

@@ -11,7 +11,7 @@ const TABLE: &str = r#"
     CREATE TABLE original (
         id int, name text, note varchar(20), age smallint, big bigint, active boolean, balance numeric, ratio real, score float8,
         joined timestamptz, seen timestamp, born date, wakes time, tags text[], grid int[][], flags boolean[],
-        fees numeric(6, 2)[], visits timestamptz[], prices jsonb, meta jsonb, token uuid, photo bytea, plan plan
+        fees numeric(6, 2)[], logins timestamptz[], prices jsonb, meta jsonb, token uuid, photo bytea, plan plan
     );
     INSERT INTO original VALUES
         (1, E'a\tb\\c\n"x",\r\b é😀', '', -32768, 9223372036854775807, true, 99999999999999.990, 0.1, 'Infinity',

@@ -98,7 +98,7 @@ fn a_cell_means_the_same_inside_flatten() {
         ("tags", Some("{}"), json!([])),
         ("grid", Some("{{1,2},{3,4}}"), json!([[1, 2], [3, 4]])),
         ("flags", Some("{t,f}"), json!([true, false])),
-        ("visits", Some(r#"{"2024-03-04 05:06:07+05:30"}"#), json!(["2024-03-03T23:36:07Z"])),
+        ("logins", Some(r#"{"2024-03-04 05:06:07+05:30"}"#), json!(["2024-03-03T23:36:07Z"])),
         ("prices", Some(r#"{"a": 1.10}"#), json!({ "a": "1.10" })),
         ("meta", Some(r#""123""#), json!("123")),
         ("meta", Some("123"), json!(123)),
