@@ -10,7 +10,7 @@ use crate::log::{Body, Entry, MemoryLog};
 use crate::raft::configuration::Membership;
 use crate::raft::leader_state::{Leadership, Reads};
 use crate::raft::message::Epoch;
-use crate::raft::state::{Applying, Load, Loan, Raft, RoleState, SnapshotState, Timer};
+use crate::raft::state::{Applying, Load, Loan, Raft, RoleState, SnapshotRequests, SnapshotState, Timer};
 use crate::raft::tracker::pre_vote_rounds::PreVoteRounds;
 use crate::raft::tracker::takeover::Takeover;
 use crate::raft::tracker::votes::Votes;
@@ -218,10 +218,11 @@ fn hash_snapshots(snapshots: &SnapshotState, naming: Naming<'_>, into: &mut impl
         spares,
         taking,
         wanted,
-        askers,
         installing,
-        loans,
+        requests,
     } = snapshots;
+    let none = SnapshotRequests::default();
+    let SnapshotRequests { askers, loans } = requests.as_deref().unwrap_or(&none);
     (index, bytes, counted_from, counted_since, spares, taking, wanted, askers, installing).hash(into);
     hash_loans(loans, naming, into);
 }

@@ -295,7 +295,7 @@ impl Raft {
             RoleState::Leader(lead) => lead.drain(),
             RoleState::Follower | RoleState::PreCandidate(_) | RoleState::Candidate(_) => Vec::new(),
         };
-        let askers = std::mem::take(&mut self.snapshots.askers);
+        let askers = self.snapshots.take_askers();
         for token in
             reads.into_iter().chain(askers).chain(self.handover.take().and_then(|handover| handover.token))
         {

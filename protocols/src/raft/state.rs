@@ -151,11 +151,19 @@ pub(crate) struct SnapshotState {
     pub(crate) spares: bool,
     /// Whether one is being written.
     pub(crate) taking: bool,
-    /// Whether one was asked for, and by whom.
+    /// Whether one was asked for.
     pub(crate) wanted: bool,
-    pub(crate) askers: Vec<Token>,
     /// The last index of the one being installed.
     pub(crate) installing: Option<LogIndex>,
+    /// In a box, because most groups never get one.
+    pub(crate) requests: Option<Box<SnapshotRequests>>,
+}
+
+/// The requests of callers and of the leader for a snapshot.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SnapshotRequests {
+    /// The callers that wait for the next one.
+    pub(crate) askers: Vec<Token>,
     /// Those that this node sends in its leader's stead, by whom they are for.
     pub(crate) loans: BTreeMap<NodeId, Loan>,
 }

@@ -75,7 +75,7 @@ impl Raft {
             return;
         }
         self.term = self.term.next();
-        self.snapshots.loans.clear();
+        self.snapshots.clear_loans();
         self.vote = Some(self.config.id);
         self.leader = None;
         self.standing = RoleState::Candidate(Votes::default());
@@ -206,7 +206,7 @@ impl Raft {
         self.step_down(now, leader, out);
         self.term = term;
         self.vote = None;
-        self.snapshots.loans.clear();
+        self.snapshots.clear_loans();
         self.persist_ballot(out);
     }
 

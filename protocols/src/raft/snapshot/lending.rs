@@ -35,7 +35,7 @@ impl Raft {
         }
         let LeaderHeader { from: leader, term, epoch } = header;
         let LendRequest { to, attempt } = request;
-        let known = self.snapshots.loans.get(&to).copied();
+        let known = self.snapshots.requests.as_ref().and_then(|it| it.loans.get(&to).copied());
         let under_way = known.is_some_and(|loan| loan.ended.is_none());
         if let Some(loan) = known
             && (loan.leader, loan.epoch, loan.attempt) == (leader, epoch, attempt)
@@ -50,13 +50,15 @@ impl Raft {
             return self.answer_loan(header, request, None, out);
         }
         out.reached("snapshot lent");
-        self.snapshots.loans.insert(to, Loan { leader, epoch, attempt, ended: None });
+        let requests = self.snapshots.requests.get_or_insert_default();
+        requests.loans.insert(to, Loan { leader, epoch, attempt, ended: None });
         out.send_snapshot(to, Message::Snapshot { leader, term, epoch });
     }
 
     /// The transfer of a snapshot that this node lent has ended.
     pub(crate) fn loan_ended(&mut self, to: NodeId, delivered: Option<LogIndex>, out: &mut Outbox<Self>) {
-        let Some(loan) = self.snapshots.loans.get_mut(&to).filter(|loan| loan.ended.is_none()) else {
+        let loan = self.snapshots.requests.as_mut().and_then(|it| it.loans.get_mut(&to));
+        let Some(loan) = loan.filter(|loan| loan.ended.is_none()) else {
             return;
         };
         loan.ended = Some(delivered);

@@ -2,8 +2,6 @@
 //!
 //! Not their bytes or their transport, which are the driver's.
 
-use std::collections::BTreeMap;
-
 use crate::log::{MemoryLog, SnapshotMeta};
 use crate::protocol::Outbox;
 use crate::raft::command::{Refusal, Reply};
@@ -38,9 +36,18 @@ impl SnapshotState {
             spares: false,
             taking: false,
             wanted: false,
-            askers: Vec::new(),
             installing: None,
-            loans: BTreeMap::new(),
+            requests: None,
+        }
+    }
+
+    pub(crate) fn take_askers(&mut self) -> Vec<Token> {
+        self.requests.as_mut().map(|it| std::mem::take(&mut it.askers)).unwrap_or_default()
+    }
+
+    pub(crate) fn clear_loans(&mut self) {
+        if let Some(requests) = &mut self.requests {
+            requests.loans.clear();
         }
     }
 }
@@ -51,10 +58,11 @@ impl Raft {
         if self.config.witness {
             return Self::refuse(token, Refusal::SnapshotFailed, out);
         }
-        if self.snapshots.askers.len() >= ASKERS_MAX {
+        let askers = &mut self.snapshots.requests.get_or_insert_default().askers;
+        if askers.len() >= ASKERS_MAX {
             return Self::refuse(token, Refusal::Busy, out);
         }
-        self.snapshots.askers.push(token);
+        askers.push(token);
         self.snapshots.wanted = true;
         self.consider_snapshot(out);
     }
@@ -113,7 +121,7 @@ impl Raft {
     pub(crate) fn on_snapshot_failed(&mut self, out: &mut Outbox<Self>) {
         self.snapshots.taking = false;
         self.snapshots.wanted = false;
-        for token in std::mem::take(&mut self.snapshots.askers) {
+        for token in self.snapshots.take_askers() {
             Self::refuse(token, Refusal::SnapshotFailed, out);
         }
     }
@@ -280,7 +288,7 @@ impl Raft {
     fn answer_askers(&mut self, out: &mut Outbox<Self>) {
         self.snapshots.wanted = false;
         let index = self.snapshots.index;
-        for token in std::mem::take(&mut self.snapshots.askers) {
+        for token in self.snapshots.take_askers() {
             // Early: the snapshot is durable.
             out.reply_early(token, Reply::SnapshotTaken { index });
         }
