@@ -207,7 +207,7 @@ fn an_entity_that_cannot_wake_says_why_and_is_counted() {
         ask(&world, "one", Do::RemindFragile(1000)).await.unwrap();
         world.restart(Some(Kinds::default().with::<Ledger, Ledgers>("parcel"))).await;
         let report = inspect(&world, "one").await;
-        assert!(report.error.unwrap().starts_with("it cannot wake: an event cannot be read"));
+        assert!(report.error.unwrap().starts_with("it cannot wake: its state cannot be read"));
         assert_eq!((report.stored, report.state, report.reminders.len()), (true, Value::Null, 1));
         assert_eq!(report.reminders[0].message.id, None);
         let failures = r#"synod_entity_wake_failures_total{kind="parcel"}"#;
