@@ -202,8 +202,11 @@ fn nothing_is_compared_or_adopted_before_an_upgrade_is_finished() {
         assert_eq!(bank.alarms().await, NO_ALARMS);
         assert!(bank.adopt("a").await.unwrap_err().to_string().contains("synod upgrade finish"));
         assert_eq!(bank.index().await, before);
-        bank.deploy("c", RANDOM).await;
-        sleep(Duration::from_secs(5)).await;
+        // Each node then has its first check ahead, and the states differ.
+        for name in ["c", "b", "a"] {
+            bank.deploy(name, RANDOM).await;
+        }
+        assert_eq!(bank.alarms().await, NO_ALARMS);
         bank.cluster.node("a").await.finish_upgrade().await.unwrap();
         assert_ne!(bank.alarms().await, NO_ALARMS);
     });

@@ -38,9 +38,16 @@ fn a_panic_of_one_replica_does_not_fail_a_backup() {
     run_bank(2, THREE_VOTERS, PLAIN, async |bank| {
         bank.deploy("a", FRAGILE).await;
         bank.adopt("a").await.unwrap();
+        // No replica can lead until c is back, so the backup has to wait.
+        bank.cluster.kill("c");
+        sleep(Duration::from_secs(10)).await;
         let handle = bank.handle().await;
         let _unknown = handle.execute(&Command::Deposit(1, 0), Duration::from_millis(100)).await;
-        bank.back_up(&[]).await.unwrap();
+        let come_back = async {
+            sleep(Duration::from_secs(2)).await;
+            bank.deploy("c", PLAIN).await;
+        };
+        tokio::join!(bank.back_up(&[]), come_back).0.unwrap();
         assert!(bank.status().await.concat().contains("panicked"));
         let error = bank.adopt("a").await.unwrap_err().to_string();
         assert!(error.contains("panicked") && error.contains("deploy a program"), "{error}");
