@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use crate::compared_replicas::bank::{Command, FRAGILE, PLAIN, THREE_VOTERS, VOTERS, run_bank};
+use crate::compared_replicas::bank::{Command, DEADLINE, FRAGILE, PLAIN, THREE_VOTERS, VOTERS, run_bank};
 
 const PART: &str = "service/synod/machines/bank";
 
@@ -38,10 +38,11 @@ fn a_panic_of_one_replica_does_not_fail_a_backup() {
     run_bank(2, THREE_VOTERS, PLAIN, async |bank| {
         bank.deploy("a", FRAGILE).await;
         bank.adopt("a").await.unwrap();
-        // No replica can lead until c is back, so the backup has to wait.
+        // After the panic no replica can lead until c is back, so the backup has to wait.
         bank.cluster.kill("c");
         sleep(Duration::from_secs(10)).await;
         let handle = bank.handle().await;
+        handle.execute(&Command::Deposit(1, 1), DEADLINE).await.unwrap();
         let _unknown = handle.execute(&Command::Deposit(1, 0), Duration::from_millis(100)).await;
         let come_back = async {
             sleep(Duration::from_secs(2)).await;
