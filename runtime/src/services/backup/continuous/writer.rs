@@ -137,7 +137,7 @@ impl SegmentWriter {
         name
     }
 
-    /// Records `name`, and completes when the place has another one. That happens after somebody has emptied it.
+    /// Stores `name` in this node's row, and completes with the new name once the place has been emptied and named again.
     async fn changed_name(&self, cluster: &Cluster, identity: &str, name: &str) -> String {
         let mut is_recorded = false;
         loop {

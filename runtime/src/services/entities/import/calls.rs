@@ -74,8 +74,9 @@ struct ImportCall<'a> {
 #[derive(Default)]
 struct PageAnswer {
     outcomes: Vec<LineOutcome>,
-    /// If its state may replace another one, and was refused for unique values: their claims, and who has those.
+    /// The unique values that the page's state claims. Empty unless the page was sent with claims.
     claims: Vec<(String, String)>,
+    /// The entities that hold those values, if an overwrite was refused because they are taken.
     holders: Vec<ClaimHolder>,
 }
 
