@@ -17,6 +17,7 @@ pub(crate) mod pools;
 mod queue_answers;
 mod queue_backlog;
 mod queue_stream;
+mod request_tasks;
 pub(crate) mod routes;
 mod ruled_calls;
 pub(crate) mod shard_queue;

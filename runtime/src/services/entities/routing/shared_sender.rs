@@ -26,6 +26,7 @@ use crate::services::entities::routing::call_bundle::CallBundle;
 use crate::services::entities::routing::locator::{RegionRef, ShardLocator};
 use crate::services::entities::routing::packing::{put_bundle, take_bundle_answers, take_call_answer};
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::routing::request_tasks::{RequestPlace, RequestTasks};
 use crate::services::entities::routing::shard_queue::{LINGER, Sending, ShardQueue};
 use crate::services::entities::routing::shard_task::{IDLE_TIMEOUT, OfferedThread, PROBE_INTERVAL};
 
@@ -42,6 +43,7 @@ const ROUND_TRIP_MAX: Duration = Duration::from_millis(20);
 /// A node has one for its callers to each pool, and one for the outboxes of each pool that it hosts.
 pub(crate) struct SharedSender {
     system: ActorSystem,
+    tasks: RequestTasks,
     threads: Mutex<VecMap<HostThreadKey, Weak<HostThread>>>,
 }
 
@@ -61,7 +63,7 @@ pub(crate) struct RoutedQueue {
 
 /// One thread of a host, as a destination.
 struct HostThread {
-    number: u32,
+    place: Arc<RequestPlace>,
     state: Mutex<HostThreadState>,
     answered: Notify,
 }
@@ -120,7 +122,8 @@ impl RoutedQueue {
 
 impl SharedSender {
     pub(crate) fn new(system: &ActorSystem) -> Arc<Self> {
-        Arc::new(Self { system: system.clone(), threads: Mutex::default() })
+        let tasks = RequestTasks::new(system.env().spawner.clone());
+        Arc::new(Self { system: system.clone(), tasks, threads: Mutex::default() })
     }
 
     pub(crate) const fn system(&self) -> &ActorSystem {
@@ -205,7 +208,9 @@ impl SharedSender {
         }
         let (ready, has_failed) = (Vec::new(), false);
         let state = HostThreadState { region, streams, has_failed, link, ready, unanswered: 0, last_answer };
-        let thread = Arc::new(HostThread { number, state: Mutex::new(state), answered: Notify::new() });
+        // For a host's own shards, this is the thread of their regions.
+        let place = RequestPlace::new(number as usize, host != self.system.name().as_str());
+        let thread = Arc::new(HostThread { place, state: Mutex::new(state), answered: Notify::new() });
         threads.retain(|_, thread| thread.strong_count() > 0);
         threads.insert(key, Arc::downgrade(&thread));
         thread
@@ -232,9 +237,8 @@ impl SharedSender {
     }
 
     fn start_request(self: &Arc<Self>, thread: &Arc<HostThread>) {
-        let (this, thread) = (self.clone(), thread.clone());
-        // For a host's own shards, this is the thread of their regions.
-        self.system.core.run(thread.number as usize, async move { this.request(&thread).await });
+        let (this, requested) = (self.clone(), thread.clone());
+        self.tasks.start(&thread.place, Box::pin(async move { this.request(&requested).await }));
     }
 
     /// Sends the bundles of the queues that are ready, and collects their answers.
@@ -328,6 +332,7 @@ impl SharedSender {
                 bundles.push(Some((routed, bundle)));
             }
         }
+        thread.place.note_size(packed.len());
         let (awaits_silence, until) = (until > now + PROBE_INTERVAL, until.min(now + PROBE_INTERVAL));
         let message = if streams {
             BundleRequest::Stream { frames: packed.freeze() }

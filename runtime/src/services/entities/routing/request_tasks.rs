@@ -1,0 +1,215 @@
+//! Chooses the thread for the tasks of a sender's requests.
+//!
+//! Where the links share a thread with the protocols, a thread for actors would only pass a request on to it, and the answer back. So a few
+//! small requests run beside the links. Under load they move to a thread for actors, because a node has only one for its links.
+
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::task::Poll;
+
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+
+use crate::env::{Spawner, spawn_boxed};
+
+/// Requests stay beside the links while their sender has at most so many for other nodes.
+const BY_LINKS_MAX: usize = 2;
+/// A larger request also makes them move.
+const BY_LINKS_BYTES_MAX: usize = 1 << 10;
+
+/// Starts the requests of one sender.
+pub(super) struct RequestTasks {
+    spawner: Arc<dyn Spawner>,
+    has_thread_by_links: bool,
+    /// Each [`MovableRequest`] holds a clone.
+    running: Arc<()>,
+}
+
+/// Where the requests to one thread of a host run. They never run on two threads at once, because their frames would overtake each other.
+pub(super) struct RequestPlace {
+    /// The place for actors that they use otherwise.
+    number: usize,
+    is_remote: bool,
+    was_large: AtomicBool,
+    /// Its requests hold it. Only one that is beside the links changes it, so no other one is being polled then.
+    is_by_links: Mutex<Weak<AtomicBool>>,
+}
+
+/// A request that may run beside the links.
+struct MovableRequest {
+    request: BoxFuture<'static, ()>,
+    place: Arc<RequestPlace>,
+    is_by_links: Arc<AtomicBool>,
+    running: Arc<()>,
+}
+
+impl RequestTasks {
+    pub(super) fn new(spawner: Arc<dyn Spawner>) -> Self {
+        let has_thread_by_links = spawner.start_by_links(Box::new(|| ())).is_ok();
+        Self { spawner, has_thread_by_links, running: Arc::default() }
+    }
+
+    pub(super) fn start(&self, place: &Arc<RequestPlace>, request: BoxFuture<'static, ()>) {
+        if !self.has_thread_by_links || !place.is_remote {
+            return self.spawner.start_at(place.number, Box::new(move || drop(spawn_boxed(request))));
+        }
+        let running = self.running.clone();
+        let is_by_links = place.join(&running);
+        let request = MovableRequest { request, place: place.clone(), is_by_links, running };
+        if !request.is_by_links.load(Ordering::Acquire) {
+            return request.start_by_actors(&*self.spawner);
+        }
+        let spawner = self.spawner.clone();
+        let start = Box::new(move || drop(spawn_boxed(request.run_by_links(spawner))));
+        if let Err(start) = self.spawner.start_by_links(start) {
+            self.spawner.start_at(place.number, start);
+        }
+    }
+}
+
+impl RequestPlace {
+    pub(super) fn new(number: usize, is_remote: bool) -> Arc<Self> {
+        Arc::new(Self { number, is_remote, was_large: AtomicBool::new(false), is_by_links: Mutex::default() })
+    }
+
+    /// Call it with the size of each request.
+    pub(super) fn note_size(&self, bytes: usize) {
+        self.was_large.store(bytes > BY_LINKS_BYTES_MAX, Ordering::Relaxed);
+    }
+
+    /// Whether its open requests are beside the links. Without any, this chooses anew.
+    fn join(&self, running: &Arc<()>) -> Arc<AtomicBool> {
+        let mut known = self.is_by_links.lock();
+        known.upgrade().unwrap_or_else(|| {
+            let is_by_links = Arc::new(AtomicBool::new(self.is_light(running)));
+            *known = Arc::downgrade(&is_by_links);
+            is_by_links
+        })
+    }
+
+    fn is_light(&self, running: &Arc<()>) -> bool {
+        let requests = Arc::strong_count(running) - 1;
+        requests <= BY_LINKS_MAX && !self.was_large.load(Ordering::Relaxed)
+    }
+}
+
+impl MovableRequest {
+    async fn run_by_links(mut self, spawner: Arc<dyn Spawner>) {
+        let has_ended = poll_fn(|task| {
+            if self.is_by_links.load(Ordering::Relaxed) && self.place.is_light(&self.running) {
+                return self.request.as_mut().poll(task).map(|()| true);
+            }
+            self.is_by_links.store(false, Ordering::Release);
+            Poll::Ready(false)
+        })
+        .await;
+        if !has_ended {
+            self.start_by_actors(&*spawner);
+        }
+    }
+
+    fn start_by_actors(self, spawner: &dyn Spawner) {
+        spawner.start_at(self.place.number, Box::new(move || drop(spawn_boxed(self.run()))));
+    }
+
+    async fn run(mut self) {
+        self.request.as_mut().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use tokio::sync::oneshot;
+    use tokio::task::yield_now;
+
+    use super::*;
+    use crate::env::Start;
+    use crate::storage::Worker;
+
+    /// Starts everything on the test's thread, and notes where it was meant to run.
+    #[derive(Default)]
+    struct NotingSpawner(Mutex<Vec<&'static str>>);
+
+    impl Spawner for NotingSpawner {
+        fn places(&self) -> usize {
+            1
+        }
+
+        fn start_at(&self, _place: usize, start: Start) {
+            self.0.lock().push("actors");
+            start();
+        }
+
+        fn start_by_links(&self, start: Start) -> Result<(), Start> {
+            self.0.lock().push("links");
+            start();
+            Ok(())
+        }
+
+        fn worker(&self, _name: &str) -> io::Result<Arc<dyn Worker>> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+    }
+
+    impl NotingSpawner {
+        /// The starts since the last call, once the tasks have had their turns.
+        async fn starts(&self) -> Vec<&'static str> {
+            for _ in 0..4 {
+                yield_now().await;
+            }
+            std::mem::take(&mut *self.0.lock())
+        }
+    }
+
+    /// Starts a request, which ends when the result is dropped.
+    fn open(tasks: &RequestTasks, place: &Arc<RequestPlace>) -> oneshot::Sender<()> {
+        let (answer, answered) = oneshot::channel::<()>();
+        tasks.start(place, Box::pin(async move { answered.await.unwrap_or_default() }));
+        answer
+    }
+
+    fn run_test(test: impl AsyncFnOnce(&NotingSpawner, &RequestTasks)) {
+        let spawner = Arc::new(NotingSpawner::default());
+        let tasks = RequestTasks::new(spawner.clone());
+        spawner.0.lock().clear();
+        actix_rt::System::new().block_on(test(&spawner, &tasks));
+    }
+
+    #[test]
+    fn only_a_small_request_to_another_node_passes_no_thread_for_actors() {
+        run_test(async |spawner, tasks| {
+            let (remote, own) = (RequestPlace::new(0, true), RequestPlace::new(0, false));
+            for (place, bytes, thread) in
+                [(&remote, 300, "links"), (&own, 300, "actors"), (&remote, 3_000, "actors")]
+            {
+                place.note_size(bytes);
+                drop(open(tasks, place));
+                assert_eq!(spawner.starts().await, [thread]);
+            }
+        });
+    }
+
+    #[test]
+    fn under_load_all_requests_leave_the_links_until_the_last_has_ended() {
+        run_test(async |spawner, tasks| {
+            let place = RequestPlace::new(0, true);
+            let [first, second] = [(); 2].map(|()| open(tasks, &place));
+            assert_eq!(spawner.starts().await, ["links", "links"]);
+            let third = open(tasks, &place);
+            assert_eq!(spawner.starts().await, ["links", "actors"]);
+            drop(third);
+            assert_eq!(spawner.starts().await, [""; 0]);
+            drop(first);
+            assert_eq!(spawner.starts().await, ["actors"], "it takes its answer where the third has run");
+            let fourth = open(tasks, &place);
+            assert_eq!(spawner.starts().await, ["actors"], "the second is still open");
+            drop((second, fourth));
+            assert_eq!(spawner.starts().await, ["actors"]);
+            drop(open(tasks, &place));
+            assert_eq!(spawner.starts().await, ["links"]);
+        });
+    }
+}
