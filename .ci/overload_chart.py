@@ -27,13 +27,23 @@ def main() -> None:
     missing = {prefix + case for prefix, *_ in SYSTEMS for case in PANELS} - {it["case"] for it in runs}
     if missing:
         sys.exit(f"the input lacks these cases: {', '.join(sorted(missing))}")
-    print('<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 800 400" role="img" font-family="sans-serif" font-size="13" fill="#222">')
-    print(f"<title>{TITLE}</title>")
-    print('<rect width="800" height="400" fill="#fff"/>')
-    print(f'<text x="400" y="26" text-anchor="middle" font-size="16" font-weight="bold">{TITLE}</text>')
-    for place, (case, heading) in enumerate(PANELS.items()):
-        print(f'<g transform="translate({place * PANEL_WIDTH})">', *axes(heading), *curves(case, runs), "</g>", sep="\n")
-    print("</svg>")
+    panels = (
+        "\n".join([f'<g transform="translate({place * PANEL_WIDTH})">', *axes(heading), *curves(case, runs), "</g>"])
+        for place, (case, heading) in enumerate(PANELS.items())
+    )
+    print(svg(TITLE, *panels), end="")
+
+
+def svg(title: str, *elements: str) -> str:
+    """A picture of 800 by 400 with a heading."""
+    return "\n".join([
+        '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 800 400" role="img" font-family="sans-serif" font-size="13" fill="#222">',
+        f"<title>{title}</title>",
+        '<rect width="800" height="400" fill="#fff"/>',
+        f'<text x="400" y="26" text-anchor="middle" font-size="16" font-weight="bold">{title}</text>',
+        *elements,
+        "</svg>\n",
+    ])
 
 
 def axes(heading: str) -> Iterator[str]:

@@ -6,6 +6,7 @@ import select
 import socket
 import time
 from dataclasses import dataclass, field
+from statistics import median
 
 from sandbox import HOST
 
@@ -18,9 +19,15 @@ class Answers:
     paid: list[float] = field(default_factory=list)
     refused: list[float] = field(default_factory=list)
     failed: int = 0
+    # The number of successes in each whole second.
+    timeline: list[int] = field(default_factory=list)
 
     def rate(self) -> float:
         return len(self.paid) / self.seconds
+
+    def worst_second(self) -> float:
+        """As a share of the median second."""
+        return min(self.timeline) / max(median(self.timeline), 1)
 
 
 def p99_ms(latencies: list[float]) -> float:
@@ -34,14 +41,19 @@ class Clients:
         self.ports, self.orders, self.connections = collections.deque(ports), orders, connections
         self.poll = select.epoll()
         self.sockets: dict[int, socket.socket] = {}
-        self.idle: list[int] = []
+        self.idle: collections.deque[int] = collections.deque()
         # The order and the start of each open request, and the part of its answer that has arrived.
         self.open: dict[int, tuple[int, float, bytes]] = {}
 
     def run(self, seconds: float, rate: float = 0) -> Answers:
         """Ends early once all orders are paid. Without a rate, each connection sends again as soon as it has its answer."""
         answers, start, sent = Answers(), time.monotonic(), 0
-        while (elapsed := time.monotonic() - start) < seconds and (self.orders or self.open):
+        while True:
+            elapsed = time.monotonic() - start
+            while len(answers.timeline) < int(min(elapsed, seconds)):
+                answers.timeline.append(len(answers.paid) - sum(answers.timeline))
+            if elapsed >= seconds or not (self.orders or self.open):
+                break
             due = int(elapsed * rate) - sent if rate else self.connections
             sent += due
             # Requests that find no free connection are not made up for.
@@ -67,9 +79,11 @@ class Clients:
 
     def send(self, order: int) -> None:
         try:
-            number = self.idle.pop() if self.idle else self.connect()
+            # A single client calls the nodes in turn, as it would through a load balancer.
+            number = self.idle.popleft() if self.idle and len(self.sockets) >= len(self.ports) else self.connect()
+            start = time.monotonic()
             self.sockets[number].sendall(b"POST /orders/checkout/%d HTTP/1.1\r\nHost: shop\r\n\r\n" % order)
-            self.open[number] = (order, time.monotonic(), b"")
+            self.open[number] = (order, start, b"")
         except OSError:
             self.orders.appendleft(order)
 

@@ -2,33 +2,51 @@
 """Measures checkouts of the sample shop on three processes. For Linux, on a quiet machine.
 
     .ci/shop_measure.py target/release/shop                      # rate, growth and overload
+    .ci/shop_measure.py target/release/shop rate --chart docs/reference/checkouts.svg
+    .ci/shop_measure.py target/release/shop rate --shards 1 --clients 64 --no-postgres --timeline
     .ci/shop_measure.py target/release/shop soak --minutes 30
     .ci/shop_measure.py target/release/synod transfers
 
-rate      checkouts a second beside a stored function of PostgreSQL: 64 and 256 clients, and 10 hot items
+rate      checkouts a second beside a stored function of PostgreSQL: 1, 64 and 256 clients with one shard, and 64 with 12
 growth    memory of a node for each further checkout
 overload  a multiple of the best rate, from clients that ignore Retry-After
 soak      memory, disk and p99 over time, with short retention and kills; then write amplification, and a check of the money
-transfers `synod bench entities --measure transfers` beside PostgreSQL: 64 and 256 clients, random and hot accounts
+transfers `synod bench entities --measure transfers` beside PostgreSQL: 64 and 256 clients, 1 and 12 shards, random and hot accounts
+
+In rate, each row has new servers, and the clients call all three nodes. "worst" is the worst second divided by the median second.
+Flushes, merges and the nodes' processor time are sums over the nodes. Memory is that of one node at the end.
 """
 
 import argparse
 import json
+import math
 import os
 import resource
 import signal
 import subprocess
+import threading
 import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from itertools import pairwise
 from pathlib import Path
 from statistics import linear_regression
 
+from shop_chart import chart
 from shop_clients import Answers, p99_ms
-from shop_servers import ACCOUNTS, TABLES, TRANSFERS, Shop, metric, postgres_rates, process_figure, running_shop
+from shop_servers import ACCOUNTS, TABLES, TRANSFERS, WARM_UP_SECONDS, Shop, measure_postgres, metric, process_figure, running_shop
 
 # Users and items in the modes that do not depend on their number.
 FEW = 1000
 # A node needs three seconds to tell an overload from a burst.
 OVERLOAD_ONSET_SECONDS = 5
+USERS = 100_000
+# The shop's limit for `batch_init`.
+ORDERS_MAX = 1_000_000
+# The modes that compare with PostgreSQL choose their own shards and orders.
+COMPARISONS = ("rate", "transfers")
+OTHER_DEFAULTS = {"seconds": 8, "orders": 200_000, "shards": 12}
 
 
 def main() -> None:
@@ -36,51 +54,133 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("shop", type=lambda it: str(Path(it).resolve()), help="an optimised build; for transfers, of synod")
     parser.add_argument("mode", nargs="?", choices=modes)
+    parser.add_argument("--seconds", type=int, help="of each run (default 60; 8 in overload)")
+    parser.add_argument("--shards", type=int, help="of the pool (default 12; rate and transfers also take 1)")
+    parser.add_argument("--orders", type=int, help="in rate, enough for the run by default; else 200000, of which overload has half more, a round of the soak a third")
+    parser.add_argument("--clients", type=int, nargs="+", help="in rate and transfers")
+    parser.add_argument("--chart", type=Path, metavar="FILE", help="writes an SVG of each second of rate, for 64 clients or else the first number")
+    parser.add_argument("--timeline", action="store_true", help="prints each second of rate")
     for name, default, text in [
-        ("seconds", 8, "of each run"), ("orders", 200_000, "of rate and growth; overload has half more, a round of the soak a third"), ("items", 100_000, "and users, in rate; accounts in transfers"),
-        ("shards", 12, "of the pool"), ("factor", 10, "of the overload"), ("rate", 0, "of the soak; 0 is as fast as 64 clients can"),
+        ("items", 100_000, "in rate, where 10 makes them hot; accounts in transfers"),
+        ("factor", 10, "of the overload"), ("rate", 0, "of the soak; 0 is as fast as 64 clients can"),
         ("retention", 60, "of results in the soak, in seconds"), ("kill-every", 3, "rounds of the soak"), ("port", 23500, "of the first node"),
     ]:
         parser.add_argument(f"--{name}", type=int, default=default, help=f"{text} (default {default})")
     parser.add_argument("--minutes", type=float, default=30, help="of the soak (default 30)")
     newest = max(Path("/usr/lib/postgresql").glob("*/bin"), default=None)
     parser.add_argument("--postgres", type=Path, default=newest, help="the folder of initdb and pgbench")
+    parser.add_argument("--no-postgres", action="store_true", help="measures only synod")
     options = parser.parse_args()
-    if options.mode in (None, "rate", "transfers") and not options.postgres:
-        parser.error("PostgreSQL was not found: give --postgres")
+    if options.mode in (None, *COMPARISONS) and not options.postgres and not options.no_postgres:
+        parser.error("PostgreSQL was not found: give --postgres or --no-postgres")
+    if (options.orders or 0) > ORDERS_MAX:
+        parser.error(f"--orders: the shop creates at most {ORDERS_MAX}")
     files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
     for mode in [options.mode] if options.mode else ["rate", "growth", "overload"]:
         print(f"\n{mode}", flush=True)
-        modes[mode](options)
+        defaults = {"seconds": 60} if mode in COMPARISONS else OTHER_DEFAULTS
+        modes[mode](argparse.Namespace(**vars(options) | {name: getattr(options, name) or it for name, it in defaults.items()}))
 
 
 def measure_rate(options: argparse.Namespace) -> None:
-    print("  items  clients  checkouts/s  p99, ms  not paid  PostgreSQL  ratio")
-    for items, counts in [(options.items, [64, 256]), (10, [64])]:
-        with running_shop(options.shop, options.port, options.shards, items, options.items) as shop:
-            shop.create_orders(options.orders)
-            runs = [run_clients(shop, count, options.seconds) for count in counts]
-        orders = max(options.orders, 15_000 * options.seconds * len(counts))
-        peers = postgres_rates(options.postgres, TABLES, ["select checkout();"], counts, options.seconds, items=items, users=options.items, orders=orders)
-        for count, run, peer in zip(counts, runs, peers):
-            print(
-                f"{items:7} {count:8} {run.rate():12.0f} {p99_ms(run.paid):8.0f} {run.failed + len(run.refused):9}"
-                f" {peer:11.0f} {run.rate() / peer:6.2f}", flush=True,
-            )
+    counts = options.clients or [1, 64, 256]
+    print(f"runs of {options.seconds} s, {options.items} items, {USERS} users")
+    print("clients  system       orders  checkouts/s  ratio  p99, ms  worst  client, µs  nodes, µs  memory, MB  flushes  merges  not paid")
+    for count in counts:
+        # Enough for 5,000 checkouts a second of one client, and for 20,000 of many.
+        orders = options.orders or min(min(5000 * count, 20_000) * (WARM_UP_SECONDS + options.seconds), ORDERS_MAX)
+        peer = None
+        if not options.no_postgres:
+            sizes = {"items": options.items, "users": USERS, "orders": orders}
+            peer, client_seconds = measure_postgres(options.postgres, TABLES, ["select checkout();"], count, options.seconds, **sizes)
+            print(f"{count:7}  PostgreSQL {orders:8} {rate_columns(peer, peer)} {client_seconds * 1e6:11.0f}", flush=True)
+            if options.timeline:
+                print("  checkouts:", *peer.timeline)
+        pools = [options.shards] if options.shards else [1, 12] if count == 64 else [1]
+        runs = [measure_shop(options, shards, count, orders, peer) for shards in pools]
+        if options.chart and count == (64 if 64 in counts else counts[0]):
+            title = f"Checkouts in each second, with {counted(count, 'client')} and {counted(pools[0], 'shard')}"
+            options.chart.write_text(chart(title, *runs[0], peer))
+
+
+def measure_shop(options: argparse.Namespace, shards: int, count: int, orders: int, peer: Answers | None) -> tuple[Answers, list[int]]:
+    """Prints one row. Gives the answers, and the flushes of each second."""
+    with running_shop(options.shop, options.port, shards, options.items, USERS) as shop:
+        shop.create_orders(orders)
+        shop.settle()
+        with shop.clients(count, nodes=3) as clients:
+            clients.run(WARM_UP_SECONDS)
+            client_start, nodes_start = time.process_time(), shop.processor_seconds()
+            with sampling(shop, "synod_entity_merges_total", "synod_entity_run_merges_total") as samples:
+                run = clients.run(options.seconds)
+            client_seconds, nodes_seconds = time.process_time() - client_start, shop.processor_seconds() - nodes_start
+        flushes, merges = ([round(after - before) for before, after in pairwise(column)] for column in zip(*samples))
+        assert run.timeline and run.paid, "the run has no second with checkouts: raise --orders"
+        print(
+            f"{count:7}  {counted(shards, 'shard'):10} {orders:8} {rate_columns(run, peer)} {client_seconds / len(run.paid) * 1e6:11.0f}"
+            f" {nodes_seconds / len(run.paid) * 1e6:10.0f} {shop.memory_bytes() / 1e6:11.0f} {sum(flushes):8} {sum(merges):7}"
+            f" {run.failed + len(run.refused):9}{'' if shop.unpaid else f'   the orders ran out after {run.seconds:.0f} s'}", flush=True,
+        )
+    if options.timeline:
+        for second, (paid, flushed, merged) in enumerate(zip(run.timeline, flushes, merges), 1):
+            print(f"{second:5} s {paid:7}{' flush' * flushed}{' merge' * merged}")
+    return run, flushes
+
+
+@contextmanager
+def sampling(shop: Shop, *names: str) -> Iterator[list[list[float]]]:
+    """Collects the totals of these metrics at the start, after each second, and at the end."""
+    samples, has_ended = [shop.totals(*names)], threading.Event()
+    start = time.monotonic()
+
+    def sample() -> None:
+        while not has_ended.wait(start + len(samples) - time.monotonic()):
+            samples.append(shop.totals(*names))
+        samples.append(shop.totals(*names))
+
+    with ThreadPoolExecutor() as threads:
+        sampler = threads.submit(sample)
+        try:
+            yield samples
+        finally:
+            has_ended.set()
+        sampler.result()
 
 
 def measure_transfers(options: argparse.Namespace) -> None:
-    accounts, counts = options.items, [64, 256]
-    command = [options.shop, "bench", "entities", "--json", "--measure=transfers", f"--shards={options.shards}", "--runs=1"]
-    lines = subprocess.check_output([*command, f"--entities={accounts}", f"--seconds={options.seconds}"], text=True).splitlines()
-    figures = {figure["name"]: figure["median"] for figure in map(json.loads, lines)}
-    print("work          clients  transfers/s  p99, ms  PostgreSQL  ratio")
+    accounts, counts = options.items, options.clients or [64, 256]
+    command = [options.shop, "bench", "entities", "--json", "--measure=transfers", "--runs=1", f"--clients={','.join(map(str, counts))}"]
+    pools: dict[int, dict[str, float]] = {}
+    for shards in [options.shards] if options.shards else [1, 12]:
+        text = subprocess.check_output([*command, f"--shards={shards}", f"--entities={accounts}", f"--seconds={options.seconds}"], text=True)
+        pools[shards] = {figure["name"]: figure["median"] for figure in map(json.loads, text.splitlines())}
+    print(f"runs of {options.seconds} s, {accounts} accounts")
+    print("work          clients  system      transfers/s  ratio  p99, ms  worst")
     for name, draw in [("transfer", f"random(1, {accounts})"), ("hot_transfer", f"random_zipfian(1, {accounts}, 1.5)")]:
         scripts = [f"\\set payer {draw}\n\\set payee {draw}\n{statement}" for statement in TRANSFERS]
-        for count, peer in zip(counts, postgres_rates(options.postgres, ACCOUNTS, scripts, counts, options.seconds, accounts=accounts)):
-            rate, p99 = figures[f"{name}_{count}"], figures[f"{name}_{count}_p99"] / 1000
-            print(f"{name:13} {count:7} {rate:12.0f} {p99:8.0f} {peer:11.0f} {rate / peer:6.2f}", flush=True)
+        for count in counts:
+            peer = None
+            if not options.no_postgres:
+                peer, _ = measure_postgres(options.postgres, ACCOUNTS, scripts, count, options.seconds, accounts=accounts)
+                print(f"{name:13} {count:7}  PostgreSQL {rate_columns(peer, peer)}")
+            for shards, figures in pools.items():
+                # A short run has no worst second.
+                rate, p99, worst = (figures.get(f"{name}_{count}{it}", math.nan) for it in ("", "_p99", "_worst_second"))
+                print(f"{name:13} {count:7}  {counted(shards, 'shard'):10} {columns(rate, p99 / 1000, worst, peer)}", flush=True)
+
+
+def rate_columns(run: Answers, peer: Answers | None) -> str:
+    return columns(run.rate(), p99_ms(run.paid), run.worst_second(), peer)
+
+
+def columns(rate: float, p99: float, worst_second: float, peer: Answers | None) -> str:
+    ratio = f"{rate / peer.rate():.2f}" if peer else "-"
+    return f"{rate:12.0f} {ratio:>6} {p99:8.1f} {worst_second:6.2f}"
+
+
+def counted(count: int, noun: str) -> str:
+    return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
 def run_clients(shop: Shop, count: int, seconds: float) -> Answers:

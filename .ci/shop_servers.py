@@ -4,6 +4,7 @@ import collections
 import json
 import os
 import re
+import resource
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -14,10 +15,14 @@ from pathlib import Path
 from proxy_measure import processor_seconds
 from proxy_servers import Server
 from sandbox import HOST, Sandbox, free_ports, request, sandbox
-from shop_clients import Clients
+from shop_clients import Answers, Clients
 
 # The credit of each user, and the stock of each item. An order has two items, which cost 1 each.
 PLENTY = 1_000_000_000
+# The load before a run, which does not count.
+WARM_UP_SECONDS = 1
+# pgbench needs this much of its time to open a few hundred connections on a busy machine.
+CONNECT_SECONDS = 4
 
 TABLES = """
 create table items (id int primary key, pieces bigint check (pieces >= 0));
@@ -40,7 +45,7 @@ begin
   update items set pieces = pieces - 1 where id = least(bought.one, bought.other);
   update items set pieces = pieces - 1 where id = greatest(bought.one, bought.other);
 end $$;
-analyze;
+vacuum analyze;
 checkpoint;
 """
 
@@ -54,7 +59,7 @@ begin
   update accounts set balance = balance + amount where id = least(payer, payee);
   update accounts set balance = balance - amount where id = greatest(payer, payee);
 end $$;
-analyze;
+vacuum analyze;
 checkpoint;
 """
 # Both lock in the order of the ids: the second one by its scan of the index.
@@ -85,7 +90,11 @@ class Cluster:
 
     def terms(self) -> float:
         """Grows with each election in any Raft group."""
-        return sum(metric(address, "synod_service_term") for address in self.nodes().values()) / 3
+        return self.totals("synod_service_term")[0] / 3
+
+    def totals(self, *names: str) -> list[float]:
+        """The sums of these metrics over all nodes."""
+        return [sum(column) for column in zip(*(metrics(address, *names) for address in self.nodes().values()))]
 
     def post(self, path: str) -> None:
         def is_done() -> bool:
@@ -158,10 +167,14 @@ def process_figure(pid: int, file: str, name: str) -> int:
 
 
 def metric(address: str, name: str) -> float:
-    """The sum of its series."""
+    return metrics(address, name)[0]
+
+
+def metrics(address: str, *names: str) -> list[float]:
+    """For each name, the sum of its series."""
     status, body, _ = request(address, "GET /metrics")
     assert status == 200, (address, status)
-    return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", body.decode(), re.MULTILINE)))
+    return [sum(map(float, re.findall(rf"\n{name}(?:{{.*}})? (\S+)", "\n" + body.decode()))) for name in names]
 
 
 @contextmanager
@@ -177,6 +190,7 @@ def running_postgres(programs: Path, clients: int) -> Iterator[tuple[int, Callab
                 env={"PGHOST": HOST, "PGPORT": str(ports[0]), "PGUSER": "postgres", "PGOPTIONS": "-c enable_bitmapscan=off"},
                 user=None if os.geteuid() else "nobody",
             )
+            assert "query returned no rows" not in done.stderr, "PostgreSQL's orders ran out: raise --orders"
             assert done.returncode == 0, done
             return done.stdout
 
@@ -191,14 +205,33 @@ def running_postgres(programs: Path, clients: int) -> Iterator[tuple[int, Callab
         yield ports[0], run
 
 
-def postgres_rates(programs: Path, tables: str, scripts: list[str], clients: list[int], seconds: int, **sizes: int) -> list[float]:
-    """For each number of clients, the rate of the best script, without any HTTP server."""
-    with running_postgres(programs, max(clients)) as (_, run):
+def measure_postgres(programs: Path, tables: str, scripts: list[str], clients: int, seconds: int, **sizes: int) -> tuple[Answers, float]:
+    """Runs the script that is fastest in a short trial, without any HTTP server. Also gives pgbench's processor time for each transaction."""
+    with running_postgres(programs, clients) as (_, run), sandbox() as logs:
         run("psql", *(f"--set={name}={value}" for name, value in dict(sizes, plenty=PLENTY, ON_ERROR_STOP=1).items()), stdin=tables)
+        logs.folder.chmod(0o777)
 
-        def rate(script: str, count: int) -> float:
-            text = run("pgbench", "-n", "-Mprepared", f"-c{count}", f"-T{seconds}", "-f-", stdin=script)
-            assert "tps = " in text, "pgbench needed all its time to connect: raise --seconds"
+        def pgbench(script: str, duration: int, *options: str) -> float:
+            text = run("pgbench", "-n", "-Mprepared", f"-c{clients}", f"-T{CONNECT_SECONDS + duration}", "-f-", *options, stdin=script)
             return float(re.findall(r"tps = (\S+)", text)[0])
 
-        return [max(rate(script, count) for script in scripts) for count in clients]
+        best = max(scripts, key=lambda it: pgbench(it, WARM_UP_SECONDS)) if scripts[1:] else scripts[0]
+        before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+        pgbench(best, WARM_UP_SECONDS + seconds, "--log", f"--log-prefix={logs.folder}/pgbench")
+        used = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
+        [log] = logs.folder.iterdir()
+        lines = log.read_text().splitlines()
+    return read_pgbench_log(lines, seconds), used / len(lines)
+
+
+def read_pgbench_log(lines: list[str], seconds: int) -> Answers:
+    """A line has the client, the transaction's number, its latency in µs, the script, and its end in seconds and µs."""
+    ends = [(int(second) + int(micros) / 1e6, int(latency) / 1e6) for _, _, latency, _, second, micros in map(str.split, lines)]
+    start = ends[0][0] + WARM_UP_SECONDS
+    assert ends[-1][0] >= start + seconds, f"pgbench needed more than {CONNECT_SECONDS} s to connect"
+    answers = Answers(seconds, timeline=[0] * seconds)
+    for end, latency in ends:
+        if 0 <= end - start < seconds:
+            answers.paid.append(latency)
+            answers.timeline[int(end - start)] += 1
+    return answers
