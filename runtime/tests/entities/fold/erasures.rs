@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::ProgramMachines;
+use synod::services::entities::WorkflowStatus;
 use synod::sim::group_states;
 use tokio::time::sleep;
 
@@ -47,6 +48,10 @@ impl Guest {
         Guest::at(to).write_down(note).send(guest);
     }
 
+    pub(super) async fn keep(flow: Workflow<Self>, note: String) -> Result<(), StepError> {
+        flow.change("note", move |guest| guest.persist(GuestEvent::Note(note))).await
+    }
+
     pub(super) fn texts(&self) -> (String, Option<String>) {
         (self.email.clone(), self.note.clone())
     }
@@ -59,6 +64,33 @@ impl Guest {
     #[unique("email")]
     fn email(&self) -> String {
         self.email.clone()
+    }
+}
+
+/// Brings the secret to the guest with its own id, in each way that involves a workflow.
+#[derive(Default, Serialize, Deserialize)]
+struct Messenger;
+
+#[entity("messenger")]
+impl Messenger {
+    fn apply(&mut self, (): ()) {}
+
+    pub(super) fn by_start(messenger: &mut Live<Self>, to: String) {
+        Guest::at(to).keep(SECRET).send("keep", messenger);
+    }
+
+    pub(super) async fn by_step(flow: Workflow<Self>) -> Result<(), StepError> {
+        let guest = Guest::at(flow.entity_id());
+        match flow.entity_id() {
+            "ask" => flow.ask("write", guest.write_down(SECRET)).await,
+            "kept" => flow.ask("write", guest.write_down("kept")).await,
+            "child" => flow.child("write", guest.keep(SECRET)).await,
+            _ => {
+                let both = (guest.write_down(SECRET), Guest::at("other").write_down("x"));
+                flow.transact("write", both).await??;
+                Ok(())
+            }
+        }
     }
 }
 
@@ -196,6 +228,80 @@ fn no_send_or_transaction_that_was_under_way_brings_the_data_back() {
             assert_eq!(texts(&world, &other).await.1.as_deref(), Some("x"));
             assert_eq!(derived(&world).await, (1, 0), "point {point}");
             assert!(!has_secret(&full_backup(&world).await), "point {point}");
+        }
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_message_of_a_workflow_that_was_under_way_brings_the_data_back() {
+    const STEPS: [&str; 4] = ["ask", "child", "transaction", "kept"];
+    const ERASED: [&str; 4] = ["ask", "child", "transaction", "start"];
+    let messenger =
+        |world: &World, id: &str| world.node("writer").entities_of::<Messenger>().unwrap().get(id);
+    run_cluster(&NAMES, 4, async |world| {
+        // While the program lacks the guests, their messages stay in the outboxes.
+        world.rest().await;
+        world.restart(Some(Kinds::default().entity::<Messenger>())).await;
+        world.rest().await;
+        for id in STEPS {
+            messenger(&world, id).by_step().start("step").await.unwrap();
+        }
+        messenger(&world, "start").by_start("start").await.unwrap();
+        sleep(Duration::from_secs(2)).await;
+        let base = full_backup(&world).await;
+
+        world.restart(Some(Kinds::default().entity::<Messenger>().entity::<Guest>())).await;
+        world.rest().await;
+        sleep(Duration::from_secs(3)).await;
+        for id in ERASED {
+            assert_eq!(texts(&world, id).await.1.as_deref(), Some(SECRET), "{id}");
+            erase(&world, id).await;
+        }
+        let files = PointFiles { base, later: vec![full_backup(&world).await], ..PointFiles::default() };
+        let (file, _) = fold(&files, BUDGETS[2]);
+        assert!(!has_secret(&file));
+
+        let world = restore(&world, &file).await;
+        for id in STEPS {
+            let workflow = messenger(&world, id).workflow::<MessengerByStep>("step");
+            let status = workflow.status(TIMEOUT).await.unwrap();
+            assert_eq!(matches!(status, WorkflowStatus::Failed(_)), ERASED.contains(&id), "{id}: {status:?}");
+        }
+        for id in ERASED.into_iter().chain(["other"]) {
+            assert_eq!(texts(&world, id).await, (String::new(), None), "{id}");
+        }
+        assert_eq!(texts(&world, "kept").await.1.as_deref(), Some("kept"));
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_send_that_waits_for_the_decision_of_a_transaction_is_dropped() {
+    with_guests(5, async |world| {
+        let [sender, other] = [("sender", 0), ("other", 3)].map(|(name, shard)| id_in("guest", name, shard));
+        let (mut bases, is_over, node) = (Vec::new(), Cell::new(false), world.node("writer"));
+        let client = async {
+            while !is_over.get() {
+                let send = guest(&world, &sender).pass_on("receiver", SECRET);
+                _ = node.transact((send, guest(&world, &other).write_down("x"))).await;
+            }
+        };
+        let backing_up = async {
+            for _ in 0..8 {
+                sleep(Duration::from_millis(73)).await;
+                bases.push(full_backup(&world).await);
+            }
+            is_over.set(true);
+        };
+        tokio::join!(biased; client, backing_up);
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(texts(&world, "receiver").await.1.as_deref(), Some(SECRET));
+        erase(&world, "receiver").await;
+        let later = vec![full_backup(&world).await];
+        for base in bases {
+            let files = PointFiles { base, later: later.clone(), ..PointFiles::default() };
+            assert!(!has_secret(&fold(&files, BUDGETS[2]).0));
         }
     });
 }

@@ -1,7 +1,7 @@
 //! Collects the erasures that followed a point to restore, and applies them to the shards of that point. It runs no code of the program.
 //!
 //! The changes in the log do not fit the earlier state, so index entries and unique values are found anew.
-//! Sends and transactions that were under way at the point took effect before the erasure, so they must not reach the entity again.
+//! Messages and transactions that were under way at the point took effect before the erasure, so they must not reach the entity again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufReader, Read};
@@ -9,31 +9,27 @@ use std::io::{self, BufReader, Read};
 use synod_protocols::LogIndex;
 use synod_protocols::log::{Body, Entry};
 
-use crate::actor::number_of;
 use crate::address::stable_hash;
 use crate::services::Applied;
 use crate::services::entities::backup::export::read_head;
+use crate::services::entities::backup::withdrawal::{is_one_way, withdraw_messages};
 use crate::services::entities::indexes::layout::{CLAIMS, IndexRows};
 use crate::services::entities::indexes::upkeep::stored_index_removal;
-use crate::services::entities::messages::transactions::{DECIDE, PREPARE, PREPARE_LAST, TRANSACT_STEP};
-use crate::services::entities::messages::workflows::{StepAsk, WorkflowRequest};
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, ShardCommand};
 use crate::services::entities::persistence::erasure::{ErasureTombstone, TOMBSTONES, erasure_of};
 use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::packed_changes::read_command;
 use crate::services::entities::persistence::sequential::{JournalEntry, read_journal};
 use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::stored_schema::schema_rows::{SchemaRows, unique_owners};
-use crate::services::entities::transactions::erased_entities::{chain_without, intents_without};
+use crate::services::entities::transactions::erased_entities::intents_without;
 use crate::services::entities::unique_upkeep::stored_claim_removal;
 use crate::services::kv::visit_snapshot;
 use crate::services::replicated::{command_in, read_sessions};
-use crate::wire::{WireId, decode};
-
-/// The senders of these messages wait for an answer, so the messages still arrive.
-const AWAITED: [u32; 4] = [DECIDE, TRANSACT_STEP, number_of(StepAsk::ID), number_of(WorkflowRequest::ID)];
+use crate::wire::decode;
 
 #[derive(Default)]
 pub(crate) struct LaterErasures {
@@ -125,7 +121,7 @@ impl LaterErasures {
         at: Applied,
         point_ms: u64,
     ) -> io::Result<u64> {
-        self.withdraw_messages(journal, point_ms);
+        withdraw_messages(journal.outbox_mut(), &|entity| self.is_erased_after(entity, point_ms));
         let mut erased = BTreeSet::new();
         for entity in self.take_names(pool, shard, journal.shards()) {
             let erasure = &self.entities[&entity];
@@ -140,7 +136,8 @@ impl LaterErasures {
             journal.amend(at, changes);
             erased.insert(entity);
         }
-        let intents = intents_without(journal, &|entity| erased.contains(entity));
+        let is_dropped = |it: &OutboxMessage| self.is_erased_after(&it.to, point_ms) && is_one_way(it);
+        let intents = intents_without(journal, &|entity| erased.contains(entity), &is_dropped);
         journal.amend(at, intents);
         Ok(erased.len() as u64)
     }
@@ -169,20 +166,8 @@ impl LaterErasures {
     }
 
     /// The tombstone of a receiver is in another shard, so the clocks decide where the log does not.
-    fn withdraw_messages(&self, journal: &mut Journal, point_ms: u64) {
-        let is_erased = |entity: &str| {
-            self.entities.get(entity).is_some_and(|it| it.follows_point || it.erased_ms > point_ms)
-        };
-        let outbox = journal.outbox_mut();
-        for (number, posted) in Vec::from_iter(outbox.after(0).map(|(number, it)| (number, it.clone()))) {
-            if matches!(posted.message, PREPARE | PREPARE_LAST) {
-                if let Some(body) = chain_without(&posted.body, &is_erased) {
-                    outbox.replace_body(number, body);
-                }
-            } else if is_erased(&posted.to) && !AWAITED.contains(&posted.message) {
-                outbox.answered(number);
-            }
-        }
+    fn is_erased_after(&self, entity: &str, point_ms: u64) -> bool {
+        self.entities.get(entity).is_some_and(|it| it.follows_point || it.erased_ms > point_ms)
     }
 
     /// The schemas also have those of earlier programs, whose claims no host would free. Such a value has no head.

@@ -12,3 +12,4 @@ mod trial_conversion;
 pub(crate) mod trial_report;
 mod unusable_shards;
 mod walk;
+mod withdrawal;

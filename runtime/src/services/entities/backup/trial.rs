@@ -13,7 +13,9 @@ use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::messages::history::HISTORY_EXPIRY;
 use crate::services::entities::messages::transactions::{DECIDE, PREPARE, PREPARE_LAST, TRANSACT_STEP};
 use crate::services::entities::messages::unique_values::CHANGE_CLAIM;
-use crate::services::entities::messages::workflows::{StepAsk, WorkflowOperation, WorkflowRequest};
+use crate::services::entities::messages::workflows::{
+    StepAsk, WITHDRAWN, WorkflowOperation, WorkflowRequest,
+};
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::record::EntityRecord;
@@ -115,6 +117,9 @@ fn try_message(kinds: &Kinds, OutboxMessage { to, message, body }: &OutboxMessag
         REQUEST => return try_start(kinds, to, body, trial),
         STEP_ASK => {
             let Ok(ask) = decode::<StepAsk>(body, usize::MAX) else { return };
+            if ask.message == WITHDRAWN {
+                return;
+            }
             (ask.message, ask.body)
         }
         number => (number, body.clone()),

@@ -11,6 +11,11 @@ use crate::services::entities::workflow_steps::error::WorkflowError;
 use crate::services::entities::workflow_steps::history::{ParentStep, WorkflowEnd};
 use crate::wire::{WireId, encode_body};
 
+/// In a folded backup, this number replaces that of a message to an entity that was erased later. No entity handles it.
+pub(crate) const WITHDRAWN: u32 = 0;
+/// The failure in the reply to a withdrawn ask. The step does not retry it, except on release 0.3.0.
+pub(crate) const RECEIVER_ERASED: &str = "its receiver was erased after the point of a restore";
+
 /// Changes a workflow of the receiving entity. Outboxes store it by position, so add variants and fields only at the end.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "WorkflowReply")]
@@ -129,6 +134,18 @@ pub(crate) struct StepAsk {
     pub(crate) id: String,
     pub(crate) nonce: u64,
     pub(crate) step: String,
+}
+
+impl StepAsk {
+    /// The reply that fails its step, if a fold has withdrawn its message.
+    pub(crate) fn reply_if_withdrawn(&self) -> Option<OutboxMessage> {
+        if self.message != WITHDRAWN {
+            return None;
+        }
+        let answer = Err(RECEIVER_ERASED.to_owned());
+        let reply = WorkflowOperation::Reply { nonce: self.nonce, step: self.step.clone(), answer };
+        Some(request_to(&self.entity, &self.id, reply))
+    }
 }
 
 /// Waits until a workflow has ended, for so long at most.

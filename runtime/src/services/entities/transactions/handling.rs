@@ -115,7 +115,12 @@ impl Transactions {
         }
         check_pool(context.turn, entity)?;
         if call.message == TRANSACT_STEP {
-            let StepAsk { body, entity, id, nonce, step, .. } = side_body(call)?;
+            let asked: StepAsk = side_body(call)?;
+            if let Some(reply) = asked.reply_if_withdrawn() {
+                let failure = SideTurn { changes: vec![send(entity, reply)], ..SideTurn::default() };
+                return Ok(context.turn.reply(context.message, failure));
+            }
+            let StepAsk { body, entity, id, nonce, step, .. } = asked;
             return self.begin(context, &body, TransactionCaller::Step { entity, id, nonce, step });
         }
         self.run_link(context, side_body(call)?, None)

@@ -114,7 +114,12 @@ pub(crate) fn handle_step_ask(
     if turn.shard().kinds.find(kind_of(name)).is_none() {
         return Err(Cause::Unsupported.into());
     }
-    let StepAsk { message, body, entity, id, nonce, step } = side_body(call)?;
+    let asked: StepAsk = side_body(call)?;
+    if let Some(reply) = asked.reply_if_withdrawn() {
+        let changes = changes_of(name, EntityAction::Send(reply)).collect();
+        return Ok(turn.reply(ask, SideTurn { changes, ..SideTurn::default() }));
+    }
+    let StepAsk { message, body, entity, id, nonce, step } = asked;
     let reply = |answer: Result<Bytes, String>| -> Vec<ShardChange> {
         let operation = WorkflowOperation::Reply { nonce, step: step.clone(), answer };
         changes_of(name, EntityAction::Send(request_to(&entity, &id, operation))).collect()

@@ -2,7 +2,7 @@
 
 use synod_protocols::Outcome;
 
-use crate::services::entities::messages::workflows::{WorkflowOperation, WorkflowReply};
+use crate::services::entities::messages::workflows::{RECEIVER_ERASED, WorkflowOperation, WorkflowReply};
 use crate::services::entities::turn_failure::TurnRefusal;
 use crate::services::entities::workflow_steps::error::StepError;
 use crate::services::entities::workflow_steps::history::{HistoryEntry, WorkflowEnd};
@@ -69,6 +69,10 @@ impl Execution {
                 {
                     match answer {
                         Ok(answer) => self.store(step, Ok(answer), env),
+                        Err(reason) if reason == RECEIVER_ERASED => {
+                            let error = StepError::failed(&step, reason, Outcome::NotExecuted);
+                            self.store(step, Err(error), env);
+                        }
                         Err(reason) => self.record(HistoryEntry::Step(step, StepChange::Refused(reason))),
                     }
                 }
