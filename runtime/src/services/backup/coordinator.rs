@@ -90,7 +90,7 @@ impl Node {
         let closure = closure_of(self).await?;
         let listing = list(self, &cluster, &options.skip).await?;
         let (mut encoder, first) = ArchiveEncoder::begin(&header);
-        encoder.is_trial_copy = self.service::<TrialCopy>().is_some();
+        encoder.contents.is_trial_copy = self.service::<TrialCopy>().is_some();
         let (node, first, encoder) = (self.clone(), Some(first), Some(encoder));
         Ok(ClusterBackup {
             node,
@@ -128,20 +128,23 @@ impl ClusterBackup {
         loop {
             let Some((part, pieces)) = &mut self.reading else {
                 let Some((part, sources)) = self.listing.parts.pop_front() else {
-                    encoder.is_final =
+                    let stayed_closed =
                         self.closure.is_some() && self.closure == closure_of(&self.node).await?;
                     let PartListing { mut left_out, silent, .. } = std::mem::take(&mut self.listing);
-                    encoder.is_final &= silent.is_empty();
                     left_out.retain(|part| !encoder.contains(part));
-                    encoder.lost.extend(String::from_utf8_lossy(&self.losses).lines().map(str::to_owned));
+                    let contents = &mut encoder.contents;
+                    contents.is_final = stayed_closed && silent.is_empty();
+                    contents.lost.extend(String::from_utf8_lossy(&self.losses).lines().map(str::to_owned));
                     // Earlier releases do not read that list.
-                    left_out.extend((!encoder.lost.is_empty()).then(|| DAMAGED.to_owned()));
-                    return Ok(Some(encoder.finish(left_out, silent)));
+                    left_out.extend((!contents.lost.is_empty()).then(|| DAMAGED.to_owned()));
+                    contents.left_out = left_out;
+                    contents.silent = silent;
+                    return Ok(Some(encoder.finish()));
                 };
                 if let Some(machine) = service_of_part(&part).and_then(|it| it.strip_prefix(VOTER_MACHINES))
                     && self.differs(machine).await
                 {
-                    encoder.differing.push(machine.to_owned());
+                    encoder.contents.differing.push(machine.to_owned());
                 }
                 let pieces = self.open(&sources).await.map_err(|error| failed(&part, &error))?;
                 self.reading = Some((part, pieces));
@@ -163,7 +166,7 @@ impl ClusterBackup {
                 }
                 Some(ExportPiece::Section { part, section, is_moment }) => {
                     self.reads_losses = false;
-                    encoder.is_moment |= is_moment;
+                    encoder.contents.is_moment |= is_moment;
                     encoder.section(&SectionHeader { part, section })
                 }
                 Some(ExportPiece::Data { bytes }) if bytes.is_empty() => continue,

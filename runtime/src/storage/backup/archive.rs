@@ -99,13 +99,8 @@ pub(crate) struct SectionHeader {
 #[derive(Default)]
 pub(crate) struct ArchiveEncoder {
     checksum: u32,
-    parts: Vec<ArchivePart>,
-    pub(crate) is_moment: bool,
-    pub(crate) is_final: bool,
-    pub(crate) is_trial_copy: bool,
-    pub(crate) differing: Vec<String>,
-    pub(crate) stale: Vec<String>,
-    pub(crate) lost: Vec<String>,
+    /// For the last frame. The encoder counts the parts, and its caller sets the other fields.
+    pub(crate) contents: ArchiveContents,
 }
 
 impl ArchiveEncoder {
@@ -125,9 +120,10 @@ impl ArchiveEncoder {
 
     /// Begins a section. The sections of a part follow each other.
     pub(crate) fn section(&mut self, header: &SectionHeader) -> Bytes {
-        match self.parts.last_mut().filter(|part| part.name == header.part) {
+        let parts = &mut self.contents.parts;
+        match parts.last_mut().filter(|part| part.name == header.part) {
             Some(part) => part.sections += 1,
-            None => self.parts.push(ArchivePart { name: header.part.clone(), sections: 1, bytes: 0 }),
+            None => parts.push(ArchivePart { name: header.part.clone(), sections: 1, bytes: 0 }),
         }
         let mut out = BytesMut::new();
         self.frame(kind::PART, &named(header), &mut out);
@@ -136,7 +132,8 @@ impl ArchiveEncoder {
 
     /// Adds data to the last section.
     pub(crate) fn data(&mut self, data: &[u8]) -> Bytes {
-        self.parts.last_mut().expect("data follows a section's header").bytes += data.len() as u64;
+        let part = self.contents.parts.last_mut().expect("data follows a section's header");
+        part.bytes += data.len() as u64;
         let mut out = BytesMut::new();
         for chunk in data.chunks(CHUNK_BYTES_MAX) {
             self.frame(kind::DATA, &lz4_flex::compress_prepend_size(chunk), &mut out);
@@ -146,29 +143,13 @@ impl ArchiveEncoder {
 
     /// Whether a part of this name was begun.
     pub(crate) fn contains(&self, part: &str) -> bool {
-        self.parts.iter().any(|found| found.name == part)
+        self.contents.parts.iter().any(|found| found.name == part)
     }
 
     /// Gives the last bytes.
-    pub(crate) fn finish(mut self, left_out: Vec<String>, silent: Vec<String>) -> Bytes {
-        let parts = std::mem::take(&mut self.parts);
-        let differing = std::mem::take(&mut self.differing);
-        let stale = std::mem::take(&mut self.stale);
-        let lost = std::mem::take(&mut self.lost);
-        let Self { is_moment, is_final, is_trial_copy, .. } = self;
-        let contents = ArchiveContents {
-            parts,
-            left_out,
-            silent,
-            is_moment,
-            is_final,
-            is_trial_copy,
-            differing,
-            stale,
-            lost,
-        };
-        let mut out = BytesMut::new();
-        self.frame(kind::CONTENTS, &named(&contents), &mut out);
+    pub(crate) fn finish(mut self) -> Bytes {
+        let (body, mut out) = (named(&self.contents), BytesMut::new());
+        self.frame(kind::CONTENTS, &body, &mut out);
         out.freeze()
     }
 

@@ -170,7 +170,8 @@ mod tests {
             pieces.push(encoder.section(&SectionHeader { part: part.to_owned(), section }));
             pieces.push(encoder.data(data));
         }
-        pieces.push(encoder.finish(vec!["c".to_owned()], Vec::new()));
+        encoder.contents.left_out.push("c".to_owned());
+        pieces.push(encoder.finish());
         pieces
     }
 

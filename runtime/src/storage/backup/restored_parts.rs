@@ -92,7 +92,7 @@ impl RestoredParts {
         &self,
         SectionWriter { key, file, offset, encoder }: SectionWriter,
     ) -> Result<(), BackupFault> {
-        file.write_at(offset, &encoder.finish(Vec::new(), Vec::new())).map_err(unwritten(key))?;
+        file.write_at(offset, &encoder.finish()).map_err(unwritten(key))?;
         file.sync().map_err(unwritten(key))?;
         self.sections.lock().insert(key);
         Ok(())

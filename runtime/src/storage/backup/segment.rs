@@ -168,7 +168,7 @@ impl SegmentEncoder {
 
     /// Gives the last bytes.
     pub(crate) fn finish(self) -> Bytes {
-        self.0.finish(Vec::new(), Vec::new())
+        self.0.finish()
     }
 }
 

@@ -260,13 +260,9 @@ fn update_contents(
 
 impl ArchiveOutput<'_> {
     fn finish(mut self, contents: ArchiveContents) -> io::Result<()> {
-        self.encoder.is_moment = contents.is_moment;
-        self.encoder.is_final = contents.is_final;
-        self.encoder.is_trial_copy = contents.is_trial_copy;
-        self.encoder.differing = contents.differing;
-        self.encoder.stale = contents.stale;
-        self.encoder.lost = contents.lost;
-        self.out.write_all(&self.encoder.finish(contents.left_out, contents.silent))?;
+        let parts = std::mem::take(&mut self.encoder.contents.parts);
+        self.encoder.contents = ArchiveContents { parts, ..contents };
+        self.out.write_all(&self.encoder.finish())?;
         self.out.flush()
     }
 }
