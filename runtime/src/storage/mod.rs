@@ -26,10 +26,10 @@ mod traced;
 mod worker;
 
 pub use backup::{ArchiveContents, ArchiveHeader, ArchivePart, ArchiveReader, RestoredPart, is_archive};
-pub(crate) use backup::{ArchiveEncoder, SectionHeader, SegmentEncoder};
+pub(crate) use backup::{ArchiveEncoder, SectionHeader, is_segment, put_segment_record};
 pub use backup::{BackupFault, BackupHeader, BackupReader, write_backup};
 #[doc(hidden)]
-pub use backup::{GroupMark, LogMarks, SegmentHeader, SegmentReader, is_segment};
+pub use backup::{GroupMark, LogMarks, SegmentHeader, SegmentReader};
 pub use disk::{Disk, DiskFile};
 pub(crate) use incarnation::next_incarnation;
 pub use keys::{

@@ -19,7 +19,7 @@ pub use crate::storage::{
     ArchiveContents, ArchiveHeader, ArchivePart, ArchiveReader, RestoredPart, is_archive,
 };
 #[doc(hidden)]
-pub use crate::storage::{GroupMark, LogMarks, SegmentHeader, SegmentReader, is_segment};
+pub use crate::storage::{GroupMark, LogMarks, SegmentHeader, SegmentReader};
 #[doc(hidden)]
 pub use continuous::{
     BackupPlace, BaseStart, ContinuousBackup, CoveredSpan, FullBackup, NoPoint, PLACE_FILE, PlaceIndex,

@@ -14,7 +14,7 @@ use crate::node::{BackupError, Node};
 use crate::services::backup::log_cut::{MemberProgress, other_history, service_of};
 use crate::services::backup_parts::messages::{EntriesAnswer, OpenEntries};
 use crate::services::backup_parts::remote_export::{RemoteExports, server};
-use crate::storage::{GroupMark, SegmentEncoder, SegmentHeader};
+use crate::storage::{ArchiveEncoder, GroupMark, SegmentHeader};
 
 /// How long a member may take to open the entries of a group.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -38,7 +38,7 @@ struct SegmentStream {
     header: SegmentHeader,
     first: Option<Bytes>,
     /// `None` after the end, or a failure.
-    encoder: Option<SegmentEncoder>,
+    encoder: Option<ArchiveEncoder>,
     exports: RemoteExports,
     /// The positions of the groups that are still to be read, each with the member that has opened it.
     groups: VecDeque<(usize, String)>,
@@ -71,7 +71,7 @@ impl BackupSegment {
             encoder.data(&data)
         } else if let Some((position, member)) = stream.groups.pop_front() {
             stream.reading = Some(stream.exports.data(&member, position as u64).boxed());
-            encoder.group(&stream.header.marks.groups[position])
+            encoder.section(&stream.header.marks.groups[position].section_header())
         } else {
             return Ok(Some(encoder.finish()));
         };
@@ -122,7 +122,7 @@ pub(super) async fn open_segment(
     if is_first {
         header.after.groups.clone_from(&header.marks.groups);
     }
-    let (encoder, first) = SegmentEncoder::begin(&header);
+    let (encoder, first) = ArchiveEncoder::begin_segment(&header);
     let (first, encoder) = (Some(first), Some(encoder));
     let stream = SegmentStream { header, first, encoder, exports, groups, reading: None };
     Ok(LogCut::Segment(BackupSegment(Box::new(stream))))

@@ -15,7 +15,7 @@ use crate::node::{BackupPart, Node};
 use crate::services::backup_parts::exports::{ExportServer, Exports};
 use crate::services::backup_parts::messages::{EntriesAnswer, OpenEntries, PinLogs};
 use crate::services::backup_parts::pin_upkeep::pin_logs;
-use crate::storage::{SegmentEncoder, Store};
+use crate::storage::{Store, put_segment_record};
 
 /// How long a replica may take to get and sync the marked entry. Then another one is asked.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
@@ -94,7 +94,7 @@ fn records(
         };
         let mut data = BytesMut::new();
         for (_, record) in &entries {
-            SegmentEncoder::put_record(record, &mut data);
+            put_segment_record(record, &mut data);
         }
         Ok(Some((data.freeze(), (store, last))))
     })

@@ -25,6 +25,6 @@ pub use reader::BackupReader;
 pub(super) use restored_parts::FileReader;
 pub use restored_parts::RestoredPart;
 pub(crate) use restored_parts::RestoredParts;
-pub(crate) use segment::SegmentEncoder;
-pub use segment::{SegmentHeader, SegmentReader, is_segment};
+pub use segment::{SegmentHeader, SegmentReader};
+pub(crate) use segment::{is_segment, put_segment_record};
 pub use writer::write_backup;

@@ -56,12 +56,8 @@ pub struct SegmentReader<R> {
     buffer: BytesMut,
 }
 
-/// Encodes a segment piece by piece, without I/O.
-pub(crate) struct SegmentEncoder(ArchiveEncoder);
-
 /// Whether a file that begins with these bytes is a segment.
-#[must_use]
-pub fn is_segment(beginning: &[u8]) -> bool {
+pub(crate) fn is_segment(beginning: &[u8]) -> bool {
     beginning.starts_with(MAGIC)
 }
 
@@ -109,7 +105,7 @@ impl<R: Read> SegmentReader<R> {
         let section = self.frames.next_section()?;
         let (after, marks) = (&self.header.after.groups, &self.header.marks.groups);
         let position = (self.sought_from..marks.len()).find(|at| after[*at].index < marks[*at].index);
-        if section != position.map(|at| section_of(&marks[at])) {
+        if section != position.map(|at| marks[at].section_header()) {
             return Err(self.frames.damaged());
         }
         self.group = position.map(|at| (at, after[at].index));
@@ -143,37 +139,23 @@ impl<R: Read> SegmentReader<R> {
     }
 }
 
-impl SegmentEncoder {
-    /// Gives the first bytes too.
-    pub(crate) fn begin(header: &SegmentHeader) -> (Self, Bytes) {
-        let (frames, first) = ArchiveEncoder::begin_as(MAGIC, header);
-        (Self(frames), first)
-    }
-
-    /// Begins a group that has entries.
-    pub(crate) fn group(&mut self, group: &GroupMark) -> Bytes {
-        self.0.section(&section_of(group))
-    }
-
-    /// Adds a record of the log to the data of a group.
-    pub(crate) fn put_record(record: &[u8], data: &mut BytesMut) {
-        data.put_u32_le(record.len() as u32);
-        data.put_slice(record);
-    }
-
-    /// Adds such data to the last group. It may end within a record.
-    pub(crate) fn data(&mut self, data: &[u8]) -> Bytes {
-        self.0.data(data)
-    }
-
-    /// Gives the last bytes.
-    pub(crate) fn finish(self) -> Bytes {
-        self.0.finish()
+impl ArchiveEncoder {
+    /// Begins a segment, and gives its first bytes too. Each group that has entries is a section, and its data are records.
+    pub(crate) fn begin_segment(header: &SegmentHeader) -> (Self, Bytes) {
+        Self::begin_as(MAGIC, header)
     }
 }
 
-fn section_of(group: &GroupMark) -> SectionHeader {
-    SectionHeader { part: group.part.clone(), section: group.section }
+impl GroupMark {
+    pub(crate) fn section_header(&self) -> SectionHeader {
+        SectionHeader { part: self.part.clone(), section: self.section }
+    }
+}
+
+/// Adds a record of the log to the data of a group. A frame may end within it.
+pub(crate) fn put_segment_record(record: &[u8], data: &mut BytesMut) {
+    data.put_u32_le(record.len() as u32);
+    data.put_slice(record);
 }
 
 #[cfg(test)]
@@ -186,14 +168,14 @@ mod tests {
 
     /// A whole segment, with one list of entries for each group.
     fn whole(header: &SegmentHeader, entries: &[Vec<Entry>]) -> Vec<u8> {
-        let (mut encoder, first) = SegmentEncoder::begin(header);
+        let (mut encoder, first) = ArchiveEncoder::begin_segment(header);
         let mut pieces = vec![first];
         for (group, entries) in header.marks.groups.iter().zip(entries).filter(|it| !it.1.is_empty()) {
-            pieces.push(encoder.group(group));
+            pieces.push(encoder.section(&group.section_header()));
             for entry in entries {
                 let (mut record, mut data) = (BytesMut::new(), BytesMut::new());
                 encode(&Record::Entry(entry.clone()), Form::Compact, &mut record).unwrap();
-                SegmentEncoder::put_record(&record, &mut data);
+                put_segment_record(&record, &mut data);
                 pieces.push(encoder.data(&data));
             }
         }
