@@ -18,7 +18,7 @@ use crate::services::backup::listing::{PartListing, PartSource, ambiguous, is_li
 use crate::services::backup_parts::exports::Exports;
 use crate::services::backup_parts::messages::{ExportPiece, OpenExport};
 use crate::services::backup_parts::remote_export::{RemoteExports, server};
-use crate::services::replicated::{VOTER_MACHINES, is_stop_at_command, service_of_part};
+use crate::services::replicated::{is_stop_at_command, machine_of_part};
 use crate::services::verdict::Verdict;
 use crate::storage::{ArchiveEncoder, ArchiveHeader, SectionHeader};
 
@@ -141,7 +141,7 @@ impl ClusterBackup {
                     contents.silent = silent;
                     return Ok(Some(encoder.finish()));
                 };
-                if let Some(machine) = service_of_part(&part).and_then(|it| it.strip_prefix(VOTER_MACHINES))
+                if let Some(machine) = machine_of_part(&part)
                     && self.differs(machine).await
                 {
                     encoder.contents.differing.push(machine.to_owned());

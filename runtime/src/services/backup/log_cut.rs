@@ -16,7 +16,7 @@ use crate::services::backup_parts::messages::GroupProgress;
 use crate::services::entities::{PoolName, mark_shards};
 use crate::services::hosting::members_by_id;
 use crate::services::replicated::{
-    ActorForwarder, Forward, LeaderReply, LeaderRequest, Proof, VOTER_MACHINES, part_of_service,
+    ActorForwarder, Forward, LeaderReply, LeaderRequest, Proof, machine_of_part, part_of_service,
     service_of_part,
 };
 use crate::storage::{GroupMark, LogMarks};
@@ -52,7 +52,7 @@ impl MemberProgress {
         let replicas = self.of(&service_of(group));
         if replicas.is_empty() {
             // The program may no longer declare it.
-            return !is_machine(&group.part);
+            return machine_of_part(&group.part).is_none();
         }
         replicas.iter().any(|(_, it)| it.written > group.index.0)
             || replicas.iter().all(|(_, it)| it.applied < group.index.0)
@@ -63,7 +63,7 @@ impl MemberProgress {
         let running = self.0.iter().flat_map(|(_, groups)| groups).map(|it| part_of_service(&it.service));
         let mut parts = BTreeSet::new();
         for part in running.chain(saved.groups.iter().map(|it| it.part.clone())) {
-            if is_machine(&part) && !skip.contains(&part) {
+            if machine_of_part(&part).is_some() && !skip.contains(&part) {
                 parts.insert(part);
             }
         }
@@ -91,7 +91,7 @@ pub(super) async fn mark(
     for (part, index) in parts.into_iter().zip(indexes) {
         if let Some(index) = index {
             groups.push(GroupMark { part, section: 0, index, checksum: 0 });
-        } else if is_machine(&part) {
+        } else if machine_of_part(&part).is_some() {
             groups.extend(saved.groups.iter().find(|it| it.part == part).cloned());
             behind.push(part);
         } else {
@@ -123,10 +123,6 @@ pub(super) fn service_of(group: &GroupMark) -> String {
         Some(pool) => pool.group(group.section),
         None => service_of_part(&group.part).unwrap_or_default().to_owned(),
     }
-}
-
-fn is_machine(part: &str) -> bool {
-    service_of_part(part).is_some_and(|service| service.starts_with(VOTER_MACHINES))
 }
 
 /// The commit index of a service. `None` if no leader answers in time.

@@ -41,7 +41,9 @@ pub use error::{ReplicaCause, ReplicaError};
 #[doc(hidden)]
 pub use handle::Start;
 pub use handle::{DEADLINE, Replicated};
-pub(crate) use hosting::backup_parts::{is_stop_at_command, part_of_service, service_of_part, split_variant};
+pub(crate) use hosting::backup_parts::{
+    is_stop_at_command, machine_of_part, part_of_service, service_of_part, split_variant,
+};
 pub(crate) use hosting::catch_up::{CatchUp, QUORUM_GRACE};
 pub(crate) use hosting::founding_records::FoundingRecords;
 pub(crate) use hosting::replicas::Replicas;

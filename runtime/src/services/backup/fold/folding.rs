@@ -11,9 +11,7 @@ use crate::services::backup::fold::later_history::LaterHistory;
 use crate::services::backup::fold::sections::{SectionFold, group_of};
 use crate::services::entities::PoolName;
 use crate::services::kv::Map;
-use crate::services::replicated::{
-    OpenReplay, StateReplay, VOTER_MACHINES, part_of_service, service_of_part,
-};
+use crate::services::replicated::{OpenReplay, StateReplay, machine_of_part, part_of_service};
 use crate::services::state_machines::{EMPTY_PART_BYTES_MAX, ProgramMachines};
 use crate::storage::{
     ArchiveContents, ArchiveEncoder, ArchiveHeader, ArchiveReader, Disk, LogMarks, ScratchStore,
@@ -192,7 +190,9 @@ impl BackupFold {
         while let Some(section) = archive.next_section().map_err(BackupError::of)? {
             let folded = fold_section(&mut fold, &services, (&section, &mut archive), path, &mut output);
             let differs = folded.map_err(|error| failed(&section, &error))?;
-            report.differing.extend(differs.then(|| machine_of(&section.part)));
+            if differs {
+                report.differing.push(machine_of_part(&section.part).unwrap_or(&section.part).to_owned());
+            }
         }
         report.entries = fold.spool.replayed;
         report.erased = fold.erased;
@@ -282,10 +282,6 @@ fn replay_of(services: &[(String, OpenReplay)], part: &str) -> Option<OpenReplay
     services.iter().find(|(known, _)| known == part).map(|(_, open)| *open)
 }
 
-fn machine_of(part: &str) -> String {
-    service_of_part(part).and_then(|service| service.strip_prefix(VOTER_MACHINES)).unwrap_or(part).to_owned()
-}
-
 fn add_once(names: &mut Vec<String>, name: &str) {
     if names.iter().all(|known| known != name) {
         names.push(name.to_owned());
@@ -294,7 +290,7 @@ fn add_once(names: &mut Vec<String>, name: &str) {
 
 fn failed(SectionHeader { part, section }: &SectionHeader, error: &io::Error) -> BackupError {
     let shard = if PoolName::is_backup_part(part) { format!("shard {section} of ") } else { String::new() };
-    let is_machine = service_of_part(part).is_some_and(|service| service.starts_with(VOTER_MACHINES));
+    let is_machine = machine_of_part(part).is_some();
     let advice =
         if is_machine { format!(". To keep it as in the base, give `--skip {part}`") } else { String::new() };
     BackupError::of(format!("cannot fold {shard}{part}: {error}{advice}"))

@@ -13,7 +13,7 @@ use crate::services::replicated::backup::Backup;
 use crate::services::replicated::hosting::problems::stop_reason;
 use crate::services::replicated::local::replica::Replica;
 use crate::services::replicated::local::shared::ReplicaStop;
-use crate::services::replicated::membership::names::Names;
+use crate::services::replicated::membership::names::{Names, VOTER_MACHINES};
 use crate::services::replicated::proof::Proof;
 use crate::services::replicated::request::{LeaderReply, LeaderRequest};
 use crate::services::state_machine::StateMachine;
@@ -39,6 +39,11 @@ pub(crate) fn part_of_service(service: &str) -> String {
 /// The service of such a part.
 pub(crate) fn service_of_part(part: &str) -> Option<&str> {
     split_variant(part).0.strip_prefix(PREFIX)
+}
+
+/// The name of the declared state machine, if the part has one.
+pub(crate) fn machine_of_part(part: &str) -> Option<&str> {
+    service_of_part(part)?.strip_prefix(VOTER_MACHINES)
 }
 
 /// The name of a part as backups and operators have it, and the number of its service's records.
