@@ -42,8 +42,6 @@ pub struct BackupFold {
 pub struct FoldReport {
     /// That of the new backup. Folds of the same files by the same program give the same one.
     pub header: ArchiveHeader,
-    /// When the base began, in milliseconds since 1970.
-    pub base_ms: u64,
     /// As [`ArchiveContents::stale`].
     pub stale: Vec<String>,
     /// The declared state machines for which this program computes another state than their leaders had.
@@ -170,7 +168,6 @@ impl BackupFold {
         let (erasures, other_clusters) = later.into_erasures(&base.cluster);
         // Nodes found a cluster only from backups with the same id.
         let id = stable_hash(&encode_body(&(base.id, &marks, floor, erasures.hash(), &report.stale)));
-        report.base_ms = base.taken_ms;
         report.other_clusters = other_clusters;
         report.header = ArchiveHeader { id, taken_ms: marks.taken_ms, floor, ..base };
 
