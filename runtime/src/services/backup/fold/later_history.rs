@@ -5,6 +5,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use synod_protocols::LogIndex;
+use synod_protocols::vec_map::VecMap;
 
 use crate::node::KV;
 use crate::services::entities::{LaterErasures, PoolName, RESTORE_STRIDE};
@@ -14,7 +15,7 @@ use crate::storage::{ArchiveReader, BackupReader, SegmentHeader, SegmentReader, 
 #[derive(Default)]
 pub(super) struct LaterHistory {
     /// By the name of the cluster, because several may share a place.
-    erasures: Vec<(String, LaterErasures)>,
+    erasures: VecMap<String, LaterErasures>,
     highest: LogIndex,
 }
 
@@ -90,11 +91,7 @@ impl LaterHistory {
     }
 
     fn erasures_of(&mut self, cluster: &str) -> &mut LaterErasures {
-        let at = self.erasures.iter().position(|(name, _)| name == cluster).unwrap_or(self.erasures.len());
-        if at == self.erasures.len() {
-            self.erasures.push((cluster.to_owned(), LaterErasures::default()));
-        }
-        &mut self.erasures[at].1
+        self.erasures.entry(cluster.to_owned(), LaterErasures::default)
     }
 }
 
