@@ -66,7 +66,8 @@ pub(crate) fn read_head(section: &mut dyn Read) -> io::Result<(Position, LogTime
     Ok((Position { term: Term(term), index: LogIndex(index) }, LogTime(time)))
 }
 
-fn head_of(numbers: [u64; 3]) -> Bytes {
+/// The beginning of a section: its index, term and time.
+pub(super) fn head_of(numbers: [u64; 3]) -> Bytes {
     Bytes::copy_from_slice(numbers.map(u64::to_le_bytes).as_flattened())
 }
 

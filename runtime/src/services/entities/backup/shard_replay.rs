@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use crate::address::MachineId;
 use crate::driver::Host;
 use crate::services::Applied;
-use crate::services::entities::backup::export::read_head;
+use crate::services::entities::backup::export::{head_of, read_head};
 use crate::services::entities::backup::later_erasures::LaterErasures;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::merge_policy::RunLimits;
@@ -91,7 +91,7 @@ impl<'a> ShardReplay<'a> {
     /// Writes its section, and deletes its files.
     pub(crate) fn finish(self, out: &mut dyn Write) -> io::Result<()> {
         let SnapshotMeta { index, term, time, .. } = self.meta;
-        out.write_all([index.0, term.0, time.0].map(u64::to_le_bytes).as_flattened())?;
+        out.write_all(&head_of([index.0, term.0, time.0]))?;
         let mut frozen = self.with(|journal| journal.freeze());
         while let Some(piece) = frozen.next_piece()? {
             out.write_all(&piece)?;
