@@ -1,6 +1,5 @@
 //! The command `check --backup`: tries a program on the data of a backup.
 
-use std::collections::BTreeSet;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -78,7 +77,7 @@ impl BackupCheck {
             return Ok(StoredBackup::new(place, self.config.as_deref()));
         };
         let node = NodeConfig::from_file_skipping(sections, config, &[]).map_err(Failure::of)?;
-        let stored = newest_complete(place, config, &node.cluster, &BTreeSet::new())?;
+        let stored = newest_complete(place, config, &node.cluster)?;
         note(format!("note: the newest complete backup is {}", stored.place.display()));
         Ok(stored)
     }

@@ -14,17 +14,16 @@ use super::stored::StoredBackup;
 use crate::cli::failure::Failure;
 use crate::cli::output::warn;
 
-/// Warns of each newer backup that it skips. `config` is a node's file, and `cluster` the name in it. The backup may lack
-/// the parts in `skip`.
+/// Warns of each newer backup that it skips. `config` is a node's file, and `cluster` the name in it.
 pub(crate) fn newest_complete<'a>(
     place: &Path,
     config: &'a Path,
     cluster: &str,
-    skip: &BTreeSet<String>,
 ) -> Result<StoredBackup<'a>, Failure> {
     let location = BackupLocation::of_command(place, Some(config))?;
     let backups = list(&location, &location.names("")?, None)?;
-    newest_since(0, (&location, &backups), Some(config), cluster, skip)?.ok_or_else(|| none_complete(place))
+    let newest = newest_since(0, (&location, &backups), Some(config), cluster, &BTreeSet::new())?;
+    newest.ok_or_else(|| none_complete(place))
 }
 
 /// As [`newest_complete`], but folds the latest point of a continuous backup if no complete backup is newer. Says which it took.
