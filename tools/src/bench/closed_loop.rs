@@ -35,7 +35,7 @@ where
                 while goes_on {
                     ask().await?;
                     let answered = Instant::now();
-                    latencies.borrow_mut().add(answered - asked);
+                    latencies.borrow_mut().add_at(answered - began, answered - asked);
                     asked = answered;
                     goes_on = asked < began + duration;
                 }

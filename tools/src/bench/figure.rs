@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use crate::bench::latency::Latencies;
 use crate::failure::Failure;
 use crate::output::{Form, note, print, print_json};
 use crate::table::{Align, Table};
@@ -71,6 +72,22 @@ impl Figures {
                 Ok(())
             }
         }
+    }
+
+    /// Adds `{name}_worst_second`, if the runs are long enough to have one.
+    ///
+    /// # Errors
+    /// When standard output does not take it.
+    pub(crate) fn add_worst_second<'a>(
+        &mut self,
+        name: &str,
+        runs: impl Iterator<Item = &'a Latencies>,
+    ) -> Result<(), Failure> {
+        let shares: Vec<f64> = runs.filter_map(Latencies::worst_second).collect();
+        if shares.is_empty() {
+            return Ok(());
+        }
+        self.add(Figure::of(format!("{name}_worst_second"), "of the median", shares))
     }
 
     /// The table, for people.

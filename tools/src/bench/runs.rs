@@ -4,6 +4,7 @@ use std::time::Duration;
 
 /// How often each figure is measured, if nothing else is said.
 pub(crate) const TIMES: u32 = 5;
+const WARM_UP_MAX: Duration = Duration::from_secs(5);
 
 /// The runs of each figure.
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +21,6 @@ impl Runs {
     /// So many runs that take so long together.
     pub(crate) fn within(total: Duration, times: u32) -> Self {
         let each = total / times;
-        Self { times, each, before: each / 2 }
+        Self { times, each, before: WARM_UP_MAX.min(each / 2) }
     }
 }

@@ -45,6 +45,9 @@ struct RaftCommand {
     /// How often each cell is measured, the contestants taking turns; the median counts.
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     repetitions: u32,
+    /// Duration of each run of the durable part.
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    seconds: u64,
     /// Only cells with so many clients.
     #[arg(long, value_name = "N,N,…", value_delimiter = ',')]
     clients: Vec<usize>,
@@ -174,7 +177,7 @@ impl RaftCommand {
         let plan = durable::Plan {
             clients: if self.clients.is_empty() { vec![1, 64, 256] } else { self.clients.clone() },
             turns: self.turns(),
-            seconds: Duration::from_secs(if self.quick { 1 } else { 5 }),
+            seconds: Duration::from_secs(if self.quick { 1 } else { self.seconds }),
             synod: self.synod.clone(),
             directory: self.dir.clone(),
         };

@@ -44,6 +44,9 @@ pub(crate) struct BftBenchCommand {
     /// Duration for each group and number of clients, in seconds.
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     seconds: Duration,
+    /// Number of runs that share this duration.
+    #[arg(long, value_name = "N", default_value_t = TIMES, value_parser = clap::value_parser!(u32).range(1..))]
+    runs: u32,
     /// Directory for the data of the nodes. Default: the one for temporary files.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
@@ -98,7 +101,7 @@ impl BftBenchCommand {
             bft: node.byzantine_client(GROUP, participant).map_err(Failure::of)?,
             acknowledged: Default::default(),
         });
-        let runs = Runs::within(self.seconds, TIMES);
+        let runs = Runs::within(self.seconds, self.runs);
         for &clients in &self.clients {
             let run = async |group: usize, duration| {
                 let both = both.clone();

@@ -81,7 +81,7 @@ pub(crate) struct EntitiesCommand {
     /// Duration of each measurement, in seconds.
     #[arg(long, value_name = "SECONDS", default_value = "5", value_parser = seconds)]
     seconds: Duration,
-    /// Number of runs.
+    /// Number of runs that share this duration. A run of 10 s or more also gives its worst second.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
     /// Directory for the data of the nodes. Default: the one for temporary files.

@@ -43,6 +43,9 @@ pub(crate) struct KvBenchCommand {
     /// Duration for each number of clients, in seconds.
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     seconds: Duration,
+    /// Number of runs that share this duration. A run of 10 s or more also gives its worst second.
+    #[arg(long, value_name = "N", default_value_t = runs::TIMES, value_parser = clap::value_parser!(u32).range(1..))]
+    runs: u32,
     /// Nodes to which HTTP clients write.
     #[arg(long, value_enum, default_value_t = Spread::Nodes)]
     http_at: Spread,
@@ -85,6 +88,7 @@ impl Default for KvBenchCommand {
             clients: vec![1, 64, 256],
             seconds: Duration::from_secs(10),
             http_at: Spread::Nodes,
+            runs: runs::TIMES,
             kills: TIMES,
             starts: TIMES,
             dir: None,
@@ -134,7 +138,7 @@ impl KvBenchCommand {
         value: &'static [u8],
         figures: &mut Figures,
     ) -> Result<(), Failure> {
-        let runs = Runs::within(self.seconds, runs::TIMES);
+        let runs = Runs::within(self.seconds, self.runs);
         let (node, kv) = cluster.client().await?;
         for &clients in &self.clients {
             let writers = (0..clients).map(|_| kv.clone()).collect();
@@ -151,7 +155,7 @@ impl KvBenchCommand {
         value: &'static [u8],
         figures: &mut Figures,
     ) -> Result<(), Failure> {
-        let runs = Runs::within(self.seconds, runs::TIMES);
+        let runs = Runs::within(self.seconds, self.runs);
         for &clients in &self.clients {
             let place = |client: u16| match self.http_at {
                 Spread::Nodes => (leader + usize::from(client)) % cluster.places.len(),
@@ -169,5 +173,6 @@ fn tell(figures: &mut Figures, name: &str, loads: &[LoadResult]) -> Result<(), F
     figures.add(Figure::of(name, "puts/s", loads.iter().map(|load| load.rate).collect()))?;
     let part = |part: f64| loads.iter().map(|load| load.latencies.quantile_us(part) / 1_000.0).collect();
     figures.add(Figure::of(format!("{name}_p50"), "ms", part(0.5)))?;
-    figures.add(Figure::of(format!("{name}_p99"), "ms", part(0.99)))
+    figures.add(Figure::of(format!("{name}_p99"), "ms", part(0.99)))?;
+    figures.add_worst_second(name, loads.iter().map(|load| &load.latencies))
 }

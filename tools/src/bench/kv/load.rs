@@ -82,7 +82,14 @@ async fn write_for<W: Writer>(
     }
     let elapsed = began.elapsed();
     let mut latencies = Latencies::default();
-    lists.into_iter().flatten().for_each(|latency| latencies.add(latency));
+    for list in lists {
+        // A client's writes follow each other without a gap.
+        let mut answered = Duration::ZERO;
+        for latency in list {
+            answered += latency;
+            latencies.add_at(answered, latency);
+        }
+    }
     let rate = latencies.count() as f64 / elapsed.as_secs_f64();
     Ok((writers, LoadResult { rate, latencies }))
 }

@@ -188,5 +188,5 @@ pub(crate) fn add_asks(
         let results = results.iter().map(|(_, latencies)| latencies.quantile_us(part)).collect();
         figures.add(Figure::of(format!("{name}_{suffix}"), "us", results))?;
     }
-    Ok(())
+    figures.add_worst_second(name, results.iter().map(|(_, latencies)| latencies))
 }

@@ -14,7 +14,7 @@ use crate::bench::figure::{Figure, Figures};
 use crate::bench::kv::cluster::BenchCluster;
 use crate::bench::kv::http::HttpClient;
 use crate::bench::kv::load::{LoadResult, Writer, load, value};
-use crate::bench::runs::{self, Runs};
+use crate::bench::runs::{Runs, TIMES};
 use crate::bench::store::client::{
     ContextWriter, KeyReader, PlainWriter, create, wait_for, wait_until_ready,
 };
@@ -41,6 +41,9 @@ pub(crate) struct StoreBenchCommand {
     /// Duration of each measurement of speed, in seconds.
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     seconds: Duration,
+    /// Number of runs that share this duration. A run of 10 s or more also gives its worst second.
+    #[arg(long, value_name = "N", default_value_t = TIMES, value_parser = clap::value_parser!(u32).range(1..))]
+    runs: u32,
     /// Number of kills. The nodes take turns.
     #[arg(long, value_name = "N", default_value_t = 3)]
     kills: usize,
@@ -86,7 +89,7 @@ impl StoreBenchCommand {
     }
 
     async fn measure_speed(&self, cluster: &BenchCluster, figures: &mut Figures) -> Result<(), Failure> {
-        let runs = Runs::within(self.seconds, runs::TIMES);
+        let runs = Runs::within(self.seconds, self.runs);
         let nodes = || cluster.places.iter().map(|place| place.http).cycle().take(self.clients.into());
         let readers = async |root: &str| {
             try_join_all(nodes().enumerate().map(|(at, node)| KeyReader::new(node, root, at))).await
@@ -143,5 +146,6 @@ impl StoreBenchCommand {
 fn tell(figures: &mut Figures, name: &str, loads: &[LoadResult]) -> Result<(), Failure> {
     figures.add(Figure::of(name, "requests/s", loads.iter().map(|load| load.rate).collect()))?;
     let slow = loads.iter().map(|load| load.latencies.quantile_us(0.99) / 1_000.0).collect();
-    figures.add(Figure::of(format!("{name}_p99"), "ms", slow))
+    figures.add(Figure::of(format!("{name}_p99"), "ms", slow))?;
+    figures.add_worst_second(name, loads.iter().map(|load| &load.latencies))
 }

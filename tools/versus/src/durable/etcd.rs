@@ -91,7 +91,7 @@ async fn put_for(endpoint: &str, clients: usize, duration: Duration) -> Result<L
     let rate = latencies.len() as f64 / elapsed.as_secs_f64();
     let part =
         |hundredths: usize| latencies[(latencies.len() - 1) * hundredths / 100].as_secs_f64() * 1_000.0;
-    Ok(Load { contestant: NAME, clients, rate, p50: part(50), p99: part(99) })
+    Ok(Load { contestant: NAME, clients, rate, p50: part(50), p99: part(99), worst_second: None })
 }
 
 async fn put_until(channel: Channel, client: usize, until: Instant) -> Result<Vec<Duration>, String> {

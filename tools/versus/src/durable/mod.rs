@@ -47,11 +47,13 @@ pub(crate) struct Load {
     pub(crate) p50: f64,
     /// Milliseconds that all but one in a hundred took at most.
     pub(crate) p99: f64,
+    /// The puts of the worst second, divided by those of the median second. Only synod's side measures it.
+    pub(crate) worst_second: Option<f64>,
 }
 
 impl fmt::Display for Load {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { contestant, clients, rate, p50, p99 } = self;
+        let Self { contestant, clients, rate, p50, p99, .. } = self;
         let (rate, p50, p99) = (readable(*rate), readable(*p50), readable(*p99));
         write!(f, "{contestant}, {clients} clients: {rate} puts/s, p50 {p50} ms, p99 {p99} ms")
     }
@@ -103,23 +105,24 @@ fn medians(loads: &[Load]) -> Vec<Load> {
         }
     }
     let middle = |(contestant, clients): (&'static str, usize)| {
-        let of = |part: fn(&Load) -> f64| {
-            let same = loads.iter().filter(|load| (load.contestant, load.clients) == (contestant, clients));
-            median(&same.map(part).collect::<Vec<_>>())
-        };
+        let same =
+            || loads.iter().filter(move |load| (load.contestant, load.clients) == (contestant, clients));
+        let of = |part: fn(&Load) -> f64| median(&same().map(part).collect::<Vec<_>>());
         Load {
             contestant,
             clients,
             rate: of(|load| load.rate),
             p50: of(|load| load.p50),
             p99: of(|load| load.p99),
+            worst_second: same().filter_map(|load| load.worst_second).reduce(f64::min),
         }
     };
     keys.into_iter().map(middle).collect()
 }
 
 fn render(medians: &[Load]) -> String {
-    let mut table = Table::new(["", "clients", "puts/s", "p50 ms", "p99 ms", "puts / etcd's"]);
+    let mut table =
+        Table::new(["", "clients", "puts/s", "p50 ms", "p99 ms", "worst second", "puts / etcd's"]);
     for load in medians {
         let peer = medians.iter().find(|peer| (peer.contestant, peer.clients) == (etcd::NAME, load.clients));
         let ratio = peer.filter(|_| load.contestant != etcd::NAME).map(|peer| load.rate / peer.rate);
@@ -129,6 +132,7 @@ fn render(medians: &[Load]) -> String {
             readable(load.rate),
             readable(load.p50),
             readable(load.p99),
+            load.worst_second.map_or_else(String::new, readable),
             ratio.map_or_else(String::new, |ratio| format!("{ratio:.2}")),
         ]);
     }

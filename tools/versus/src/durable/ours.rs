@@ -28,6 +28,7 @@ pub(crate) fn measure(program: &Path, plan: &Plan, progress: &Progress) -> Resul
     command
         .args(["bench", "kv", "--json", "--kills", "0", "--starts", "0", "--http-at", "leader"])
         .args(["--clients", &clients.join(","), "--seconds", &plan.seconds.as_secs().to_string()])
+        .args(["--runs", "1"])
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
     if let Some(directory) = &plan.directory {
@@ -43,7 +44,8 @@ pub(crate) fn measure(program: &Path, plan: &Plan, progress: &Progress) -> Resul
                 figures.get(&name).copied().ok_or_else(|| format!("synod does not say {name}"))
             };
             let (rate, p50, p99) = (figure("")?, figure("_p50")?, figure("_p99")?);
-            loads.push(Load { contestant, clients, rate, p50, p99 });
+            let worst_second = figure("_worst_second").ok();
+            loads.push(Load { contestant, clients, rate, p50, p99, worst_second });
         }
     }
     Ok(loads)
