@@ -14,7 +14,7 @@ pub(super) struct Lru {
 
 impl Lru {
     pub(super) fn new(capacity: u64) -> Self {
-        Self { capacity, nodes: Nodes::default(), queue: Chain::default() }
+        Self { capacity, nodes: Nodes::new(capacity), queue: Chain::default() }
     }
 
     fn evict_down_to(&mut self, weight: u64, evicted: &mut Vec<Evicted>) {

@@ -35,6 +35,8 @@ pub(super) struct Nodes {
     nodes: Vec<ListNode>,
     /// The last number that was given back; the others follow through `older`.
     free: u32,
+    /// The most entries that the policy holds at a time, unless some weigh nothing.
+    len_max: usize,
 }
 
 /// A queue of entries, oldest first. Its links stand in [`Nodes`] and form a ring, so renewing the oldest entry changes no link.
@@ -48,12 +50,6 @@ pub(super) struct Chain {
     pub(super) len: usize,
 }
 
-impl Default for Nodes {
-    fn default() -> Self {
-        Self { nodes: Vec::new(), free: NONE }
-    }
-}
-
 impl Default for Chain {
     fn default() -> Self {
         Self { oldest: NONE, newest: NONE, weight: 0, len: 0 }
@@ -61,6 +57,12 @@ impl Default for Chain {
 }
 
 impl Nodes {
+    /// For a policy with this capacity, which may add an entry before it evicts another.
+    pub(super) fn new(capacity: u64) -> Self {
+        let len_max = usize::try_from(capacity).unwrap_or(usize::MAX).saturating_add(1);
+        Self { nodes: Vec::new(), free: NONE, len_max }
+    }
+
     #[inline]
     pub(super) fn get(&self, id: EntryId) -> &ListNode {
         &self.nodes[id.0 as usize]
@@ -77,6 +79,7 @@ impl Nodes {
         let node = ListNode { hash, weight, older: NONE, newer: NONE, place, uses: 0 };
         let id = if self.free == NONE {
             let id = u32::try_from(self.nodes.len()).ok().filter(|id| *id != NONE);
+            self.grow();
             self.nodes.push(node);
             EntryId(id.expect("a policy has fewer than 2^32 - 1 entries"))
         } else {
@@ -87,6 +90,14 @@ impl Nodes {
         };
         self.append(chain, id);
         id
+    }
+
+    /// Doubles a full vector, but not beyond what the policy can use.
+    fn grow(&mut self) {
+        let len = self.nodes.len();
+        if len == self.nodes.capacity() {
+            self.nodes.reserve_exact(len.min(self.len_max.saturating_sub(len)));
+        }
     }
 
     /// Takes an entry out of its queue and gives its number back.
@@ -151,5 +162,20 @@ impl Chain {
     #[inline]
     pub(super) fn oldest(&self) -> Option<EntryId> {
         (self.len > 0).then_some(EntryId(self.oldest))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_policy_has_no_spare_nodes() {
+        let (mut nodes, mut chain) = (Nodes::new(1100), Chain::default());
+        for hash in 0..=1100 {
+            nodes.add(&mut chain, hash, 1, 0);
+        }
+        assert_eq!(nodes.nodes.capacity(), 1101);
+        assert_eq!(nodes.add(&mut chain, 0, 0, 0), EntryId(1101), "an entry without weight still fits");
     }
 }

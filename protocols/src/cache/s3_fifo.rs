@@ -30,7 +30,7 @@ impl S3Fifo {
         Self {
             capacity,
             small_max,
-            nodes: Nodes::default(),
+            nodes: Nodes::new(capacity),
             small: Chain::default(),
             main: Chain::default(),
             ghosts: Ghosts::new(capacity - small_max.min(capacity)),

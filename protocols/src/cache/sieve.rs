@@ -16,7 +16,7 @@ pub(super) struct Sieve {
 
 impl Sieve {
     pub(super) fn new(capacity: u64) -> Self {
-        Self { capacity, nodes: Nodes::default(), queue: Chain::default(), hand: None }
+        Self { capacity, nodes: Nodes::new(capacity), queue: Chain::default(), hand: None }
     }
 
     fn evict_down_to(&mut self, weight: u64, evicted: &mut Vec<Evicted>) {

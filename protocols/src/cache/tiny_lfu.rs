@@ -52,7 +52,7 @@ impl TinyLfu {
             window_max: 0,
             protected_max: 0,
             renews: false,
-            nodes: Nodes::default(),
+            nodes: Nodes::new(capacity),
             chains: [Chain::default(); 3],
             sketch: Sketch::new(),
         };
