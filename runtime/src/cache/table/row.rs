@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use synod_protocols::Timestamp;
 use synod_protocols::cache::{DeferredHits, EntryId, Reporting};
 
-/// The policy's sketch counts no further. Reads of a popular entry therefore soon write nothing.
-const HITS_MAX: u8 = 15;
+/// Maximum count of deferred reads. Each counted read takes the row's cache line from the other cores, and a higher count gives no more hits.
+const HITS_MAX: u8 = 3;
 /// In place of a count: the policy wants each read.
 const IMMEDIATE: u8 = u8::MAX;
 
@@ -53,5 +53,20 @@ impl<'a, V: 'a, F: Fn(EntryId, u64) -> Option<&'a StoredValue<V>>> DeferredHits 
         let next = if hits > 0 && then == Reporting::Deferred { 0 } else { IMMEDIATE };
         held.deferred_hits.store(next, Ordering::Relaxed);
         hits
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_three_reads_write_a_row_until_the_policy_takes_its_count() {
+        let held = StoredValue::new((), EntryId(0), Timestamp::NEVER);
+        assert_eq!(held.count_hit(), Reporting::Immediate);
+        held.defer_hits();
+        assert!((0..100).all(|_| held.count_hit() == Reporting::Deferred));
+        let rows = RowFinder(|_: EntryId, _: u64| Some(&held));
+        assert_eq!(rows.take(held.id, 0, Reporting::Deferred), 3);
     }
 }
