@@ -16,8 +16,10 @@ use crate::env::Clock;
 
 /// A part of the cache has at least this share of the capacity, so that a small cache is not cut into pieces.
 const PART_MIN: u64 = 1024;
-/// Parts for each core: two threads seldom want the same one.
-const PARTS_PER_CORE: usize = 4;
+/// Parts for each core. An insert blocks the reads of its part, so two threads should seldom want the same one.
+const PARTS_PER_CORE: usize = 32;
+/// Parts for each core if entries have weights. There are fewer, because an entry has to fit into one.
+const WEIGHTED_PARTS_PER_CORE: usize = 4;
 
 /// Builds a [`Cache`].
 #[must_use]
@@ -170,10 +172,32 @@ where
     #[must_use]
     pub fn build(self) -> Cache<K, V> {
         let cores = available_parallelism().map_or(1, usize::from);
-        let most = (cores * PARTS_PER_CORE).next_power_of_two();
+        let parts = self.parts(cores);
+        Cache::of(CacheStore::new(self.options, parts, cores))
+    }
+
+    /// The number of parts, a power of two.
+    fn parts(&self, cores: usize) -> usize {
+        let per_core = if self.options.weigher.is_some() { WEIGHTED_PARTS_PER_CORE } else { PARTS_PER_CORE };
+        let most = (cores * per_core).next_power_of_two();
         let whole = usize::try_from(self.options.capacity / PART_MIN).unwrap_or(usize::MAX).clamp(1, most);
         // The power of two below, or the number itself.
-        let parts = 1 << whole.ilog2();
-        Cache::of(CacheStore::new(self.options, parts, cores))
+        1 << whole.ilog2()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_large_cache_without_weights_has_many_parts() {
+        for (capacity, cores, plain, weighted) in
+            [(0, 2, 1, 1), (10_000, 2, 8, 8), (100_000, 2, 64, 8), (u64::MAX, 3, 128, 16)]
+        {
+            let builder = Cache::<u32, u32>::builder().capacity(capacity);
+            assert_eq!(builder.parts(cores), plain, "{capacity}");
+            assert_eq!(builder.weigher(|_, weight| *weight).parts(cores), weighted, "{capacity}");
+        }
     }
 }
