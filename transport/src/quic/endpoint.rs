@@ -23,7 +23,7 @@ use super::connect::trial::IdentityTrial;
 use super::goodbye::Goodbyes;
 use super::handshake_limiter::HandshakeLimiter;
 use super::link_table::Table;
-use super::platform::environment::{Environment, TlsEnvironment};
+use super::platform::environment::{Environment, Tasks, TlsEnvironment};
 use super::platform::task::Turn;
 use super::platform::thread_runtime;
 use super::settings;
@@ -88,7 +88,7 @@ impl QuicTransport {
         let (transport, inbox) = Self::of(&parts, address);
         let started = {
             let _within = runtime.enter();
-            Environment::of_own_thread(socket, &turn)
+            Environment::real(socket, Tasks::Thread(turn.clone()))
                 .map_err(failed)
                 .and_then(|environment| parts.assemble(environment))
         };
@@ -108,8 +108,7 @@ impl QuicTransport {
     }
 
     /// As [`QuicTransport::start`], on the calling thread instead of one of its own: within a local set on a runtime with time and
-    /// network, where it runs as one local task. What blocks that thread blocks the links. Other threads may write (see
-    /// [`crate::FlushThread`]), but only this one calls `receiver`.
+    /// network, where it runs as one local task. What blocks that thread blocks the links.
     ///
     /// # Errors
     /// [`StartError`]; nothing runs then and the address is free.
@@ -125,7 +124,7 @@ impl QuicTransport {
         let failed = |source: io::Error| StartError::Bind { address: bind, source };
         let socket = settings::socket(&parts.config)?;
         let address = socket.local_addr().map_err(failed)?;
-        let environment = Environment::of_shared_thread(socket).map_err(failed)?;
+        let environment = Environment::real(socket, Tasks::Local).map_err(failed)?;
         Ok(Self::start_within(parts, environment, address, |body| drop(spawn_local(body()))))
     }
 

@@ -6,12 +6,10 @@ use std::sync::mpsc::channel;
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
-use synod_transport::quic::QuicTransport;
-use synod_transport::{Address, CloseReason, FlushThread, Identity, Lane, Link};
-use tokio::task::LocalSet;
+use synod_transport::{Address, CloseReason, FlushThread, Lane, Link};
 
-use crate::members::{authority, config, credential, member, run};
-use crate::recorder::{Node, Recorder, TIMEOUT};
+use crate::members::{authority, member, run};
+use crate::recorder::{Node, TIMEOUT};
 
 const LANE: Lane = Lane::Ordered(1);
 
@@ -26,10 +24,7 @@ struct Pair {
 impl Pair {
     async fn new() -> Self {
         let authority = authority();
-        Self::of(member(&authority, "a"), member(&authority, "b")).await
-    }
-
-    async fn of(a: Node, b: Node) -> Self {
+        let [a, b] = ["a", "b"].map(|node| member(&authority, node));
         a.transport.connect(Address { endpoint: b.transport.local_address().to_string(), name: None });
         let (there, back) = (a.recorder.link(0).await, b.recorder.link(0).await);
         Self { a, b, there, back, exchanges: 0 }
@@ -101,34 +96,4 @@ fn the_address_is_free_after_the_end_whichever_thread_heard_the_links() {
         pair.a.transport.close(CloseReason::Shutdown, Duration::from_secs(1)).await;
         UdpSocket::bind(address).expect("nobody has it");
     });
-}
-
-#[test]
-fn another_thread_writes_a_frame_without_waking_the_thread_that_the_links_share() {
-    let local = LocalSet::new();
-    run(local.run_until(async {
-        let (authority, recorder) = (authority(), Arc::new(Recorder::default()));
-        let identity = Identity::from_credential(&credential(&authority, "a")).expect("an identity");
-        let transport =
-            QuicTransport::start_here(config(), &identity, 1, 7, recorder.clone()).expect("it starts");
-        let counted = transport.clone();
-        let metrics = Arc::new(move || synod_transport::Transport::metrics(&*counted));
-        let pair = Pair::of(Node { transport, recorder, metrics }, member(&authority, "b")).await;
-        let write = || {
-            pair.there.hold(LANE, &mut |out| out.extend_from_slice(b"so much")).expect("there is room");
-            pair.there.flush(LANE, FlushThread::Own);
-        };
-        let written = async {
-            // A writer that was woken before is left to the links' thread.
-            for frames in 1.. {
-                let before = (pair.a.metrics)().frames_out;
-                thread::scope(|scope| drop(scope.spawn(write)));
-                if (pair.a.metrics)().frames_out > before {
-                    return;
-                }
-                pair.b.recorder.frames(LANE, frames).await;
-            }
-        };
-        tokio::time::timeout(TIMEOUT, written).await.expect("it is written while this thread is blocked");
-    }));
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::Serialize;
-use synod_transport::{FlushThread, FrameWriter, Lane};
+use synod_transport::{FrameWriter, Lane};
 use tokio::sync::oneshot;
 
 use crate::actor::core::Core;
@@ -37,13 +37,8 @@ impl ReplyPath {
             let body = &mut |out: &mut FrameWriter| put_value(result, self.form, out, slice_of_field);
             if self.within_turn {
                 self.session.hold(self.lane, &head, body)
-            } else if self.session.shares.asks.is_full(2) {
-                // The links' thread gathers it with the other answers.
-                self.session.send(self.lane, &head, body)
             } else {
-                let held = self.session.hold(self.lane, &head, body);
-                self.session.link().flush(self.lane, FlushThread::Own);
-                held
+                self.session.send(self.lane, &head, body)
             }
         }));
         match sent.unwrap_or(Err(LinkSendError::Encode)) {

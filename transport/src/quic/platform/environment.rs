@@ -8,6 +8,7 @@ use std::io;
 use std::net::UdpSocket;
 use std::sync::Arc;
 
+use crate::quic::platform::local_runtime::LocalRuntime;
 use crate::quic::platform::readiness::Readiness;
 use crate::quic::platform::socket::OsSocket;
 use crate::quic::platform::task::{Part, TaskFuture, TaskOwner, Turn};
@@ -22,7 +23,7 @@ use tokio::task::{AbortHandle, JoinSet, spawn_local};
 pub(crate) struct Environment {
     /// What carries datagrams.
     pub(crate) socket: Arc<dyn AsyncUdpSocket>,
-    /// Of that socket, if other threads may write to it.
+    /// Of that socket, if another thread may be told of what arrives.
     pub(crate) readiness: Option<Arc<Readiness>>,
     /// Where quinn gets its timers from, and where its tasks run.
     pub(crate) runtime: Arc<dyn Runtime>,
@@ -56,41 +57,33 @@ pub(crate) struct TlsEnvironment {
 pub(crate) enum Tasks {
     /// On the runtime of the transport's own thread, unless somebody who has the turn carries them on.
     Thread(Turn),
-    /// In the local set of the task that starts them, with whatever else runs on that thread. Other threads only write.
-    Shared(Turn),
-    /// In a local set too, and never on another thread. For simulations.
+    /// In the local set of the task that starts them, with whatever else runs on that thread.
     Local,
 }
 
 impl Environment {
-    /// For links with a thread of their own; within its runtime.
-    pub(crate) fn of_own_thread(socket: UdpSocket, turn: &Turn) -> io::Result<Self> {
-        let socket = OsSocket::new(socket, turn.clone())?;
-        let runtime = ThreadRuntime { turn: turn.clone(), spawn: tokio::spawn };
-        Ok(Self::real(socket, runtime, Tasks::Thread(turn.clone())))
-    }
-
-    /// For links that share this thread; within its runtime.
-    pub(crate) fn of_shared_thread(socket: UdpSocket) -> io::Result<Self> {
-        let turn = Turn::default();
-        let socket = OsSocket::new(socket, turn.clone())?;
-        socket.readiness.keep_reading_here();
-        let runtime = ThreadRuntime { turn: turn.clone(), spawn: spawn_local };
-        Ok(Self::real(socket, runtime, Tasks::Shared(turn)))
-    }
-
-    /// The operating system's socket, clock and chance.
-    fn real(socket: OsSocket, runtime: ThreadRuntime, tasks: Tasks) -> Self {
-        Self {
-            readiness: Some(socket.readiness.clone()),
+    /// The operating system's socket, clock and chance; within the runtime that is to watch the socket.
+    pub(crate) fn real(socket: UdpSocket, tasks: Tasks) -> io::Result<Self> {
+        let runtime: Arc<dyn Runtime> = match &tasks {
+            Tasks::Thread(turn) => Arc::new(ThreadRuntime(turn.clone())),
+            Tasks::Local => Arc::new(LocalRuntime),
+        };
+        let turn = match &tasks {
+            Tasks::Thread(turn) => Some(turn.clone()),
+            Tasks::Local => None,
+        };
+        let shared = turn.is_some();
+        let socket = OsSocket::new(socket, turn.unwrap_or_default())?;
+        Ok(Self {
+            readiness: shared.then(|| socket.readiness.clone()),
             socket: Arc::new(socket),
-            runtime: Arc::new(runtime),
+            runtime,
             tasks,
             resolver: Some(Arc::new(SystemResolver)),
             endpoint: EndpointConfig::default(),
             server: Box::new(ServerConfig::with_crypto),
             client: Box::new(ClientConfig::new),
-        }
+        })
     }
 }
 
@@ -107,7 +100,6 @@ impl Tasks {
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
         match self {
             Self::Thread(turn) => tokio::spawn(TaskOwner::new(turn, Part::Home, task)).abort_handle(),
-            Self::Shared(turn) => spawn_local(TaskOwner::new(turn, Part::Home, task)).abort_handle(),
             Self::Local => spawn_local(Box::pin(task) as TaskFuture).abort_handle(),
         }
     }
@@ -121,7 +113,6 @@ impl Tasks {
     ) {
         match self {
             Self::Thread(turn) => set.spawn(TaskOwner::new(turn, part, task)),
-            Self::Shared(turn) => set.spawn_local(TaskOwner::new(turn, part, task)),
             Self::Local => set.spawn_local(Box::pin(task) as TaskFuture),
         };
     }

@@ -1,4 +1,4 @@
-//! Runs quinn's tasks and timers in simulations: in the caller's local set, and in virtual time.
+//! Runs quinn's tasks on a shared thread, in the caller's local set. Simulations run it in virtual time.
 
 use std::future::Future;
 use std::io;

@@ -62,8 +62,6 @@ struct State {
     listeners: u64,
     /// The thread that had the last exchange, when that was, and how many it has had so.
     alone: Option<(ThreadId, Instant, u32)>,
-    /// Whether another thread may ever be told.
-    may_lend: bool,
     /// Until when nobody else is told.
     rests: Option<Instant>,
     /// When the links' thread looked last.
@@ -93,16 +91,10 @@ impl Readiness {
             listener: None,
             listeners: 0,
             alone: None,
-            may_lend: true,
             rests: None,
             looked: Instant::now(),
         };
         Ok(Arc::new(Self { state: Mutex::new(state), turn, worked: AtomicU64::new(0), lent: Notify::new() }))
-    }
-
-    /// No other thread is ever told. For a thread that the links share with those who wait for what arrives.
-    pub(crate) fn keep_reading_here(&self) {
-        self.state.lock().may_lend = false;
     }
 
     /// Completes when something may wait. Whoever reads says what it was: see [`Readiness::has_read`].
@@ -151,7 +143,7 @@ impl Readiness {
             _ => 1,
         };
         state.alone = Some((thread, now, streak));
-        if streak < STREAK || !state.may_lend || state.rests.is_some_and(|until| now < until) {
+        if streak < STREAK || state.rests.is_some_and(|until| now < until) {
             return;
         }
         let is_single = |runtime: &Handle| runtime.runtime_flavor() == RuntimeFlavor::CurrentThread;

@@ -10,7 +10,6 @@ use std::time::Instant;
 
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime};
 use tokio::runtime::Builder;
-use tokio::task::JoinHandle;
 use tokio::time::{Sleep, sleep_until};
 
 use crate::quic::platform::task::{Part, TaskOwner, Turn};
@@ -25,12 +24,9 @@ pub(crate) fn build() -> io::Result<tokio::runtime::Runtime> {
     builder.event_interval(TASKS).global_queue_interval(TASKS).enable_all().build()
 }
 
-/// The runtime of the links' thread.
+/// The runtime of the transport's own thread.
 #[derive(Debug)]
-pub(crate) struct ThreadRuntime {
-    pub(crate) turn: Turn,
-    pub(crate) spawn: fn(TaskOwner) -> JoinHandle<()>,
-}
+pub(crate) struct ThreadRuntime(pub(crate) Turn);
 
 /// A timer that is moved only when it would ring too late: a connection puts it off with every packet, and moving it costs as much as
 /// ringing once for nothing.
@@ -46,7 +42,7 @@ impl Runtime for ThreadRuntime {
     }
 
     fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        (self.spawn)(TaskOwner::new(&self.turn, Part::Writes, future));
+        tokio::spawn(TaskOwner::new(&self.0, Part::Writes, future));
     }
 
     fn wrap_udp_socket(&self, _socket: UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
