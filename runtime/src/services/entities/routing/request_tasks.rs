@@ -4,7 +4,7 @@
 //! small requests run beside the links. Under load they move to a thread for actors, because a node has only one for its links.
 
 use std::future::poll_fn;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::Poll;
 
@@ -17,6 +17,8 @@ use crate::env::{Spawner, spawn_boxed};
 const BY_LINKS_MAX: usize = 2;
 /// A larger request also makes them move.
 const BY_LINKS_BYTES_MAX: usize = 1 << 10;
+/// They come back after so many requests below both limits. Many clients leave gaps too, and a move in each one would slow them.
+const RETURN_AFTER: usize = 16;
 
 /// Starts the requests of one sender.
 pub(super) struct RequestTasks {
@@ -31,7 +33,8 @@ pub(super) struct RequestPlace {
     /// The place for actors that they use otherwise.
     number: usize,
     is_remote: bool,
-    was_large: AtomicBool,
+    /// How many more light requests it takes until they may run beside the links.
+    until_return: AtomicUsize,
     /// Its requests hold it. Only one that is beside the links changes it, so no other one is being polled then.
     is_by_links: Mutex<Weak<AtomicBool>>,
 }
@@ -41,7 +44,7 @@ struct MovableRequest {
     request: BoxFuture<'static, ()>,
     place: Arc<RequestPlace>,
     is_by_links: Arc<AtomicBool>,
-    running: Arc<()>,
+    _running: Arc<()>,
 }
 
 impl RequestTasks {
@@ -55,8 +58,9 @@ impl RequestTasks {
             return self.spawner.start_at(place.number, Box::new(move || drop(spawn_boxed(request))));
         }
         let running = self.running.clone();
-        let is_by_links = place.join(&running);
-        let request = MovableRequest { request, place: place.clone(), is_by_links, running };
+        place.note_start(Arc::strong_count(&running) - 1);
+        let is_by_links = place.join();
+        let request = MovableRequest { request, place: place.clone(), is_by_links, _running: running };
         if !request.is_by_links.load(Ordering::Acquire) {
             return request.start_by_actors(&*self.spawner);
         }
@@ -70,34 +74,41 @@ impl RequestTasks {
 
 impl RequestPlace {
     pub(super) fn new(number: usize, is_remote: bool) -> Arc<Self> {
-        Arc::new(Self { number, is_remote, was_large: AtomicBool::new(false), is_by_links: Mutex::default() })
+        Arc::new(Self { number, is_remote, until_return: AtomicUsize::new(0), is_by_links: Mutex::default() })
     }
 
     /// Call it with the size of each request.
     pub(super) fn note_size(&self, bytes: usize) {
-        self.was_large.store(bytes > BY_LINKS_BYTES_MAX, Ordering::Relaxed);
+        if bytes > BY_LINKS_BYTES_MAX {
+            self.until_return.store(RETURN_AFTER, Ordering::Relaxed);
+        }
+    }
+
+    /// `requests` counts those of the whole sender, with the new one. An update that a race loses only shifts a move.
+    fn note_start(&self, requests: usize) {
+        let left = self.until_return.load(Ordering::Relaxed).saturating_sub(1);
+        self.until_return.store(if requests > BY_LINKS_MAX { RETURN_AFTER } else { left }, Ordering::Relaxed);
     }
 
     /// Whether its open requests are beside the links. Without any, this chooses anew.
-    fn join(&self, running: &Arc<()>) -> Arc<AtomicBool> {
+    fn join(&self) -> Arc<AtomicBool> {
         let mut known = self.is_by_links.lock();
         known.upgrade().unwrap_or_else(|| {
-            let is_by_links = Arc::new(AtomicBool::new(self.is_light(running)));
+            let is_by_links = Arc::new(AtomicBool::new(self.is_light()));
             *known = Arc::downgrade(&is_by_links);
             is_by_links
         })
     }
 
-    fn is_light(&self, running: &Arc<()>) -> bool {
-        let requests = Arc::strong_count(running) - 1;
-        requests <= BY_LINKS_MAX && !self.was_large.load(Ordering::Relaxed)
+    fn is_light(&self) -> bool {
+        self.until_return.load(Ordering::Relaxed) == 0
     }
 }
 
 impl MovableRequest {
     async fn run_by_links(mut self, spawner: Arc<dyn Spawner>) {
         let has_ended = poll_fn(|task| {
-            if self.is_by_links.load(Ordering::Relaxed) && self.place.is_light(&self.running) {
+            if self.is_by_links.load(Ordering::Relaxed) && self.place.is_light() {
                 return self.request.as_mut().poll(task).map(|()| true);
             }
             self.is_by_links.store(false, Ordering::Release);
@@ -193,7 +204,19 @@ mod tests {
     }
 
     #[test]
-    fn under_load_all_requests_leave_the_links_until_the_last_has_ended() {
+    fn a_gap_in_the_load_does_not_bring_requests_back() {
+        run_test(async |spawner, tasks| {
+            let place = RequestPlace::new(0, true);
+            place.note_size(3_000);
+            for number in 1..=RETURN_AFTER {
+                drop(open(tasks, &place));
+                assert_eq!(spawner.starts().await, [if number < RETURN_AFTER { "actors" } else { "links" }]);
+            }
+        });
+    }
+
+    #[test]
+    fn under_load_all_requests_leave_the_links_until_it_is_over() {
         run_test(async |spawner, tasks| {
             let place = RequestPlace::new(0, true);
             let [first, second] = [(); 2].map(|()| open(tasks, &place));
@@ -204,9 +227,11 @@ mod tests {
             assert_eq!(spawner.starts().await, [""; 0]);
             drop(first);
             assert_eq!(spawner.starts().await, ["actors"], "it takes its answer where the third has run");
-            let fourth = open(tasks, &place);
-            assert_eq!(spawner.starts().await, ["actors"], "the second is still open");
-            drop((second, fourth));
+            for _ in 0..RETURN_AFTER {
+                drop(open(tasks, &place));
+                assert_eq!(spawner.starts().await, ["actors"], "the second is still open");
+            }
+            drop(second);
             assert_eq!(spawner.starts().await, ["actors"]);
             drop(open(tasks, &place));
             assert_eq!(spawner.starts().await, ["links"]);
