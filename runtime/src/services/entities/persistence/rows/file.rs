@@ -134,6 +134,12 @@ impl RowFile {
         first..self.blocks.partition_point(|block| block.start < span.end)
     }
 
+    /// The same for one key.
+    pub(super) fn block_of(&self, key: &Bytes) -> Option<usize> {
+        let number = self.blocks.partition_point(|block| block.end <= *key);
+        self.blocks.get(number).filter(|block| block.start <= *key).map(|_| number)
+    }
+
     pub(super) fn block_lengths(&self) -> impl ExactSizeIterator<Item = u32> {
         self.blocks.iter().map(|it| it.length)
     }

@@ -93,9 +93,14 @@ impl RowLayer {
         self.rows.range(&span.start, &span.end)
     }
 
+    /// The new value, or `Some(None)` if it removes the row.
+    pub(super) fn get(&self, key: &Bytes) -> Option<Option<&Bytes>> {
+        self.rows.get(key).map(Some).or_else(|| self.tombstone_at(key).map(|_| None))
+    }
+
     /// Whether it replaces or removes an older row with this key.
     pub(super) fn hides(&self, key: &Bytes) -> bool {
-        self.rows.get(key).is_some() || self.tombstone_at(key).is_some()
+        self.get(key).is_some()
     }
 
     /// Whether one tombstone hides all of these keys.

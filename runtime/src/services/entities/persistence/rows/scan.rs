@@ -73,6 +73,13 @@ impl RowScan {
         found
     }
 
+    /// The result of a scan of one key.
+    pub(super) fn only_row(&self, value: Option<Bytes>) -> ScannedRows {
+        let mut run = ScanRun::default();
+        value.into_iter().for_each(|value| run.push(self, (self.span.start.clone(), value)));
+        run.found
+    }
+
     /// The keys that could still get into the result.
     fn open_span(&self, found: &ScannedRows) -> RowSpan {
         match found.rows.last().filter(|_| found.is_full) {

@@ -11,7 +11,7 @@ use crate::services::entities::persistence::change::RowUpdate;
 use crate::services::entities::persistence::framing::invalid;
 use crate::services::entities::persistence::rows::block::{RowBlock, SortedRow};
 use crate::services::entities::persistence::rows::file::{RowFile, RowSection};
-use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan, is_pinned_key};
+use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan, is_one_key, is_pinned_key};
 use crate::services::entities::persistence::rows::layer::RowLayer;
 use crate::services::entities::persistence::rows::runs::{BlockSource, RowRun, RowRuns};
 use crate::services::entities::persistence::rows::scan::{RowScan, RowView, ScannedRows};
@@ -132,6 +132,11 @@ impl RowTable {
         scan: &RowScan,
     ) -> Result<ScannedRows, UnreadRows> {
         self.scans += 1;
+        if is_one_key(&scan.span.start, &scan.span.end)
+            && let Some(value) = self.cached_value(newer, &scan.span.start)
+        {
+            return Ok(scan.only_row(value));
+        }
         let mut source =
             CachedBlocks { cache: &mut self.cache, scan: self.scans, used: Vec::new(), gaps: Vec::new() };
         let scanned = self.view.scan_from(newer, scan, &mut source);
@@ -239,6 +244,28 @@ impl RowTable {
             }
         }
         replaced
+    }
+
+    /// The value of one key, without the windows of a scan. `None` if that needs the disk.
+    fn cached_value(&mut self, newer: &[&RowLayer], key: &Bytes) -> Option<Option<Bytes>> {
+        let view = &self.view;
+        let own = [&*view.pinned, &*view.active, &*view.merging, &*view.gaps];
+        if let Some(changed) = newer.iter().chain(&own).find_map(|layer| layer.get(key)) {
+            return Some(changed.cloned());
+        }
+        for RowRun { file, first } in view.runs() {
+            if let Some(number) = file.block_of(key).filter(|number| file.may_contain(*number, key)) {
+                let (block, used) = self.cache.get_mut(&(first + number))?;
+                *used = self.scans;
+                if let Ok(at) = block.rows.binary_search_by(|(it, _)| it.cmp(key)) {
+                    return Some(file.value_of(&block.rows[at].1));
+                }
+            }
+            if file.cleared.hides(key) {
+                break;
+            }
+        }
+        Some(None)
     }
 
     fn run_of(&self, key: usize) -> Option<&RowRun> {
