@@ -7,6 +7,8 @@ use crate::services::entities::persistence::pages::RecordPage;
 
 /// The length that stands for no state.
 const NONE: u32 = u32::MAX;
+/// A new record has room for a small event.
+const FIRST_BYTES: usize = 32;
 
 /// A state and the events after it. Clones share the memory until one of them changes.
 #[derive(Clone)]
@@ -38,7 +40,9 @@ impl Drop for Paged {
 
 impl Default for EntityRecord {
     fn default() -> Self {
-        Self { parts: Arc::new(NONE.to_le_bytes().to_vec()), paged: None }
+        let mut parts = Vec::with_capacity(FIRST_BYTES);
+        parts.extend_from_slice(&NONE.to_le_bytes());
+        Self { parts: Arc::new(parts), paged: None }
     }
 }
 
@@ -145,6 +149,7 @@ impl EntityRecord {
 
 fn put_part(parts: &mut Vec<u8>, part: &[u8]) {
     let length = u32::try_from(part.len()).expect("the sizes of events and states are limited");
+    parts.reserve(4 + part.len());
     parts.extend_from_slice(&length.to_le_bytes());
     parts.extend_from_slice(part);
 }

@@ -180,7 +180,11 @@ pub(crate) fn bucket_of(name: &str) -> usize {
 /// Whether memory always has the record, because entries or the start of a tenure read it: those of feeds and their offsets,
 /// the marks of paused and runnable workflows and of far reminders, and erasures. Its value may be paged out.
 pub(super) const fn is_pinned(name: &str) -> bool {
-    matches!(name.as_bytes(), [b'#', b':', b'f' | b'o' | b'p' | b'r' | b't' | b'x', ..])
+    is_pinned_bytes(name.as_bytes())
+}
+
+pub(super) const fn is_pinned_bytes(name: &[u8]) -> bool {
+    matches!(name, [b'#', b':', b'f' | b'o' | b'p' | b'r' | b't' | b'x', ..])
 }
 
 pub(super) fn is_expired(expiry: RecordExpiry, now: u64) -> bool {

@@ -3,6 +3,7 @@
 //! Each flush ends a generation. Once its file is durable, the slots that have not changed since then are only a cache.
 
 use std::collections::VecDeque;
+use std::collections::btree_map::Entry;
 use std::ops::Deref;
 use std::sync::{Arc, Weak};
 
@@ -10,7 +11,7 @@ use crate::services::entities::persistence::pages::RecordPage;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::table::counts::RecordCounts;
 use crate::services::entities::persistence::table::format::{
-    BUCKETS, RecordExpiry, bucket_of, is_expired, is_pinned,
+    BUCKETS, RecordExpiry, bucket_of, is_expired, is_pinned, is_pinned_bytes,
 };
 use crate::services::entities::persistence::table::lookup::{FetchedRecord, UnreadRecord};
 use crate::services::entities::persistence::table::runs::TableRuns;
@@ -151,6 +152,7 @@ impl RecordTable {
     /// `runs` have the records as they were when the last flush began. Drop the result outside the shard's lock.
     pub(crate) fn end_flush(&mut self, flush: TableFlush, runs: TableRuns) -> TableView {
         let (merged, now, mut frozen, empty) = (self.ended, self.now, flush.frozen, Arc::default());
+        self.usage = self.usage.flushed();
         for (bucket, frozen) in self.view.buckets.iter_mut().zip(&mut frozen.buckets) {
             if Arc::ptr_eq(bucket, frozen) {
                 // An unchanged bucket needs no copy.
@@ -159,12 +161,23 @@ impl RecordTable {
             if bucket.is_empty() {
                 continue;
             }
+            // Writers wait for this. So it reads neither the name nor the record of a slot that only turns into a cached one.
             Arc::make_mut(bucket).retain(|name, slot| {
-                if slot.is_cached(name, merged) {
-                    slot.in_file = InFile::of(slot.presence());
-                    return slot.record.is_some() && slot.tail_from == 0 && !is_expired(slot.expiry, now);
+                if is_pinned_bytes(name.as_slice()) {
+                    return true;
                 }
-                if let Some(was) = frozen.get(name).filter(|_| !is_pinned(name)) {
+                if slot.changed <= merged {
+                    slot.in_file = InFile::of(slot.presence());
+                    let stays = slot.record.is_some() && slot.tail_from == 0 && !is_expired(slot.expiry, now);
+                    if !stays {
+                        self.usage.add(name, slot, merged, -1);
+                    }
+                    return stays;
+                }
+                // It has changed again, so it was wrongly counted as cached.
+                self.usage.add(name, slot, slot.changed, -1);
+                self.usage.add(name, slot, merged, 1);
+                if let Some(was) = frozen.get(name) {
                     slot.in_file = InFile::of(was.presence());
                     if let Some(written) =
                         was.record.as_ref().filter(|_| was.tail_from > 0 && slot.tail_from > 0)
@@ -299,13 +312,18 @@ impl RecordTable {
 
     /// Takes other runs, and counts anew.
     fn adopt(&mut self, file: TableRuns) {
-        (self.counts, self.usage) = (file.counts(), SlotUsage::default());
+        debug_assert_eq!(self.usage, self.recounted_usage());
+        self.counts = file.counts();
         self.counts.expire(self.view.now);
         for (name, slot) in self.view.buckets.iter().flat_map(|bucket| bucket.iter()) {
-            self.usage.add(name, slot, self.merged, 1);
-            if slot.is_cached(name, self.merged) {
+            // A change of a stored entity leaves the counts as they are.
+            let is_stored_entity = slot.in_file == InFile::Lasting
+                && slot.presence().is_some()
+                && !name.as_slice().starts_with(b"#");
+            if is_stored_entity || (slot.changed <= self.merged && !is_pinned_bytes(name.as_slice())) {
                 continue;
             }
+            let name = &**name;
             if slot.in_file == InFile::Lasting || (slot.in_file == InFile::Unknown && file.may_contain(name))
             {
                 self.counts.add(name, None, -1);
@@ -321,21 +339,30 @@ impl RecordTable {
         self.trim_queue();
     }
 
+    fn recounted_usage(&self) -> SlotUsage {
+        let mut usage = SlotUsage::default();
+        for (name, slot) in self.buckets.iter().flat_map(|bucket| bucket.iter()) {
+            usage.add(name, slot, self.merged, 1);
+        }
+        usage
+    }
+
     pub(super) fn change(&mut self, name: &str, change: impl FnOnce(&mut TableSlot)) {
         let (number, generation) = (bucket_of(name), self.ended + 1);
-        let slot = match Arc::make_mut(&mut self.view.buckets[number]).get_mut(name.as_bytes()) {
-            Some(slot) => {
-                self.usage.add(name, slot, self.merged, -1);
-                slot
+        let (bucket, runs) = self.view.bucket_and_runs(number, name);
+        let slot = match bucket.entry(name.into()) {
+            Entry::Occupied(entry) => {
+                self.usage.add(name, entry.get(), self.merged, -1);
+                entry.into_mut()
             }
-            None => {
+            Entry::Vacant(entry) => {
                 let mut slot = TableSlot { made: generation, ..TableSlot::default() };
-                if self.view.file_with(name).is_some() {
+                if runs.is_some_and(|runs| runs.may_contain(name)) {
                     slot.tail_from = slot.record.get_or_insert_default().bytes().len() as u32;
                     slot.in_file = InFile::Unknown;
                     self.unknown |= 1 << number;
                 }
-                Arc::make_mut(&mut self.view.buckets[number]).entry(name.into()).or_insert(slot)
+                entry.insert(slot)
             }
         };
         let before = slot.presence();

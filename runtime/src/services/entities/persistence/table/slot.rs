@@ -38,7 +38,7 @@ pub(super) enum InFile {
 }
 
 /// The memory of a table's slots, in bytes.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SlotUsage {
     /// A flush turns these into `cached`.
     pub(crate) changes: usize,
@@ -86,6 +86,11 @@ impl InFile {
 }
 
 impl SlotUsage {
+    /// Counts all changes as cached.
+    pub(super) const fn flushed(self) -> Self {
+        Self { changes: 0, cached: self.cached + self.changes, small_changes: 0, unmerged: 0, ..self }
+    }
+
     /// Adds (1) or removes (-1) a slot.
     pub(super) fn add(&mut self, name: &str, slot: &TableSlot, merged: u32, by: isize) {
         let record = slot.record.as_ref().map_or(0, |it| it.bytes().len() + it.page_count() * PAGE_BYTES);

@@ -16,8 +16,17 @@ pub(super) enum SlotName {
 }
 
 impl SlotName {
+    /// `None` for a long name. A search for the result is quicker than one for its bytes.
     #[inline]
-    fn as_slice(&self) -> &[u8] {
+    pub(super) fn inline(name: &str) -> Option<Self> {
+        let mut bytes = [0; INLINE_BYTES_MAX];
+        bytes.get_mut(..name.len())?.copy_from_slice(name.as_bytes());
+        Some(Self::Inline(name.len() as u8, bytes))
+    }
+
+    /// Unlike its text, this needs no check for UTF-8.
+    #[inline]
+    pub(super) fn as_slice(&self) -> &[u8] {
         match self {
             Self::Inline(length, bytes) => &bytes[..usize::from(*length)],
             Self::Boxed(name) => name.as_bytes(),
@@ -27,10 +36,7 @@ impl SlotName {
 
 impl From<&str> for SlotName {
     fn from(name: &str) -> Self {
-        let mut bytes = [0; INLINE_BYTES_MAX];
-        let Some(used) = bytes.get_mut(..name.len()) else { return Self::Boxed(name.into()) };
-        used.copy_from_slice(name.as_bytes());
-        Self::Inline(name.len() as u8, bytes)
+        Self::inline(name).unwrap_or_else(|| Self::Boxed(name.into()))
     }
 }
 
@@ -55,7 +61,12 @@ impl Borrow<[u8]> for SlotName {
 impl Ord for SlotName {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        self.as_slice().cmp(other.as_slice())
+        match (self, other) {
+            (Self::Inline(length, bytes), Self::Inline(other_length, other_bytes)) => {
+                (words_of(bytes), length).cmp(&(words_of(other_bytes), other_length))
+            }
+            _ => self.as_slice().cmp(other.as_slice()),
+        }
     }
 }
 
@@ -65,13 +76,22 @@ impl PartialOrd for SlotName {
     }
 }
 
+/// Two numbers that sort like the bytes, and are compared without a call. They overlap.
+#[inline]
+fn words_of(bytes: &[u8; INLINE_BYTES_MAX]) -> (u128, u64) {
+    let (first, last) = bytes.first_chunk().zip(bytes.last_chunk()).expect("there are enough bytes");
+    (u128::from_be_bytes(*first), u64::from_be_bytes(*last))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn short_and_long_names_sort_as_their_texts() {
-        let texts = ["\0", "a", "é"].map(|it| [0, 1, 11, 12, 22, 23].map(|count| it.repeat(count))).concat();
+        let mut texts =
+            ["\0", "a", "é"].map(|it| [0, 1, 11, 12, 22, 23].map(|count| it.repeat(count))).concat();
+        texts.extend((0..24).flat_map(|at| ["\0", "ba", "ac"].map(|end| "a".repeat(at) + end)));
         for text in &texts {
             let name = SlotName::from(text.as_str());
             assert_eq!(&*name, text);

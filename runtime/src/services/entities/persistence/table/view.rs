@@ -9,7 +9,8 @@ use std::sync::Arc;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::table::file_layout::RunSummary;
 use crate::services::entities::persistence::table::format::{
-    BUCKETS, RecordEffect, RecordExpiry, TableRow, bucket_of, has_erased_owner, is_expired, is_pinned,
+    BUCKETS, NO_PARTS, RecordEffect, RecordExpiry, TableRow, bucket_of, has_erased_owner, is_expired,
+    is_pinned,
 };
 use crate::services::entities::persistence::table::lookup::{RecordLookup, UnreadRecord, joined};
 use crate::services::entities::persistence::table::run_scan::{LossVisitor, ScanLoss};
@@ -203,12 +204,23 @@ impl TableView {
     }
 
     pub(super) fn slot(&self, name: &str) -> Option<&TableSlot> {
-        self.buckets[bucket_of(name)].get(name.as_bytes())
+        let bucket = &self.buckets[bucket_of(name)];
+        SlotName::inline(name).map_or_else(|| bucket.get(name.as_bytes()), |name| bucket.get(&name))
     }
 
     /// The runs, if they may have a record for a name without a slot.
     pub(super) fn file_with(&self, name: &str) -> Option<&Arc<TableRuns>> {
         self.file_for(name).filter(|file| file.may_contain(name) && !self.is_erased(name))
+    }
+
+    /// A bucket to change, and the runs in which a name without a slot may have a record.
+    pub(super) fn bucket_and_runs(
+        &mut self,
+        bucket: usize,
+        name: &str,
+    ) -> (&mut BTreeMap<SlotName, TableSlot>, Option<&Arc<TableRuns>>) {
+        let needs_runs = self.file_for(name).is_some() && !self.is_erased(name);
+        (Arc::make_mut(&mut self.buckets[bucket]), self.file.as_ref().filter(|_| needs_runs))
     }
 
     fn file_for(&self, prefix: &str) -> Option<&Arc<TableRuns>> {
@@ -329,7 +341,10 @@ impl<'a> ScannedRecord<'a> {
     pub(crate) fn parts(&self) -> io::Result<Cow<'_, [u8]>> {
         Ok(match (self.stored, self.rest) {
             (Some(row), None) => row.parts.into(),
-            (None, Some((record, 0))) if record.page_count() == 0 => record.bytes().into(),
+            // A whole record, or a tail whose first bytes only say that it has no state.
+            (None, Some((record, from))) if record.page_count() == 0 && from as usize <= NO_PARTS.len() => {
+                record.bytes().into()
+            }
             _ => self.record()?.bytes().to_vec().into(),
         })
     }
