@@ -316,7 +316,7 @@ impl Node {
         let budget = pools.feature_or_init(|| LiveQuestions::start(self)).budget.clone();
         let upkeep = TableUpkeep::new(budget, self.metrics());
         self.add_service(upkeep.clone());
-        pools.spawn(upkeep.clone().run(pages.clone(), store));
+        pools.spawn(upkeep.clone().run(pages.clone(), store, self.env().spawner.has_threads()));
         let resources = Arc::new(HostResources { pages, upkeep, gauges, quarantine });
         self.add_service(resources.clone());
         Ok(resources)

@@ -10,6 +10,7 @@ use synod_protocols::log::SnapshotMeta;
 use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::format::{CHUNK, Manifest, SnapshotFrame};
+use crate::storage::snapshot::job_throttle::JobThrottle;
 use crate::storage::snapshot::names::RunName;
 use crate::storage::snapshot::open_file::{PAGE_BYTES, PageChecksums, SnapshotFile};
 use crate::storage::snapshot::run_stream::RunSource;
@@ -29,6 +30,7 @@ pub(crate) struct SnapshotContent {
     /// While it is set, the machine's next snapshot has to be whole.
     pub(crate) is_in_doubt: Arc<AtomicBool>,
     pub(super) name: RunName,
+    pub(super) throttle: JobThrottle,
     cursor: Cursor,
     chunk: Bytes,
     /// The position behind `chunk`.
@@ -57,13 +59,14 @@ impl SnapshotContent {
         let (pages, index) = stored.unzip();
         let file = pages.map(|pages| Arc::new(SnapshotFile::new(cursor.clone(), pages, damaged.clone())));
         let (chunk, end, outcome, pages, manifest) = Default::default();
-        let (older, source, is_in_doubt) = Default::default();
+        let (older, source, is_in_doubt, throttle) = Default::default();
         Self {
             meta,
             older,
             source,
             is_in_doubt,
             name,
+            throttle,
             cursor,
             chunk,
             end,
@@ -114,6 +117,7 @@ impl SnapshotContent {
     }
 
     fn advance(&mut self) {
+        self.throttle.pause();
         if let Some(file) = &self.file {
             return match file.read(self.end, (file.length() - self.end).min(PAGE_BYTES as u64) as usize) {
                 Ok(page) if page.is_empty() => self.outcome = Some(Ok(())),

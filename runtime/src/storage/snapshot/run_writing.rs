@@ -15,6 +15,7 @@ use crate::storage::snapshot::content::{NewIndex, ReadBack};
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::files::Snapshots;
 use crate::storage::snapshot::inventory::SnapshotInventory;
+use crate::storage::snapshot::job_throttle::{JobThrottle, RunThrottle};
 use crate::storage::snapshot::names::RunName;
 use crate::storage::snapshot::run_stream::RunStream;
 use crate::storage::snapshot::workers::{RUN_WORKERS, SnapshotLane};
@@ -48,6 +49,7 @@ struct DraftWriter<'a> {
     draft: &'a mut RunDraft,
     file: &'a dyn DiskFile,
     writer: SnapshotWriter<'a>,
+    throttle: &'a mut JobThrottle,
 }
 
 impl Snapshots {
@@ -62,6 +64,11 @@ impl Snapshots {
             workers.get_or_init(|| started);
         }
         Ok(())
+    }
+
+    /// Use it only if the workers are threads. There should be one at a time.
+    pub(crate) fn run_throttle(&self) -> RunThrottle {
+        RunThrottle(self.inventory.workers.pause_ratios.clone())
     }
 
     /// As [`Snapshots::take_checked`], but `write` gives only changes. `done` gets the size of all runs.
@@ -123,8 +130,15 @@ impl RunDraft {
             let (inventory, path) = (Arc::clone(&self.inventory), self.inventory.draft(self.name.machine));
             // A panic must not leave a draft for each attempt, or Raft waiting for its flush.
             let attempt = catch_unwind(AssertUnwindSafe(|| -> Result<_, SnapshotFault> {
-                let length = self.write(&path, write).map_err(SnapshotFault::io("write", &path))?;
+                let mut throttle = inventory.workers.throttle(lane);
+                throttle.pause();
+                let length =
+                    self.write(&path, write, &mut throttle).map_err(SnapshotFault::io("write", &path))?;
                 inventory.bytes.inc_by(length);
+                let read_back: ReadBack = Box::new(move |content| {
+                    content.throttle = throttle;
+                    read_back(content)
+                });
                 inventory.read_back(self.name, &self.meta, &path, read_back).map(|read| (length, read))
             }));
             let verified = attempt
@@ -147,11 +161,11 @@ impl RunDraft {
         workers.submit(lane, Box::new(job));
     }
 
-    fn write(&mut self, path: &Path, write: WriteContent) -> io::Result<u64> {
+    fn write(&mut self, path: &Path, write: WriteContent, throttle: &mut JobThrottle) -> io::Result<u64> {
         self.check().map_err(io::Error::other)?;
         let (file, meta) = (self.inventory.disk.open(path, true)?, self.meta.clone());
         let writer = SnapshotWriter::begin(&*file, self.name.machine, &meta)?;
-        let mut out = DraftWriter { draft: self, file: &*file, writer };
+        let mut out = DraftWriter { draft: self, file: &*file, writer, throttle };
         write(&mut out)?;
         let length = out.writer.finish(meta)?;
         file.sync()?;
@@ -191,6 +205,7 @@ impl Drop for RunDraft {
 
 impl Write for DraftWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.throttle.pause();
         let (length, before) = (self.writer.write(bytes)?, self.draft.bytes);
         self.draft.bytes += length as u64;
         self.draft.inventory.drafted_bytes.fetch_add(length as u64, Ordering::Relaxed);
@@ -202,6 +217,7 @@ impl Write for DraftWriter<'_> {
 
     /// Ends a run that was cancelled.
     fn flush(&mut self) -> io::Result<()> {
+        self.throttle.pause();
         self.draft.check().map_err(io::Error::other)
     }
 }

@@ -2,8 +2,9 @@
 //!
 //! An ordered job passes through the queues of transfers and flushes first, so it runs after their earlier jobs. Those overtake ordered jobs.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
+use crate::storage::snapshot::job_throttle::{JobThrottle, PauseRatio};
 use crate::storage::worker::Worker;
 
 /// The names of the workers for flushes, merges and small merges.
@@ -29,16 +30,21 @@ pub(super) struct SnapshotWorkers {
     /// The ordered worker runs the lanes that have none.
     pub(super) transfers: OnceLock<Arc<dyn Worker>>,
     pub(super) runs: OnceLock<[Arc<dyn Worker>; 3]>,
+    /// For flushes, and for merges.
+    pub(super) pause_ratios: [PauseRatio; 2],
+    /// Each job that waits in the queue of flushes holds a clone.
+    flush_queue: Arc<()>,
 }
 
 impl SnapshotWorkers {
     pub(super) fn new(ordered: Arc<dyn Worker>) -> Arc<Self> {
-        Arc::new(Self { ordered, transfers: OnceLock::new(), runs: OnceLock::new() })
+        let (transfers, runs, pause_ratios, flush_queue) = Default::default();
+        Arc::new(Self { ordered, transfers, runs, pause_ratios, flush_queue })
     }
 
     pub(super) fn submit(self: &Arc<Self>, lane: SnapshotLane, job: Box<dyn FnOnce() + Send>) {
         match self.own_worker(lane) {
-            Some(worker) => worker.submit(job),
+            Some(worker) => worker.submit(self.counted(lane, job)),
             None => self.submit_behind(&[SnapshotLane::Transfers, SnapshotLane::Flushes], job),
         }
     }
@@ -53,12 +59,31 @@ impl SnapshotWorkers {
         if self.own_worker(lane).is_some() { lane } else { SnapshotLane::Ordered }
     }
 
+    /// For a job that runs in this lane.
+    pub(super) fn throttle(&self, lane: SnapshotLane) -> JobThrottle {
+        let [flushes, merges] = self.pause_ratios.clone();
+        match lane {
+            SnapshotLane::Ordered | SnapshotLane::Transfers => JobThrottle::default(),
+            SnapshotLane::Flushes => JobThrottle::new(flushes, Arc::downgrade(&self.flush_queue)),
+            SnapshotLane::Merges | SnapshotLane::SmallMerges => JobThrottle::new(merges, Weak::new()),
+        }
+    }
+
+    /// Keeps a flush from pausing while this job waits for it.
+    fn counted(&self, lane: SnapshotLane, job: Box<dyn FnOnce() + Send>) -> Box<dyn FnOnce() + Send> {
+        let waiting = matches!(lane, SnapshotLane::Flushes).then(|| Arc::clone(&self.flush_queue));
+        Box::new(move || {
+            drop(waiting);
+            job();
+        })
+    }
+
     fn submit_behind(self: &Arc<Self>, lanes: &'static [SnapshotLane], job: Box<dyn FnOnce() + Send>) {
         let Some((lane, further)) = lanes.split_first() else { return self.ordered.submit(job) };
         let Some(worker) = self.own_worker(*lane) else { return self.submit_behind(further, job) };
         // One thread drops all workers. Otherwise two could wait for each other's end.
         let workers = Arc::clone(self);
-        worker.submit(Box::new(move || workers.submit_behind(further, job)));
+        worker.submit(self.counted(*lane, Box::new(move || workers.submit_behind(further, job))));
     }
 
     fn own_worker(&self, lane: SnapshotLane) -> Option<&Arc<dyn Worker>> {

@@ -43,7 +43,8 @@ impl TableUpkeep {
                 if self.failures.lock().get(&group).is_some_and(|it| it.at.elapsed() < RETRY_DELAY) {
                     continue;
                 }
-                if changes <= least || self.measure(&self.shards()).0 <= self.budget.part() {
+                let all = self.shards();
+                if changes <= least || self.measure(&all).0 <= self.flush_threshold(&all) {
                     break;
                 }
                 if self.runs.holds_flush(&journal) {

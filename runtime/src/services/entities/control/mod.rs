@@ -4,6 +4,7 @@ pub(crate) mod availability;
 pub(crate) mod claim;
 pub(crate) mod controller;
 mod fenced_shards;
+mod flush_timing;
 pub(crate) mod gauges;
 pub(crate) mod host_probe;
 pub(crate) mod kind_survey;

@@ -38,6 +38,7 @@ pub(super) async fn purge(pools: &[Arc<LocalReplicas>], copies: &mut Vec<Weak<()
     let first = pools.first().ok_or(STOPPED)?;
     let (store, mut failures) = (first.node.drivers().ok_or(STOPPED)?.store(), Vec::new());
     let upkeep = first.node.service::<TableUpkeep>().ok_or(STOPPED)?;
+    let _awaited = upkeep.awaited.clone();
     sleep(SETTLING).await;
     for pool in pools {
         let failed = purge_shards(pool, store, &upkeep.runs, copies).await;

@@ -26,7 +26,7 @@ use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::shard_space::ShardSpace;
 use crate::services::entities::write_gate::WriteGate;
 use crate::services::replicated::{Audience, LeaderRequest, Replicated};
-use crate::storage::Store;
+use crate::storage::{RunThrottle, Store};
 use crate::telemetry::{Counter, Gauge, Metrics};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -54,6 +54,8 @@ pub(crate) struct TableUpkeep {
     /// The disk's free bytes, and whether merges need more.
     pub(super) free_bytes: AtomicU64,
     pub(super) is_short: AtomicBool,
+    /// Whoever waits for flushes and merges holds a clone. They do not pause then.
+    pub(super) awaited: Arc<()>,
     gauges: [Gauge; 6],
     needed_room: Gauge,
     pub(super) merges: Counter,
@@ -97,6 +99,7 @@ impl TableUpkeep {
             pace,
             free_bytes,
             is_short,
+            awaited: Arc::default(),
             gauges,
             needed_room,
             merges,
@@ -110,11 +113,11 @@ impl TableUpkeep {
     }
 
     /// Runs until it is dropped.
-    pub(crate) async fn run(self: Arc<Self>, pages: Arc<Pages>, store: Store) {
+    pub(crate) async fn run(self: Arc<Self>, pages: Arc<Pages>, store: Store, has_threads: bool) {
         let merging =
             join4(self.free_memory(), self.free_disk(&pages), self.watch_room(&store), self.merge_runs());
         join5(
-            self.watch(),
+            self.watch(has_threads.then(|| store.snapshots().run_throttle())),
             self.hand_over(),
             merging,
             self.check(&pages, &store),
@@ -134,16 +137,17 @@ impl TableUpkeep {
         self.pools().into_iter().flat_map(shards_of).collect()
     }
 
-    async fn watch(&self) {
+    async fn watch(&self, throttle: Option<RunThrottle>) {
         let (mut refusing, mut interval, mut before) = (VecMap::default(), POLL_INTERVAL, 0);
         loop {
             sleep(interval).await;
             let shards = self.shards();
             let (changes, stuck) = self.measure(&shards);
-            if changes > self.budget.part() {
+            if changes > self.flush_threshold(&shards) {
                 self.has_excess.notify_one();
             }
             let is_busy = std::mem::replace(&mut before, changes) != changes || changes > self.budget.part();
+            throttle.iter().for_each(|throttle| self.set_pauses(throttle, &shards, is_busy));
             interval = if is_busy && self.gate.is_paced() { PACED_INTERVAL } else { POLL_INTERVAL };
             if changes + stuck > self.budget.changes_max() || !refusing.is_empty() {
                 refusing = self.limit_entries(&shards, (changes, stuck), &refusing);

@@ -45,6 +45,11 @@ impl RunLimits {
         runs >= self.runs_max * 7 / 8
     }
 
+    /// While the number of runs goes through this range, merges pause less and less.
+    pub(crate) const fn hurry_range(self) -> Range<usize> {
+        self.runs_max / 4..self.runs_max / 2
+    }
+
     /// The runs to merge next, within `bytes_max`. `sizes` has `None` for those that are being merged.
     pub(crate) fn choose(self, sizes: &[Option<u64>], bytes_max: u64) -> Option<Range<usize>> {
         // Near the limit, the best merge has to do.
