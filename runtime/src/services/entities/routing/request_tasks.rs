@@ -182,6 +182,7 @@ mod tests {
         answer
     }
 
+    #[expect(clippy::disallowed_methods, reason = "the test has no node")]
     fn run_test(test: impl AsyncFnOnce(&NotingSpawner, &RequestTasks)) {
         let spawner = Arc::new(NotingSpawner::default());
         let tasks = RequestTasks::new(spawner.clone());
