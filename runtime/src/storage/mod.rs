@@ -41,7 +41,7 @@ pub use page::{read_page, write_page};
 pub use real_disk::RealDisk;
 pub(crate) use scratch::ScratchStore;
 pub use sim_disk::{DiskCosts, DiskFaults, SimDisk};
-pub(crate) use snapshot::{OlderRuns, OnWritten, RunPieces, RunSource, RunStream, RunThrottle};
+pub(crate) use snapshot::{JobPauses, OlderRuns, OnWritten, RunPieces, RunSource, RunStream, RunThrottle};
 pub(crate) use snapshot::{ReadBack, SnapshotCheck, SnapshotContent, SnapshotFile, SnapshotLane};
 pub use snapshot::{SnapshotBody, SnapshotFault, SnapshotReader, SnapshotReceiver, Snapshots};
 pub use start::OpenStore;

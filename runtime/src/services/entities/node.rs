@@ -314,7 +314,7 @@ impl Node {
         let quarantine = WorkQuarantine::start(self).await;
         pools.spawn(quarantine.clone().follow());
         let budget = pools.feature_or_init(|| LiveQuestions::start(self)).budget.clone();
-        let upkeep = TableUpkeep::new(budget, self.metrics());
+        let upkeep = TableUpkeep::new(budget, store.snapshots().pauses().clone(), self.metrics());
         self.add_service(upkeep.clone());
         pools.spawn(upkeep.clone().run(pages.clone(), store, self.env().spawner.has_threads()));
         let resources = Arc::new(HostResources { pages, upkeep, gauges, quarantine });

@@ -2,37 +2,52 @@
 //!
 //! A low priority would not do that: a request that wakes a thread still waits until the time slice of the merge has ended.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
+use tokio::time::Instant;
 
 /// A job pauses once it has used so much processor time.
 const WORK_MIN: Duration = Duration::from_micros(500);
 /// It notices a lower ratio after this time at the latest.
 const SLEEP_MAX: Duration = Duration::from_millis(10);
 
-/// How many times as long as it has worked a job pauses. Keep it at zero unless the job has a thread of its own.
-pub(super) type PauseRatio = Arc<AtomicU32>;
+/// The pauses of a node's flushes, or of its merges.
+#[derive(Default)]
+pub(crate) struct JobPauses {
+    /// How many times as long as it has worked a job pauses.
+    ratio: AtomicU32,
+    total_micros: AtomicU64,
+}
 
-/// Sets the ratios of a node's flushes and merges. They return to zero when it is dropped.
-pub(crate) struct RunThrottle(pub(super) [PauseRatio; 2]);
+/// Sets the ratios of flushes and of merges, which need threads of their own for that. They return to zero when it is dropped.
+pub(crate) struct RunThrottle(pub(crate) [Arc<JobPauses>; 2]);
 
 /// That of one job, on its thread. The default never pauses.
 #[derive(Default)]
 pub(super) struct JobThrottle {
-    ratio: PauseRatio,
+    pauses: Arc<JobPauses>,
     /// It has more than one strong reference while another job waits for this one, which does not pause then.
     queue: Weak<()>,
     /// The thread's processor time after the last pause. `None` while the ratio is zero.
     since: Option<Duration>,
 }
 
+impl JobPauses {
+    /// The result gives the time since now, without the pauses.
+    pub(crate) fn stopwatch(&self) -> impl Fn() -> Duration {
+        let total = || Duration::from_micros(self.total_micros.load(Ordering::Relaxed));
+        let (began, before) = (Instant::now(), total());
+        move || began.elapsed().saturating_sub(total() - before)
+    }
+}
+
 impl RunThrottle {
     pub(crate) fn set(&self, flushes: u32, merges: u32) {
-        self.0[0].store(flushes, Ordering::Relaxed);
-        self.0[1].store(merges, Ordering::Relaxed);
+        self.0[0].ratio.store(flushes, Ordering::Relaxed);
+        self.0[1].ratio.store(merges, Ordering::Relaxed);
     }
 }
 
@@ -43,8 +58,8 @@ impl Drop for RunThrottle {
 }
 
 impl JobThrottle {
-    pub(super) const fn new(ratio: PauseRatio, queue: Weak<()>) -> Self {
-        Self { ratio, queue, since: None }
+    pub(super) const fn new(pauses: Arc<JobPauses>, queue: Weak<()>) -> Self {
+        Self { pauses, queue, since: None }
     }
 
     /// Call it between two steps, without a lock. Blocks.
@@ -54,7 +69,8 @@ impl JobThrottle {
     }
 
     fn pause_by(&mut self, processor_time: &dyn Fn() -> Duration, sleep: &mut dyn FnMut(Duration)) {
-        let ratio = || if self.queue.strong_count() > 1 { 0 } else { self.ratio.load(Ordering::Relaxed) };
+        let JobPauses { ratio, total_micros } = &*self.pauses;
+        let ratio = || if self.queue.strong_count() > 1 { 0 } else { ratio.load(Ordering::Relaxed) };
         if ratio() == 0 {
             self.since = None;
             return;
@@ -67,6 +83,7 @@ impl JobThrottle {
         while slept < work * ratio() {
             let step = SLEEP_MAX.min((work * ratio()).saturating_sub(slept));
             sleep(step);
+            total_micros.fetch_add(step.as_micros() as u64, Ordering::Relaxed);
             slept += step;
         }
         self.since = Some(processor_time());
@@ -83,10 +100,11 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn a_job_pauses_in_proportion_to_its_work_unless_it_is_needed_sooner() {
-        let (ratio, queue, clock) = (PauseRatio::default(), Arc::new(()), Cell::new(Duration::ZERO));
-        let mut throttle = JobThrottle::new(ratio.clone(), Arc::downgrade(&queue));
+    #[tokio::test(start_paused = true)]
+    async fn a_job_pauses_in_proportion_to_its_work_unless_it_is_needed_sooner() {
+        let (pauses, queue, clock) = (Arc::<JobPauses>::default(), Arc::new(()), Cell::new(Duration::ZERO));
+        let (ratio, work_time) = (&pauses.ratio, pauses.stopwatch());
+        let mut throttle = JobThrottle::new(pauses.clone(), Arc::downgrade(&queue));
         let mut pause_after = |work_micros, ratio_after_sleep| {
             let mut slept = Duration::ZERO;
             clock.set(clock.get() + Duration::from_micros(work_micros));
@@ -104,5 +122,7 @@ mod tests {
         ratio.store(7, Ordering::Relaxed);
         let _waiting = Arc::clone(&queue);
         assert_eq!(pause_after(100_000, 7), 0);
+        tokio::time::advance(Duration::from_secs(1)).await;
+        assert_eq!(work_time().as_micros(), 1_000_000 - 714_200);
     }
 }

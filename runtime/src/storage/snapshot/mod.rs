@@ -30,7 +30,7 @@ pub(crate) use content::{ReadBack, SnapshotContent};
 pub use fault::SnapshotFault;
 pub use files::Snapshots;
 pub(super) use format::{Chain, FRAME_HEADER, FormatFault, PROLOGUE, SnapshotFrame, VERSION};
-pub(crate) use job_throttle::RunThrottle;
+pub(crate) use job_throttle::{JobPauses, RunThrottle};
 pub(super) use names::{directory, snapshot_path};
 pub(crate) use open_file::{SnapshotCheck, SnapshotFile};
 pub use reader::SnapshotReader;

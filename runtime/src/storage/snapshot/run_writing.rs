@@ -15,7 +15,7 @@ use crate::storage::snapshot::content::{NewIndex, ReadBack};
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::files::Snapshots;
 use crate::storage::snapshot::inventory::SnapshotInventory;
-use crate::storage::snapshot::job_throttle::{JobThrottle, RunThrottle};
+use crate::storage::snapshot::job_throttle::{JobPauses, JobThrottle};
 use crate::storage::snapshot::names::RunName;
 use crate::storage::snapshot::run_stream::RunStream;
 use crate::storage::snapshot::workers::{RUN_WORKERS, SnapshotLane};
@@ -66,9 +66,9 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Use it only if the workers are threads. There should be one at a time.
-    pub(crate) fn run_throttle(&self) -> RunThrottle {
-        RunThrottle(self.inventory.workers.pause_ratios.clone())
+    /// Those of flushes, and of merges.
+    pub(crate) fn pauses(&self) -> &[Arc<JobPauses>; 2] {
+        &self.inventory.workers.pauses
     }
 
     /// As [`Snapshots::take_checked`], but `write` gives only changes. `done` gets the size of all runs.

@@ -4,7 +4,7 @@
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use crate::storage::snapshot::job_throttle::{JobThrottle, PauseRatio};
+use crate::storage::snapshot::job_throttle::{JobPauses, JobThrottle};
 use crate::storage::worker::Worker;
 
 /// The names of the workers for flushes, merges and small merges.
@@ -31,15 +31,15 @@ pub(super) struct SnapshotWorkers {
     pub(super) transfers: OnceLock<Arc<dyn Worker>>,
     pub(super) runs: OnceLock<[Arc<dyn Worker>; 3]>,
     /// For flushes, and for merges.
-    pub(super) pause_ratios: [PauseRatio; 2],
+    pub(super) pauses: [Arc<JobPauses>; 2],
     /// Each job that waits in the queue of flushes holds a clone.
     flush_queue: Arc<()>,
 }
 
 impl SnapshotWorkers {
     pub(super) fn new(ordered: Arc<dyn Worker>) -> Arc<Self> {
-        let (transfers, runs, pause_ratios, flush_queue) = Default::default();
-        Arc::new(Self { ordered, transfers, runs, pause_ratios, flush_queue })
+        let (transfers, runs, pauses, flush_queue) = Default::default();
+        Arc::new(Self { ordered, transfers, runs, pauses, flush_queue })
     }
 
     pub(super) fn submit(self: &Arc<Self>, lane: SnapshotLane, job: Box<dyn FnOnce() + Send>) {
@@ -61,7 +61,7 @@ impl SnapshotWorkers {
 
     /// For a job that runs in this lane.
     pub(super) fn throttle(&self, lane: SnapshotLane) -> JobThrottle {
-        let [flushes, merges] = self.pause_ratios.clone();
+        let [flushes, merges] = self.pauses.clone();
         match lane {
             SnapshotLane::Ordered | SnapshotLane::Transfers => JobThrottle::default(),
             SnapshotLane::Flushes => JobThrottle::new(flushes, Arc::downgrade(&self.flush_queue)),

@@ -12,17 +12,25 @@ use crate::services::entities::control::table_upkeep::TableUpkeep;
 use crate::services::entities::persistence::journal::Journal;
 use crate::storage::RunThrottle;
 
-/// Slow flushes begin within this range, in percent of the budget's part for changes.
+/// Writers notice the flush of a shard with so much memory of changes.
+const LARGE_FLUSH_BYTES: usize = 24 << 20;
+/// Such flushes begin within this range, in percent of the budget's part for changes.
 const EARLY_PERCENT: (u64, u64) = (60, 80);
 /// Beside writers, flushes and merges pause up to so many times as long as they work.
 const PAUSE_RATIO_MAX: u32 = 7;
 
 impl TableUpkeep {
-    /// The memory of changes above which shards are flushed. Slow flushes begin early, so that they end before writers are paced.
+    /// The memory of changes above which shards are flushed. Large flushes begin early, so that they have time for pauses.
     pub(super) fn flush_threshold(&self, shards: &[KeptShard]) -> usize {
         let part = self.budget.part();
-        let Some((pool, ..)) = shards.first().filter(|_| self.gate.is_paced()) else { return part };
+        let Some((pool, ..)) = large_flush(shards) else { return part };
         part / 100 * early_percent(pool.node.name().as_str(), self.merges.get())
+    }
+
+    /// Below this, no shard needs a flush.
+    pub(super) fn lowest_flush_threshold(&self, shards: &[KeptShard]) -> usize {
+        let part = self.budget.part();
+        if large_flush(shards).is_some() { part / 100 * EARLY_PERCENT.0 as usize } else { part }
     }
 
     /// Lets flushes and merges pause beside writers, as far as memory, runs and the disk allow.
@@ -38,6 +46,10 @@ impl TableUpkeep {
         let of_merges = shards.iter().filter_map(|(.., journal)| journal.inspect(of_shard)).min();
         throttle.set(pause_ratio(changes, part / 8 * 7..part), of_merges.unwrap_or(0));
     }
+}
+
+fn large_flush(shards: &[KeptShard]) -> Option<&KeptShard> {
+    shards.iter().find(|(.., journal)| journal.inspect(|it| it.usage().changes) >= LARGE_FLUSH_BYTES)
 }
 
 /// Replicas get the same changes. With one threshold, they would all flush in the same second.

@@ -51,6 +51,7 @@ impl TableUpkeep {
                     least = least.max(changes / 2);
                     continue;
                 }
+                let work_time = self.pauses[0].stopwatch();
                 match self.flush(&journal).await {
                     Some(Ok(())) => {
                         // An older failure is of a shard that no longer needs its merge.
@@ -70,7 +71,7 @@ impl TableUpkeep {
                 }
                 self.measure(&self.shards());
                 // Installing or erasing a shard takes several jobs of the same worker.
-                sleep(began.elapsed() / 4).await;
+                sleep(work_time() / 4).await;
             }
         }
     }
@@ -125,13 +126,14 @@ impl TableUpkeep {
 
     /// Flushes a shard, however long that takes. `None` if the replica is stuck or does not begin, or after the end of a flush that was already running.
     pub(super) async fn flush(&self, journal: &Replicated<Journal>) -> Option<Result<(), ReplicaError>> {
-        let (began, running) = (Instant::now(), journal.inspect(|it| it.table().last_flush()));
+        let (work_time, running) =
+            (self.pauses[0].stopwatch(), journal.inspect(|it| it.table().last_flush()));
         if running.strong_count() > 1 {
             // Raft would answer a request with a second flush.
             while running.strong_count() > 1 && !is_stuck(journal) {
                 sleep(PACED_INTERVAL).await;
             }
-            self.pace.lock().note_merge(began.elapsed());
+            self.pace.lock().note_merge(work_time());
             return None;
         }
         let (mut snapshot, mut idle_polls) = (pin!(journal.snapshot()), 0);
@@ -148,7 +150,7 @@ impl TableUpkeep {
         };
         if result.is_ok() {
             self.merges.inc();
-            self.pace.lock().note_merge(began.elapsed());
+            self.pace.lock().note_merge(work_time());
             if self.gate.lacks_room() {
                 journal.replica().compact_log();
             }
@@ -158,7 +160,7 @@ impl TableUpkeep {
 
     /// Merges a shard if that frees enough space. Gives the pause that leaves the disk's workers to other jobs.
     async fn reclaim(&self, pages: &Pages, shard: KeptShard) -> Duration {
-        let (began, journal) = (Instant::now(), &shard.2);
+        let (work_time, journal) = (self.pauses[1].stopwatch(), &shard.2);
         estimate_dead_bytes(pages, journal).await;
         let space = journal.inspect(Journal::space);
         let is_due = if self.is_short.load(Ordering::Relaxed) {
@@ -173,11 +175,11 @@ impl TableUpkeep {
             it.records().files().first().is_some_and(|it| it.is_merging.load(Ordering::Relaxed))
         });
         if !is_due || is_merging {
-            return PAUSE.min(began.elapsed() * 20);
+            return PAUSE.min(work_time() * 20);
         }
-        let Some(flushed) = self.flush(journal).await else { return began.elapsed() };
+        let Some(flushed) = self.flush(journal).await else { return work_time() };
         let merged = self.runs.merge_all(&shard).await;
-        if flushed.is_ok() && merged.is_ok() { began.elapsed() } else { RETRY_DELAY.max(began.elapsed() * 4) }
+        if flushed.is_ok() && merged.is_ok() { work_time() } else { RETRY_DELAY.max(work_time() * 4) }
     }
 }
 

@@ -200,7 +200,8 @@ impl RunMerges {
     ) -> Result<(), SnapshotFault> {
         let snapshots = pool.node.drivers().ok_or(SnapshotFault::Stopped)?.store().snapshots();
         let machine = MachineId::of(Raft::NAME, &pool.host.placements.pool.group(*shard));
-        let (bytes, began, (done, ended)) = (merge.bytes(), Instant::now(), oneshot::channel());
+        let (bytes, work_time) = (merge.bytes(), snapshots.pauses()[1].stopwatch());
+        let (done, ended) = oneshot::channel();
         self.bytes[lane].store(bytes, Ordering::Relaxed);
         let replica = journal.replica().shared.clone();
         merge.start(
@@ -216,7 +217,7 @@ impl RunMerges {
             Err(SnapshotFault::Different) => {}
             Err(fault) => {
                 tracing::warn!(node = %pool.node.name(), shard, %fault, "a merge of runs has failed");
-                let retry_at = Instant::now() + RETRY_DELAY.max(began.elapsed() * 4);
+                let retry_at = Instant::now() + RETRY_DELAY.max(work_time() * 4);
                 *self.failure.lock() = Some(FailedRunMerge { retry_at, bytes, reason: fault.to_string() });
             }
         }

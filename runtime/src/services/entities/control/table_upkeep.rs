@@ -26,7 +26,7 @@ use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::shard_space::ShardSpace;
 use crate::services::entities::write_gate::WriteGate;
 use crate::services::replicated::{Audience, LeaderRequest, Replicated};
-use crate::storage::{RunThrottle, Store};
+use crate::storage::{JobPauses, RunThrottle, Store};
 use crate::telemetry::{Counter, Gauge, Metrics};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -56,6 +56,8 @@ pub(crate) struct TableUpkeep {
     pub(super) is_short: AtomicBool,
     /// Whoever waits for flushes and merges holds a clone. They do not pause then.
     pub(super) awaited: Arc<()>,
+    /// Those of flushes, and of merges.
+    pub(super) pauses: [Arc<JobPauses>; 2],
     gauges: [Gauge; 6],
     needed_room: Gauge,
     pub(super) merges: Counter,
@@ -69,7 +71,11 @@ pub(super) struct MergeFailure {
 }
 
 impl TableUpkeep {
-    pub(crate) fn new(budget: Arc<MemoryBudget>, metrics: &Metrics) -> Arc<Self> {
+    pub(crate) fn new(
+        budget: Arc<MemoryBudget>,
+        pauses: [Arc<JobPauses>; 2],
+        metrics: &Metrics,
+    ) -> Arc<Self> {
         let gauges = [
             metrics.gauge("synod_entity_budget_bytes", "Memory budget for this node's entities"),
             metrics.gauge("synod_entity_memory_bytes", "Estimated memory that counts against the budget"),
@@ -100,6 +106,7 @@ impl TableUpkeep {
             free_bytes,
             is_short,
             awaited: Arc::default(),
+            pauses,
             gauges,
             needed_room,
             merges,
@@ -117,7 +124,7 @@ impl TableUpkeep {
         let merging =
             join4(self.free_memory(), self.free_disk(&pages), self.watch_room(&store), self.merge_runs());
         join5(
-            self.watch(has_threads.then(|| store.snapshots().run_throttle())),
+            self.watch(has_threads.then(|| RunThrottle(self.pauses.clone()))),
             self.hand_over(),
             merging,
             self.check(&pages, &store),
@@ -289,7 +296,7 @@ impl TableUpkeep {
         let (gate, part, now) = (&self.gate, self.budget.part(), Instant::now());
         let (mut failures, mut pace, was_blocked) =
             (self.failures.lock(), self.pace.lock(), gate.is_blocked());
-        if changes <= part {
+        if changes <= self.lowest_flush_threshold(shards) {
             failures.clear();
         }
         pace.note_largest_shard(largest_bytes);
