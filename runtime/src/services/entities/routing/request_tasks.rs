@@ -10,6 +10,7 @@ use std::task::Poll;
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 
 use crate::env::{Spawner, spawn_boxed};
 
@@ -115,9 +116,21 @@ impl MovableRequest {
             Poll::Ready(false)
         })
         .await;
-        if !has_ended {
-            self.start_by_actors(&*spawner);
+        if has_ended {
+            return;
         }
+        // Its timers stay with this thread's runtime, and panic if they are polled after its end. So it ends with this task.
+        let (mut alive, ended) = oneshot::channel::<()>();
+        let request = self.request;
+        self.request = Box::pin(async move {
+            tokio::select! {
+                biased;
+                _ = ended => {}
+                () = request => {}
+            }
+        });
+        self.start_by_actors(&*spawner);
+        alive.closed().await;
     }
 
     fn start_by_actors(self, spawner: &dyn Spawner) {
@@ -133,7 +146,6 @@ impl MovableRequest {
 mod tests {
     use std::io;
 
-    use tokio::sync::oneshot;
     use tokio::task::yield_now;
 
     use super::*;
@@ -201,6 +213,25 @@ mod tests {
                 drop(open(tasks, place));
                 assert_eq!(spawner.starts().await, [thread]);
             }
+        });
+    }
+
+    #[test]
+    fn a_request_that_has_moved_ends_with_its_task_beside_the_links() {
+        run_test(async |spawner, _| {
+            let (answer, answered) = oneshot::channel::<()>();
+            let request = MovableRequest {
+                request: Box::pin(async move { answered.await.unwrap_or_default() }),
+                place: RequestPlace::new(0, true),
+                is_by_links: Arc::new(AtomicBool::new(false)),
+                _running: Arc::default(),
+            };
+            let by_links = spawn_boxed(request.run_by_links(Arc::new(NotingSpawner::default())));
+            spawner.starts().await;
+            assert!(!answer.is_closed());
+            by_links.abort();
+            spawner.starts().await;
+            assert!(answer.is_closed());
         });
     }
 
