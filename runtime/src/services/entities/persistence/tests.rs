@@ -153,6 +153,14 @@ fn nothing_deleted_comes_back_when_newer_runs_merge_without_the_oldest() {
 }
 
 #[test]
+fn a_read_of_one_row_finds_no_removed_one_in_a_cached_block() {
+    let replica = four_runs();
+    for number in (0..17).chain(0..17) {
+        replica.check_rows(&RowScan::of_key(&key("k/a", number)));
+    }
+}
+
+#[test]
 fn a_kind_is_found_while_the_erasure_of_a_deleted_entity_lowers_its_count() {
     let mut replica = four_runs();
     assert!(!replica.with(|it| it.records().has_unconfirmed("k/")));
