@@ -54,7 +54,7 @@ pub(crate) struct TableUpkeep {
     /// The disk's free bytes, and whether merges need more.
     pub(super) free_bytes: AtomicU64,
     pub(super) is_short: AtomicBool,
-    /// Whoever waits for flushes and merges holds a clone. They do not pause then.
+    /// A running purge holds a clone. While it does, flushes and merges run without pauses.
     pub(super) awaited: Arc<()>,
     /// Those of flushes, and of merges.
     pub(super) pauses: [Arc<JobPauses>; 2],

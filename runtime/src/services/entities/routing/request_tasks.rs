@@ -36,7 +36,7 @@ pub(super) struct RequestPlace {
     is_remote: bool,
     /// How many more light requests it takes until they may run beside the links.
     until_return: AtomicUsize,
-    /// Its requests hold it. Only one that is beside the links changes it, so no other one is being polled then.
+    /// Shared by its open requests. Only a request on the links' thread changes the flag, so no other request is being polled then.
     is_by_links: Mutex<Weak<AtomicBool>>,
 }
 

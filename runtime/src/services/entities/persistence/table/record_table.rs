@@ -161,7 +161,7 @@ impl RecordTable {
             if bucket.is_empty() {
                 continue;
             }
-            // Writers wait for this. So it reads neither the name nor the record of a slot that only turns into a cached one.
+            // Writers wait for this loop. To keep it short, it does not load the records of slots that stay as a cache.
             Arc::make_mut(bucket).retain(|name, slot| {
                 if is_pinned_bytes(name.as_slice()) {
                     return true;

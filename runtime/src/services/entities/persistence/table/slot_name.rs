@@ -24,7 +24,7 @@ impl SlotName {
         Some(Self::Inline(name.len() as u8, bytes))
     }
 
-    /// Unlike its text, this needs no check for UTF-8.
+    /// Its bytes. Reading it as text would also check them for UTF-8.
     #[inline]
     pub(super) fn as_slice(&self) -> &[u8] {
         match self {
