@@ -23,7 +23,7 @@ where
     E: 'static,
 {
     // One for all of them: a thousand such tables take longer to fill with zeros than the asks do.
-    let all = Rc::new(RefCell::new(Latencies::default()));
+    let all = Rc::new(RefCell::new(Latencies::of_run(duration)));
     let began = Instant::now();
     let askers: Vec<_> = (0..at_once)
         .map(|_| {

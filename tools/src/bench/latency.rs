@@ -8,13 +8,14 @@ use hdrhistogram::Histogram;
 #[derive(Clone, Debug)]
 pub(crate) struct Latencies {
     histogram: Histogram<u64>,
-    /// The number of answers in each second. The last second is incomplete.
+    /// The number of answers in each whole second of the run.
     timeline: Vec<u64>,
 }
 
 const LONGEST: u64 = 60_000_000_000;
 /// A shorter run has no worst second.
 const TIMELINE_SECONDS_MIN: usize = 10;
+const TIMELINE_SECONDS_MAX: u64 = 86_400;
 
 impl Default for Latencies {
     fn default() -> Self {
@@ -24,6 +25,11 @@ impl Default for Latencies {
 }
 
 impl Latencies {
+    /// Also counts the answers in each second of a run that takes `duration`.
+    pub(crate) fn of_run(duration: Duration) -> Self {
+        Self { timeline: vec![0; duration.as_secs().min(TIMELINE_SECONDS_MAX) as usize], ..Self::default() }
+    }
+
     /// Adds one.
     pub(crate) fn add(&mut self, latency: Duration) {
         let nanoseconds = u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX);
@@ -32,18 +38,16 @@ impl Latencies {
 
     /// Adds one whose answer came `elapsed` after the start of the run.
     pub(crate) fn add_at(&mut self, elapsed: Duration, latency: Duration) {
-        let second = elapsed.as_secs() as usize;
-        if second >= self.timeline.len() {
-            self.timeline.resize(second + 1, 0);
+        if let Some(count) = self.timeline.get_mut(elapsed.as_secs() as usize) {
+            *count += 1;
         }
-        self.timeline[second] += 1;
         self.add(latency);
     }
 
     /// The answers of the worst whole second, divided by those of the median second.
     #[allow(dead_code, reason = "the programs of `tools/versus` share this file")]
     pub(crate) fn worst_second(&self) -> Option<f64> {
-        let mut counts = self.timeline.split_last()?.1.to_vec();
+        let mut counts = self.timeline.clone();
         counts.sort_unstable();
         let share = || counts[0] as f64 / counts[counts.len() / 2].max(1) as f64;
         (counts.len() >= TIMELINE_SECONDS_MIN).then(share)
@@ -79,17 +83,18 @@ mod tests {
     }
 
     #[test]
-    fn the_worst_second_counts_a_stall_but_not_the_incomplete_end() {
-        let worst = |counts: &[usize]| {
-            let mut all = Latencies::default();
+    fn the_worst_second_counts_a_stall_but_not_answers_after_the_end() {
+        let worst = |seconds: f64, counts: &[usize]| {
+            let mut all = Latencies::of_run(Duration::from_secs_f64(seconds));
             for (second, &count) in (0..).zip(counts) {
                 (0..count).for_each(|_| all.add_at(Duration::from_secs(second), Duration::ZERO));
             }
             all.worst_second()
         };
-        assert_eq!(worst(&[8, 8, 8, 2, 8, 8, 9, 8, 8, 8, 1]), Some(0.25));
-        assert_eq!(worst(&[8, 8, 8, 0, 8, 8, 9, 8, 8, 8, 1]), Some(0.0));
-        assert_eq!(worst(&[8, 2, 8]), None);
-        assert_eq!(worst(&[]), None);
+        assert_eq!(worst(10.5, &[8, 8, 8, 2, 8, 8, 9, 8, 8, 8, 1, 1]), Some(0.25));
+        assert_eq!(worst(10.0, &[8, 8, 8, 0, 8, 8, 9, 8, 8, 8, 1]), Some(0.0));
+        assert_eq!(worst(10.0, &[8, 8, 8, 8, 8, 8, 9, 8, 8]), Some(0.0));
+        assert_eq!(worst(3.0, &[8, 2, 8]), None);
+        assert_eq!(worst(0.0, &[]), None);
     }
 }

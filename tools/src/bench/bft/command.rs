@@ -108,7 +108,7 @@ impl BftBenchCommand {
                 let (took, latencies) =
                     asks(clients.into(), duration, move || both.clone().execute(group)).await?;
                 let rate = latencies.count() as f64 / took.as_secs_f64();
-                Ok::<_, Failure>([rate, latencies.quantile_us(0.5), latencies.quantile_us(0.99)])
+                Ok::<_, Failure>(([rate, latencies.quantile_us(0.5), latencies.quantile_us(0.99)], latencies))
             };
             run(0, runs.before).await?;
             run(1, runs.before).await?;
@@ -121,11 +121,15 @@ impl BftBenchCommand {
                 [("", "writes/s"), ("_p50", "µs"), ("_p99", "µs")].into_iter().enumerate()
             {
                 for (group, name) in GROUPS.into_iter().enumerate() {
-                    let values = results.iter().map(|pair| pair[group][kind]).collect();
+                    let values = results.iter().map(|pair| pair[group].0[kind]).collect();
                     figures.add(Figure::of(format!("{name}_{setting}{suffix}"), unit, values))?;
                 }
-                let ratios = results.iter().map(|[raft, bft]| bft[kind] / raft[kind]).collect();
+                let ratios = results.iter().map(|[raft, bft]| bft.0[kind] / raft.0[kind]).collect();
                 figures.add(Figure::of(format!("ratio_{setting}{suffix}"), "bft/raft", ratios))?;
+            }
+            for (group, name) in GROUPS.into_iter().enumerate() {
+                let latencies = results.iter().map(|pair| &pair[group].1);
+                figures.add_worst_second(&format!("{name}_{setting}"), latencies)?;
             }
         }
         both.check().await

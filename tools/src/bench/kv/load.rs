@@ -81,7 +81,7 @@ async fn write_for<W: Writer>(
         lists.push(latencies);
     }
     let elapsed = began.elapsed();
-    let mut latencies = Latencies::default();
+    let mut latencies = Latencies::of_run(duration);
     for list in lists {
         // A client's writes follow each other without a gap.
         let mut answered = Duration::ZERO;

@@ -15,6 +15,7 @@ use tonic_prost::ProstCodec;
 
 use crate::durable::wire::{PutRequest, PutResponse, StatusRequest, StatusResponse};
 use crate::durable::{Load, Plan};
+use crate::figures::median;
 use crate::progress::Progress;
 
 /// How it is called in tables.
@@ -28,6 +29,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Bytes of a value, and keys of a client, as `synod bench kv` has them.
 const VALUE: [u8; 256] = [b'v'; 256];
 const KEYS: usize = 1_000;
+/// A shorter run has no worst second, as in `synod bench kv`.
+const TIMELINE_SECONDS_MIN: usize = 10;
 
 /// Three processes; dropping this ends them and removes what they wrote.
 pub(crate) struct Cluster {
@@ -82,16 +85,33 @@ async fn put_for(endpoint: &str, clients: usize, duration: Duration) -> Result<L
             tokio::task::spawn_local(put_until(channel, client, began + duration))
         })
         .collect();
-    let mut latencies = Vec::new();
+    let mut lists = Vec::new();
     for written in writing {
-        latencies.extend(written.await??);
+        lists.push(written.await??);
     }
     let elapsed = began.elapsed();
+    let (mut latencies, worst_second) = (lists.concat(), worst_second(&lists, duration));
     latencies.sort_unstable();
     let rate = latencies.len() as f64 / elapsed.as_secs_f64();
     let part =
         |hundredths: usize| latencies[(latencies.len() - 1) * hundredths / 100].as_secs_f64() * 1_000.0;
-    Ok(Load { contestant: NAME, clients, rate, p50: part(50), p99: part(99), worst_second: None })
+    Ok(Load { contestant: NAME, clients, rate, p50: part(50), p99: part(99), worst_second })
+}
+
+/// The puts of the worst second, divided by those of the median second. Each list has one client's latencies, without gaps.
+fn worst_second(lists: &[Vec<Duration>], duration: Duration) -> Option<f64> {
+    let mut counts = vec![0.0; duration.as_secs() as usize];
+    for list in lists {
+        let mut answered = Duration::ZERO;
+        for latency in list {
+            answered += *latency;
+            if let Some(count) = counts.get_mut(answered.as_secs() as usize) {
+                *count += 1.0;
+            }
+        }
+    }
+    let worst = counts.iter().copied().reduce(f64::min)?;
+    (counts.len() >= TIMELINE_SECONDS_MIN).then(|| worst / median(&counts).max(1.0))
 }
 
 async fn put_until(channel: Channel, client: usize, until: Instant) -> Result<Vec<Duration>, String> {
@@ -217,4 +237,18 @@ fn free_ports(count: usize) -> Result<Vec<u16>, Box<dyn Error>> {
     // All are held until all are known, so that none is given twice.
     let listeners = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;
     listeners.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_worst_second_adds_up_all_clients_until_the_end_of_the_run() {
+        let steady = vec![Duration::from_millis(490); 21];
+        let stalled = [vec![Duration::from_millis(2_010)], vec![Duration::from_millis(500); 17]].concat();
+        let lists = [steady, stalled];
+        assert_eq!(worst_second(&lists, Duration::from_secs(10)), Some(0.5));
+        assert_eq!(worst_second(&lists, Duration::from_secs(5)), None);
+    }
 }

@@ -47,7 +47,7 @@ pub(crate) struct Load {
     pub(crate) p50: f64,
     /// Milliseconds that all but one in a hundred took at most.
     pub(crate) p99: f64,
-    /// The puts of the worst second, divided by those of the median second. Only synod's side measures it.
+    /// The puts of the worst second, divided by those of the median second. A short run has none.
     pub(crate) worst_second: Option<f64>,
 }
 

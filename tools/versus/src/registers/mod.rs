@@ -35,6 +35,9 @@ pub(crate) struct RegistersCommand {
     /// How often each cell is measured, the contestants taking turns; the median counts.
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     repetitions: u32,
+    /// Duration of each run.
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    seconds: u64,
     /// How many clients write at once.
     #[arg(long, value_name = "N,N,…", value_delimiter = ',', default_values_t = [1, 64, 256],
           value_parser = clap::value_parser!(u16).range(1..))]
@@ -130,7 +133,8 @@ impl Turn<'_> {
     }
 
     async fn measure<C: Client>(&mut self, connect: impl Fn(usize) -> C) -> Result<(), Box<dyn Error>> {
-        let duration = Duration::from_millis(if self.command.quick { 200 } else { 2_000 });
+        let duration =
+            Duration::from_millis(if self.command.quick { 200 } else { 1_000 * self.command.seconds });
         for (figures, (load_name, load)) in self.figures.iter_mut().zip(LOADS) {
             for cell in self.command.cells() {
                 let what = format!("{}, {load_name}, {} clients", self.name, cell.clients);
