@@ -89,8 +89,8 @@ impl TableUpkeep {
                 "Estimated bytes of outdated data in the shards' snapshots",
             ),
         ];
-        let merges = metrics
-            .counter("synod_entity_merges", "Snapshots of shards written to free memory or disk space");
+        let merges =
+            metrics.counter("synod_entity_merges", "Flushes of shards, which free memory or disk space");
         let needed_room =
             metrics.gauge("synod_entity_merge_room_bytes", "Free disk space that merges of shards need");
         let gate = WriteGate::new(budget.clone(), metrics);
