@@ -14,7 +14,7 @@ use super::accounts::{MEMBERS, SECOND, id, run};
 use crate::captured_log::Log;
 use crate::entities::backup::back_up;
 use crate::entities::division::dividing;
-use crate::entities::world::{NAMES, TIMEOUT};
+use crate::entities::world::{NAMES, SHARDS, TIMEOUT};
 use crate::sim_nodes::named;
 
 #[test]
@@ -113,6 +113,31 @@ fn a_transaction_takes_effect_once_whichever_host_is_killed_at_whichever_step() 
         }
         assert_eq!((bank.open().await, ann.balance().await), (vec![], Ok(100 - 2 * count)));
     });
+}
+
+/// Each pair of shards has its own queues, and the link to a killed host stays open for seconds.
+#[test]
+#[ignore = "slow"]
+fn a_node_waits_only_once_for_a_killed_host() {
+    for (seed, victim) in (1..).zip(NAMES) {
+        run(seed, |bank| async move {
+            let count_slow_transfers = async || {
+                let mut count = 0;
+                for (from, to) in (0..SHARDS).flat_map(|from| (0..SHARDS).map(move |to| (from, to))) {
+                    let (ann, bob) = (bank.account("ann", from), bank.account("bob", to));
+                    let began = Instant::now();
+                    bank.transact((ann.deposit(-1), bob.deposit(1))).await.unwrap();
+                    count += u32::from(began.elapsed() > SECOND / 3);
+                }
+                count
+            };
+            count_slow_transfers().await;
+            bank.kill(victim);
+            // In virtual time. The caller's node and the two other hosts each wait once.
+            let count = count_slow_transfers().await;
+            assert!((1..=3).contains(&count), "{count} slow transfers without {victim}");
+        });
+    }
 }
 
 /// The node with the vault is far from the one that takes the backups, so its decisions could overtake the steps of a cut.

@@ -91,9 +91,17 @@ impl ShardLocator {
     }
 
     /// The region of the node that is asked now; `None` if that cannot be reached.
+    ///
+    /// A first attempt skips a silent host. Otherwise each queue of this node would need its own timeout to learn of a crash.
     pub(crate) async fn region(&mut self) -> Option<RegionRef> {
+        if self.pauses.is_reset() && self.placements.is_silent(&self.node) {
+            (self.node, self.region) = (self.next(), None);
+        }
         if self.region.is_none() {
+            let began = Instant::now();
             self.region = RegionRef::on(&self.system, &self.placements.pool, &self.node, self.shard).await;
+            let has_timed_out = self.region.is_none() && began.elapsed() >= TIMEOUT_MIN;
+            self.placements.set_silent(&self.node, has_timed_out);
         }
         self.region.clone()
     }
@@ -150,11 +158,12 @@ impl ShardLocator {
         after.or(nodes.first()).cloned().unwrap_or_default()
     }
 
-    /// Another node that owns the shard by now, as it says itself.
+    /// Another node that owns the shard by now, as it says itself. Call it when the node that is asked now does not answer.
     pub(crate) async fn other_host(&self) -> Option<String> {
         for node in self.placements.nodes(self.shard).into_iter().filter(|node| *node != self.node) {
             let status = status_on(&self.system, &self.placements.pool, &node, self.shard).await;
             if status.is_some_and(|status| status.host.as_ref() == Some(&node)) {
+                self.placements.set_silent(&self.node, true);
                 return Some(node);
             }
         }

@@ -41,6 +41,8 @@ pub(crate) struct PlacementStore {
     known: Mutex<(LogIndex, Arc<Placement>)>,
     /// The shards for which an outbox on this node finds no owner, each with its last attempt.
     outages: Mutex<Vec<(u32, Instant)>>,
+    /// The hosts for which a caller on this node has waited in vain, until a lookup on them ends in time.
+    silent_hosts: Mutex<Vec<String>>,
 }
 
 impl PlacementStore {
@@ -54,6 +56,7 @@ impl PlacementStore {
             is_counted: AtomicBool::new(false),
             known,
             outages: Mutex::default(),
+            silent_hosts: Mutex::default(),
         })
     }
 
@@ -133,6 +136,17 @@ impl PlacementStore {
 
     pub(super) fn end_outage(&self, shard: u32) {
         self.outages.lock().retain(|it| it.0 != shard);
+    }
+
+    /// Whether callers should ask other replicas before this host. A link to a crashed host stays open for seconds.
+    pub(super) fn is_silent(&self, host: &str) -> bool {
+        self.silent_hosts.lock().iter().any(|it| it == host)
+    }
+
+    pub(super) fn set_silent(&self, host: &str, is_silent: bool) {
+        let mut hosts = self.silent_hosts.lock();
+        hosts.retain(|it| it != host);
+        hosts.extend(is_silent.then(|| host.to_owned()));
     }
 
     /// Whether a shard is known never to have had a leader. A backup that is being restored may still have data for it.

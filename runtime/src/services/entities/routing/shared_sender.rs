@@ -63,6 +63,7 @@ pub(crate) struct RoutedQueue {
 
 /// One thread of a host, as a destination.
 struct HostThread {
+    host: String,
     place: Arc<RequestPlace>,
     state: Mutex<HostThreadState>,
     answered: Notify,
@@ -210,7 +211,8 @@ impl SharedSender {
         let state = HostThreadState { region, streams, has_failed, link, ready, unanswered: 0, last_answer };
         // For a host's own shards, this is the thread of their regions.
         let place = RequestPlace::new(number as usize, host != self.system.name().as_str());
-        let thread = Arc::new(HostThread { place, state: Mutex::new(state), answered: Notify::new() });
+        let (host, state) = (host.to_owned(), Mutex::new(state));
+        let thread = Arc::new(HostThread { host, place, state, answered: Notify::new() });
         threads.retain(|_, thread| thread.strong_count() > 0);
         threads.insert(key, Arc::downgrade(&thread));
         thread
@@ -303,17 +305,19 @@ impl SharedSender {
             let mut state = thread.state.lock();
             (std::mem::take(&mut state.ready), state.link.clone(), state.streams)
         };
-        let (is_far, now) = (!is_near(&link), Instant::now());
+        let now = Instant::now();
         let (mut bundles, mut frames, mut packed) = (Vec::new(), Vec::new(), BytesMut::new());
         let (mut sender, mut until) = (None, now);
         // Release 0.2.0 takes one bundle for each shard from a request. Only outboxes have several.
         let (may_repeat, mut seen) = (self.system.is_upgrade_finished(), BTreeSet::new());
+        let first = ready.iter().find_map(Weak::upgrade)?;
+        let is_avoided = !is_near(&link) || first.placements.is_silent(&thread.host);
         for routed in ready.iter().filter_map(Weak::upgrade) {
             let RoutedQueue { queue, shard, name, .. } = &*routed;
             let is_refused = !may_repeat && queue.is_durable() && !seen.insert(*shard);
             if packed.len() >= REQUEST_BYTES_MAX {
                 self.schedule(&routed, now);
-            } else if is_far || !queue.may_share() || is_refused || (!streams && queue.has_frames()) {
+            } else if is_avoided || !queue.may_share() || is_refused || (!streams && queue.has_frames()) {
                 self.start_task(routed, None);
             } else {
                 let mut bundle = queue.next(&self.system, now);
