@@ -95,7 +95,9 @@ impl ShardLocator {
     /// A first attempt skips a silent host. Otherwise each queue of this node would need its own timeout to learn of a crash.
     pub(crate) async fn region(&mut self) -> Option<RegionRef> {
         if self.pauses.is_reset() && self.placements.is_silent(&self.node) {
-            (self.node, self.region) = (self.next(), None);
+            let mut nodes = self.placements.nodes(self.shard).into_iter();
+            let other = nodes.find(|it| !self.placements.is_silent(it));
+            (self.node, self.region) = (other.unwrap_or_else(|| self.next()), None);
         }
         if self.region.is_none() {
             let began = Instant::now();

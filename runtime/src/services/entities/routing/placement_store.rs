@@ -167,6 +167,7 @@ impl PlacementStore {
             return Err(PlacementError::OtherShards { found, told: self.shards() });
         }
         if index > known.0 {
+            self.silent_hosts.lock().retain(|name| placement.hosts.values().any(|it| it.name == *name));
             self.shards.store(found as u32, Ordering::Release);
             *known = (index, Arc::new(placement));
             self.confirm_count();
