@@ -13,7 +13,7 @@ use crate::failure::Failure;
 
 /// How many subscribe in each of the two processes.
 const READERS: usize = SPREAD / 2;
-/// How many publications make a round. Two rounds are under way, for which every subscriber has room.
+/// How many publications make a round, for which every subscriber has room.
 const ROUND: u64 = 200;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -135,25 +135,20 @@ async fn publish_for(
 ) -> Result<f64, Failure> {
     let before = heard(counters).await?;
     let began = Instant::now();
-    let mut published = 0;
+    let mut wanted = before;
     while began.elapsed() < duration {
         for _ in 0..ROUND {
             publish(topic)?;
         }
-        published += ROUND;
-        await_until(counters, before + (published - ROUND) * SPREAD as u64).await?;
+        wanted += ROUND * SPREAD as u64;
+        // Rounds must not overlap: the sum hides a few subscribers that lag far behind.
+        let after = await_until(counters, wanted).await?;
+        if after != wanted {
+            let (expected, arrived) = (wanted - before, after - before);
+            return Err(Failure::new(format!("subscribers got {arrived} of {expected} publications")));
+        }
     }
-    let wanted = before + published * SPREAD as u64;
-    let after = await_until(counters, wanted).await?;
-    let took = began.elapsed();
-    if after != wanted {
-        return Err(Failure::new(format!(
-            "{} were to hear something, {} did",
-            wanted - before,
-            after - before
-        )));
-    }
-    Ok((after - before) as f64 / took.as_secs_f64())
+    Ok((wanted - before) as f64 / began.elapsed().as_secs_f64())
 }
 
 /// Waits until so much was heard.
