@@ -32,6 +32,8 @@ use crate::telemetry::{Counter, Metrics};
 
 /// How many snapshots are sent at once: each is an open file, of which a process may have no more than so many.
 const SENT_AT_ONCE: usize = 16;
+/// A whole snapshot is written without pauses, so it is synced in small steps.
+const SYNC_STEP: u64 = 1 << 20;
 
 /// What the handles of a node's snapshots share.
 pub(super) struct SnapshotInventory {
@@ -123,7 +125,7 @@ impl SnapshotInventory {
         let (path, name) = (self.draft(machine), RunName::whole(machine, meta.index));
         let written = || {
             let file = self.disk.open(&path, true)?;
-            let mut writer = SnapshotWriter::begin(&*file, machine, &meta)?;
+            let mut writer = SnapshotWriter::begin(&*file, machine, &meta, SYNC_STEP)?;
             frozen(&mut writer)?;
             let length = writer.finish(meta.clone())?;
             file.sync()?;

@@ -10,7 +10,6 @@ use synod_protocols::LogIndex;
 use synod_protocols::log::SnapshotMeta;
 
 use crate::address::MachineId;
-use crate::storage::disk::DiskFile;
 use crate::storage::snapshot::content::{NewIndex, ReadBack};
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::files::Snapshots;
@@ -22,8 +21,8 @@ use crate::storage::snapshot::workers::{RUN_WORKERS, SnapshotLane};
 use crate::storage::snapshot::writer::SnapshotWriter;
 use crate::storage::worker::Worker;
 
-/// A draft is synced in such steps, because commits of the log can wait for one long sync.
-const UNSYNCED_BYTES_MAX: u64 = 16 << 20;
+/// A run is synced in such steps. Its pauses leave the disk to the log in between.
+const SYNC_STEP: u64 = 16 << 20;
 
 type WriteContent = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 /// Takes the run's description, and a size.
@@ -47,7 +46,6 @@ struct RunDraft {
 
 struct DraftWriter<'a> {
     draft: &'a mut RunDraft,
-    file: &'a dyn DiskFile,
     writer: SnapshotWriter<'a>,
     throttle: &'a mut JobThrottle,
 }
@@ -164,8 +162,8 @@ impl RunDraft {
     fn write(&mut self, path: &Path, write: WriteContent, throttle: &mut JobThrottle) -> io::Result<u64> {
         self.check().map_err(io::Error::other)?;
         let (file, meta) = (self.inventory.disk.open(path, true)?, self.meta.clone());
-        let writer = SnapshotWriter::begin(&*file, self.name.machine, &meta)?;
-        let mut out = DraftWriter { draft: self, file: &*file, writer, throttle };
+        let writer = SnapshotWriter::begin(&*file, self.name.machine, &meta, SYNC_STEP)?;
+        let mut out = DraftWriter { draft: self, writer, throttle };
         write(&mut out)?;
         let length = out.writer.finish(meta)?;
         file.sync()?;
@@ -206,12 +204,9 @@ impl Drop for RunDraft {
 impl Write for DraftWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.throttle.pause();
-        let (length, before) = (self.writer.write(bytes)?, self.draft.bytes);
+        let length = self.writer.write(bytes)?;
         self.draft.bytes += length as u64;
         self.draft.inventory.drafted_bytes.fetch_add(length as u64, Ordering::Relaxed);
-        if self.draft.bytes / UNSYNCED_BYTES_MAX > before / UNSYNCED_BYTES_MAX {
-            self.file.sync()?;
-        }
         Ok(length)
     }
 

@@ -8,18 +8,25 @@ use crate::address::MachineId;
 use crate::storage::disk::DiskFile;
 use crate::storage::snapshot::format::{CHUNK, Chain};
 
-/// Cuts what is written into chunks. Nothing is durable before the file is synced.
+/// Cuts what is written into chunks. The caller syncs the finished file.
 pub(in crate::storage) struct SnapshotWriter<'a> {
     file: &'a dyn DiskFile,
     offset: u64,
     chain: Chain,
     chunk: Vec<u8>,
+    sync_step: u64,
 }
 
 impl<'a> SnapshotWriter<'a> {
-    pub(super) fn begin(file: &'a dyn DiskFile, machine: MachineId, meta: &SnapshotMeta) -> io::Result<Self> {
+    /// Syncs the file after each `sync_step` bytes, because commits of the log can wait for one long sync.
+    pub(super) fn begin(
+        file: &'a dyn DiskFile,
+        machine: MachineId,
+        meta: &SnapshotMeta,
+        sync_step: u64,
+    ) -> io::Result<Self> {
         file.set_length(0)?;
-        Self::begin_at(file, 0, machine, meta)
+        Ok(Self { sync_step, ..Self::begin_at(file, 0, machine, meta)? })
     }
 
     /// A snapshot that stands in a file behind something else.
@@ -32,7 +39,7 @@ impl<'a> SnapshotWriter<'a> {
         let (prologue, chain) = Chain::begin(machine, meta.index.0);
         file.write_at(offset, &prologue)?;
         let offset = offset + prologue.len() as u64;
-        Ok(Self { file, offset, chain, chunk: Vec::with_capacity(CHUNK) })
+        Ok(Self { file, offset, chain, chunk: Vec::with_capacity(CHUNK), sync_step: u64::MAX })
     }
 
     /// Writes what is left and the manifest; gives the length of the file.
@@ -63,7 +70,11 @@ impl io::Write for SnapshotWriter<'_> {
         let length = bytes.len().min(CHUNK - self.chunk.len());
         self.chunk.extend_from_slice(&bytes[..length]);
         if self.chunk.len() == CHUNK {
+            let before = self.offset;
             self.put_chunk()?;
+            if self.offset / self.sync_step > before / self.sync_step {
+                self.file.sync()?;
+            }
         }
         Ok(length)
     }

@@ -224,6 +224,23 @@ fn a_state_that_cannot_be_written_leaves_the_older_snapshot() {
 }
 
 #[test]
+fn a_large_snapshot_is_synced_after_each_mebibyte() {
+    let node = open(&SimDisk::default()).unwrap();
+    let (disk, (place, done)) = (node.disk.clone(), answer());
+    let frozen = move |out: &mut dyn io::Write| {
+        let before = disk.costs().syncs;
+        for expected in [0, 1, 1, 2, 2, 3] {
+            out.write_all(&vec![1; 512 << 10])?;
+            assert_eq!(disk.costs().syncs - before, expected);
+        }
+        Ok(())
+    };
+    node.store.snapshots().take(M, meta(10), frozen, done);
+    node.worker.run();
+    place.lock().unwrap().take().expect("answered").unwrap();
+}
+
+#[test]
 #[ignore = "slow"]
 fn a_crash_at_any_step_of_taking_leaves_one_whole_snapshot() {
     let steps = {
