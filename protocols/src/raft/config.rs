@@ -54,7 +54,8 @@ pub struct Config {
     /// Take a snapshot after this many applied entries, or after as many bytes of them as the last snapshot had if that is later, at the
     /// latest after ten times this many.
     pub snapshot_entries: u64,
-    /// Take a snapshot after this many bytes of applied entries, or as many as the last snapshot had if that is more.
+    /// Take a snapshot after this many bytes of applied entries, or as many as the last snapshot had if that is more. Once the entries have
+    /// 16 MiB, each member lowers these limits by a share of its own, of up to a quarter.
     pub snapshot_bytes: u64,
     /// Take a snapshot once so much log time has passed since the last one and something was applied; zero for never by time.
     pub snapshot_interval: Duration,

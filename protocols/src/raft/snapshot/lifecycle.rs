@@ -3,6 +3,7 @@
 //! Not their bytes or their transport, which are the driver's.
 
 use crate::log::{MemoryLog, SnapshotMeta};
+use crate::prng::Prng;
 use crate::protocol::Outbox;
 use crate::raft::command::{Refusal, Reply};
 use crate::raft::config::Config;
@@ -17,6 +18,9 @@ use crate::types::{LogIndex, LogTime, NodeId, Timestamp, Token};
 
 /// How many times the entries after which a snapshot is taken are applied at most before a large one is written again.
 const ENTRIES_MAX: u64 = 10;
+
+/// From so many bytes of entries on, members take their snapshots at different times. Removing a smaller log delays no commit for long.
+const STAGGERED_BYTES_MIN: u64 = 16 << 20;
 
 /// Callers that may wait for a snapshot at a time.
 const ASKERS_MAX: usize = 1 << 10;
@@ -228,17 +232,26 @@ impl Raft {
     }
 
     /// Whether somebody asked for a snapshot, or entries, their bytes or log time make it worth one. A large state is not written again
-    /// for a few entries: of snapshots no more is written than of the log, unless entries are many and small.
+    /// for a few entries: of snapshots little more is written than of the log, unless entries are many and small.
     fn is_snapshot_due(&self) -> bool {
         let Config { snapshot_entries, snapshot_bytes, snapshot_interval, .. } = *self.config;
         let SnapshotState { counted_from, counted_since, wanted, bytes: last, .. } = self.snapshots;
-        let entries = self.applying.applied.0.saturating_sub(counted_from.0);
-        let bytes = self.applying.bytes;
+        let counts = [self.applying.applied.0.saturating_sub(counted_from.0), self.applying.bytes];
+        let percent = self.snapshot_percent();
+        let [entries, bytes] = counts.map(|count| count.saturating_mul(100) / percent);
         let pays = bytes >= last || entries >= snapshot_entries.saturating_mul(ENTRIES_MAX);
         wanted
             || (pays && (entries >= snapshot_entries || bytes >= snapshot_bytes))
             || (!snapshot_interval.is_zero()
                 && self.applying.issued_time >= counted_since.after(snapshot_interval))
+    }
+
+    /// At what percentage of the limits the next snapshot is due. It differs between members, so that a majority rarely writes one at once.
+    fn snapshot_percent(&self) -> u64 {
+        if self.applying.bytes < STAGGERED_BYTES_MIN {
+            return 100;
+        }
+        Prng::fork(self.snapshots.counted_from.0, self.config.id.0).between(75, 100)
     }
 
     /// Forgets what the newest snapshot contains, but for the tail that may stay while there is room. Says whether it was anything.

@@ -159,6 +159,19 @@ fn a_large_state_is_not_written_again_for_a_few_entries() {
 }
 
 #[test]
+fn members_replace_a_large_log_at_different_indexes() {
+    let mut cluster = Cluster::with(3, |config| Config { snapshot_bytes: 24 << 20, ..config }).elect(1);
+    let command = "x".repeat(256 << 10);
+    for _ in 0..97 {
+        cluster.propose(1, &command);
+        cluster.settle();
+    }
+    let taken = [1, 2, 3].map(|id| cluster.raft(id).status().snapshot_index.0);
+    assert!(taken.iter().all(|index| (72..=98).contains(index)), "{taken:?}");
+    assert!(taken[0] != taken[1] && taken[1] != taken[2] && taken[0] != taken[2], "{taken:?}");
+}
+
+#[test]
 fn rt_39_a_peer_behind_a_compacted_log_gets_a_snapshot_without_any_new_write() {
     let mut cluster = Cluster::with(3, eager).elect(1);
     cluster.isolate(3);
