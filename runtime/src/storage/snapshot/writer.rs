@@ -15,6 +15,8 @@ pub(in crate::storage) struct SnapshotWriter<'a> {
     chain: Chain,
     chunk: Vec<u8>,
     sync_step: u64,
+    /// An application can lose an error, as when it drops a `BufWriter`. A later sync does not report it again.
+    failure: Option<io::ErrorKind>,
 }
 
 impl<'a> SnapshotWriter<'a> {
@@ -39,11 +41,14 @@ impl<'a> SnapshotWriter<'a> {
         let (prologue, chain) = Chain::begin(machine, meta.index.0);
         file.write_at(offset, &prologue)?;
         let offset = offset + prologue.len() as u64;
-        Ok(Self { file, offset, chain, chunk: Vec::with_capacity(CHUNK), sync_step: u64::MAX })
+        Ok(Self { file, offset, chain, chunk: Vec::with_capacity(CHUNK), sync_step: u64::MAX, failure: None })
     }
 
     /// Writes what is left and the manifest; gives the length of the file.
     pub(in crate::storage) fn finish(mut self, meta: SnapshotMeta) -> io::Result<u64> {
+        if let Some(kind) = self.failure {
+            return Err(io::Error::new(kind, format!("an earlier part was not stored: {kind}")));
+        }
         if !self.chunk.is_empty() {
             self.put_chunk()?;
         }
@@ -55,7 +60,9 @@ impl<'a> SnapshotWriter<'a> {
     fn put_chunk(&mut self) -> io::Result<()> {
         let frame = self.chain.chunk(&self.chunk);
         self.chunk.clear();
-        self.put(&frame)
+        let before = self.offset;
+        self.put(&frame)?;
+        if self.offset / self.sync_step > before / self.sync_step { self.file.sync() } else { Ok(()) }
     }
 
     fn put(&mut self, frame: &[u8]) -> io::Result<()> {
@@ -70,11 +77,7 @@ impl io::Write for SnapshotWriter<'_> {
         let length = bytes.len().min(CHUNK - self.chunk.len());
         self.chunk.extend_from_slice(&bytes[..length]);
         if self.chunk.len() == CHUNK {
-            let before = self.offset;
-            self.put_chunk()?;
-            if self.offset / self.sync_step > before / self.sync_step {
-                self.file.sync()?;
-            }
+            self.put_chunk().inspect_err(|error| self.failure = Some(error.kind()))?;
         }
         Ok(length)
     }

@@ -241,6 +241,24 @@ fn a_large_snapshot_is_synced_after_each_mebibyte() {
 }
 
 #[test]
+fn a_snapshot_fails_even_if_the_application_ignores_the_error() {
+    for fail in [SimDisk::fail_next_sync, SimDisk::fail_writes] {
+        let node = open(&SimDisk::default()).unwrap();
+        let (disk, (place, done)) = (node.disk.clone(), answer());
+        let frozen = move |out: &mut dyn io::Write| {
+            fail(&disk);
+            assert!(out.write_all(&vec![1; 1 << 20]).is_err());
+            disk.heal_writes();
+            Ok(())
+        };
+        node.store.snapshots().take(M, meta(10), frozen, done);
+        node.worker.run();
+        assert!(matches!(place.lock().unwrap().take().unwrap(), Err(SnapshotFault::Io { .. })));
+        assert!(node.files().is_empty());
+    }
+}
+
+#[test]
 #[ignore = "slow"]
 fn a_crash_at_any_step_of_taking_leaves_one_whole_snapshot() {
     let steps = {
