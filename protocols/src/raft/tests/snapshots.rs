@@ -160,7 +160,14 @@ fn a_large_state_is_not_written_again_for_a_few_entries() {
 
 #[test]
 fn members_replace_a_large_log_at_different_indexes() {
-    let mut cluster = Cluster::with(3, |config| Config { snapshot_bytes: 24 << 20, ..config }).elect(1);
+    let large = |config| Config {
+        max_entry_bytes: 1 << 20,
+        max_inflight_bytes: 1 << 20,
+        max_uncommitted_bytes: 1 << 20,
+        snapshot_bytes: 24 << 20,
+        ..config
+    };
+    let mut cluster = Cluster::with(3, large).elect(1);
     let command = "x".repeat(256 << 10);
     for _ in 0..97 {
         cluster.propose(1, &command);
