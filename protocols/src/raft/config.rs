@@ -54,8 +54,10 @@ pub struct Config {
     /// Take a snapshot after this many applied entries, or after as many bytes of them as the last snapshot had if that is later, at the
     /// latest after ten times this many.
     pub snapshot_entries: u64,
-    /// Take a snapshot after this many bytes of applied entries, or as many as the last snapshot had if that is more. Once the entries have
-    /// 16 MiB, each member lowers these limits by a share of its own, of up to a quarter.
+    /// Take a snapshot after this many bytes of applied entries, or as many as the last snapshot had if that is more.
+    ///
+    /// Once 16 MiB of entries follow the last snapshot, each member uses between 75 % and 100 % of this limit and of `snapshot_entries`.
+    /// Members then rarely write their snapshots at the same time.
     pub snapshot_bytes: u64,
     /// Take a snapshot once so much log time has passed since the last one and something was applied; zero for never by time.
     pub snapshot_interval: Duration,

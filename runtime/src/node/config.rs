@@ -158,8 +158,10 @@ pub struct RaftConfig {
     pub heartbeat: Duration,
     /// A snapshot is taken after so many entries, and as many bytes of them as the last snapshot had; at the latest after ten times so many.
     pub snapshot_entries: u64,
-    /// A snapshot is taken after so many bytes of entries, and as many as the last snapshot had. Once the entries have 16 MiB, each member
-    /// lowers these limits by a share of its own, of up to a quarter.
+    /// A snapshot is taken after so many bytes of entries, and as many as the last snapshot had.
+    ///
+    /// Once 16 MiB of entries follow the last snapshot, each member uses between 75 % and 100 % of this limit and of `snapshot_entries`.
+    /// Members then rarely write their snapshots at the same time.
     pub snapshot_bytes: u64,
     /// A snapshot is taken once so much log time has passed since the last one and something was applied; zero for never by time.
     #[serde(rename = "snapshot_interval_ms", deserialize_with = "millis")]

@@ -19,7 +19,7 @@ use crate::types::{LogIndex, LogTime, NodeId, Timestamp, Token};
 /// How many times the entries after which a snapshot is taken are applied at most before a large one is written again.
 const ENTRIES_MAX: u64 = 10;
 
-/// From so many bytes of entries on, members take their snapshots at different times. Removing a smaller log delays no commit for long.
+/// Members take their snapshots at different times once this many bytes of entries follow the last one.
 const STAGGERED_BYTES_MIN: u64 = 16 << 20;
 
 /// Callers that may wait for a snapshot at a time.
@@ -232,7 +232,7 @@ impl Raft {
     }
 
     /// Whether somebody asked for a snapshot, or entries, their bytes or log time make it worth one. A large state is not written again
-    /// for a few entries: of snapshots little more is written than of the log, unless entries are many and small.
+    /// for a few entries: snapshots write at most a third more bytes than the log does, unless entries are many and small.
     fn is_snapshot_due(&self) -> bool {
         let Config { snapshot_entries, snapshot_bytes, snapshot_interval, .. } = *self.config;
         let SnapshotState { counted_from, counted_since, wanted, bytes: last, .. } = self.snapshots;

@@ -32,7 +32,7 @@ use crate::telemetry::{Counter, Metrics};
 
 /// How many snapshots are sent at once: each is an open file, of which a process may have no more than so many.
 const SENT_AT_ONCE: usize = 16;
-/// A whole snapshot is written without pauses, so it is synced in small steps.
+/// A whole snapshot is synced each time that this many bytes have been written. The step is small, because the job never pauses.
 const SYNC_STEP: u64 = 1 << 20;
 
 /// What the handles of a node's snapshots share.

@@ -21,7 +21,7 @@ use crate::storage::snapshot::workers::{RUN_WORKERS, SnapshotLane};
 use crate::storage::snapshot::writer::SnapshotWriter;
 use crate::storage::worker::Worker;
 
-/// A run is synced in such steps. Its pauses leave the disk to the log in between.
+/// A run is synced each time that this many bytes have been written.
 const SYNC_STEP: u64 = 16 << 20;
 
 type WriteContent = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;

@@ -15,7 +15,7 @@ pub(in crate::storage) struct SnapshotWriter<'a> {
     chain: Chain,
     chunk: Vec<u8>,
     sync_step: u64,
-    /// An application can lose an error, as when it drops a `BufWriter`. A later sync does not report it again.
+    /// Set if a write or sync has failed, so that `finish` fails too. The application may ignore the error, as a dropped `BufWriter` does.
     failure: Option<io::ErrorKind>,
 }
 
