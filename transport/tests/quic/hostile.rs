@@ -305,16 +305,19 @@ fn streams_that_never_say_what_they_bring_are_stopped_and_hold_nobody_up() {
         }
         control.write_all(&[2, b'o', b'k']).await.expect("written");
         assert_eq!(a.recorder.frames(Lane::Control, 1).await[0], b"ok"[..]);
+        // One more byte does not help: it is the whole that has to come in time. It is zero, so the header's length stays 200.
+        for stream in &mut held {
+            let _ = stream.write_all(&[0]).await;
+        }
         for mut stream in held {
-            // Now and then a byte: it is the whole that has to come in time.
-            let _ = stream.write_all(&[1]).await;
             assert!(matches!(stream.stopped().await, Ok(Some(_))));
             stream.reset(quinn::VarInt::from_u32(0)).expect("open");
         }
-        assert_eq!((a.metrics)().streams_stalled, 16);
         let (mut sound, _progress) = connection.open_bi().await.expect("there is room again");
         sound.write_all(&[1, 0, 0, 0, 7]).await.expect("written");
         a.recorder.stream().await;
+        // A stream is counted just after it is stopped, and before the next one is heard.
+        assert_eq!((a.metrics)().streams_stalled, 16);
         assert_eq!((a.metrics)().violations, 0);
     });
 }
