@@ -283,12 +283,13 @@ fn table(shards: &[Shard]) -> String {
     }
     let is_away = |shard: &&Shard| shard.host.is_some() && shard.host.as_ref() != shard.nodes.first();
     let away = shards.iter().filter(is_away).count();
-    let rest = if away == 0 {
-        "each on the node that is to host it".to_owned()
-    } else {
-        format!("{away} on another node than the one that is to host them")
+    let summary = match (shards.len(), away) {
+        (1, 0) => "1 shard, on the node that is to host it".to_owned(),
+        (1, _) => "1 shard, on another node than the one that is to host it".to_owned(),
+        (count, 0) => format!("{count} shards, each on the node that is to host it"),
+        (count, _) => format!("{count} shards, {away} on another node than the one that is to host them"),
     };
-    format!("{}{} shards, {rest}\n", table.render(), shards.len())
+    format!("{}{summary}\n", table.render())
 }
 
 #[cfg(test)]
@@ -314,5 +315,9 @@ mod tests {
         assert_eq!(lines[1].split_whitespace().collect::<Vec<_>>(), ["a", "1", "2", "5", "2"]);
         assert_eq!(lines[3].split_whitespace().collect::<Vec<_>>(), ["c", "0", "1", "0", "0"]);
         assert_eq!(lines[4], "3 shards, 1 on another node than the one that is to host them");
+        assert!(table(&shards[..1]).ends_with("\n1 shard, on the node that is to host it\n"));
+        assert!(
+            table(&shards[1..2]).ends_with("\n1 shard, on another node than the one that is to host it\n")
+        );
     }
 }
