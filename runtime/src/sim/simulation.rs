@@ -106,13 +106,15 @@ fn run_boxed<'a>(
     names: &[&str],
     program: Box<dyn FnOnce(Simulation) -> LocalBoxFuture<'a, ()> + 'a>,
 ) -> Outcome<()> {
-    let system = actix_rt::System::with_tokio_rt(|| {
-        tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .start_paused(true)
-            .build()
-            .expect("a runtime without I/O needs nothing of the operating system but memory")
-    });
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .expect("a runtime without I/O needs nothing of the operating system but memory");
+    // The remaining tasks are dropped with the system. Outside this context, their destructors would read the real clock.
+    let handle = runtime.handle().clone();
+    let _context = handle.enter();
+    let system = actix_rt::System::with_tokio_rt(|| runtime);
     system.block_on(async {
         let start = Instant::now();
         let simulation = Simulation::new(medium, seed, names);
@@ -423,6 +425,31 @@ mod tests {
         let failed = catch_unwind(|| simulate(77, &["a"], |_| pending::<()>())).expect_err("it never ends");
         let words = failed.downcast_ref::<String>().expect("a sentence");
         assert!(words.starts_with("seed 77: ") && words.contains("simulation.limit("), "{words}");
+    }
+
+    #[test]
+    fn destructors_read_virtual_time_after_the_program_has_ended_or_failed() {
+        struct ReadsClock(Arc<dyn Clock>, Rc<Cell<Option<Duration>>>);
+        impl Drop for ReadsClock {
+            fn drop(&mut self) {
+                self.1.set(Some(Duration::from_nanos(self.0.now().0)));
+            }
+        }
+        for fails in [false, true] {
+            let reading = Rc::new(Cell::new(None));
+            let slot = reading.clone();
+            let program = |simulation: Simulation| async move {
+                sleep(Duration::from_secs(3600)).await;
+                simulation.start(&simulation.names()[0], |env| async move {
+                    let _reader = ReadsClock(env.clock, slot);
+                    pending::<()>().await;
+                });
+                sleep(Duration::from_secs(5)).await;
+                assert!(!fails, "the program fails");
+            };
+            assert_eq!(catch_unwind(AssertUnwindSafe(|| simulate(1, &["a"], program))).is_err(), fails);
+            assert_eq!(reading.get(), Some(Duration::from_secs(5)), "fails: {fails}");
+        }
     }
 
     #[test]
