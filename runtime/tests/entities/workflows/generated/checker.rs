@@ -78,10 +78,13 @@ impl Checker<'_> {
 
     /// What the first version did with the results that are known to be committed.
     fn committed_before_deploy(&self) -> Path {
-        let Record { runs, effects, inspections, .. } = self.record;
+        let Record { runs, effects, inspections, deploy_date_ms, .. } = self.record;
         let by_effects = effects.iter().filter(|it| it.is_durable).map(|it| (&runs[it.run], it.after));
         let by_operator = inspections.iter().filter_map(|inspection| {
-            runs.iter().find_map(|run| Some((run, shown_results(inspection, run)?)))
+            // The second version may have found a result again that the first one lost in its last round.
+            let old =
+                results_in(inspection).take_while(|step| step.ended_ms <= Some(*deploy_date_ms)).count();
+            runs.iter().find_map(|run| Some((run, shown_results(inspection, run)?.min(old))))
         });
         if !self.is_edited {
             return Path::default();
@@ -274,11 +277,14 @@ impl Checker<'_> {
 
 /// The number of results that an operator saw, if the run began with exactly those.
 fn shown_results(inspection: &Inspection, run: &Run) -> Option<usize> {
-    let is_result = |step: &&StepReport| step.is_finished() && !step.name.starts_with("patched: ");
-    let shown = Vec::from_iter(inspection.steps.iter().filter(is_result));
+    let shown = Vec::from_iter(results_in(inspection));
     let is_same = |((name, seen), step): (&(String, Seen), &&StepReport)| {
         let value = (step.state == "done").then(|| step.result.as_u64().unwrap_or_default());
         *name == step.name && value == if let Seen::Value(it) = seen { Some(*it) } else { None }
     };
     run.taken.get(..shown.len())?.iter().zip(&shown).all(is_same).then_some(shown.len())
+}
+
+fn results_in(inspection: &Inspection) -> impl Iterator<Item = &StepReport> {
+    inspection.steps.iter().filter(|step| step.is_finished() && !step.name.starts_with("patched: "))
 }

@@ -97,6 +97,8 @@ impl Trial<'_> {
             host.finish_upgrade().await.unwrap();
         }
         self.until(DEPLOY_MS + rng.below(20)).await;
+        let date_ms = self.writer.system().env().clock.wall().as_millis() as u64;
+        self.recorder.records.iter().for_each(|record| record.lock().deploy_date_ms = date_ms);
         self.deploy(1).await;
         for after_ms in [1_400, 4_000, 7_000] {
             self.fault(DEPLOY_MS + after_ms, &mut rng).await;

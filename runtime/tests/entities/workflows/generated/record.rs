@@ -19,6 +19,8 @@ pub(super) struct Record {
     pub(super) taken_ms: BTreeMap<String, u64>,
     pub(super) inspections: Vec<Inspection>,
     pub(super) signals: Vec<SentSignal>,
+    /// When the first version stopped, in milliseconds since 1970.
+    pub(super) deploy_date_ms: u64,
     /// When the cancel got `Ok`.
     pub(super) cancelled_ms: Option<u64>,
     /// The reason of each pause. An operator resumed after each.
