@@ -1,6 +1,6 @@
 //! Races, cancels and failures of one workflow whose program changes, in the test kit.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -182,6 +182,154 @@ fn a_longer_pinned_winner_pauses_although_both_arms_wait_in_the_same_step() {
     deploy(&mut run, "check");
     run.advance(HOUR).unwrap();
     assert_eq!((effects(&mut run).as_str(), run.status()), ("", WorkflowStatus::Paused));
+}
+
+#[test]
+fn a_later_result_does_not_overtake_one_that_waits_for_an_added_step() {
+    let mut run = start(|flow| {
+        Box::pin(async move {
+            let finished = RefCell::new(Vec::new());
+            let calls = async |names: &[&'static str]| {
+                for name in names {
+                    call(&flow, name).await.unwrap();
+                    finished.borrow_mut().push(*name);
+                }
+            };
+            let is_old = EDIT.get().is_empty();
+            let work = async {
+                join(calls(if is_old { &["a", "b"] } else { &["b", "a"] }), calls(&["c"])).await;
+                let order = finished.take().concat();
+                call(&flow, &order).await
+            };
+            if is_old {
+                return work.await;
+            }
+            select(pin!(work), pin!(flow.sleep("timeout", HOUR))).await.factor_first().0
+        })
+    });
+    run.complete("a", ());
+    run.complete("b", ());
+    deploy(&mut run, "swap and timeout");
+    run.complete("c", ());
+    for _ in 0..2 {
+        assert_eq!(run.waiting_for(), ["bac", "timeout"]);
+        run.restart();
+    }
+}
+
+#[test]
+fn an_added_result_does_not_wait_for_the_steps_that_were_added_with_it() {
+    for wait in ["short wait", "long wait"] {
+        let mut run = start(|flow| {
+            Box::pin(async move {
+                if EDIT.get().is_empty() {
+                    effect(&flow, "fee").await?;
+                }
+                call(&flow, "open").await?;
+                if !EDIT.get().is_empty() {
+                    let work = async {
+                        effect(&flow, "reserve").await?;
+                        call(&flow, "charge").await
+                    };
+                    let time = if EDIT.get() == "long wait" { HOUR } else { Duration::from_secs(30) };
+                    try_join(work, flow.sleep("wait", time)).await?;
+                }
+                flow.sleep("rest", HOUR).await
+            })
+        });
+        run.complete("open", ());
+        for _ in 0..2 {
+            deploy(&mut run, wait);
+            assert_eq!(run.pause_reason(), None, "{wait}");
+            assert_eq!(run.waiting_for(), ["charge", "wait"], "{wait}");
+        }
+    }
+}
+
+#[test]
+fn an_added_result_comes_first_again_after_a_pause_before_its_rival_began() {
+    let mut run = start(|flow| {
+        Box::pin(async move {
+            if EDIT.get().is_empty() {
+                effect(&flow, "fee").await?;
+            }
+            call(&flow, "open").await?;
+            if !EDIT.get().is_empty() {
+                let approved = async {
+                    flow.signal::<()>("seen", HOUR).await?;
+                    flow.signal::<()>("approved", HOUR).await.map(drop)
+                };
+                select(pin!(approved), pin!(effect(&flow, "reject"))).await.factor_first().0?;
+            }
+            flow.sleep("rest", HOUR).await
+        })
+    });
+    run.complete("open", ());
+    run.signal("seen", ()).unwrap();
+    run.signal("approved", ()).unwrap();
+    deploy(&mut run, "approval");
+    assert!(run.pause_reason().unwrap().contains("\"approved\" fails or wins a race"));
+    run.force_resume().unwrap();
+    assert_eq!((effects(&mut run).as_str(), run.status()), ("fee", WorkflowStatus::Running));
+}
+
+#[test]
+fn an_added_result_keeps_its_place_when_a_second_deploy_delays_an_older_one() {
+    let mut run = start(|flow| {
+        Box::pin(async move {
+            let charge = async {
+                if EDIT.get() == "label and check" {
+                    call(&flow, "check").await?;
+                }
+                call(&flow, "charge").await
+            };
+            let ship = async {
+                if !EDIT.get().is_empty() {
+                    call(&flow, "label").await?;
+                }
+                call(&flow, "ship").await
+            };
+            try_join(charge, ship).await.map(drop)
+        })
+    });
+    run.complete("charge", ());
+    deploy(&mut run, "label");
+    run.complete("label", ());
+    deploy(&mut run, "label and check");
+    assert_eq!(run.waiting_for(), ["check", "label"]);
+    run.complete("check", ());
+    assert_eq!(run.waiting_for(), ["ship"]);
+}
+
+#[test]
+fn results_that_two_deploys_added_at_one_place_keep_their_order_at_a_restart() {
+    let mut run = start(|flow| {
+        Box::pin(async move {
+            let (edit, finished) = (EDIT.get(), RefCell::new(Vec::new()));
+            let calls = async |names: &[&'static str]| {
+                for name in names.iter().filter(|name| edit.contains(**name)) {
+                    call(&flow, name).await.unwrap();
+                    finished.borrow_mut().push(*name);
+                }
+            };
+            join(calls(&["a", "b"]), calls(&["c"])).await;
+            if edit == "abc" {
+                let order = finished.take().concat();
+                call(&flow, &order).await?;
+            }
+            call(&flow, "open").await?;
+            flow.sleep("rest", HOUR).await
+        })
+    });
+    run.complete("open", ());
+    deploy(&mut run, "bc");
+    run.complete("b", ());
+    run.complete("c", ());
+    deploy(&mut run, "abc");
+    run.complete("a", ());
+    let order = run.waiting_for();
+    run.restart();
+    assert_eq!((run.waiting_for(), run.status()), (order, WorkflowStatus::Running));
 }
 
 /// The stream is not polled for two hours after its first item. Each edit adds a check before the charge.

@@ -133,7 +133,9 @@ impl Replay {
             is_later && !trail.is_established() && trail.taken.is_none() && !self.is_loser(name)
         };
         let is_result = |(_, name): (_, &String)| history.trail_of(name).taken.is_some();
-        self.unreached.range(..rank).any(is_result) && steps.by_name.keys().any(is_new)
+        // A result that was first taken in a replay is due once its place is reached, as it was then.
+        let is_due = rank.place < rank.position && rank.place <= self.place;
+        !is_due && self.unreached.range(..rank).any(is_result) && steps.by_name.keys().any(is_new)
     }
 
     /// The function has entered a step. Without observations, a stored value may be that of a loser, which it never takes.

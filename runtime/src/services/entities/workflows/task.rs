@@ -114,10 +114,13 @@ impl WorkflowTask {
         }
     }
 
-    /// Offers a stored result, unless it has to wait for inserted steps.
+    /// Offers a stored result, unless it has to wait for inserted steps, or for an older result that does.
     pub(super) fn offer_in_order(&mut self, step: String, history: &WorkflowHistory) {
-        if self.replay.is_early(&step, history, &self.scope.steps.borrow()) {
-            self.early.insert((urgency_of(&step, 0, history), step));
+        let urgency = urgency_of(&step, 0, history);
+        let overtakes = matches!(urgency, StepUrgency::Recorded(_))
+            && self.early.first().is_some_and(|(held, _)| *held < urgency);
+        if overtakes || self.replay.is_early(&step, history, &self.scope.steps.borrow()) {
+            self.early.insert((urgency, step));
         } else {
             self.offer(step, history);
         }
