@@ -72,6 +72,16 @@ test("each frame reaches its callback, and other frames do no harm", async (t) =
   ]);
 });
 
+test("large integers stay exact in both directions", async (t) => {
+  const { client, connections, seen, advance } = await start(t);
+  const id = 2n ** 64n - 1n;
+  connections[0].push(`${id}`, `{"channel":"c","data":${id}}`, `{"read":"r","data":${id}}`);
+  client.send({ id });
+  await advance(0);
+  assert.deepEqual(["Message", "Publication", "Read"].flatMap(seen), [id, id, id]);
+  assert.deepEqual(connections[0].sent, [`{"id":${id}}`]);
+});
+
 test("presence follows differences and whole lists, and is empty after a close", async (t) => {
   const { connections, seen, advance } = await start(t);
   connections[0].push('{"channel": "c", "present": {"ann": 1, "__proto__": 2}}');

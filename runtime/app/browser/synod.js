@@ -68,6 +68,7 @@ const QUERY_BYTES_MAX = 7000; // nginx takes 8 KB in a request's first line
 const CALL_MS = 60_000;
 const STABLE_MS = 10_000; // a connection that ends sooner counts as a failure, so the pauses grow
 const UNSENT_BYTES_MAX = 1 << 20;
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 const LOST = { code: 1006, reason: "" };
 const NO_REPLY = { status: 0, retryMs: 0 };
 
@@ -123,7 +124,7 @@ export class Client {
    */
   async call(method, path, input) {
     const given = /** @type {AnyAddress & CallOptions & { body?: unknown }} */ (input ?? {});
-    const [verb, url, body] = [method.toUpperCase(), address(path, given), JSON.stringify(given.body)];
+    const [verb, url, body] = [method.toUpperCase(), address(path, given), toJson(given.body)];
     const { repeat = verb === "GET" || given.key || given.wait, signal = AbortSignal.timeout(CALL_MS) } = given;
     const deadline = given.signal ? Infinity : Date.now() + CALL_MS;
     const headers = new Headers({ Accept: `${JSON_TYPE}, */*`, ...(body && { "Content-Type": JSON_TYPE }) });
@@ -276,7 +277,7 @@ export class Client {
       const sent = response.ok ? await init : {};
       for await (const { event = "", id, data, "": state } of error.status ? [] : events(response, watchdog.feed)) {
         if (signal.aborted) break;
-        const value = JSON.parse(data ?? (state?.startsWith("{") ? state : "null"));
+        const value = fromJson(data ?? (state?.startsWith("{") ? state : "null"));
         const name = event === "end" || !data ? (value?.read ?? "") : event;
         const read = open.get(name);
         if (!(data || value) || !read || !this.#reads.has(read)) continue;
@@ -361,7 +362,7 @@ export class Socket {
    */
   send(value) {
     if (!this.#connection || !this.isOpen || this.#connection.bufferedAmount > UNSENT_BYTES_MAX) return false;
-    this.#connection.send(JSON.stringify(value));
+    this.#connection.send(toJson(value));
     return true;
   }
 
@@ -535,7 +536,8 @@ const isPassing = ({ status, cause }) =>
 
 /** @param {Response} it */
 async function replyOf(it) {
-  const answer = await (it.status !== 204 && it.headers.get("Content-Type")?.includes("json") ? it.json() : it.text());
+  const text = await it.text();
+  const answer = it.status !== 204 && it.headers.get("Content-Type")?.includes("json") ? fromJson(text) : text;
   return { status: it.status, answer, retryMs: retryMsOf(it) };
 }
 
@@ -557,10 +559,27 @@ function httpUrl(given) {
   return url;
 }
 
+/** As `JSON.parse`, but an integer that a number may not hold exactly becomes a `BigInt`. @param {string} text */
+function fromJson(text) {
+  if (!/\d{16}/.test(text)) return JSON.parse(text);
+  const mark = newKey(); // random, so that no string of the text begins with it
+  const isLarge = (/** @type {string} */ it) => /^-?\d+$/.test(it) && !Number.isSafeInteger(Number(it));
+  const isMarked = (/** @type {unknown} */ it) => typeof it === "string" && it.startsWith(mark);
+  const marked = text.replace(STRING_OR_NUMBER, (it) => (isLarge(it) ? `"${mark}${it}"` : it));
+  return JSON.parse(marked, (_, it) => (isMarked(it) ? BigInt(it.slice(mark.length)) : it));
+}
+
+/** As `JSON.stringify`, and writes a `BigInt` as an integer. @param {unknown} value */
+function toJson(value) {
+  const mark = newKey();
+  const marked = JSON.stringify(value, (_, it) => (typeof it === "bigint" ? `${mark}${it}` : it));
+  return marked?.replace(new RegExp(`"${mark}(-?\\d+)"`, "g"), "$1");
+}
+
 /** Gives `undefined` for anything but a text of JSON. @param {unknown} text */
 function parseJson(text) {
   try {
-    return typeof text === "string" ? JSON.parse(text) : undefined;
+    return typeof text === "string" ? fromJson(text) : undefined;
   } catch {
     return undefined;
   }
@@ -592,7 +611,7 @@ function address(template, { path = {}, query = {} } = {}) {
     return encodeURIComponent(text);
   });
   const given = Object.entries(query).filter(([, value]) => value !== undefined && value !== null);
-  const pairs = given.map(([name, value]) => [name, typeof value === "object" ? JSON.stringify(value) : `${value}`]);
+  const pairs = given.map(([name, value]) => [name, typeof value === "object" ? toJson(value) : `${value}`]);
   return pairs.length > 0 ? `${filled}?${new URLSearchParams(pairs)}` : filled;
 }
 

@@ -67,6 +67,37 @@ for (const [name, method, input, answers, expected] of [
   });
 }
 
+const LARGE_JSON = String.raw`{"id":18446744073709551615,"all":[-9007199254740993,9007199254740992,9007199254740991],"texts":["\\","\"12345678901234567890"],"floats":[1e+300,0.12345678901234568],"startsWith":1}`;
+const LARGE = {
+  id: 2n ** 64n - 1n,
+  all: [-(2n ** 53n) - 1n, 2n ** 53n, 2 ** 53 - 1],
+  texts: ["\\", '"12345678901234567890'],
+  floats: [1e300, 0.12345678901234568],
+  startsWith: 1,
+};
+
+test("large integers stay exact in requests, answers and errors", async (t) => {
+  const { api, server } = await start(t);
+  const urls = [];
+  server.on("request", (request, response) => {
+    const status = urls.push(decodeURIComponent(request.url)) === 3 ? 422 : 200;
+    request.pipe(response.writeHead(status, { "Content-Type": "application/json" }));
+  });
+  const [path, query] = [{ id: LARGE.id }, { a: LARGE.id, b: LARGE }];
+  assert.deepEqual(await api.call("post", "/{id}", { path, query, body: LARGE }), LARGE);
+  assert.equal(urls[0], `/${LARGE.id}?a=${LARGE.id}&b=${LARGE_JSON}`);
+  assert.equal(await api.call("post", "/a", { body: LARGE.id }), LARGE.id);
+  await assert.rejects(api.call("post", "/a", { body: { error: LARGE } }), { error: LARGE });
+});
+
+test("large integers stay exact in live reads", async (t) => {
+  const { seen, watch, next } = await start(t);
+  watch("/a");
+  (await next()).response.write(`event: r0\ndata: ${LARGE_JSON}\n\n`);
+  await until(() => seen.length > 0);
+  assert.deepEqual(seen, [LARGE]);
+});
+
 test("parameters stay in their place, and a signal ends a call", async (t) => {
   const [{ api, next }, controller] = [await start(t), new AbortController()];
   await assert.rejects(api.call("delete", "/a/{id}", { path: { id: ".." } }), TypeError);
