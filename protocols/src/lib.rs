@@ -57,7 +57,3 @@ pub use types::{
     ClientId, Incarnation, LogIndex, LogTime, NodeId, Outcome, RequestId, SessionId, StoreId, Term,
     Timestamp, Token, WriteId,
 };
-
-// Names of earlier releases.
-#[doc(hidden)]
-pub use vec_map as roll;

@@ -8,10 +8,6 @@ use std::borrow::Borrow;
 use std::iter::Map;
 use std::slice;
 
-// The name of earlier releases.
-#[doc(hidden)]
-pub use self::VecMap as Roll;
-
 /// Values by key, ascending.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct VecMap<K, V> {

@@ -131,10 +131,6 @@ extern crate self as synod;
 #[doc(hidden)]
 pub use actix;
 pub use node::Node;
-#[doc(hidden)]
-pub use services::queues as delivery;
-#[doc(hidden)]
-pub use services::topics;
 pub use synod_macros::{Remote, Wire, actor, entity, interface};
 pub use synod_protocols as protocols;
 pub use synod_transport as transport;

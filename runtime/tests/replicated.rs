@@ -665,11 +665,7 @@ fn clients_reach_a_service_only_where_it_is_opened_to_them() {
                 let doors = ActorForwarder::new(client.system().clone(), service, members);
                 // A query in its encoded form: the form's number, then nil.
                 let ask = Ask { payload: Bytes::from_static(&[1, 0xC0]), proof: Proof::Either };
-                let reply = doors.ask(node_id(&member), LeaderRequest::Query(ask.clone()), DEADLINE).await;
-                // The same as programs of 815b648 ask it.
-                let queried = doors.query(node_id(&member), ask, DEADLINE).await;
-                assert_eq!(queried.ok().map(LeaderReply::Queried), reply.clone().ok());
-                reply
+                doors.ask(node_id(&member), LeaderRequest::Query(ask), DEADLINE).await
             };
             *teller.borrow_mut() = Some((ask("counter").await, ask("public").await));
         });

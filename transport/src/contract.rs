@@ -21,10 +21,6 @@ use crate::metrics::Metrics;
 use crate::peer::{Address, Peer, PeerName};
 pub use crate::refusal::{Refusal, RenewError, TransportError};
 
-// The name of earlier releases.
-#[doc(hidden)]
-pub use crate::flush_thread::FlushThread as Hand;
-
 /// A node's or client's end of all its links.
 pub trait Transport: Send + Sync + 'static {
     /// The address peers can dial.

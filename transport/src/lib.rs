@@ -56,9 +56,3 @@ pub use lane::{Lane, ORDERED_LANES};
 pub use metrics::Metrics;
 pub use peer::{Address, Peer, PeerName, Role};
 pub use resolver::{Lookup, Resolver};
-
-// Names of earlier releases.
-#[doc(hidden)]
-pub use flush_thread::FlushThread as Hand;
-#[doc(hidden)]
-pub use parsers as entrances;

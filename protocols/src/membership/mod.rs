@@ -8,7 +8,3 @@ mod cut;
 
 pub use accusations::Accusations;
 pub use cut::{Cut, CutDetector};
-
-// Names of earlier releases.
-#[doc(hidden)]
-pub use cut::CutDetector as Cutter;

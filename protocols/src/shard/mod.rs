@@ -17,9 +17,3 @@ pub use owner::{Ended, Owner, Round, Verdict, Want};
 pub use ownership_history::{Admission, CommitStatus, OwnerEpoch, OwnershipHistory};
 pub use placement::{MoveReason, Placement, REPLICAS, ShardHost, ShardPlace, ShardReplica};
 pub use rebalancing::Move;
-
-// Names of earlier releases.
-#[doc(hidden)]
-pub use deduplication::{InFlightMessages as Counter, MessageId as LetterId};
-#[doc(hidden)]
-pub use ownership_history::{CommitStatus as Fate, OwnerEpoch as TenureId, OwnershipHistory as Succession};

@@ -51,9 +51,3 @@ pub use violation::Violation;
 pub use world::effects::entry_hash;
 pub use world::event_loop::{Step, World, WorldConfig};
 pub use world::healing::PermanentFault;
-
-// Names of earlier releases.
-#[doc(hidden)]
-pub use invariant::StepView as Scene;
-#[doc(hidden)]
-pub use world::healing::PermanentFault as Fate;

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde::Deserializer;
-use synod::delivery::ReceiveError;
 use synod::prelude::*;
+use synod::services::queues::ReceiveError;
 use synod::sim::simulate;
 use tokio::time::{sleep, timeout};
 

@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use synod::Node;
-use synod::delivery::{Order, ReceiveError, SendError, Sequence, StreamId};
 use synod::env::Env;
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::{FaultKind, NetworkConfig, Tally};
+use synod::services::queues::{Order, ReceiveError, SendError, Sequence, StreamId};
 use synod::sim::{Medium, Simulation, simulate, simulate_on};
 use synod::transport::PeerName;
 use tokio::time::{Instant, sleep, timeout};

@@ -7,8 +7,8 @@ use std::time::Duration;
 use synod::Node;
 use synod::prelude::*;
 use synod::protocols::sim::NetworkConfig;
+use synod::services::topics::Publication;
 use synod::sim::{Simulation, simulate};
-use synod::topics::Publication;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::setup::{builder, start};

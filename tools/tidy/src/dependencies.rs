@@ -233,7 +233,6 @@ pub(crate) const CRATES: &[CrateRules] = &[
     CrateRules { package: "synod-tests", layer: 10, internal: &[], external: External::Only(&[]) },
     CrateRules { package: "synod-allocations", layer: 10, internal: &[], external: External::Only(&[]) },
     CrateRules { package: "synod-socket-tests", layer: 10, internal: &[], external: External::Only(&[]) },
-    CrateRules { package: "synod-compatible-app", layer: 10, internal: &[], external: External::Only(&[]) },
 ];
 
 /// Checks the manifest of every member.

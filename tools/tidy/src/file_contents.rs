@@ -6,8 +6,6 @@ use crate::workspace::{Member, Source, Violation, Workspace};
 
 /// Words with which a file's first comment may not begin.
 const QUESTION_WORDS: [&str; 8] = ["What", "How", "Who", "Whom", "Where", "When", "Which", "Whether"];
-/// The programs of earlier releases, which never change.
-const RELEASED: &str = "runtime/tests/compatible/";
 
 /// Checks every source of every member.
 pub(crate) fn check(workspace: &Workspace, found: &mut Vec<Violation>) {
@@ -27,7 +25,7 @@ fn check_first_line(source: &Source, found: &mut Vec<Violation>) {
         return;
     };
     let word = comment.split(|sign: char| !sign.is_alphabetic()).next().unwrap_or_default();
-    if QUESTION_WORDS.contains(&word) && !source.path.starts_with(RELEASED) {
+    if QUESTION_WORDS.contains(&word) {
         let what = format!("begin with a noun phrase or a verb, not with `{word}`");
         found.push(Violation::new(&source.path, 1, "first-line", what));
     }

@@ -34,7 +34,3 @@ pub use message::{Command, Event, Message, Refusal, Reply, Request};
 pub use record::Record;
 pub use state::Registers;
 pub use status::Status;
-
-// Names of earlier releases.
-#[doc(hidden)]
-pub use known_members::KnownMembers as Acquaintances;

@@ -15,7 +15,3 @@ pub use partition::{Outcome, Partition, play_partition};
 pub use replacement::{Replacement, replace_leader};
 pub use split_vote::{SplitVote, TIMEOUT, Vote, closed_form, mean_election_time, play_vote};
 pub use testbed::{Latency, Rules, Testbed};
-
-// Names of earlier releases.
-#[doc(hidden)]
-pub use testbed::Testbed as Stage;

@@ -27,7 +27,3 @@ pub use keys::check_keys;
 pub use model::{Model, ModelMismatch, Start};
 pub use symbols::Value;
 pub use verdict::{Refutation, Verdict, check};
-
-// Names of earlier releases.
-#[doc(hidden)]
-pub use model::ModelMismatch as Misfit;

@@ -25,7 +25,3 @@ pub use error::{CommandError, ScriptError};
 pub use page::Page;
 pub use play::{Difference, Played, play};
 pub use words::Words;
-
-// Names of earlier releases.
-#[doc(hidden)]
-pub use error::{CommandError as Misread, ScriptError as Fault};

@@ -14,7 +14,6 @@ mod handle;
 mod hosting;
 mod interner;
 mod leader_status;
-mod legacy;
 mod local;
 mod membership;
 mod node;
@@ -49,8 +48,6 @@ pub(crate) use hosting::founding_records::FoundingRecords;
 pub(crate) use hosting::replicas::Replicas;
 pub(crate) use hosting::vote_repair::{Vacancies, VoteDemand, is_map};
 #[doc(hidden)]
-pub use legacy::lobby::Lobby;
-#[doc(hidden)]
 pub use local::application::Application;
 pub(crate) use local::host::{ReplicaHost, read_sessions, write_no_sessions};
 pub(crate) use local::log_pins::PinnedPlace;
@@ -70,8 +67,6 @@ pub use proof::Proof;
 pub(crate) use replay::{OpenReplay, StateReplay, replay_entries};
 #[doc(hidden)]
 pub use request::{Ask, Execute, Executed, LeaderReply, LeaderRequest, Queried};
-#[doc(hidden)]
-pub use routing::actor_forwarder::ActorForwarder as Doors;
 #[doc(hidden)]
 pub use routing::actor_forwarder::{ActorForwarder, ReplicaApi};
 #[doc(hidden)]

@@ -1,17 +1,28 @@
-//! Runs the programs of the releases. If one fails, repair the crates, not the program.
+//! Asserts that public futures are `Send`, which programs under tokio need. That it compiles is the test.
+//!
+//! The lists have `async fn`s, returned `impl Future`s, and types that are futures or streams.
+//! A parameter has `Send` or `Sync` only where the future needs it, so a stricter bound fails too.
 
-mod guide;
-mod manual;
-mod readme;
-mod register;
-mod replica;
-mod rolling;
-mod samples;
+#![allow(dead_code, reason = "nothing here runs")]
 
-use std::process::Command;
+/// Takes groups of `[generic parameters] where [bounds] { futures }`. `A1`, `A2`, … stand for `impl Trait` arguments.
+macro_rules! assert_send {
+    ($([$($parameters:tt)*] $(where [$($bounds:tt)*])? { $($future:expr),+ $(,)? })*) => {$(
+        const _: () = {
+            fn check<$($parameters)*>() $(where $($bounds)*)? {
+                $(crate::is_send($future);)+
+            }
+        };
+    )*};
+}
 
-fn released(program: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_released"));
-    command.env("RELEASED_PROGRAM", program);
-    command
+mod extensions;
+mod runtime;
+mod services;
+
+fn is_send(_: impl Send) {}
+
+/// An argument of any type.
+fn any<T>() -> T {
+    unreachable!("the assertions are only compiled")
 }

@@ -90,7 +90,7 @@ impl Replicas {
     }
 
     /// The same without metrics.
-    pub(crate) fn new(system: &ActorSystem, open: BTreeSet<String>) -> Self {
+    fn new(system: &ActorSystem, open: BTreeSet<String>) -> Self {
         let (services, refs) = (Arc::<OpenReplicas>::default(), ServerRefs::default());
         Self {
             system: system.clone(),
@@ -242,7 +242,7 @@ impl Replicas {
         if servers.is_empty() {
             let (system, services) = (self.system.clone(), self.services.clone());
             let server = ProgressServer { system, services, is_disk_slow: self.is_disk_slow.clone() };
-            // A `Lobby` beside the node's own replicas finds the name taken.
+            // The name is taken if an earlier call failed after this line.
             let _taken = self.system.spawn_by_links(PROGRESS_SERVER.to_owned(), move || server.clone()).await;
         }
         if !servers.contains(&name) {

@@ -204,9 +204,7 @@ impl<const CLIENTS: bool> Handler<ReadIndexHere> for ReplicaServer<CLIENTS> {
 }
 
 /// The answer to a query as it travels.
-pub(crate) fn encoded<S: StateMachine>(
-    (answer, index): (S::Answer, LogIndex),
-) -> Result<Queried, ReplicaError> {
+fn encoded<S: StateMachine>((answer, index): (S::Answer, LogIndex)) -> Result<Queried, ReplicaError> {
     let mut out = BytesMut::new();
     encode(&answer, S::ANSWER_FORM, &mut out).map_err(|error| {
         tracing::error!(%error, "an answer cannot be encoded");

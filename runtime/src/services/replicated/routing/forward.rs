@@ -7,71 +7,21 @@ use std::future::ready;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use futures_util::{FutureExt, TryFutureExt};
-use synod_protocols::{LogIndex, NodeId};
+use synod_protocols::NodeId;
 use synod_transport::PeerName;
 
 use crate::actor::ActorSystem;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
-use crate::services::replicated::membership::change::Change;
 use crate::services::replicated::membership::unfit::Unfit;
-use crate::services::replicated::proof::Proof;
-use crate::services::replicated::request::{Ask, Execute, Executed, LeaderReply, LeaderRequest, Queried};
+use crate::services::replicated::request::{LeaderReply, LeaderRequest};
 
 /// What a replica answers, or why it does not.
 pub type LeaderAnswer = BoxFuture<'static, Result<LeaderReply, ReplicaError>>;
 
-type ForwardFuture<T> = BoxFuture<'static, Result<T, ReplicaError>>;
-
 /// Carries requests to the replica of the same service on another node.
 pub trait Forward: Send + Sync + 'static {
-    /// Asks the replica on `to`, and waits for `time_limit` at most. Implement this method.
-    ///
-    /// The default serves programs of release 815b648, which implement five hidden methods instead. Their defaults call this one.
-    fn ask(&self, to: NodeId, request: LeaderRequest, time_limit: Duration) -> LeaderAnswer {
-        match request {
-            LeaderRequest::Execute(request) => {
-                Box::pin(self.execute(to, request, time_limit).map_ok(LeaderReply::Executed))
-            }
-            LeaderRequest::Query(query) => {
-                Box::pin(self.query(to, query, time_limit).map_ok(LeaderReply::Queried))
-            }
-            LeaderRequest::Change(change) => {
-                Box::pin(self.change(to, change, time_limit).map_ok(LeaderReply::Index))
-            }
-            LeaderRequest::Transfer(successor) => {
-                Box::pin(self.transfer(to, successor, time_limit).map_ok(LeaderReply::Leader))
-            }
-            LeaderRequest::ReadIndex(proof) => {
-                Box::pin(self.read_index(to, proof, time_limit).map_ok(LeaderReply::Index))
-            }
-        }
-    }
-
-    #[doc(hidden)]
-    fn execute(&self, to: NodeId, request: Execute, time_limit: Duration) -> ForwardFuture<Executed> {
-        Box::pin(self.ask(to, LeaderRequest::Execute(request), time_limit).map(|reply| reply?.executed()))
-    }
-
-    #[doc(hidden)]
-    fn query(&self, to: NodeId, query: Ask, time_limit: Duration) -> ForwardFuture<Queried> {
-        Box::pin(self.ask(to, LeaderRequest::Query(query), time_limit).map(|reply| reply?.queried()))
-    }
-
-    #[doc(hidden)]
-    fn change(&self, to: NodeId, change: Change, time_limit: Duration) -> ForwardFuture<LogIndex> {
-        Box::pin(self.ask(to, LeaderRequest::Change(change), time_limit).map(|reply| reply?.index()))
-    }
-
-    #[doc(hidden)]
-    fn transfer(&self, to: NodeId, successor: Option<NodeId>, time_limit: Duration) -> ForwardFuture<NodeId> {
-        Box::pin(self.ask(to, LeaderRequest::Transfer(successor), time_limit).map(|reply| reply?.leader()))
-    }
-
-    #[doc(hidden)]
-    fn read_index(&self, to: NodeId, proof: Proof, time_limit: Duration) -> ForwardFuture<LogIndex> {
-        Box::pin(self.ask(to, LeaderRequest::ReadIndex(proof), time_limit).map(|reply| reply?.index()))
-    }
+    /// Asks the replica on `to`, and waits for `time_limit` at most.
+    fn ask(&self, to: NodeId, request: LeaderRequest, time_limit: Duration) -> LeaderAnswer;
 
     /// The name of a member that would stop at a command in which an option holds nothing: its version cannot read that. `None` if none is known.
     fn refuses_hollow(&self) -> Option<String> {

@@ -13,7 +13,6 @@ use synod::actor::{
     RemoteMessage, Scope, Serves, UntypedRef,
 };
 use synod::cache::{BackedCache, BackingStore, Cache};
-use synod::delivery::{ReliableReceiver, ReliableSender};
 use synod::driver::{DriverHandle, Host};
 use synod::env::Env;
 use synod::error::AskError;
@@ -21,13 +20,13 @@ use synod::node::{Groups, Machine, NodeBuilder, NodeConfig};
 use synod::protocols::Protocol;
 use synod::retry::{Resolver, Retry};
 use synod::services::StateMachine;
+use synod::services::queues::{ReliableReceiver, ReliableSender};
+use synod::services::topics::Subscription;
 use synod::services::transient::Relays;
 use synod::storage::{Disk, Keys, Log, SnapshotReader, SnapshotReceiver, Snapshots, Store};
 use synod::telemetry::{Metrics, TraceSpan};
-use synod::topics::Subscription;
 use synod::transport::Lookup;
 use synod::{Node, sim};
-use synod_app::synod;
 
 use crate::any;
 

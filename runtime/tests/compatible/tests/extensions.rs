@@ -8,7 +8,6 @@ use synod::actor::{Accepts, Interface, RemoteMessage};
 use synod::services::StateMachine;
 use synod_app::Feature;
 use synod_app::cli::ends::Ends;
-use synod_app::synod;
 use synod_bft::{BftClient, BftFeature, Byzantine, ByzantineNode};
 use synod_dashboard::topology;
 use synod_discovery::calls::{ActorClient, CallTarget, Dependency, Failure, ServiceClient};

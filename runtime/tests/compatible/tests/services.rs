@@ -16,10 +16,9 @@ use synod::services::locks::{Lock, Ownership};
 use synod::services::members::Cluster;
 use synod::services::names::{ActorNames, NamedActors};
 use synod::services::registers::Registers;
-use synod::services::replicated::{Backup, LeaderAnswer, Lobby, Remote, Replica, Replicated};
+use synod::services::replicated::{Backup, LeaderAnswer, Remote, Replica, Replicated};
 use synod::services::rows::Rows;
 use synod::services::{StateMachine, offline};
-use synod_app::synod;
 
 use crate::any;
 
@@ -99,7 +98,6 @@ assert_send! {
         Registers::get(any(), any()),
         Registers::status(any()),
         Backup::next(any()),
-        Lobby::hand_over(any(), any()),
         any::<LeaderAnswer>(),
     }
     [K: Serialize, V: Serialize + DeserializeOwned] {
@@ -145,14 +143,8 @@ assert_send! {
     [R: Read + Send + 'static] { offline::restore::<R>(any(), any(), any(), any()) }
     [S: StateMachine] {
         offline::state_at_rest::<S>(any(), any(), any(), any()),
-        Lobby::open::<S>(any(), any(), any(), any()),
         Replica::<S>::answer(any(), any(), any()),
-        Replica::<S>::change(any(), any()),
-        Replica::<S>::execute(any(), any()),
-        Replica::<S>::query(any(), any()),
-        Replica::<S>::read_index(any(), any()),
         Replica::<S>::status(any()),
-        Replica::<S>::transfer(any(), any()),
         Replicated::<S>::backup(any(), any(), any(), any()),
         Replicated::<S>::change_members(any(), any(), any()),
         Replicated::<S>::leader(any()),
