@@ -21,6 +21,9 @@ use crate::data_commands::upload::{ImportUpload, spool_failure};
 
 /// Maximum number of bad lines that a check prints.
 const SHOWN_MAX: u64 = 20;
+const AMBIGUOUS: &str = "its backslashes may be escapes: give --postgres-text if COPY has written this file without CSV, or --plain if not";
+const NULL_TAKEN: &str =
+    "\\N is taken as NULL: if it is a text, put it in quotes, as COPY does with FORCE_QUOTE *";
 
 /// Stores states and rows from an export or from CSV in a running cluster.
 ///
@@ -38,6 +41,9 @@ pub(crate) struct ImportCommand {
     /// PostgreSQL's COPY has written the file in its text format, with \N and other escapes.
     #[arg(long)]
     postgres_text: bool,
+    /// The file is plain CSV or JSON. You need this only if its backslashes would also fit --postgres-text.
+    #[arg(long, conflicts_with = "postgres_text")]
+    plain: bool,
     /// Store states of the file that have the same unique value.
     #[arg(long)]
     allow_duplicates: bool,
@@ -132,8 +138,11 @@ impl ImportCommand {
             None => source.read_json(&mut visit),
         };
         bar.finish_and_clear();
-        if let Some((number, doubt)) = source.doubt {
-            warn(&format!("{name}:{number}: {doubt}"));
+        if let Some(number) = source.ambiguous_line().filter(|_| !self.plain) {
+            return Err(unfit(format!("{number}: {AMBIGUOUS}")));
+        }
+        if let Some(number) = source.first_null {
+            warn(&format!("{name}:{number}: {NULL_TAKEN}"));
         }
         read.map_err(|reason| unfit(format!("{}: {reason}", source.number)))?;
         for (spool, file) in spools.iter_mut().zip(files) {

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 
+use serde::de::IgnoredAny;
 use synod::services::entities::ImportColumns;
 
 use crate::cli::csv_row::first_field;
@@ -23,8 +24,6 @@ const UNREAD_FORMATS: [(&[u8], &str); 8] = [
     (b"PGCOPY\n", "it has the binary format of COPY: write it with CSV HEADER"),
     (b"PGDMP", "it is a dump of PostgreSQL: write each table with COPY and CSV HEADER"),
 ];
-const DOUBLED: &str =
-    "all backslashes are doubled: if COPY has written this file without CSV, give --postgres-text";
 
 /// Takes the number of a line, and its JSON or the reason why it has none.
 pub(super) type LineVisitor<'a> = &'a mut dyn FnMut(u64, Result<&str, String>);
@@ -40,8 +39,12 @@ pub(super) struct ImportSource<'a> {
     /// The byte order, if the file is UTF-16.
     utf16: Option<fn([u8; 2]) -> u16>,
     line_end: u8,
-    /// The first line that may mean something else than it is taken for, and what to do then.
-    pub(super) doubt: Option<(u64, &'static str)>,
+    /// The first line that means something else in the text format of PostgreSQL.
+    first_escape: Option<u64>,
+    /// Whether all lines so far are also valid in that format.
+    fits_text_format: bool,
+    /// The first line of CSV whose `\N` is taken as NULL.
+    pub(super) first_null: Option<u64>,
 }
 
 impl<'a> ImportSource<'a> {
@@ -67,8 +70,15 @@ impl<'a> ImportSource<'a> {
             text: String::new(),
             utf16,
             line_end,
-            doubt: None,
+            first_escape: None,
+            fits_text_format: escaping == Escaping::Usual,
+            first_null: None,
         })
+    }
+
+    /// The first line with possible escapes, if the lines that were read may just as well have the text format of PostgreSQL.
+    pub(super) fn ambiguous_line(&self) -> Option<u64> {
+        self.first_escape.filter(|_| self.fits_text_format)
     }
 
     pub(super) fn read_json(&mut self, visit: LineVisitor<'_>) -> Result<(), String> {
@@ -78,7 +88,7 @@ impl<'a> ImportSource<'a> {
         if has_line && !is_quoted && !self.row().trim_start().starts_with('{') {
             return Err("each line has to be an object of JSON; for CSV, give --kind".to_owned());
         }
-        let mut may_be_text_format = !self.row().starts_with(r#"{"export""#);
+        self.fits_text_format &= !self.row().starts_with(r#"{"export""#);
         while has_line {
             let row = self.row();
             if self.escaping == Escaping::PostgresText {
@@ -88,9 +98,9 @@ impl<'a> ImportSource<'a> {
                 visit(self.number, cell.as_ref().map(|it| &*it.0.text).map_err(String::clone));
             } else {
                 visit(self.number, Ok(row));
-                if may_be_text_format && row.contains('\\') {
-                    may_be_text_format = !row.replace("\\\\", "").contains('\\');
-                    self.doubt = self.doubt.or(Some((self.number, DOUBLED))).filter(|_| may_be_text_format);
+                if self.fits_text_format && row.contains('\\') {
+                    self.fits_text_format = unescaped(row).is_ok_and(|text| is_json(&text));
+                    self.first_escape.get_or_insert(self.number);
                 }
             }
             has_line = self.advance()?;
@@ -108,6 +118,7 @@ impl<'a> ImportSource<'a> {
         if self.row().starts_with("{\"") {
             return Err("it has lines of JSON, which name their kinds: leave out --kind".to_owned());
         }
+        self.fits_text_format &= TableDialect::of_header(self.row(), Escaping::PostgresText).is_ok();
         TableDialect::of_header(self.row(), self.escaping)
     }
 
@@ -131,8 +142,13 @@ impl<'a> ImportSource<'a> {
                 Ok(line) => visit(self.number, Ok(line.as_str())),
                 Err(reason) => visit(self.number, Err(reason)),
             }
-            let doubt = fields.iter().find_map(|it| dialect.doubt(it));
-            self.doubt = self.doubt.or(doubt.map(|it| (self.number, it)));
+            let has_null = fields.iter().any(|it| !it.quoted && it.text == "\\N");
+            let has_escapes = fields.iter().any(|it| dialect.may_have_escapes(it));
+            self.first_null = self.first_null.or(has_null.then_some(self.number));
+            self.first_escape = self.first_escape.or(has_escapes.then_some(self.number));
+            if self.fits_text_format && self.row().contains('\\') {
+                self.fits_text_format = dialect.fits_text_format(self.row());
+            }
         }
         Ok(())
     }
@@ -209,6 +225,10 @@ impl<'a> ImportSource<'a> {
     fn row(&self) -> &str {
         self.text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n'])
     }
+}
+
+fn is_json(text: &str) -> bool {
+    serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
 fn unread(error: io::Error) -> String {

@@ -64,18 +64,16 @@ impl TableDialect {
         Err((row.len(), TOO_WIDE.to_owned()))
     }
 
-    /// What to tell the user, if a cell may mean something else than it is taken for.
-    pub(super) fn doubt(self, cell: &Field<'_>) -> Option<&'static str> {
-        match self.delimiter {
-            _ if cell.quoted => None,
-            '\t' if cell.text.contains('\\') => Some(
-                "backslashes are taken as they stand, except in \\N: if COPY has written this file without CSV, give --postgres-text",
-            ),
-            _ if cell.text == "\\N" => Some(
-                "\\N is taken as NULL: if it is a text, put it in quotes, as COPY does with FORCE_QUOTE *",
-            ),
-            _ => None,
-        }
+    /// Whether `COPY` can have written this row in its text format.
+    pub(super) fn fits_text_format(self, row: &str) -> bool {
+        Self { escaping: Escaping::PostgresText, ..self }.split(row).is_ok()
+    }
+
+    /// Whether the backslashes of this cell of CSV may be escapes of the text format.
+    pub(super) fn may_have_escapes(self, cell: &Field<'_>) -> bool {
+        // The text format has tabs by default. With other delimiters, quotes and \N are usual in CSV.
+        let is_usual_in_csv = self.delimiter != '\t' && (cell.quoted || cell.text == "\\N");
+        cell.text.contains('\\') && !is_usual_in_csv
     }
 
     fn csv_cell(self, rest: &str) -> Result<(Field<'_>, &str), String> {

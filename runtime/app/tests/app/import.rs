@@ -166,7 +166,8 @@ async fn a_table_is_read_as_it_was_saved() {
     let site = Site::start().await;
     assert!(site.import("name, id, balance, born\n\"a, b\", 2, 1.50, 2024-03-04\n", "--kind customer"));
     assert!(site.import("id,name\r3,\"two\nlines\"\r4,\"CR\rinside\"\r", "--kind customer"));
-    assert!(site.import("id\tname\n5\tC:\\\\new\n", "--kind customer"));
+    assert!(!site.import("id\tname\n5\tC:\\\\new\n", "--kind customer"));
+    assert!(site.import("id\tname\n5\tC:\\\\new\n", "--kind customer --plain"));
     assert!(site.import("id\tname\n6\t\"C:\\\\new\"\\n\n", "--kind customer --postgres-text"));
     let names = json!(["a, b", "two\nlines", "CR\rinside", "C:\\\\new", "\"C:\\new\"\n"]);
     assert_eq!(site.column("customer", "name"), names);

@@ -122,6 +122,34 @@ fn an_export_that_is_killed_during_its_backup_leaves_no_copy_of_it() {
 }
 
 #[test]
+fn a_file_that_may_have_the_text_format_of_postgresql_needs_its_format_named() {
+    let site = Site::new();
+    let (table, lines) = ("import file --kind stock --check", "import file --check");
+    let line = |id: &str| format!(r#"{{"kind":"stock","id":"{id}","state":{{"pieces":1,"price":1}}}}"#);
+    for (file, command) in [
+        ("id\tpieces\na\\nb\t1\n", table),
+        ("id\tpieces\n\"a\\nb\"\t1\n", table),
+        ("id\tpieces\tprice\na\t1\t\\N\n", table),
+        ("id,pieces\na\\\\b,1\n", table),
+        ("id|pieces\na\\tb|1\n", table),
+        (line(r"a\\\\b").as_str(), lines),
+    ] {
+        fs::write(site.path("file"), file).unwrap();
+        site.refuses(command, "give --postgres-text if COPY has written this file without CSV, or --plain");
+        assert_eq!(site.json(&format!("{command} --plain"))["checked"], 1, "{file}");
+    }
+    for (file, command) in [
+        ("id\tpieces\nC:\\Users\\new\t1\n", table),
+        ("id,pieces\n\"a\\nb\",1\n", table),
+        ("id,pieces,price\na,1,\\N\n", table),
+        (line(r"C:\\Users").as_str(), lines),
+    ] {
+        fs::write(site.path("file"), file).unwrap();
+        assert_eq!(site.json(command)["checked"], 1, "{file}");
+    }
+}
+
+#[test]
 fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
     let (site, check) = (Site::new(), "import file --kind stock --check");
     let save = |bytes: &[u8]| fs::write(site.path("file"), bytes).unwrap();
@@ -140,14 +168,6 @@ fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
             save(&Vec::from_iter(table.encode_utf16().skip(skipped).flat_map(order)));
             assert_eq!(site.json(check)["checked"], 2);
         }
-    }
-    for (file, command) in [
-        ("id\tpieces\na\\nb\t1\n", check),
-        (r#"{"kind":"stock","id":"a\\nb","state":{}}"#, "import file --check"),
-    ] {
-        save(file.as_bytes());
-        let said = String::from_utf8(site.run(command, Stdio::null()).stderr).unwrap();
-        assert!(said.contains("give --postgres-text"), "{said}");
     }
     let refuses = |bytes: &[u8], command: &str, cause: &str| {
         save(bytes);
