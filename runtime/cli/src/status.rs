@@ -331,7 +331,8 @@ fn troubles(answers: &[Answered]) -> String {
     for status in answers.iter().flat_map(Answered::map) {
         for aside in &status.set_aside {
             let (node, aside) = (&status.node, printable(aside));
-            let advice = "once no problem is listed, you can delete it and any snapshots/*.damaged-N";
+            let advice =
+                "once no problem but a failed purge is listed, delete it and any snapshots/*.damaged-N";
             troubles.push_str(&format!("{node}: a damaged log is kept in {aside}: {advice}\n"));
         }
     }

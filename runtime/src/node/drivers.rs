@@ -18,7 +18,7 @@ use crate::node::config::RaftConfig;
 use crate::node::liveness::NodeLiveness;
 use crate::storage::{
     DamagedLog, Disk, Keys, KeysOptions, Log, LogOptions, OpenError, OpenKeys, OpenReport, OpenStore,
-    SetAside, SimDisk, Store, StoreFailure, WriteFault,
+    SetAside, SimDisk, Store, StoreFailure, WriteFault, damaged_files,
 };
 use crate::telemetry::Metrics;
 use tokio::sync::{OnceCell, oneshot};
@@ -194,6 +194,14 @@ impl Drivers {
     /// Where damaged logs are kept, relative to the node's directory.
     pub(crate) fn set_aside(&self) -> impl Iterator<Item = &Path> {
         self.set_aside.iter().map(PathBuf::as_path)
+    }
+
+    /// The files and folders `*.damaged-N` that the disk has now. `None` after the node's end.
+    pub(crate) async fn damaged_files(&self) -> Option<std::io::Result<Vec<PathBuf>>> {
+        let disk = self.disk.clone();
+        let (done, listed) = oneshot::channel();
+        self.store.snapshots().submit(move || drop(done.send(damaged_files(&*disk))));
+        listed.await.ok()
     }
 
     pub(crate) const fn store(&self) -> &Store {

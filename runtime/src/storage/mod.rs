@@ -4,6 +4,7 @@
 //! parts.
 
 mod backup;
+mod damaged_files;
 mod disk;
 mod incarnation;
 mod keys;
@@ -30,6 +31,7 @@ pub(crate) use backup::{ArchiveEncoder, SectionHeader, is_segment, put_segment_r
 pub use backup::{BackupFault, BackupHeader, BackupReader, write_backup};
 #[doc(hidden)]
 pub use backup::{GroupMark, LogMarks, SegmentHeader, SegmentReader};
+pub(crate) use damaged_files::damaged_files;
 pub use disk::{Disk, DiskFile};
 pub(crate) use incarnation::next_incarnation;
 pub use keys::{

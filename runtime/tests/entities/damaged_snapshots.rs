@@ -110,6 +110,8 @@ fn damage_is_reported_never_served_and_repaired_from_a_replica() {
         assert!(world.node(&damaged).failed().now_or_never().is_none());
         assert!(!has_problem(&world, &damaged, "is damaged").await);
         assert_eq!(files(&world, &damaged, "damaged-1").len(), 1);
+        let report = world.entities().purge_disks(None, TIMEOUT).await.unwrap();
+        assert!(report.failed.len() == 1 && report.failed[0].contains(".damaged-1"), "{report:?}");
         model.check(&world).await;
     });
 }

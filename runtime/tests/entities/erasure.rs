@@ -150,6 +150,26 @@ fn a_purge_clears_every_file_and_keeps_other_entities() {
 
 #[test]
 #[ignore = "slow"]
+fn a_purge_fails_and_names_damaged_files_until_they_are_deleted() {
+    with_persons(DAY, async |world| {
+        person(&world, "gone").leave().await.unwrap();
+        let disk = world.disk("b").inner.clone();
+        let paths = ["keys.damaged-2", "log.damaged-1", "snapshots/000000000000000a.damaged-1"];
+        for path in paths {
+            disk.open(Path::new(path), true).unwrap().write_at(0, SECRET.as_bytes()).unwrap();
+        }
+        let report = world.entities().purge_disks(None, TIMEOUT).await.unwrap();
+        assert!(report.purged == ["a", "c"] && report.failed[0].ends_with(&paths.join(", ")), "{report:?}");
+        for path in paths {
+            disk.remove(Path::new(path)).unwrap();
+        }
+        purge(&world).await;
+        assert_eq!(traces(&world), [""; 0]);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
 fn hosts_purge_by_themselves_also_one_that_was_down() {
     with_persons(Duration::from_secs(10), async |world| {
         fill(&world, "gone", SECRET).await;

@@ -2,6 +2,7 @@
 //!
 //! It covers all shards, because the log of one has the messages that it sent to the entities of others.
 
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -31,12 +32,15 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a step may make no progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Maximum number of damaged files that a failure names.
+const NAMED_MAX: usize = 16;
 const STOPPED: &str = "the node shuts down";
 
 /// Purges all that it can, and gives the first failure. `copies` are the copies of records that earlier purges have waited for in vain.
 pub(super) async fn purge(pools: &[Arc<LocalReplicas>], copies: &mut Vec<Weak<()>>) -> Result<(), String> {
     let first = pools.first().ok_or(STOPPED)?;
-    let (store, mut failures) = (first.node.drivers().ok_or(STOPPED)?.store(), Vec::new());
+    let drivers = first.node.drivers().ok_or(STOPPED)?;
+    let (store, mut failures) = (drivers.store(), Vec::new());
     let upkeep = first.node.service::<TableUpkeep>().ok_or(STOPPED)?;
     let _awaited = upkeep.awaited.clone();
     sleep(SETTLING).await;
@@ -59,7 +63,22 @@ pub(super) async fn purge(pools: &[Arc<LocalReplicas>], copies: &mut Vec<Weak<()
     if !reaches(keys.retire_segments().await, &|| keys.oldest_segment().boxed()).await {
         failures.push("the keyed store cannot be rewritten: the disk is full or fails".to_owned());
     }
+    // This failure comes last, because a damaged file may be the best copy of a shard that does not run.
+    match drivers.damaged_files().await.ok_or(STOPPED)? {
+        Ok(paths) if paths.is_empty() => {}
+        Ok(paths) => failures.push(damaged_files_failure(&paths)),
+        Err(error) => failures.push(format!("the data directory cannot be listed: {error}")),
+    }
     failures.into_iter().next().map_or(Ok(()), Err)
+}
+
+fn damaged_files_failure(paths: &[PathBuf]) -> String {
+    let mut names: Vec<String> = paths.iter().take(NAMED_MAX).map(|it| it.display().to_string()).collect();
+    if paths.len() > NAMED_MAX {
+        names.push(format!("and {} more", paths.len() - NAMED_MAX));
+    }
+    let names = names.join(", ");
+    format!("a purge cannot rewrite damaged files, so delete these once their repair is done: {names}")
 }
 
 /// Replaces the log and the runs of each shard by a whole snapshot. Gives the failures.
