@@ -26,6 +26,8 @@ TIMEOUTS = {"SYNOD_RAFT_ELECTION_TIMEOUT_MS": "2000", "SYNOD_RAFT_HEARTBEAT_MS":
 HEAD = """#   kubectl delete job {0}-rollout --ignore-not-found
 #   kubectl apply -f deploy/kubernetes/{0}.yaml
 #
+# The cluster takes no backups until the secret {0}-backup names a place for them.
+#
 # docs/operations/kubernetes.md has the further steps. `python3 .ci/kube_check.py --write` generates this file from
 # deploy/helm/examples/{0}.yaml.
 """
@@ -48,6 +50,7 @@ def check_values(box: Sandbox) -> None:
         ("node.image=", "set node.image"),
         ("services.orders.replicas=2", "fewer than its 3 founders"),
         ("voters.count=2", "two voters"),
+        ("backup.logIntervalMs=0", "--set-string"),
         ("restore.newest=true", "needs restore.from"),
         ("restore.at=latest", "needs restore.from"),
         ("restore.from=s3://a/b,restore.at=latest,restore.newest=true", "only one of them"),
@@ -76,6 +79,10 @@ def check_values(box: Sandbox) -> None:
     assert claims and all("Prune=false" in it for it in claims), "Argo CD would delete restored volumes"
     objects = box.run(f"helm template {SHOP} --set backup.logIntervalMs=10000,restore.from=s3://a,restore.at=2026-12-24T19:00:00+01:00")
     assert 'SYNOD_BACKUP_LOG_INTERVAL_MS, value: "10000"' in objects and '"--at","2026-12-24T19:00:00+01:00"' in objects
+    assert 'SYNOD_BACKUP_LOG_INTERVAL_MS, value: "0"' in box.run(f"helm template {SHOP} --set-string backup.logIntervalMs=0")
+    assert "SYNOD_BACKUP_LOG_INTERVAL_MS" not in box.run(f"helm template {SHOP} -f -", "backup: { logIntervalMs: 0 }")
+    for url, has_note in ("", True), ("s3://a", False):
+        assert ("no place for backups" in box.run(f"helm install {SHOP} --dry-run=client --set backup.url={url}")) == has_note
     objects = box.run("helm template shop deploy/helm --set node.image=shop,ipv6=true")
     assert '"[::]:8080"' in objects and "0.0.0.0" not in objects
     box.run(f"helm template {SHOP} --set voters.count=2 --is-upgrade")
@@ -213,7 +220,7 @@ def small_shop(box: Sandbox, plane: ControlPlane, store: Store) -> None:
         call(box, pods, f"POST /{path}")
     box.until("a scheduled backup", lambda: store.keys("first/orders-"))
     token = (box.folder / "shop-keys/operator.token").read_text()
-    box.succeeds(f"synod backup s3://backups/first/unsold.backup --all --addr {voter.host}:8080", **voter.env, SYNOD_TOKEN=token)
+    box.succeeds(f"synod backup s3://backups/first/unsold.backup --addr {voter.host}:8080", **voter.env, SYNOD_TOKEN=token)
     call(box, pods, "POST /orders/checkout/0")
 
     def latest_point() -> float:

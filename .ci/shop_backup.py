@@ -40,8 +40,7 @@ class SavedShop(Shop):
     def __init__(self, box: Sandbox, place: str, interval: float, shards: int) -> None:
         super().__init__(box, consecutive_ports(3)[0], FEW, FEW)
         self.place, self.interval, self.shards = place, interval, shards
-        log = f", log_interval_ms = {interval * 1000:.0f}" if interval else ""
-        box.configure("synod", NODES, f"backup = {{ directory = '{place}'{log} }}")
+        box.configure("synod", NODES, f"backup = {{ directory = '{place}', log_interval_ms = {interval * 1000:.0f} }}")
         self.start_nodes()
         self.post(f"/stock/batch_init/{FEW}/{PLENTY}/1")
         self.post(f"/payment/batch_init/{FEW}/{PLENTY}")

@@ -83,8 +83,8 @@ backup:
   url: ""
   intervalMs: 3600000
   keep: 24
-  # Such as 10000. Also saves the log at this interval, so that a restore loses only seconds. Needs an image of 0.4.0 or later.
-  logIntervalMs: 0
+  # Time between two segments of the continuous backup. Default: that of the nodes, 10000. "0", in quotes, leaves only full backups.
+  logIntervalMs: ""
 
 restore:
   # The URL of one backup. While it is set, jobs fill new volumes and no node runs.

@@ -4,6 +4,8 @@
 #   kubectl delete job shop-rollout --ignore-not-found
 #   kubectl apply -f deploy/kubernetes/shop.yaml
 #
+# The cluster takes no backups until the secret shop-backup names a place for them.
+#
 # docs/operations/kubernetes.md has the further steps. `python3 .ci/kube_check.py --write` generates this file from
 # deploy/helm/examples/shop.yaml.
 ---

@@ -91,8 +91,12 @@ securityContext:
 - { name: SYNOD_MEMBERS_VOTERS, value: {{ include "synod.pods" (list $voters $values.voters.count "") }} }
 - { name: SYNOD_BACKUP_INTERVAL_MS, value: "{{ int64 $values.backup.intervalMs }}" }
 - { name: SYNOD_BACKUP_KEEP, value: "{{ int64 $values.backup.keep }}" }
-{{- with int64 $values.backup.logIntervalMs }}
-- { name: SYNOD_BACKUP_LOG_INTERVAL_MS, value: "{{ . }}" }
+{{- /* The number 0 sets nothing, because --reuse-values brings it from the chart of 0.4.0. Only --set gives an int64. */}}
+{{- if and (kindIs "int64" $values.backup.logIntervalMs) (not $values.backup.logIntervalMs) }}
+{{- fail "to turn the continuous backup off, write --set-string backup.logIntervalMs=0" }}
+{{- end }}
+{{- with $values.backup.logIntervalMs }}
+- { name: SYNOD_BACKUP_LOG_INTERVAL_MS, value: "{{ int64 . }}" }
 {{- end }}
 {{- with $values.backup.url }}
 - { name: SYNOD_BACKUP_DIRECTORY, value: {{ quote . }} }

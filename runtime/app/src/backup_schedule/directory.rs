@@ -320,7 +320,7 @@ mod tests {
         for settings in [
             ScheduleSettings { keep: 1, ..Default::default() },
             ScheduleSettings { interval_ms: 1000, ..Default::default() },
-            ScheduleSettings { log_interval_ms: 1000, ..Default::default() },
+            ScheduleSettings { log_interval_ms: Some(0), ..Default::default() },
             ScheduleSettings { skip: ["entities".to_owned()].into(), ..Default::default() },
         ] {
             let root = tempfile::tempdir().unwrap();

@@ -3,7 +3,7 @@
 //! The names of the files are the only stored state. When a backup is due, a node takes a lock of the cluster, and lists the place again.
 //! So nodes that share a place and their settings write each backup once. Any other node writes its own.
 //!
-//! With `log_interval_ms`, these backups are also the bases of a continuous backup, whose writer is in the crate `synod`.
+//! By default, these backups are also the bases of a continuous backup, whose writer is in the crate `synod`.
 
 mod blocking;
 mod directory;

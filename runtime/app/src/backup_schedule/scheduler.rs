@@ -69,7 +69,7 @@ struct Scheduler {
     delay: Duration,
     /// The uptime at which this node found the lock taken.
     waiting_since: Option<Duration>,
-    /// `None` without `log_interval_ms`.
+    /// `None` if the schedule takes only full backups.
     continuous: Option<Arc<ContinuousBackup>>,
     /// The uptime at which this node last began a base that was not yet due, and the pause after that.
     extra_base: (Duration, Duration),
@@ -343,7 +343,7 @@ fn start_continuous(
     location: &BackupLocation,
     settings: &ScheduleSettings,
 ) -> Option<Arc<ContinuousBackup>> {
-    let interval = settings.is_continuous().then_some(Duration::from_millis(settings.log_interval_ms))?;
+    let interval = settings.log_interval()?;
     let continuous = ContinuousBackup::add_to(node, Arc::new(location.clone()), interval);
     let (writer, node, skip) = (continuous.clone(), node.clone(), settings.skip.clone());
     actix_rt::spawn(async move { writer.run(node, skip).await }.boxed_local());

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use md5::{Digest, Md5};
 use serde::Deserialize;
@@ -12,6 +13,7 @@ use crate::cli::s3::S3Settings;
 pub(crate) const SECTION: &str = "backup";
 /// The listing of a bucket has room for twice as many.
 const SEGMENTS_MAX: u64 = 500_000;
+const DEFAULT_LOG_INTERVAL_MS: u64 = 10_000;
 
 /// The keys, which `docs/reference/configuration-features.md` describes.
 #[derive(Deserialize)]
@@ -20,7 +22,7 @@ pub(super) struct ScheduleSettings {
     pub(super) directory: PathBuf,
     pub(super) interval_ms: u64,
     pub(super) keep: usize,
-    pub(super) log_interval_ms: u64,
+    pub(super) log_interval_ms: Option<u64>,
     pub(super) s3: S3Settings,
     pub(super) skip: BTreeSet<String>,
     pub(super) timeout_ms: u64,
@@ -35,7 +37,7 @@ impl Default for ScheduleSettings {
             directory: PathBuf::new(),
             interval_ms: 3_600_000,
             keep: 24,
-            log_interval_ms: 0,
+            log_interval_ms: None,
             s3: S3Settings::default(),
             skip: BTreeSet::new(),
             timeout_ms: 60_000,
@@ -45,8 +47,24 @@ impl Default for ScheduleSettings {
 }
 
 impl ScheduleSettings {
-    pub(super) fn is_continuous(&self) -> bool {
-        self.log_interval_ms > 0
+    /// The time between two segments. `None` if the schedule takes only full backups.
+    pub(super) fn log_interval(&self) -> Option<Duration> {
+        let interval_ms = self.log_interval_ms.unwrap_or_else(|| self.default_log_interval_ms());
+        (interval_ms > 0).then(|| Duration::from_millis(interval_ms))
+    }
+
+    /// A very long history gets a longer interval. 0 if the other keys allow no segments.
+    fn default_log_interval_ms(&self) -> u64 {
+        let interval_ms = DEFAULT_LOG_INTERVAL_MS.max(self.history_ms().div_ceil(SEGMENTS_MAX));
+        if self.log_flaw(interval_ms).is_none() { interval_ms } else { 0 }
+    }
+
+    fn history_ms(&self) -> u64 {
+        self.interval_ms.saturating_mul(self.keep as u64)
+    }
+
+    fn is_continuous(&self) -> bool {
+        self.log_interval().is_some()
     }
 
     /// Equal for two nodes if a backup of one can stand for that of the other. It is stored in names of files.
@@ -71,13 +89,13 @@ impl ScheduleSettings {
         } else if !(1..=3_600_000).contains(&self.timeout_ms) {
             Some(("backup.timeout_ms", "has to be 1 to 3600000"))
         } else {
-            self.log_flaw().map(|reason| ("backup.log_interval_ms", reason))
+            self.log_flaw(self.log_interval_ms?).map(|reason| ("backup.log_interval_ms", reason))
         }
     }
 
-    fn log_flaw(&self) -> Option<&'static str> {
-        let segments = self.interval_ms.saturating_mul(self.keep as u64).checked_div(self.log_interval_ms)?;
-        if !(1_000..=self.interval_ms).contains(&self.log_interval_ms) {
+    fn log_flaw(&self, log_interval_ms: u64) -> Option<&'static str> {
+        let segments = self.history_ms().checked_div(log_interval_ms)?;
+        if !(1_000..=self.interval_ms).contains(&log_interval_ms) {
             Some("has to be 0, or from 1000 up to backup.interval_ms")
         } else if segments > SEGMENTS_MAX {
             Some("would keep more than 500000 segments: raise it, or lower backup.keep or backup.interval_ms")
@@ -92,6 +110,23 @@ impl ScheduleSettings {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_schedule_is_continuous_wherever_its_other_keys_allow_it() {
+        for (keys, log_interval_ms) in [
+            ("", Some(10_000)),
+            ("interval_ms = 10000", Some(10_000)),
+            ("interval_ms = 86400000\nkeep = 365", Some(63_072)),
+            ("log_interval_ms = 2000", Some(2_000)),
+            ("log_interval_ms = 0", None),
+            ("interval_ms = 9999", None),
+            ("skip = ['entities']", None),
+        ] {
+            let settings: ScheduleSettings = toml::from_str(&format!("directory = 'a'\n{keys}")).unwrap();
+            assert_eq!(settings.flaw(), None, "{keys}");
+            assert_eq!(settings.log_interval(), log_interval_ms.map(Duration::from_millis), "{keys}");
+        }
+    }
 
     #[test]
     fn a_log_interval_has_to_fit_the_schedule() {

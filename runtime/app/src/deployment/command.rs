@@ -17,6 +17,8 @@ use crate::microservice::{GATEWAY_LISTEN_KEY, Microservice};
 
 const OF_NEW_MACHINES: [&str; 7] =
     ["machines", "add", "service", "settings", "port", "http_port", "quic_port"];
+const NO_BACKUPS: &str = "These settings have no place for backups, so the cluster takes none.\n\
+    Set `backup.directory` in the node.toml of each voter, for example to \"s3://BUCKET/PREFIX\".";
 
 /// Writes a folder for each machine of a cluster: settings, certificate, tokens and a unit for systemd.
 ///
@@ -213,6 +215,9 @@ impl DeployCommand {
             let port = if node_file::has_probe(service) { "the same port" } else { "the HTTP API, by HTTPS" };
             instructions
                 .say(format!("A load balancer can probe GET {PROBE_PATH} on {port}, without a token."));
+        }
+        if !inventory.machines.iter().any(node_file::has_backups) {
+            instructions.say(NO_BACKUPS.to_owned());
         }
         Ok(instructions)
     }

@@ -37,6 +37,12 @@ pub(super) fn text(
     Ok(text)
 }
 
+/// Whether the operator's settings give this machine a place for backups.
+pub(super) fn has_backups(machine: &DeployedMachine) -> bool {
+    let settings = parse(&machine.settings, ORIGIN).unwrap_or_default();
+    settings.get("backup").is_some_and(|section| section.get("directory").is_some())
+}
+
 /// Whether the port for clients can answer a probe. A server of the program's own cannot.
 pub(super) fn has_probe(service: &Microservice) -> bool {
     let has_routes = matches!(service.app.server, Some(Server::Routes(_)));

@@ -91,7 +91,8 @@ fn bad_input_gets_one_sentence_and_writes_nothing() {
 fn later_calls_keep_keys_tokens_and_edited_files() {
     let folder = OperatorFolder::new();
     folder.write("settings.toml", "backup.directory = 's3://backups/shop'");
-    folder.deploy(&format!("{THREE} --port 3000 --settings settings.toml"));
+    let said = folder.deploy(&format!("{THREE} --port 3000 --settings settings.toml"));
+    assert!(!said.contains("no place for backups"), "{said}");
     folder.write("deployment/a/node.toml", "edited");
     folder.write("deployment/shop-site.conf", "edited");
     let kept =
@@ -124,7 +125,7 @@ fn later_calls_keep_keys_tokens_and_edited_files() {
 #[test]
 fn services_found_their_own_pools_and_only_the_gateway_is_balanced() {
     let folder = OperatorFolder::new();
-    folder.deploy(&format!("{THREE} --service orders"));
+    assert!(folder.deploy(&format!("{THREE} --service orders")).contains("no place for backups"));
     folder.deploy("--add --service stock d=192.0.2.4");
     folder.deploy("--add --service gateway e=192.0.2.5");
     folder.deploy("--add --service stock f=192.0.2.6");
