@@ -65,10 +65,10 @@ def broken_uploads(box: Sandbox, store: Store, backup: str) -> None:
         (COMPLETION, ["200"] * 3, "Injected"),
     ]:
         Proxy.faults = {pattern: faults}
-        box.refuses(f"{backup} --all s3://backups/all", cause)
+        box.refuses(f"{backup} s3://backups/all", cause)
         assert store.keys("all") == store.keys("all", "uploads=") == []
     Proxy.faults = {"partNumber=2": ["400 RequestTimeout", "answer lost"], COMPLETION: ["answer lost", "400 NotImplemented"]}
-    taken = json.loads(box.run(f"{backup} --all --json s3://backups/all"))
+    taken = json.loads(box.run(f"{backup} --json s3://backups/all"))
     assert taken["complete"] and not any(Proxy.faults.values())
     box.refuses(f"{backup} s3://backups/all", "it is there already")
     # As if the object appeared during the upload.
@@ -86,7 +86,7 @@ def commands(box: Sandbox, store: Store) -> None:
         box.until("a write", lambda: request(node, f"PUT /kv/{key}", value)[0] // 100 == 2)
     broken_uploads(box, store, backup)
     box.kill("a")
-    box.run("synod backup s3://backups/stopped --config a.toml")
+    box.run("synod backup s3://backups/stopped --map --config a.toml")
     store.ask("PUT", "half", body=store.ask("GET", "all")[1][:100_000])
     (box.folder / "keys").write_text(f"[role]\naws_access_key_id = {KEY_ID}\naws_secret_access_key = {SECRET}\n")
     listed = box.run("synod backup s3://backups --list --json", AWS_ACCESS_KEY_ID="", AWS_SHARED_CREDENTIALS_FILE="keys", AWS_PROFILE="role")
@@ -94,7 +94,7 @@ def commands(box: Sandbox, store: Store) -> None:
     # A founder that cannot read a backup takes no other one.
     Proxy.faults = {"^GET /backups/half": ["403", ""]}
     box.refuses("synod restore --newest s3://backups --config a.toml", "Injected", SYNOD_DIRECTORY="empty")
-    for name in ("all", "stopped", " --newest"):
+    for name in ("all", "stopped --accept-loss", " --newest"):
         shutil.rmtree(box.folder / "a")
         box.refuses("synod restore s3://backups/half --config a.toml", "s3://backups/half: the backup is cut off")
         box.run(f"synod restore s3://backups/{name} --config a.toml")
@@ -125,7 +125,7 @@ def exports(box: Sandbox, store: Store) -> None:
     box.run(f"synod writes close --addr {node}")
     status, _, headers = request(node, "PUT /kv/late", b"1")
     assert (status, headers.get("retry-after")) == (503, "1")
-    box.run(f"shop backup s3://backups/shop --all {at}")
+    box.run(f"shop backup s3://backups/shop {at}")
     box.kill("d")
     export = "shop export --backup s3://backups/shop"
     assert sorted(box.run(f"{export} -").splitlines()) == sorted(lines)
@@ -184,7 +184,7 @@ def schedule(box: Sandbox, store: Store) -> None:
     # These names fill the first page of the node's listing.
     with ThreadPoolExecutor(4) as pool:
         assert set(pool.map(lambda n: store.ask("PUT", f"{first.rsplit('.', 2)[0]}.0{n}")[0], range(1000))) == {200}
-    start(box, "b", section)
+    start(box, "b", section + "log_interval_ms = 0")
     assert box.until("the metric", last) == success
     Proxy.faults = {"": ["503"] * 1000}
     box.until("an outage", lambda: reports("bucket for backups is unavailable"))

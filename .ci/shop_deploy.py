@@ -180,7 +180,7 @@ def check_rights(box: Sandbox) -> None:
         assert request(api, "PUT /kv/a", b"1", monitor, tls)[0] == 403
         copied = "".join(it.read_text() for it in (box.folder / address).glob("node-?/*"))
         assert copied.count("BEGIN PRIVATE KEY") == 1 and not any(it in copied for it in secrets)
-    box.succeeds(as_operator("synod backup shop.backup --all"))
+    box.succeeds(as_operator("synod backup shop.backup"))
     box.succeeds(as_operator("shop check"))
     box.run(f"scp -rp deployment/node-2 root@{NODES[0]}:")
     box.refuses(f"ssh root@{NODES[0]} sh node-2/install.sh", "is not overwritten")

@@ -168,11 +168,11 @@ fn a_restore_fills_a_new_volume_after_however_many_attempts_and_no_directory_wit
                     builder(&authority, "a").directory(&volume).start().await.err().expect("it is half");
                 assert!(refused.to_string().contains("run `synod restore` again"), "{refused}");
             }
-            config.has_room_for_restore().expect("there is room");
+            config.begin_restore().expect("there is room");
             let given_up = restored(&config, &file).await.expect("a directory");
             assert_eq!(names(&volume), ["lost+found", "restoring"]);
             drop(given_up);
-            assert_eq!(names(&volume), ["lost+found"]);
+            assert_eq!(names(&volume.join("restoring")), [""; 0]);
         }
         restored(&config, &file).await.expect("a directory").keep().expect("in its place");
         assert_eq!(names(&volume), ["log", "lost+found", "snapshots"]);
@@ -184,7 +184,7 @@ fn a_restore_fills_a_new_volume_after_however_many_attempts_and_no_directory_wit
         for directory in ["volume", "notes", "old"] {
             let before = names(&root.path().join(directory));
             let config = self::config(root.path(), directory);
-            assert!(matches!(config.has_room_for_restore(), Err(RestingFault::Occupied { .. })));
+            assert!(matches!(config.begin_restore(), Err(RestingFault::Occupied { .. })));
             assert!(matches!(restored(&config, &file).await, Err(RestingFault::Occupied { .. })));
             assert_eq!(names(&root.path().join(directory)), before);
         }
@@ -192,21 +192,26 @@ fn a_restore_fills_a_new_volume_after_however_many_attempts_and_no_directory_wit
 }
 
 #[test]
-fn no_node_starts_where_a_restore_into_an_absent_directory_was_killed() {
+fn no_node_starts_where_a_restore_into_an_absent_directory_has_failed_or_was_killed() {
     run(async {
         let (authority, root) = (authority(), tempfile::tempdir().expect("a directory"));
         let (file, config) = (backed_up(&authority, root.path()).await, config(root.path(), "data"));
         let [data, saved] = ["data", "saved"].map(|name| root.path().join(name));
+        let is_refused = async || {
+            let refused = builder(&authority, "a").directory(&data).start().await.err().expect("it is half");
+            assert!(refused.to_string().contains("run `synod restore` again"), "{refused}");
+        };
+        config.begin_restore().expect("there is room");
+        is_refused().await;
         drop(restored(&config, &file).await.expect("a directory"));
-        assert!(!data.exists());
+        is_refused().await;
 
         // A process that is killed cleans nothing up.
         let killed = restored(&config, &file).await.expect("a directory");
         fs::rename(&data, &saved).expect("the restore has made it");
         drop(killed);
         fs::rename(&saved, &data).expect("it is back");
-        let refused = builder(&authority, "a").directory(&data).start().await.err().expect("it is half");
-        assert!(refused.to_string().contains("run `synod restore` again"), "{refused}");
+        is_refused().await;
         restored(&config, &file).await.expect("a directory").keep().expect("in its place");
         goes_on(&authority, &data).await;
     });

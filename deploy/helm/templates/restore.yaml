@@ -18,7 +18,7 @@
 {{- if not $.Values.restore.from }}
 {{- with lookup "batch/v1" "Job" $.Release.Namespace (printf "restore-%s" $pod) }}
 {{- if not .status.succeeded }}
-{{- fail (printf "the job restore-%s has not succeeded, so its node would start empty: wait for it, or read its log" $pod) }}
+{{- fail (printf "the job restore-%s has not succeeded, so its node has no data: wait for it, or read its log" $pod) }}
 {{- end }}
 {{- end }}
 {{- else }}
@@ -57,8 +57,9 @@ spec:
         - name: restore
           {{- include "synod.container" $it | nindent 10 }}
           args: {{ concat (list "restore" $.Values.restore.from "--partly" "--config" (printf "/etc/synod/config/%s.toml" $it.name)) $args | include "synod.args" }}
+          # Without the secret, the job has to run and fail. That marks the volume, so that no node starts empty on it.
           envFrom:
-            - secretRef: { name: {{ $name }}-backup }
+            - secretRef: { name: {{ $name }}-backup, optional: true }
           env:
             - { name: SYNOD_NODE, value: {{ $pod }} }
             {{- include "synod.env" (dict "root" $ "it" $it) | nindent 12 }}

@@ -126,7 +126,7 @@ pub(crate) fn verify_for_program(
 ) -> Result<(ArchiveContents, Option<PoolKinds>), Failure> {
     let unfit = |reason: &str| Failure::new(format!("{}: {reason}", stored.place.display()));
     let (Description::Cluster(_, contents), _) = stored.verify()? else {
-        return Err(unfit("it has one map and no entities: take a backup with --all"));
+        return Err(unfit("it has one map and no entities: take a backup of the whole cluster"));
     };
     let Some(kinds) = app.program.kinds.clone() else { return Ok((contents, None)) };
     let pool = app.program.pool.as_ref().map_or("default", |it| it.name);

@@ -256,9 +256,15 @@ mod tests {
             accepts("a backup d --at latest f --accept-loss")
                 && accepts("a restore d --at latest --config f")
         );
-        for rest in
-            ["--at latest", "f", "f --all", "f --list", "--accept-loss --all", "--at latest f --check"]
-        {
+        for rest in [
+            "--at latest",
+            "f",
+            "f --all",
+            "f --map",
+            "f --list",
+            "--accept-loss --all",
+            "--at latest f --check",
+        ] {
             assert!(!accepts(&format!("a backup d {rest}")), "{rest}");
         }
         assert!(accepts("a recover --shards --addr 127.0.0.1:1"));

@@ -48,10 +48,10 @@ pub(crate) fn open_copy(
         }
         let restore = RestoreCommand::of(backup, places.iter().map(Place::config).collect());
         if let Err(failure) = restore.skipping(sections).run(form) {
-            for place in places.iter().filter(|it| !it.data().exists()) {
-                let _ = fs::remove_file(mark_of(&place.data()));
-            }
-            if places.iter().all(|it| !it.data().exists()) {
+            if remove_data(places).is_ok() {
+                for place in places {
+                    let _ = fs::remove_file(mark_of(&place.data()));
+                }
                 let _ = fs::remove_file(&unfinished);
             }
             return Err(failure);
@@ -78,10 +78,15 @@ fn begin_anew(unfinished: &Path, places: &[Place]) -> Result<File, Failure> {
     if matches!(file.try_lock(), Err(TryLockError::WouldBlock)) || !unfinished.exists() {
         return Err(Failure::new("--copy-of: another command is making a copy in this --dir"));
     }
+    remove_data(places)?;
+    Ok(file)
+}
+
+fn remove_data(places: &[Place]) -> Result<(), Failure> {
     for data in places.iter().map(Place::data).filter(|data| data.exists()) {
         fs::remove_dir_all(&data).map_err(|error| Failure::at(&data, "remove it", error))?;
     }
-    Ok(file)
+    Ok(())
 }
 
 /// Refuses options and variables that would connect a copy to its original. A shell may still have those of production.

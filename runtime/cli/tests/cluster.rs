@@ -281,11 +281,14 @@ fn a_group_is_made_by_one_command_used_at_every_node_and_there_after_a_restart_u
     assert!(!found && said.contains("there is no group orders"), "{said}");
 
     (0..3).for_each(|place| cluster.kill(place));
-    let mut restore = vec!["restore".to_owned(), resting];
+    let mut restore = vec!["restore".to_owned(), resting, "--accept-loss".to_owned()];
     for name in NAMES {
         fs::remove_dir_all(cluster.root.path().join(name)).unwrap();
         restore.extend(["--config".to_owned(), format!("{}/{name}.toml", cluster.root.path().display())]);
     }
+    let unasked = restore.iter().filter(|word| *word != "--accept-loss");
+    let refusal = Command::new(BINARY).args(unasked).output().unwrap().stderr;
+    assert!(String::from_utf8(refusal).unwrap().contains("lacks the cluster's first map"));
     synod(&restore.iter().map(String::as_str).collect::<Vec<_>>());
     (0..3).for_each(|place| cluster.begin(place));
     assert_eq!(at(&first, &["kv", "get", "k"]), (true, "v".to_owned()), "the group's map is the first one");
@@ -427,7 +430,8 @@ fn backups_list_the_present_members(cluster: &mut Cluster) {
     let root = cluster.root.path().to_owned();
     let members = |file: &str, source: [&str; 2]| {
         let mut command = Command::new(BINARY);
-        let output = command.args(["backup", "--json"]).arg(root.join(file)).args(source).output().unwrap();
+        let output =
+            command.args(["backup", "--map", "--json"]).arg(root.join(file)).args(source).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         serde_json::from_slice::<Value>(&output.stdout).unwrap()["members"].clone()
     };

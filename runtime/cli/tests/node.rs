@@ -163,7 +163,7 @@ fn the_file_of_a_node_with_stores_serves_for_a_backup_of_its_directory() {
     assert_eq!(node.put(), Some(201));
     drop(node);
     let mut backup = Command::new(BINARY);
-    backup.args(["backup", "a.backup", "--config", "node.toml"]).current_dir(directory.path());
+    backup.args(["backup", "a.backup", "--map", "--config", "node.toml"]).current_dir(directory.path());
     let output = backup.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
@@ -241,7 +241,12 @@ fn a_variable_that_is_named_almost_like_a_key_is_refused_and_those_of_others_are
     let set = |variable: &str, value: &[u8]| {
         let backup = directory.path().join("kv.backup");
         let mut command = Command::new(BINARY);
-        command.arg("backup").arg(backup).arg("--config").arg(&file).env(variable, OsStr::from_bytes(value));
+        command
+            .args(["backup", "--map"])
+            .arg(backup)
+            .arg("--config")
+            .arg(&file)
+            .env(variable, OsStr::from_bytes(value));
         String::from_utf8(command.output().unwrap().stderr).unwrap()
     };
     let said = |variable: &str| set(variable, b"nobody");

@@ -51,7 +51,7 @@ fn a_cluster_of_dea9174_holds_what_it_held() {
     // The session was stored with a time to live.
     assert_eq!(cluster.redis(0, &["GET", "a-session"]), "kept");
     assert!(cluster.redis(0, &["TTL", "a-session"])[1..].parse::<i64>().unwrap() > 0);
-    assert!(run(root, BINARY, &["backup", "--check", "map.backup"]).contains("whole"));
+    assert!(run(root, BINARY, &["backup", "--check", "--map", "map.backup"]).contains("whole"));
 
     let version = env!("CARGO_PKG_VERSION");
     until("four members announce the present version", || {

@@ -105,21 +105,19 @@ impl NodeConfig {
         }
     }
 
-    /// Whether a restore can make this node's directory: there is no data, and it can be written.
+    /// Checks that this node's directory has no data, and marks it. The node then refuses to start until a restore is [kept](Restored::keep).
     ///
     /// # Errors
-    /// [`RestingFault`]; nothing was changed.
-    pub fn has_room_for_restore(&self) -> Result<(), RestingFault> {
-        let room = Restored::at(&self.directory)?;
-        RealDisk::new(&room.draft).map_err(refused("use", &room.draft))?;
-        Ok(())
+    /// [`RestingFault`] if the directory has data, cannot be written, or is in use by another restore.
+    pub fn begin_restore(&self) -> Result<(), RestingFault> {
+        Restored::at(&self.directory).map(drop)
     }
 
     /// Makes a directory by which this node starts as a member of a new group that runs `service` with the backup's state: `members.voters` vote, or this node and its
     /// peers if nobody is named.
     ///
     /// # Errors
-    /// [`RestingFault`]; nothing is left.
+    /// [`RestingFault`]; only the mark of [`NodeConfig::begin_restore`] is left.
     pub async fn restore<R: Read + Send + 'static>(
         &self,
         service: &str,
@@ -137,7 +135,7 @@ impl NodeConfig {
     /// The voters are those of [`NodeConfig::restore`]. A node with `join` and without voters gets the parts of its services, and no map.
     ///
     /// # Errors
-    /// [`RestingFault`]; nothing is left.
+    /// [`RestingFault`]; only the mark of [`NodeConfig::begin_restore`] is left.
     #[boxed(local)]
     pub async fn restore_cluster(
         &self,

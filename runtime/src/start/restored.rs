@@ -1,7 +1,7 @@
 //! A node's directory that a restore is making.
 //!
 //! It is made in the folder `restoring` inside its place, which may be a volume, and its parts are moved up when it is whole and durable.
-//! No node starts beside that folder without a log, so an interruption never looks like a first start.
+//! No node starts beside that folder without a log, and it stays until a restore succeeds. So a failure never looks like a first start.
 
 use std::fs::{self, File};
 use std::io;
@@ -14,13 +14,11 @@ use crate::storage::{Disk, OpenError, RESTORING, RealDisk};
 pub(super) const LOG: &str = "log";
 const SNAPSHOTS: &str = "snapshots";
 
-/// A directory that is whole and not yet in its place. Dropped before it is kept, it leaves nothing.
+/// A directory that is whole and not yet in its place. Dropped before it is kept, it leaves the empty folder `restoring`.
 #[derive(Debug)]
 pub struct Restored {
     place: PathBuf,
     pub(super) draft: PathBuf,
-    /// Whether the place was absent before.
-    is_new: bool,
     /// Once it is whole: no other restore clears it away.
     pub(super) claim: Option<RealDisk>,
     pub(super) ring_stores: Vec<(String, usize)>,
@@ -29,26 +27,18 @@ pub struct Restored {
 impl Restored {
     /// Room for a directory that is to be at `place`, where no data is. What an interrupted attempt has left goes.
     pub(super) fn at(place: &Path) -> Result<Self, RestingFault> {
-        let (is_new, draft) = (!is_vacant_directory(place)?, place.join(RESTORING));
-        let left = if is_new {
-            // Earlier releases worked beside an absent directory.
-            let mut name = place.file_name().unwrap_or_default().to_owned();
-            name.push(".restoring");
-            place.with_file_name(name)
-        } else {
-            draft.clone()
-        };
-        if left.exists() {
-            // Another process may be restoring there.
-            let claim = claim(&left)?;
-            if is_half_in_place(place) {
-                let snapshots = place.join(SNAPSHOTS);
-                fs::remove_dir_all(&snapshots).map_err(refused("remove", &snapshots))?;
-            }
-            fs::remove_dir_all(&left).map_err(refused("remove", &left))?;
-            drop(claim);
+        let draft = place.join(RESTORING);
+        if !is_vacant_directory(place)? {
+            remove_earlier_draft(place)?;
         }
-        Ok(Self { place: place.to_owned(), draft, is_new, claim: None, ring_stores: Vec::new() })
+        // This creates the folder. Another process may be restoring there.
+        let _claim = claim(&draft)?;
+        if is_half_in_place(place) {
+            let snapshots = place.join(SNAPSHOTS);
+            fs::remove_dir_all(&snapshots).map_err(refused("remove", &snapshots))?;
+        }
+        clear(&draft).map_err(refused("clear", &draft))?;
+        Ok(Self { place: place.to_owned(), draft, claim: None, ring_stores: Vec::new() })
     }
 
     /// The name and N of each store with a ring. Empty for a node without a vote.
@@ -65,7 +55,10 @@ impl Restored {
     pub fn keep(self) -> Result<(), RestingFault> {
         is_vacant_directory(&self.place)?;
         // No node begins beside what is left here unless it has a log, which therefore comes last.
-        self.move_in(SNAPSHOTS).and_then(|()| self.move_in(LOG)).inspect_err(|_| self.move_out())
+        self.move_in(SNAPSHOTS).and_then(|()| self.move_in(LOG)).inspect_err(|_| self.move_out())?;
+        // Beside a log, the folder stops no node.
+        let _ = fs::remove_dir_all(&self.draft);
+        Ok(())
     }
 
     /// Puts one of the directories in its place, durably.
@@ -86,13 +79,34 @@ impl Restored {
 
 impl Drop for Restored {
     fn drop(&mut self) {
-        // It was kept, or never made.
-        let _ = fs::remove_dir_all(&self.draft);
-        if self.is_new {
-            // This fails if it was kept.
-            let _ = fs::remove_dir(&self.place);
+        // The folder is gone if it was kept.
+        let _ = clear(&self.draft);
+    }
+}
+
+/// Earlier releases worked beside an absent directory.
+fn remove_earlier_draft(place: &Path) -> Result<(), RestingFault> {
+    let mut name = place.file_name().unwrap_or_default().to_owned();
+    name.push(".restoring");
+    let draft = place.with_file_name(name);
+    if !draft.exists() {
+        return Ok(());
+    }
+    let _claim = claim(&draft)?;
+    fs::remove_dir_all(&draft).map_err(refused("remove", &draft))
+}
+
+/// Removes the contents of a folder. The folder itself exists at every moment.
+fn clear(folder: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        if path.is_dir() {
+            fs::remove_dir_all(path)?;
+        } else {
+            fs::remove_file(path)?;
         }
     }
+    Ok(())
 }
 
 /// Whether there is a directory, which then holds nothing but what belongs to a volume, or what an interrupted restore has left.

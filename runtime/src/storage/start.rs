@@ -165,14 +165,14 @@ fn refuse_damage(found: &SnapshotSurvey, except: &BTreeSet<MachineId>) -> Result
     damage.map_or(Ok(()), |(_, fault)| Err(open_error(fault.clone())))
 }
 
-/// Does not begin empty where a restore was to put a state and was interrupted: the log is what it puts in place last.
+/// Does not begin empty where a restore was to put a state and has not finished: the log is what it puts in place last.
 fn refuse_half(disk: &dyn Disk) -> Result<(), OpenError> {
     let root = Path::new("");
     let failed = |operation, path: &Path, source| OpenError::Io { operation, path: path.to_owned(), source };
     let names = disk.list(root).map_err(|source| failed("list", root, source))?;
     let has = |name: &str| names.iter().any(|found| found.as_os_str() == name);
     if has(RESTORING) && !has("log") {
-        let what = "a restore was interrupted; run `synod restore` again, or remove this directory to begin without data";
+        let what = "a restore has failed or was interrupted; run `synod restore` again, or remove this directory to begin without data";
         return Err(failed("start beside it", Path::new(RESTORING), io::Error::other(what)));
     }
     Ok(())

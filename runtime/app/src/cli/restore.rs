@@ -25,7 +25,7 @@ const SMALL_BYTES: u64 = 16 << 20;
 /// Creates the data directories of a new cluster from a backup.
 ///
 /// The directories must be absent or empty. Give the configuration files of all voters, and of the nodes that join and found
-/// entities or services. Start the nodes after the command has ended.
+/// entities or services. Start the nodes after the command has ended. If it fails, they refuse to start until you repeat it.
 ///
 /// The backup includes leases and the answers to recent requests. If a client retries a write that the backup contains, it does
 /// not take effect again.
@@ -67,7 +67,7 @@ pub struct RestoreCommand {
     stayed_closed: bool,
     /// Divide a backup that was taken without `synod writes close`, and lose later writes. Or restore that of a
     /// copy for trying, which drops reminders. Or restore a point at which some parts stay as old as the last full backup.
-    /// Or restore a backup that lacks damaged data.
+    /// Or restore a backup that lacks damaged data, or one map of a cluster that had other data.
     #[arg(long)]
     accept_loss: bool,
     #[arg(skip)]
@@ -89,13 +89,15 @@ impl RestoreCommand {
     /// Does it.
     ///
     /// # Errors
-    /// One sentence on what is wrong with the backup, a node file or a directory; every directory is as it was then, or whole.
+    /// One sentence on what is wrong with the backup, a node file or a directory; a directory that had no data is then whole,
+    /// or marked as unfinished.
     pub fn run(self, form: Form) -> Result<(), Failure> {
         self.run_with_machines(&[], form)
     }
 
     /// As [`run`](Self::run), in a program whose services declare these state machines.
     pub(crate) fn run_with_machines(self, machines: &[&ProgramMachines], form: Form) -> Result<(), Failure> {
+        self.mark_directories();
         let is_pipe = fs::metadata(&self.file).is_ok_and(|file| file.file_type().is_fifo());
         if is_pipe || (self.file == Path::new(STANDARD_STREAM) && !self.file.exists()) {
             let rule = "a restore verifies the whole backup before it writes, so save it to a file first";
@@ -103,7 +105,7 @@ impl RestoreCommand {
         }
         let stored = self.choose(machines)?;
         let (file, nodes) = (stored.place.as_path(), self.nodes(Some(&stored))?);
-        if let Some(fault) = nodes.iter().find_map(|node| node.has_room_for_restore().err()) {
+        if let Some(fault) = nodes.iter().find_map(|node| node.begin_restore().err()) {
             // What is wrong with the backup is told first where it takes no time to find out.
             if fs::metadata(file).is_ok_and(|file| file.len() <= SMALL_BYTES) {
                 stored.verify()?;
@@ -130,6 +132,16 @@ impl RestoreCommand {
         Ok(())
     }
 
+    /// Keeps the nodes from starting empty, whichever later step fails.
+    fn mark_directories(&self) {
+        for path in &self.config {
+            if let Ok(node) = NodeConfig::from_file_skipping(&self.sections, path, &[]) {
+                // The later steps report the faults of files and directories, in the order that helps most.
+                let _ = node.begin_restore();
+            }
+        }
+    }
+
     /// The named backup, or that which --newest or --at finds.
     fn choose<'a>(&'a self, machines: &'a [&'a ProgramMachines]) -> Result<StoredBackup<'a>, Failure> {
         let config = self.config.first().map(PathBuf::as_path);
@@ -146,7 +158,7 @@ impl RestoreCommand {
             PointReader { location, config, machines, skip: &self.skip, accepts_loss: self.accept_loss };
         // A fold takes long, so mistakes in the files and directories are told first.
         let nodes = self.nodes(None)?;
-        nodes.iter().try_for_each(NodeConfig::has_room_for_restore).map_err(Failure::of)?;
+        nodes.iter().try_for_each(NodeConfig::begin_restore).map_err(Failure::of)?;
         let cluster = nodes.first().map_or("", |node| node.cluster.as_str());
         match self.at {
             Some(at) => point_for_cluster(&points, at.time_ms(), cluster),

@@ -79,12 +79,12 @@ fn when_a_node_dies_in_the_middle_the_next_one_gives_a_backup_of_its_own() {
         let place = Place::new();
         let file = place.file();
         let addresses = [&dying, &silent, &alive].map(|node| node.address.clone()).join(",");
-        run(&[file.to_str().unwrap(), "--addr", &addresses]).unwrap();
+        run(&[file.to_str().unwrap(), "--map", "--addr", &addresses]).unwrap();
         assert_eq!(std::fs::read(&file).unwrap(), bytes);
         assert_eq!(place.names(), ["a.backup"]);
         assert_eq!((dying.asked().len(), alive.asked().len()), (1, 1));
-        run(&[file.to_str().unwrap(), "--check"]).unwrap();
-        let again = run(&[file.to_str().unwrap(), "--addr", &addresses]).unwrap_err();
+        run(&[file.to_str().unwrap(), "--map", "--check"]).unwrap();
+        let again = run(&[file.to_str().unwrap(), "--map", "--addr", &addresses]).unwrap_err();
         assert!(
             again.ends_with("a.backup: it is there already, and this command replaces nothing"),
             "{again}"
@@ -100,7 +100,8 @@ fn what_does_not_verify_is_no_backup_and_leaves_no_file() {
         let node = FakeNode::start(move |_| FakeReply::Answer(200, Vec::new(), damaged.clone()));
         let place = Place::new();
         let refusal =
-            run(&[place.file().to_str().unwrap(), "--addr", &node.address, "--timeout", "1"]).unwrap_err();
+            run(&[place.file().to_str().unwrap(), "--map", "--addr", &node.address, "--timeout", "1"])
+                .unwrap_err();
         assert!(refusal.contains("the backup is damaged: chunk 1"), "{refusal}");
         assert!(place.names().is_empty());
     });
@@ -124,7 +125,8 @@ fn a_node_is_told_to_take_no_longer_than_the_command_may() {
         FakeReply::Answer(503, Vec::new(), br#"{"error":"no leader is known"}"#.to_vec())
     });
     let file = place.file();
-    let refusal = run(&[file.to_str().unwrap(), "--addr", &node.address, "--timeout", "0.5"]).unwrap_err();
+    let refusal =
+        run(&[file.to_str().unwrap(), "--map", "--addr", &node.address, "--timeout", "0.5"]).unwrap_err();
     assert!(refusal.contains("no leader is known"), "{refusal}");
     for asked in node.asked() {
         let told = asked.header("synod-timeout-ms").and_then(|told| told.parse::<u64>().ok());
@@ -144,8 +146,7 @@ fn a_node_of_an_earlier_release_gives_no_map_in_place_of_everything() {
         let confused = FakeNode::start(|_| FakeReply::Answer(200, Vec::new(), whole()));
         let place = Place::new();
         for (node, cause) in [(old, "upgrade the node"), (confused, "no backup of a whole cluster")] {
-            let refusal =
-                run(&[place.file().to_str().unwrap(), "--all", "--addr", &node.address]).unwrap_err();
+            let refusal = run(&[place.file().to_str().unwrap(), "--addr", &node.address]).unwrap_err();
             assert!(refusal.contains(cause) && place.names().is_empty(), "{refusal}");
         }
     });
@@ -161,7 +162,7 @@ fn a_full_backup_that_breaks_off_begins_again_and_ends_with_the_cause() {
         let failing = FakeNode::start(move |_| FakeReply::Answer(200, Vec::new(), frames.clone()));
         let dying = FakeNode::start(move |_| FakeReply::Cut(cut.clone(), 12));
         let (place, addresses) = (Place::new(), format!("{},{}", failing.address, dying.address));
-        let refusal = run(&[place.file().to_str().unwrap(), "--all", "--addr", &addresses]).unwrap_err();
+        let refusal = run(&[place.file().to_str().unwrap(), "--addr", &addresses]).unwrap_err();
         assert!(refusal.ends_with("cannot back up service/stock") && place.names().is_empty(), "{refusal}");
         assert_eq!((failing.asked().len(), dying.asked().len()), (3, 2));
     });

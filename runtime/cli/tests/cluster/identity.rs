@@ -66,7 +66,7 @@ fn swapped_directories_are_refused_with_both_names_also_those_of_earlier_version
         cluster.begin(0);
         let log = cluster.failure(0);
         assert!(log.contains("it belongs to node-2, and this node is node-1"), "{log}");
-        let (done, said) = cluster.run("backup kv.backup --config node-1.toml");
+        let (done, said) = cluster.run("backup kv.backup --map --config node-1.toml");
         assert!(!done && said.contains("it belongs to node-2, and this node is node-1"), "{said}");
         // Earlier versions wrote neither file.
         fs::remove_file(root.join("node-1").join(label)).unwrap();
@@ -80,7 +80,7 @@ fn swapped_directories_are_refused_with_both_names_also_those_of_earlier_version
 #[ignore = "slow"]
 fn a_backup_restored_into_one_voter_does_not_replace_the_cluster() {
     let (mut cluster, identity) = Cluster::stopped();
-    let (done, said) = cluster.run("backup kv.backup --config node-1.toml");
+    let (done, said) = cluster.run("backup kv.backup --map --config node-1.toml");
     assert!(done && said.contains("not in this backup: entities, registers"), "{said}");
     fs::remove_dir_all(cluster.root.path().join("node-1")).unwrap();
     let file = fs::read_to_string(cluster.root.path().join("node-1.toml")).unwrap();
@@ -90,7 +90,7 @@ fn a_backup_restored_into_one_voter_does_not_replace_the_cluster() {
         .unwrap();
     let (done, said) = cluster.run("restore kv.backup --config typo.toml --partly");
     assert!(!done && said.contains("its node is typo, but its certificate is for node-1"), "{said}");
-    let (done, said) = cluster.run("restore kv.backup --config node-1.toml --partly");
+    let (done, said) = cluster.run("restore kv.backup --config node-1.toml --partly --accept-loss");
     assert!(done && said.contains("Not restored: entities, registers"), "{said}");
     (0..3).for_each(|place| cluster.begin(place));
     cluster.put(&[1, 2], "new");

@@ -181,7 +181,7 @@ fn restore_with_tokens(cluster: &mut Cluster) {
         let sections = "[members]\nvoters = ['node-1', 'node-2']\n[http]\ntokens = 'tokens.toml'\n[registry]\nweight = 2\n";
         cluster.append(place, sections);
         if place == 0 {
-            run(cluster, "backup first.backup --config node-1.toml");
+            run(cluster, "backup first.backup --map --config node-1.toml");
         }
         fs::remove_dir_all(cluster.root.path().join(name)).unwrap();
     }

@@ -71,7 +71,7 @@ pub(crate) fn data(root: &Path) -> Vec<PathBuf> {
 }
 
 pub(crate) fn restore(file: &str, configs: &[String]) -> Vec<String> {
-    let mut arguments = vec!["restore".to_owned(), file.to_owned()];
+    let mut arguments = vec!["restore".to_owned(), file.to_owned(), "--accept-loss".to_owned()];
     for config in configs {
         arguments.extend(["--config".to_owned(), config.clone()]);
     }
@@ -103,7 +103,8 @@ fn a_cluster_goes_on_in_another_one_from_a_backup_taken_while_its_leader_died() 
     let place = victim["node"].as_str().unwrap().trim_start_matches("node-").parse::<usize>().unwrap() - 1;
     addresses.swap(0, place);
     let taking = {
-        let arguments = ["backup", &file, "--json", "--addr", &addresses.join(",")].map(str::to_owned);
+        let arguments =
+            ["backup", &file, "--map", "--json", "--addr", &addresses.join(",")].map(str::to_owned);
         thread::spawn(move || Command::new(BINARY).args(arguments).output().unwrap())
     };
     // As long as it is not whole, its name is longer.
@@ -120,7 +121,7 @@ fn a_cluster_goes_on_in_another_one_from_a_backup_taken_while_its_leader_died() 
     assert_eq!(json(&importing.join().unwrap())["failed"], 0);
     let original = rows(&demo);
     assert_eq!(original.len(), 30_001);
-    let checked = json(&synod(&["backup", &file, "--check", "--json"]));
+    let checked = json(&synod(&["backup", &file, "--map", "--check", "--json"]));
     assert_eq!((&checked["index"], &checked["bytes"]), (&taken["index"], &taken["bytes"]));
 
     refusals(directory.path(), &first, (place + 1) % 3, &file);
@@ -210,7 +211,7 @@ fn refusals(directory: &Path, running: &Path, alive: usize, file: &str) {
     let witnessed: Vec<String> = running.iter().zip(1..).map(witnessed).collect();
     let witness = refused(&strings(&restore(file, &witnessed)));
     assert!(witness.contains("a group is restored without witnesses"), "{witness}");
-    let locked = refused(&["backup", &format!("{file}.2"), "--config", &running[alive]]);
+    let locked = refused(&["backup", &format!("{file}.2"), "--map", "--config", &running[alive]]);
     assert!(locked.contains("in use by another process"), "{locked}");
     let there = refused(&["backup", file]);
     assert!(there.contains("it is there already"), "{there}");
@@ -220,7 +221,7 @@ fn refusals(directory: &Path, running: &Path, alive: usize, file: &str) {
 fn at_rest(directory: &Path, stopped: &Path, rows_then: usize) {
     let file = directory.join("rest.backup").to_str().unwrap().to_owned();
     let configs = configs(stopped);
-    let taken = synod(&["backup", &file, "--json", "--config", &configs[2]]);
+    let taken = synod(&["backup", &file, "--map", "--json", "--config", &configs[2]]);
     assert!(taken.status.success(), "{}", String::from_utf8_lossy(&taken.stderr));
     assert_eq!(json(&taken)["node"], "node-3");
     for place in data(stopped) {

@@ -24,6 +24,7 @@ use crate::state::shutdown::ShutdownSignal;
 
 /// Maximum time without a frame while the node waits for a part.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+const NO_CLUSTER: &str = "this node is no member of a cluster: save its map with `backup --map`";
 
 type Pieces = LocalBoxStream<'static, io::Result<Bytes>>;
 
@@ -37,7 +38,8 @@ pub(crate) async fn get(request: HttpRequest, state: Data<GatewayState>) -> Resu
     options.timeout = deadline.whole();
     let skip = query.text("skip")?.unwrap_or_default();
     options.skip = skip.split_terminator(',').map(str::to_owned).collect();
-    let node = state.first.node().ok_or(Fault::Elsewhere("this node is no member of a cluster"))?;
+    let node =
+        state.first.node().filter(|node| node.cluster().is_ok()).ok_or(Fault::Elsewhere(NO_CLUSTER))?;
     let backup = deadline.wait(node.backup_all(options)).await?.map_err(refusal)?;
     let pieces = stream::try_unfold((backup, state.stopping.clone()), |(mut backup, stopping)| async move {
         let piece = unless_stopping(backup.next(), stopping.clone()).await.map_err(io::Error::other)?;

@@ -44,8 +44,9 @@ pub(crate) use labels::{belongs_to, check_owner, check_stopped, read_identity, w
 #[doc(hidden)]
 pub use leader_drain::LeaderDrainError;
 pub(crate) use local_view::LocalView;
-pub(crate) use recorded_parts::parts_of_overdue;
+pub(crate) use recorded_parts::{lists_parts, parts_of_overdue};
 pub(crate) use repair::state::RepairProgress;
+pub(crate) use rows::PARTS_KEYS;
 pub(crate) use saved_members::remembered_members;
 pub use status::ClusterStatus;
 #[doc(hidden)]

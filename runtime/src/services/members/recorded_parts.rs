@@ -70,6 +70,11 @@ pub(crate) async fn parts_of_overdue(
     Ok(is_current.then_some(parts))
 }
 
+/// Whether the value of such a row has a part before its incarnation.
+pub(crate) fn lists_parts(row: &[u8]) -> bool {
+    decode::<Vec<String>>(row, VALUE_LIMIT).is_ok_and(|row| row.len() > 1)
+}
+
 /// `None` if a service cannot list its parts, as during the program's start.
 async fn own_row(services: Vec<Arc<dyn Service>>, incarnation: u64) -> Option<Vec<String>> {
     let mut row = Vec::new();

@@ -13,6 +13,8 @@ use crate::services::replicated::DEADLINE;
 use crate::services::row_requests::compare_and_set;
 use crate::wire::{Form, decode, encode};
 
+/// The key of a row with a member's parts of a backup goes on with the member's name.
+pub(crate) const PARTS_KEYS: &str = "synod/names/cluster/parts/";
 /// Maximum size of a member, in bytes.
 const ROW_LIMIT: usize = 480;
 /// Maximum number of members, so that one read has all of them and shows one moment.
@@ -76,7 +78,7 @@ pub(crate) async fn delete(map: &Kv, name: &PeerName, before: LogIndex) -> Resul
 
 /// The key of the row that lists a member's parts of a backup.
 pub(crate) fn parts_key(name: &PeerName) -> String {
-    format!("synod/names/cluster/parts/{name}")
+    format!("{PARTS_KEYS}{name}")
 }
 
 fn key(name: &PeerName) -> String {

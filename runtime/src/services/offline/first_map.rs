@@ -6,11 +6,15 @@ use synod_protocols::raft::Restoration;
 
 use crate::address::MachineId;
 use crate::driver::Host;
+use crate::services::entities::PLACEMENT_KEY;
 use crate::services::groups::Listed;
 use crate::services::kv::{Answer, Command, KeyValue, Map, Operation, Query, Range, Txn};
+use crate::services::members::{FOUNDER_KEYS, PARTS_KEYS, lists_parts};
+use crate::services::registers::REGISTER_KEYS;
 use crate::services::replicated::pack;
 use crate::services::rows::prefix_of;
 use crate::services::state_machine::StateMachine;
+use crate::services::state_machines::MACHINE_KEYS;
 use crate::services::stopped_replica::at_rest::Replayed;
 use crate::services::stopped_replica::error::OfflineFault;
 use crate::services::stopped_replica::restore::put;
@@ -71,6 +75,25 @@ pub(super) fn ring_stores(first: &Replayed<Map>) -> Vec<(String, usize)> {
         Some((row.key.strip_prefix(&prefix)?.to_owned(), store.definition.n?))
     };
     rows(first, &prefix).into_iter().filter_map(ring).collect()
+}
+
+/// The kinds of data that the cluster of this first map keeps elsewhere.
+pub(super) fn other_data(first: &Replayed<Map>) -> Vec<&'static str> {
+    let has_rows = |prefix: &str| !rows(first, prefix).is_empty();
+    let stores = prefix_of(STORES).expect("the name is valid and not reserved");
+    let mut kinds = vec![
+        ("entities", has_rows(PLACEMENT_KEY)),
+        ("groups", !groups(first).is_empty()),
+        ("registers", has_rows(REGISTER_KEYS)),
+        ("stores", has_rows(&stores)),
+        ("state machines", has_rows(MACHINE_KEYS) || has_rows(FOUNDER_KEYS)),
+    ];
+    kinds.retain(|(_, exists)| *exists);
+    // Only these rows show Byzantine groups and a program's own services. They also list most of the above.
+    if kinds.is_empty() && rows(first, PARTS_KEYS).iter().any(|row| lists_parts(&row.value)) {
+        return vec!["services"];
+    }
+    kinds.into_iter().map(|(kind, _)| kind).collect()
 }
 
 /// All rows below `prefix`.

@@ -24,7 +24,7 @@ use crate::services::entities::{PoolName, divide_pools, undivided};
 use crate::services::groups::{Listed, is_of_group};
 use crate::services::kv::Map;
 use crate::services::members::IDENTITY_KEY;
-use crate::services::offline::first_map::{change, groups, place, ring_stores, rows};
+use crate::services::offline::first_map::{change, groups, other_data, place, ring_stores, rows};
 use crate::services::replicated::{ReplicaHost, SharedReplica, part_of_service, service_of_part};
 use crate::services::stopped_replica::at_rest::Replayed;
 use crate::services::stopped_replica::restore::{open_state, restoration_of, restore_state};
@@ -48,7 +48,8 @@ pub struct RestoreOptions {
     pub skip: BTreeSet<String>,
     /// New numbers of shards, by the name of the pool. Each is a multiple of the number in the backup. Maximum 4,096.
     pub shards: BTreeMap<String, u32>,
-    /// Whether to divide shards although the old cluster may have acknowledged writes after the backup, and to restore that of a copy for trying.
+    /// Whether to divide shards although the old cluster may have acknowledged writes after the backup. It also admits the backup
+    /// of a copy for trying, one that lacks damaged data, and one map of a cluster that had other data.
     pub accepts_loss: bool,
     /// Confirms that the old cluster was not opened after its final backup. A division needs it where no old directory shows that.
     pub stayed_closed: bool,
@@ -134,6 +135,10 @@ pub(crate) async fn restore_parts(
     }
     let (header, contents) = unpack(store, backup, path, options)?;
     options.check_loss(&contents)?;
+    let is_one_map = contents.parts.is_empty();
+    if is_one_map && !options.accepts_loss {
+        check_one_map(store, own)?;
+    }
     let mut parts = contents.parts;
     parts.retain(|part| options.keeps(&part.name));
     // A pool that began empty would number its sends anew, and the others would drop them as duplicates.
@@ -197,6 +202,21 @@ fn unpack(
         }
     }
     Ok((header, archive.verify()?))
+}
+
+/// Refuses the unpacked backup of one map if its cluster had other data.
+fn check_one_map(store: &Store, own: &PeerName) -> Result<(), AnyError> {
+    let state = open_state(store.restored().open(&part_of_service(KV), 0)?)?;
+    let lacking = if state.header().service == KV {
+        other_data(&load_first_map(store, BTreeSet::from([node_id(own)]))?.0)
+    } else {
+        vec!["first map"]
+    };
+    if lacking.is_empty() {
+        return Ok(());
+    }
+    let advice = "restore a backup of the whole cluster, or give --accept-loss";
+    Err(format!("the backup has one map, and lacks the cluster's {}: {advice}", lacking.join(", ")).into())
 }
 
 /// Writes the sections of the new shards, and gives the parts with their new numbers.

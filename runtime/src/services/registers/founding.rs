@@ -18,7 +18,7 @@ use crate::services::row_requests::{compare_and_set, list};
 use crate::wire::{decode, encode_body};
 
 /// Below the prefix of groups, whose rows a recovery carries over.
-const FOUNDED: &str = "synod/names/founded/registers/";
+pub(crate) const REGISTER_KEYS: &str = "synod/names/founded/registers/";
 const PAUSE: Duration = Duration::from_millis(500);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A restored or recovered first map begins at a multiple of this.
@@ -74,7 +74,7 @@ impl StoreFounding {
 
 impl FoundingRow {
     pub(super) fn new(map: Kv, founders: &str, store: &str) -> Self {
-        Self { map, key: format!("{FOUNDED}{founders}/{store}") }
+        Self { map, key: format!("{REGISTER_KEYS}{founders}/{store}") }
     }
 
     /// What the row says, and the index at which it was written. Waits for the map; `None` if it has stopped.
@@ -143,12 +143,12 @@ pub(super) async fn stores_with(
 
 /// The keys of the rows that pass `filter`.
 async fn rows_with(map: &Kv, filter: fn(&StoreFounding) -> bool) -> Result<Vec<String>, KvError> {
-    let rows = list(map, FOUNDED).await?;
-    let index = map.get(FOUNDED, Consistency::Linearizable).await?.index;
+    let rows = list(map, REGISTER_KEYS).await?;
+    let index = map.get(REGISTER_KEYS, Consistency::Linearizable).await?.index;
     let rows = rows.iter().filter(|row| filter(&StoreFounding::of(Some((&row.value, row.index)), index)));
     Ok(rows.map(|row| row.key.clone()).collect())
 }
 
 fn store_of(key: &str) -> Option<&str> {
-    Some(key.strip_prefix(FOUNDED)?.split_once('/')?.1)
+    Some(key.strip_prefix(REGISTER_KEYS)?.split_once('/')?.1)
 }

@@ -24,6 +24,7 @@ mod window;
 pub(crate) use backup::RegisterBackup;
 pub use error::{RegisterCause, RegisterError};
 pub(crate) use export::{PART_PREFIX as REGISTER_PARTS, is_empty_frame};
+pub(crate) use founding::REGISTER_KEYS;
 pub use handle::{Registers, Written};
 pub(crate) use records::StoreRecords;
 pub use status::StoreStatus;

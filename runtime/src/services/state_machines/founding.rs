@@ -17,7 +17,7 @@ use crate::services::row_requests::compare_and_set;
 use crate::wire::{decode, encode_body};
 
 /// Below the prefix of groups, whose rows a recovery carries over.
-pub(super) const MACHINE_KEYS: &str = "synod/names/founded/machines/";
+pub(crate) const MACHINE_KEYS: &str = "synod/names/founded/machines/";
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The value of a machine's row. It no longer changes once it has voters. New fields go last and have defaults.

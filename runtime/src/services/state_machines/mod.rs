@@ -15,6 +15,7 @@ mod schema_row;
 mod types;
 mod undeclared;
 
+pub(crate) use founding::MACHINE_KEYS;
 pub(crate) use initial_state::INITIAL_STATE_KEYS;
 pub(crate) use program::EMPTY_PART_BYTES_MAX;
 pub use program::ProgramMachines;

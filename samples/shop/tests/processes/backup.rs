@@ -1,4 +1,4 @@
-//! `shop backup --all` and `shop restore`.
+//! `shop backup` and `shop restore`.
 
 use std::fs::{self, File};
 use std::io;
@@ -66,7 +66,7 @@ fn a_backup_under_load_restores_every_order_and_credit_into_another_cluster() {
         });
         let before =
             until("orders are paid", || Some(paid.lock().unwrap().clone()).filter(|it| it.len() >= 30));
-        let report = site.json(&format!("backup shop.backup --all --addr {}", shop.addresses()));
+        let report = site.json(&format!("backup shop.backup --addr {}", shop.addresses()));
         is_taken.store(true, Ordering::Relaxed);
         assert!(parts(&report).contains(&"entities/default") && report["left_out"] == json!([]), "{report}");
         before
@@ -103,7 +103,7 @@ fn streams_and_skipped_parts_work_and_bad_input_changes_nothing() {
     let shop = site.start("east", &[]);
     shop.ok("POST /payment/batch_init/100/7");
     let at = format!("--addr {}", shop.addresses());
-    let piped = site.run(&format!("backup - --all --json {at}"), Stdio::null());
+    let piped = site.run(&format!("backup - --json {at}"), Stdio::null());
     assert!(piped.status.success(), "{}", String::from_utf8_lossy(&piped.stderr));
     fs::write(site.path("piped"), &piped.stdout).unwrap();
     let checked = site.run("backup - --check --json", File::open(site.path("piped")).unwrap());
@@ -119,20 +119,23 @@ fn streams_and_skipped_parts_work_and_bad_input_changes_nothing() {
     assert!(String::from_utf8(lacking.stderr).unwrap().contains("the backup lacks entities"));
     assert_eq!(site.json("backup lacking --check")["left_out"], json!(["entities"]));
     assert_eq!(fs::metadata(site.path("lacking")).unwrap().permissions().mode() & 0o777, 0o600);
-    let map = String::from_utf8(site.run(&format!("backup map {at}"), Stdio::null()).stdout).unwrap();
-    assert!(map.contains("not in this backup: entities") && map.contains("--all"), "{map}");
+    let map = String::from_utf8(site.run(&format!("backup map --map {at}"), Stdio::null()).stdout).unwrap();
+    assert!(map.contains("not in this backup: entities") && map.contains("--map"), "{map}");
     for (line, cause) in [
         ("piped --all", "it is there already"),
         ("new --all --skip nothing", "400: cannot skip \"nothing\""),
         ("new --all --group orders", "--all contains every group"),
-        ("new --all --config east.toml", "--all needs a running cluster"),
-        ("new --skip entities/default", "--skip applies only"),
-        ("-", "add --all"),
-        ("map --check --all", "was not taken with --all"),
+        ("new --all --map", "--all contains every group"),
+        ("new --config east.toml", "add --map or --group"),
+        ("new --map --skip entities/default", "--skip applies only"),
+        ("- --map", "name a file"),
+        ("map --check", "add --map"),
+        ("map --check --all", "add --map"),
     ] {
         site.refuses(&format!("backup {line} {at}"), cause);
     }
     drop(shop);
+    assert_eq!(site.json("backup map --check --map")["service"], "kv");
     fs::remove_dir_all(site.path("east")).unwrap();
     bad_restores_write_nothing(&site, &piped.stdout);
     let restored = site.json("restore piped --skip entities/default --config west.toml --config east.toml");
@@ -253,6 +256,26 @@ fn a_copy_has_the_data_and_is_still_a_copy_after_a_restart() {
     site.json("restore tried --config east.toml --accept-loss");
 }
 
+#[test]
+#[ignore = "slow"]
+fn a_node_does_not_start_after_a_failed_restore_until_another_one_succeeds() {
+    let site = Site::new();
+    let shop = site.start("east", &[]);
+    shop.ok("POST /payment/batch_init/1/7");
+    site.json(&format!("backup whole --addr {}", shop.addresses()));
+    drop(shop);
+    for line in ["absent", "absent --newest", "whole --skip nothing", "-"] {
+        fs::remove_dir_all(site.path("east")).unwrap();
+        site.refuses(&format!("restore {line} --config east.toml"), "");
+        assert_eq!(site.names("east"), ["restoring"], "{line}");
+        let start = site.run("--config east.toml", Stdio::null());
+        let said = String::from_utf8(start.stderr).unwrap();
+        assert!(!start.status.success() && said.contains("a restore has failed"), "{line}: {said}");
+    }
+    site.json("restore whole --config east.toml");
+    assert_eq!(site.start("east", &[]).ok("GET /payment/find_user/0")["credit"], 7);
+}
+
 fn bad_restores_write_nothing(site: &Site, whole: &[u8]) {
     let mut damaged = whole.to_vec();
     damaged[whole.len() - 1] ^= 1;
@@ -271,6 +294,7 @@ fn bad_restores_write_nothing(site: &Site, whole: &[u8]) {
         ("piped --config east.toml --skip nothing", "the parts to skip are"),
         ("piped --config east.toml --skip service/kv", "cannot skip"),
         ("map --config east.toml --skip entities/default", "one map only"),
+        ("map --config east.toml", "lacks the cluster's entities"),
         ("piped --config west.toml", "give the files of the voters too"),
         ("map --config west.toml --partly", "it has join and no members.voters"),
         ("- --config east.toml", "save it to a file first"),

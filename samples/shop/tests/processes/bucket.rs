@@ -18,7 +18,7 @@ fn an_error_after_the_status_200_fails_the_backup_and_aborts_its_upload() {
     fs::write(site.path("east.toml"), format!("{config}[backup.s3]\n{table}")).unwrap();
     let (sender, requests) = mpsc::channel();
     thread::spawn(move || listener.incoming().for_each(|stream| answer(&stream.unwrap(), &sender)));
-    site.refuses("backup s3://kept/a --config east.toml", "InternalError");
+    site.refuses("backup s3://kept/a --map --config east.toml", "InternalError");
     assert!(requests.try_iter().any(|line| line.starts_with("DELETE") && line.contains("uploadId=7")));
 }
 

@@ -32,10 +32,10 @@ fn await_point(site: &Site, shop: &Shop) -> String {
 
 /// Expects a failure with this cause, which writes nothing.
 fn fails(site: &Site, line: &str, cause: &str) {
-    let (before, output) = (site.names("."), site.run(line, Stdio::null()));
+    let (before, output) = (site.written(), site.run(line, Stdio::null()));
     let said = String::from_utf8(output.stderr).unwrap();
     assert!(!output.status.success() && said.lines().last().unwrap().contains(cause), "{line}: {said}");
-    assert_eq!((site.names("."), output.stdout), (before, Vec::new()), "{line}");
+    assert_eq!((site.written(), output.stdout), (before, Vec::new()), "{line}");
 }
 
 /// The paths of the segments, from the oldest on.

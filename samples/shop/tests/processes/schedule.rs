@@ -59,7 +59,7 @@ fn a_node_keeps_its_last_backups_and_reports_failures() {
     assert!((2..=3).contains(&whole.len()), "{names:?}");
     let newest = format!("kept/{}", whole.last().unwrap());
     let taken = site.json(&format!("backup {newest} --check --all"))["taken_ms"].as_u64().unwrap() / 1000;
-    let shop = site.start("east", &[]);
+    let shop = site.start("east", &["backup.log_interval_ms=0"]);
     let last = until("the metric is back", || Some(metric(&shop, LAST)).filter(|last| *last > 0));
     assert!((second + 1..=taken).contains(&last), "{second} {last} {taken}");
     assert!(
@@ -89,6 +89,8 @@ fn a_restart_continues_from_the_last_complete_backup_although_the_others_have_no
     let shop = site.start("east", &["backup.directory=kept", "backup.skip=['nothing']"]);
     assert_eq!(until("the metric is set", || Some(metric(&shop, LAST)).filter(|last| *last > 0)), 1);
     assert_eq!([1, 2, 3].map(|it| site.path(&(file(it) + ".incomplete")).exists()), [false, true, true]);
+    let status = shop.request("http", 0, "GET /status").1;
+    assert_eq!(status["services"]["continuous_backup"]["log_interval_ms"], 10_000, "it is the default");
     let is_old = |status: &String| status.contains("no complete backup since 1970-01-01T00:00:01Z");
     until("its age is a problem", || shop.text("/status").filter(is_old));
 }
@@ -103,8 +105,10 @@ fn a_restore_takes_the_newest_complete_backup_of_a_folder() {
     fs::create_dir(site.path("kept")).unwrap();
     site.refuses("backup kept --list", "kept: it has no backups");
     site.refuses(restore, "no complete backup");
+    fs::remove_dir_all(site.path("east")).unwrap();
     let shop = site.start("east", &[]);
-    for rest in ["z.1.20200101T000000Z.backup --all", "c --all", "b --all", "a --all --skip entities", "map"]
+    for rest in
+        ["z.1.20200101T000000Z.backup --all", "c --all", "b --all", "a --all --skip entities", "map --map"]
     {
         site.json(&format!("backup kept/{rest} --addr {}", shop.addresses()));
     }

@@ -31,7 +31,7 @@ fn the_shop_reads_its_own_backup_without_a_cluster() {
     let shop = site.start("east", &[]);
     shop.ok("POST /stock/batch_init/5/10/1");
     site.json(&format!("backup all.backup --all --addr {}", shop.addresses()));
-    site.json(&format!("backup map.backup --addr {}", shop.addresses()));
+    site.json(&format!("backup map.backup --map --addr {}", shop.addresses()));
     drop(shop);
 
     let report = site.json("check --backup all.backup --config east.toml");
@@ -46,6 +46,6 @@ fn the_shop_reads_its_own_backup_without_a_cluster() {
     fs::write(site.path("cut.backup"), &whole[..whole.len() / 2]).unwrap();
     site.refuses("check --backup cut.backup", "cut.backup: the backup is cut off");
     site.refuses("check --backup east.toml", "east.toml: this is no backup");
-    site.refuses("check --backup map.backup", "take a backup with --all");
+    site.refuses("check --backup map.backup", "take a backup of the whole cluster");
     site.refuses("check --backup all.backup --service stock", "no entities of the pool stock");
 }

@@ -55,6 +55,14 @@ impl Site {
         names
     }
 
+    /// The names in the folder, without directories that have only the mark of a failed restore.
+    pub fn written(&self) -> Vec<String> {
+        let is_only_marked = |name: &str| {
+            self.names(name) == ["restoring"] && self.names(&format!("{name}/restoring")).is_empty()
+        };
+        self.names(".").into_iter().filter(|name| !is_only_marked(name)).collect()
+    }
+
     /// Starts a node with these `--set` options, and waits until it is ready.
     pub fn start(&self, name: &str, set: &[&str]) -> Shop {
         let config = self.path(&format!("{name}.toml"));
@@ -83,13 +91,13 @@ impl Site {
 
     /// Expects one sentence with this cause, and no change in the folder.
     pub fn refuses(&self, line: &str, cause: &str) {
-        let (before, output) = (self.names("."), self.run(line, Stdio::null()));
+        let (before, output) = (self.written(), self.run(line, Stdio::null()));
         let said = String::from_utf8(output.stderr).unwrap();
         assert!(
             !output.status.success() && said.lines().count() == 1 && said.contains(cause),
             "{line}: {said}"
         );
-        assert_eq!((self.names("."), output.stdout), (before, Vec::new()), "{line}");
+        assert_eq!((self.written(), output.stdout), (before, Vec::new()), "{line}");
     }
 }
 

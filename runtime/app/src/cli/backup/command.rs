@@ -23,15 +23,15 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print};
 
 /// An option that requires --at names these too, because clap drops a requirement that conflicts with a given option.
-const NOT_WITH_AT: [&str; 4] = ["all", "check", "list", "group"];
+const NOT_WITH_AT: [&str; 5] = ["all", "map", "check", "list", "group"];
 
-/// Saves a whole cluster or one map to a file, checks or lists such files, or makes one from a continuous backup.
+/// Saves the whole cluster to a file, checks or lists such files, or makes one from a continuous backup.
 ///
-/// The cluster serves requests meanwhile. The backup contains every write that was acknowledged before it began. If a node
-/// fails, the command begins again at the next one in --addr.
+/// The backup has the maps, registers, entities and replicated services, with every write that was acknowledged before it began.
+/// The cluster serves requests meanwhile. If a node fails, the command begins again at the next one in --addr.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  synod backup shop.backup --all
+  synod backup shop.backup
   synod backup shop.backup --check
   synod backup s3://backups/shop --list
   synod backup s3://backups/shop --at 2026-12-24T18:00:00Z before.backup
@@ -39,24 +39,27 @@ const NOT_WITH_AT: [&str; 4] = ["all", "check", "list", "group"];
 A bucket needs AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.")]
 pub struct BackupCommand {
     /// Backup file, or `s3://BUCKET/NAME`. It appears when it is complete, and never replaces an existing file. `-` is standard
-    /// output with --all, and standard input with --check.
+    /// output, or with --check standard input.
     file: PathBuf,
     /// With --at, the backup to write: a file, `s3://BUCKET/NAME` or `-`.
     #[arg(requires = "at", conflicts_with_all = NOT_WITH_AT)]
     output: Option<PathBuf>,
-    /// Save the whole running cluster: maps, registers, entities and replicated services. Without it, the file has one map.
+    /// Save the whole cluster. This is the default.
     #[arg(long)]
     all: bool,
-    /// Leave this part out of --all, such as service/stock. Repeat this option for each part. With `damaged`, it saves all
+    /// Save only the first map, without entities, registers or other services. --group saves only that group's map.
+    #[arg(long)]
+    map: bool,
+    /// Leave this part out, such as service/stock. Repeat this option for each part. With `damaged`, it saves all
     /// that shards can read, and lists the rest. With --at, the part stays as old as the last full backup.
     #[arg(long, value_name = "PART")]
     skip: Vec<String>,
-    /// Check an existing backup, and show what it contains. With --all, a backup of one map fails the check.
+    /// Check an existing backup, and show what it contains. A backup of one map passes only with --map or --group.
     #[arg(long)]
     check: bool,
     /// List the backups in FILE, which is a directory or `s3://BUCKET/PREFIX`, from the oldest on, and the times that a
     /// continuous backup covers. --config then only gives the settings of the bucket.
-    #[arg(long, conflicts_with_all = ["all", "skip", "check"])]
+    #[arg(long, conflicts_with_all = ["all", "map", "skip", "check"])]
     list: bool,
     /// Write to OUTPUT the last point up to this time of the continuous backup in FILE, which is a directory or
     /// `s3://BUCKET/PREFIX`. TIME is `latest`, a time with its zone, or an age such as '10m ago'. It needs room in TMPDIR.
@@ -66,14 +69,14 @@ pub struct BackupCommand {
     /// With --at, go on although some parts stay as old as the last full backup, or a later file with erasures is damaged.
     #[arg(long, requires = "at", conflicts_with_all = NOT_WITH_AT)]
     accept_loss: bool,
-    /// Take the backup from the directory of a stopped node with this configuration file. If all nodes are stopped, back up a
-    /// majority, and keep the file with the highest term, then index.
+    /// With --map or --group, read the directory of the stopped node with this configuration file. If all nodes are stopped,
+    /// back up a majority, and keep the file with the highest term, then index.
     #[arg(long, value_name = "FILE", conflicts_with = "check")]
     config: Option<PathBuf>,
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
-    map: GroupOption,
+    group: GroupOption,
     #[arg(skip)]
     sections: Vec<&'static str>,
 }
@@ -127,15 +130,24 @@ impl BackupCommand {
         self.backup_file() == Path::new(STANDARD_STREAM)
     }
 
+    fn is_of_one_map(&self) -> bool {
+        self.map || self.group.group.is_some()
+    }
+
     fn conflict(&self) -> Option<&'static str> {
-        if self.all && self.map.group.is_some() {
-            Some("--all contains every group: leave out --group, or --all for a backup of that group alone")
-        } else if self.all && self.config.is_some() {
-            Some("--all needs a running cluster: leave out --config, or --all for one map of a stopped node")
-        } else if !self.skip.is_empty() && (!self.all || self.check) && self.at.is_none() {
-            Some("--skip applies only when you take a backup with --all or --at")
-        } else if self.is_stream() && !self.all && !self.check && self.at.is_none() {
-            Some("only a backup with --all goes to standard output: add --all, or name a file")
+        let is_of_one_map = self.is_of_one_map();
+        if self.at.is_some() {
+            None
+        } else if self.all && is_of_one_map {
+            Some("--all contains every group and the first map: leave out either --all, or --map and --group")
+        } else if self.config.is_some() && !is_of_one_map {
+            Some(
+                "a stopped node gives only one map, without entities: add --map or --group, or leave out --config to save a running cluster",
+            )
+        } else if !self.skip.is_empty() && (is_of_one_map || self.check) {
+            Some("--skip applies only when you take a backup of the whole cluster")
+        } else if self.is_stream() && is_of_one_map && !self.check {
+            Some("a backup of one map does not go to standard output: name a file")
         } else {
             None
         }
@@ -147,9 +159,11 @@ impl BackupCommand {
         } else {
             StoredBackup::new(&self.file, None).verify_once()?
         };
-        if self.all && matches!(verified.0, Description::Map(_)) {
+        if !self.is_of_one_map() && matches!(verified.0, Description::Map(_)) {
             let file = self.file.display();
-            return Err(Failure::new(format!("{file}: it holds one map, and was not taken with --all")));
+            return Err(Failure::new(format!(
+                "{file}: it holds one map and no entities: take a backup of the whole cluster, or add --map to check this one"
+            )));
         }
         Ok(verified)
     }
@@ -159,17 +173,18 @@ impl BackupCommand {
         let taken = match &self.config {
             Some(config) => {
                 let node = NodeConfig::from_file_skipping(&self.sections, config, &[]);
-                let (node, group) = (node.map_err(Failure::of)?, self.map.group.as_deref());
+                let (node, group) = (node.map_err(Failure::of)?, self.group.group.as_deref());
                 match destination.part() {
                     Some(part) => take_resting(&node, group, part)?,
                     None => upload_resting(&node, group, &mut destination)?,
                 }
             }
-            None if self.all => cluster::take(&self.connection, &self.skip, &mut destination)?,
-            None => {
-                let (header, bytes) = online::take(&self.connection.clone().of(&self.map), &mut destination)?;
+            None if self.is_of_one_map() => {
+                let (header, bytes) =
+                    online::take(&self.connection.clone().of(&self.group), &mut destination)?;
                 (Description::Map(header), bytes)
             }
+            None => cluster::take(&self.connection, &self.skip, &mut destination)?,
         };
         destination.keep()?;
         Ok(taken)

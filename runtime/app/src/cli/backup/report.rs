@@ -190,7 +190,7 @@ impl Report {
         format!(
             "{file}: whole, {}, one map only\n  {service} of {cluster} up to index {index} (term {term}, log time {time:.1?}), \
              given by {node}, written by synod {program}\n  members then: {}\n  not in this backup: {}\n  \
-             to save the whole cluster, take a backup with --all",
+             to save the whole cluster, take a backup without --map and --group",
             HumanBytes(*bytes),
             members.join(", "),
             left_out.join(", ")

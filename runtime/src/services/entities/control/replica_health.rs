@@ -38,7 +38,7 @@ pub(super) async fn damage_advice(replicas: &LocalReplicas, damaged: &DamagedRep
     if !reports.contains(&false) {
         "no other node reports an intact copy. Start all hosts, and put back any file that you have moved. \
          Otherwise restore a backup: a continuous one has the latest writes (`synod backup PLACE --at latest FILE`). \
-         Only without a backup, save the rest with `synod backup FILE --all --skip damaged`"
+         Only without a backup, save the rest with `synod backup FILE --skip damaged`"
     } else if reports.len() >= 2 {
         "check the disk, and wait: the cluster replaces this copy from an intact one"
     } else {
