@@ -45,6 +45,7 @@ mod repetitions;
 mod runs;
 mod schemas;
 mod segment_writer;
+mod sends;
 mod serializability;
 mod shared_requests;
 mod sim_place;

@@ -38,7 +38,7 @@ macro_rules! desk {
                 pub(crate) fn fill(desk: &mut Live<Self>, number: $number) {
                     desk.persist(number);
                     NOTES.put(desk, number, Note { number });
-                    desk.this().ring(number).remind(desk, DAY);
+                    desk.remind("ring", DAY, DeskRing { number });
                 }
 
                 pub(crate) fn ring(desk: &mut Live<Self>, number: $number) {

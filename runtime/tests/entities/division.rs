@@ -37,7 +37,7 @@ impl Relay {
     }
 
     pub(crate) fn later(relay: &mut Live<Self>, number: u32) {
-        relay.this().note(number).remind(relay, Duration::from_secs(3));
+        relay.remind("note", Duration::from_secs(3), RelayNote { number });
     }
 
     pub(crate) async fn spread(flow: Workflow<Self>, number: u32) -> Result<(), StepError> {

@@ -30,7 +30,7 @@ impl Person {
     }
 
     pub(crate) fn note(person: &mut Live<Self>, text: String) -> Vec<String> {
-        person.this().note(text.clone()).remind(person, DAY);
+        person.remind("note", DAY, PersonNote { text: text.clone() });
         person.persist(text);
         person.0.clone()
     }

@@ -43,7 +43,7 @@ impl Meter {
         meter.persist(10);
         MARKS.put(meter, 1, 1);
         meter.this().add(100).send(meter);
-        meter.this().add(1_000).remind(meter, SECOND);
+        meter.remind("add", SECOND, MeterAdd { n: 1_000 });
         meter.this().outlast().send("begun", meter);
         if keeps {
             meter.keep_changes_on_error();

@@ -29,7 +29,7 @@ impl Mailer {
 
     pub(super) fn plan(mailer: &mut Live<Self>) {
         mailer.persist("plan".to_owned());
-        mailer.this().mail("reminder").remind(mailer, Duration::from_secs(1));
+        mailer.remind("mail", Duration::from_secs(1), MailerMail { cause: "reminder".into() });
     }
 
     pub(super) async fn notify(flow: Workflow<Self>) -> Result<(), StepError> {

@@ -13,6 +13,7 @@ use crate::actor::{Accepts, RemoteMessage, number_of};
 use crate::error::Cause;
 use crate::scope::{AnyNode, DecodeGuard, may_have_ignored};
 use crate::services::entities::name::{EntityName, id_of, name_of};
+use crate::services::entities::one_way::check_infallible;
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
@@ -246,11 +247,22 @@ impl<E: Entity> Live<'_, E> {
         self.delete();
     }
 
-    /// Sends another entity a message, together with the events of this one: it takes effect there once, whatever fails, if they are kept here. Its answer
-    /// is dropped. Messages from one entity to another arrive in order.
+    /// Sends another entity a message, together with the events of this one: it takes effect there once, whatever fails, if they are kept here.
+    /// Messages from one entity to another arrive in order.
     ///
+    /// Nobody reads the answer, so this does not compile for a method that returns a `Result`.
     /// Where the other one cannot handle it, as after a panic, the message is sent again every few seconds, and later ones overtake it.
     pub fn send<I, M>(&mut self, kind: &str, id: &str, message: M)
+    where
+        I: Accepts<M>,
+        M: RemoteMessage,
+    {
+        const { check_infallible::<M>() };
+        self.send_ignoring_error::<I, M>(kind, id, message);
+    }
+
+    /// As [`Live::send`], for a method that returns a `Result`. Its `Err` is only logged and listed, and the sender's changes stay.
+    pub fn send_ignoring_error<I, M>(&mut self, kind: &str, id: &str, message: M)
     where
         I: Accepts<M>,
         M: RemoteMessage,
@@ -265,7 +277,19 @@ impl<E: Entity> Live<'_, E> {
     }
 
     /// Sends this entity a message after a while, also if its node fails until then. It takes the place of an earlier one with this name.
+    ///
+    /// Nobody reads the answer, so this does not compile for a method that returns a `Result`.
     pub fn remind<M>(&mut self, name: &str, after: Duration, message: M)
+    where
+        E: Receive<M>,
+        M: RemoteMessage,
+    {
+        const { check_infallible::<M>() };
+        self.remind_ignoring_error(name, after, message);
+    }
+
+    /// As [`Live::remind`], for a method that returns a `Result`. Its `Err` is only logged and listed, and the reminder is not repeated.
+    pub fn remind_ignoring_error<M>(&mut self, name: &str, after: Duration, message: M)
     where
         E: Receive<M>,
         M: RemoteMessage,
@@ -273,8 +297,18 @@ impl<E: Entity> Live<'_, E> {
         self.set_reminder(name, millis(after), None, &message);
     }
 
-    /// The same at a date, as [`Live::now`] counts. A date in the past is due at once.
+    /// As [`Live::remind`], at a date as [`Live::now`] counts. A date in the past is due at once.
     pub fn remind_at<M>(&mut self, name: &str, at: SystemTime, message: M)
+    where
+        E: Receive<M>,
+        M: RemoteMessage,
+    {
+        const { check_infallible::<M>() };
+        self.remind_at_ignoring_error(name, at, message);
+    }
+
+    /// As [`Live::remind_ignoring_error`], at a date.
+    pub fn remind_at_ignoring_error<M>(&mut self, name: &str, at: SystemTime, message: M)
     where
         E: Receive<M>,
         M: RemoteMessage,

@@ -95,6 +95,7 @@ mod memory_budget;
 mod messages;
 mod name;
 mod node;
+mod one_way;
 mod options;
 mod persistence;
 mod placement_key;

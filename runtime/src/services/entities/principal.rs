@@ -35,6 +35,13 @@ pub struct CallerField(pub Principal);
 
 struct CallerVisitor;
 
+/// Lets a program build a message with a caller, as a named reminder needs.
+impl From<Principal> for CallerField {
+    fn from(caller: Principal) -> Self {
+        Self(caller)
+    }
+}
+
 impl Principal {
     /// For tests, and for code that acts for a user. It verifies nothing.
     #[must_use]

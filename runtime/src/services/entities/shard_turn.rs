@@ -21,6 +21,7 @@ use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
 use crate::services::entities::persistence::rows::table::UnreadRows;
 use crate::services::entities::quarantine::state::WorkQuarantine;
 use crate::services::entities::routing::packing::EntityCall;
+use crate::services::entities::stored_schema::refusals::RecentRefusals;
 use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
 use crate::services::replicated::Replicated;
 use crate::wire::decode;
@@ -112,6 +113,7 @@ pub(crate) struct ShardContext<'a> {
     pub(crate) journal: &'a Replicated<Journal>,
     pub(crate) pages: &'a Arc<Pages>,
     pub(crate) quarantine: &'a Arc<WorkQuarantine>,
+    pub(crate) refusals: &'a RecentRefusals,
     /// Maximum size of the changes in one round.
     pub(crate) round_bytes_max: usize,
 }
@@ -202,6 +204,8 @@ pub(crate) struct Changed {
     pub(crate) lacks_start: bool,
     /// Set if an `Err` of a strict kind has dropped all changes.
     pub(crate) undone: Option<UndoneTurn>,
+    /// Whether the handler has returned `Err`, also if it has kept its changes.
+    pub(crate) is_refused: bool,
     /// The declared unique values that are new, and so need a claim in the same transaction.
     pub(crate) unclaimed: Vec<&'static str>,
     /// How many event numbers an imported state has passed over.

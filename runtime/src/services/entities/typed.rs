@@ -12,6 +12,7 @@ use crate::services::entities::kinds::index_definition::IndexDefinition;
 use crate::services::entities::kinds::registry::{Kinds, Reaches};
 use crate::services::entities::kinds::workflow_definition::WorkflowDefinition;
 use crate::services::entities::name::{id_of, kind_of};
+use crate::services::entities::one_way::{check_infallible, check_no_parameters};
 use crate::services::entities::refusal_conversion::RefusalConversion;
 use crate::services::entities::stored_schema::declared::CollectionDefinition;
 use crate::services::error::ServiceError;
@@ -165,33 +166,53 @@ impl<E: Entity + EntityKind> Live<'_, E> {
         ActorRef::entity(self.turn.name.clone(), None).into()
     }
 
-    /// Cancels the reminder that [`Invocation::remind`] set for this message.
+    /// Cancels the reminder that [`Invocation::remind`] set for this message, which has no parameters.
     pub fn cancel<M: RemoteMessage>(&mut self)
     where
         E: Receive<M>,
     {
+        const { check_no_parameters::<M>() };
         self.forget(M::ID);
     }
 }
 
 impl<I: Accepts<M> + EntityKind, M: RemoteMessage> Invocation<I, M> {
-    /// Sends the message together with the events of `from`, as [`Live::send`] does.
+    /// Sends the message together with the events of `from`, as [`Live::send`] does. The method must not return a `Result`.
     pub fn send<E: Entity>(self, from: &mut Live<'_, E>) {
+        const { check_infallible::<M>() };
+        self.send_ignoring_error(from);
+    }
+
+    /// Sends the message to a method that returns a `Result`, as [`Live::send_ignoring_error`] does.
+    pub fn send_ignoring_error<E: Entity>(self, from: &mut Live<'_, E>) {
         match self.to.entity_name() {
-            Some(name) => from.send::<I, M>(kind_of(name), id_of(name), self.message),
+            Some(name) => from.send_ignoring_error::<I, M>(kind_of(name), id_of(name), self.message),
             None => from.turn.fault = Some(Cause::NoSuchActor),
         }
     }
 
-    /// Sends the entity itself the message after a while, as [`Live::remind`] does.
+    /// Sends the entity itself the message after a while, as [`Live::remind`] does. The method must not return a `Result`.
     ///
     /// The message's id names the reminder, so it replaces an earlier one of the same method.
+    /// For a method with parameters this does not compile: give [`Live::remind`] a name.
     ///
     /// # Panics
     /// If the message is addressed to another entity than [`Live::this`].
     pub fn remind<E: Receive<M>>(self, entity: &mut Live<'_, E>, after: Duration) {
+        const { check_infallible::<M>() };
+        const { check_no_parameters::<M>() };
         let message = self.into_reminder(entity);
-        entity.remind(M::ID, after, message);
+        entity.remind_ignoring_error(M::ID, after, message);
+    }
+
+    /// As [`Invocation::remind`], for a method that returns a `Result`. See [`Live::remind_ignoring_error`].
+    ///
+    /// # Panics
+    /// If the message is addressed to another entity than [`Live::this`].
+    pub fn remind_ignoring_error<E: Receive<M>>(self, entity: &mut Live<'_, E>, after: Duration) {
+        const { check_no_parameters::<M>() };
+        let message = self.into_reminder(entity);
+        entity.remind_ignoring_error(M::ID, after, message);
     }
 
     /// As [`Invocation::remind`], at a date.
@@ -199,8 +220,20 @@ impl<I: Accepts<M> + EntityKind, M: RemoteMessage> Invocation<I, M> {
     /// # Panics
     /// If the message is addressed to another entity than [`Live::this`].
     pub fn remind_at<E: Receive<M>>(self, entity: &mut Live<'_, E>, at: SystemTime) {
+        const { check_infallible::<M>() };
+        const { check_no_parameters::<M>() };
         let message = self.into_reminder(entity);
-        entity.remind_at(M::ID, at, message);
+        entity.remind_at_ignoring_error(M::ID, at, message);
+    }
+
+    /// As [`Invocation::remind_ignoring_error`], at a date.
+    ///
+    /// # Panics
+    /// If the message is addressed to another entity than [`Live::this`].
+    pub fn remind_at_ignoring_error<E: Receive<M>>(self, entity: &mut Live<'_, E>, at: SystemTime) {
+        const { check_no_parameters::<M>() };
+        let message = self.into_reminder(entity);
+        entity.remind_at_ignoring_error(M::ID, at, message);
     }
 
     fn into_reminder<E>(self, entity: &Live<'_, E>) -> M {

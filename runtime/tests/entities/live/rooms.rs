@@ -47,7 +47,7 @@ impl Room {
     }
 
     pub(crate) fn post_later(room: &mut Live<Self>, post: u64) {
-        room.this().post(post).remind(room, SECOND);
+        room.remind("post", SECOND, RoomPost { post });
     }
 
     pub(crate) async fn post_by_step(flow: Workflow<Self>, post: u64) -> Result<u64, StepError> {

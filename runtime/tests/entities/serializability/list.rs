@@ -86,7 +86,9 @@ impl List {
             ELEMENTS.put(list, length + 1, element);
         }
         if let Some((to, element)) = step.sends {
-            unbound(to).take(Step { list: to, appends: Some(element), ..Step::default() }).send(list);
+            unbound(to)
+                .take(Step { list: to, appends: Some(element), ..Step::default() })
+                .send_ignoring_error(list);
         }
         match step.failure {
             None => Ok(seen),

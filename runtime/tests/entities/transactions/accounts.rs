@@ -70,7 +70,7 @@ impl Account {
     }
 
     pub(crate) fn deposit_at(account: &mut Live<Self>, date: SystemTime, cents: i64) {
-        account.this().deposit(cents).remind_at(account, date);
+        account.remind_at("deposit", date, AccountDeposit { cents });
     }
 
     pub(crate) fn begin_doubling(account: &mut Live<Self>) {

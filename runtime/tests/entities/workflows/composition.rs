@@ -263,14 +263,14 @@ fn a_loop_is_not_replayed_in_each_round() {
 fn a_start_or_signal_of_a_handler_that_cannot_count_is_listed() {
     run(async |cluster| {
         let (one, pool) = (plan(&cluster, "1").await, cluster.node("n1").await.entities().unwrap());
-        for (rounds, listed) in [(0, 0), (0, 0), (1, 1)] {
+        for (rounds, listed) in [(0, 0), (0, 1), (1, 2)] {
             one.begin(rounds).await.unwrap();
             cluster.sleep(3 * SECOND).await;
             assert_eq!(pool.failed_sends().await.sends.len(), listed);
         }
         one.pay("absent", 0, 5).await.unwrap();
         cluster.sleep(3 * SECOND).await;
-        assert_eq!((pool.failed_sends().await.sends.len(), ROUNDS.get()), (2, 0));
+        assert_eq!((pool.failed_sends().await.sends.len(), ROUNDS.get()), (3, 0));
     });
 }
 

@@ -27,14 +27,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FailedSends {
-    /// At most 100 of each shard. One that is being repeated right now is missing.
+    /// Of each shard, at most 100 that are repeated and 32 receivers that have returned `Err`. A send that is being repeated right now is missing.
     pub sends: Vec<FailedSend>,
     /// The shards that did not answer: they have no host, or it runs an earlier release.
     pub silent: Vec<u32>,
 }
 
 impl Entities {
-    /// The sends and reminders that their receivers could not handle. Only members of the cluster get answers.
+    /// The sends and reminders that their receivers could not handle, or answered with `Err`. Only members of the cluster get answers.
     #[boxed]
     pub async fn failed_sends(&self) -> FailedSends {
         if !self.placements().is_counted_by(Instant::now() + TIMEOUT).await {
@@ -45,9 +45,6 @@ impl Entities {
         }
         let of_shard = |shard| async move {
             let status = self.shard(shard).await;
-            if status.host.is_some() && status.sending == 0 {
-                return Ok(Vec::new());
-            }
             let region = self.hosting(&status).await.ok_or(shard)?;
             region.ask(AskFailedSends).deadline(TIMEOUT).await.ok().flatten().ok_or(shard)
         };

@@ -97,6 +97,7 @@ impl Region {
         self.residents.remove(entity);
         self.park_until(entity, round);
         self.replies.unrecorded.erase(entity.as_bytes());
+        self.unread_errors.remove(entity);
         self.erased.push((entity.into(), round));
         self.host.metrics.erasures.inc();
     }

@@ -199,6 +199,9 @@ impl Region {
             return Ok((CallResult::Success(Bytes::new()), Changed::default()));
         }
         let ran = ran.and_then(|(answer, mut changed)| {
+            if changed.is_refused && is_keeping(letter.id.sender) {
+                self.report_unread_error(name, call.message, &answer);
+            }
             let is_unread = call.flags.is_silent && changed.actions.is_empty();
             let answer = CallResult::Success(if is_unread { Bytes::new() } else { answer });
             if !changed.actions.is_empty() {

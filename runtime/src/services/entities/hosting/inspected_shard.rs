@@ -205,6 +205,7 @@ impl RegionHandler<AskFailedSends> for Region {
             .flat_map(|queue| queue.failed(self.settings.shard, LISTED_MAX, |_| true));
         let mut sends: Vec<_> = failed.take(LISTED_MAX).collect();
         sends.sort_cold_by_key(|send| send.number);
+        sends.extend(self.unread_errors.listed());
         MessageResult(self.owner.tenure().map(|_| sends))
     }
 }

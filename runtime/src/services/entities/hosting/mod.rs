@@ -39,6 +39,7 @@ pub(crate) mod thread_regions;
 mod timing;
 pub(crate) mod turn;
 mod turn_view;
+mod unread_errors;
 pub(crate) mod unrecorded_replies;
 mod waking;
 mod workflow_gauges;

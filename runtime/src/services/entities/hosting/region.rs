@@ -26,6 +26,7 @@ use crate::services::entities::hosting::reminder_scan::ReminderUpkeep;
 use crate::services::entities::hosting::resident_entities::Residents;
 use crate::services::entities::hosting::row_waits::RowWaits;
 use crate::services::entities::hosting::ruled_turn::RuledTurn;
+use crate::services::entities::hosting::unread_errors::UnreadErrors;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::indexes::host::IndexHost;
 use crate::services::entities::indexes::owned::OwnedIndexes;
@@ -43,6 +44,7 @@ use crate::services::entities::recovery_epoch::STRIDE;
 use crate::services::entities::routing::outbox_sender::{OutboxSender, sender_of};
 use crate::services::entities::routing::packing::CallResult;
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::routing::pools::Pools;
 use crate::services::entities::routing::shared_sender::SharedSender;
 use crate::services::entities::stored_schema::refusals::RecentRefusals;
 use crate::services::entities::transactions::handling::Transactions;
@@ -139,6 +141,7 @@ pub(crate) struct Region {
     pub(super) owner: Owner<ShardChange, HeldReply>,
     pub(super) progress: OwnerProgress,
     pub(super) bundle: BundleState,
+    pub(super) unread_errors: UnreadErrors,
 
     /// The tenure to which all further fields belong.
     pub(super) tenure: Option<OwnerEpoch>,
@@ -200,6 +203,7 @@ impl Region {
             locks: RegionLocks::default(),
             ruled: RuledTurn::default(),
             erased: Vec::new(),
+            unread_errors: UnreadErrors::default(),
             replies: OpenReplies::default(),
             outbox: RegionOutbox::new(host.outbox_sender(shard)),
             backlog: Backlog::default(),
@@ -294,11 +298,20 @@ impl Region {
     fn report_unreadable_sends(&self) {
         for queue in self.outbox.sender.queues() {
             for send in queue.failed(self.settings.shard, REPORTED_SENDS_MAX, |_| true) {
-                if [Cause::Unsupported, Cause::Decode].iter().any(|cause| send.cause == cause.as_str()) {
-                    self.host.refusals.note_send(kind_of(&send.entity));
+                let kind = kind_of(&send.entity);
+                if !self.has_pool_for(kind) {
+                    self.host.refusals.note_unknown_kind(kind);
+                } else if [Cause::Unsupported, Cause::Decode].iter().any(|cause| send.cause == cause.as_str())
+                {
+                    self.host.refusals.note_send(kind);
                 }
             }
         }
+    }
+
+    fn has_pool_for(&self, kind: &str) -> bool {
+        let is_listed = || Pools::of(&self.host.system).and_then(|pools| pools.is_listed(kind));
+        self.host.kinds.find(kind).is_some() || is_listed() == Some(true)
     }
 
     /// Whether so many changes wait for the log that further messages are sent back.

@@ -52,6 +52,7 @@ pub(crate) fn run_turn(
         turn.start.begin();
     }
     let (answer, mut changed) = (entity.receive(call, &mut turn)?, Changed::default());
+    changed.is_refused = turn.is_refused;
     check_collections(&turn)?;
     if turn.is_refused && !turn.keeps_changes {
         let is_torn =

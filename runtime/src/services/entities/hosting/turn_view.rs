@@ -34,6 +34,7 @@ impl ShardTurn for Region {
             journal: &self.journal,
             pages: &self.host.pages,
             quarantine: &self.host.quarantine,
+            refusals: &self.host.refusals,
             round_bytes_max: self.settings.round_bytes_max,
         }
     }

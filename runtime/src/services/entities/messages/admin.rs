@@ -147,6 +147,9 @@ pub(crate) enum SendProgress {
 pub(crate) struct AskFailedSends;
 
 /// A `send` or reminder that its receiver could not handle, and that is repeated.
+///
+/// With the cause `returned_error`, it stands for all those that the receiver has answered with `Err`, which are not repeated.
+/// It then has the receiver's shard, the number 0, and their count as its attempts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
 #[non_exhaustive]
 pub struct FailedSend {

@@ -58,6 +58,22 @@ impl RecentRefusals {
         self.note(text, SEND_PERIOD);
     }
 
+    pub(crate) fn note_unknown_kind(&self, kind: &str) {
+        let text = format!(
+            "a send to the kind {kind:?} keeps failing, because no pool has that kind: \
+             deploy a program that hosts it, or see `synod entities sends`"
+        );
+        self.note(text, SEND_PERIOD);
+    }
+
+    pub(crate) fn note_taken_id(&self, kind: &str) {
+        let text = format!(
+            "a workflow of the kind {kind:?} has not started, because an earlier workflow has its id: \
+             give each start its own id, such as `new_unique_id()`, and see `synod entities sends`"
+        );
+        self.note(text, ENTITY_PERIOD);
+    }
+
     pub(crate) fn problems(&self) -> Vec<Problem> {
         let (all, now) = (self.0.lock(), Instant::now());
         all.iter()

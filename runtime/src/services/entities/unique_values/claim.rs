@@ -77,7 +77,8 @@ impl Receive<ChangeClaim> for ValueClaim {
             (ClaimAction::Replace { kind, new }, _) => {
                 if let Some((old, _)) = holders.pop() {
                     let free = ChangeClaim { owner, action: ClaimAction::Free };
-                    claim.send::<ValueClaimApi, _>(&kind, &old, free);
+                    // A free returns no `Err`.
+                    claim.send_ignoring_error::<ValueClaimApi, _>(&kind, &old, free);
                 }
                 holders.extend(new.map(|new| (new, 0)));
             }

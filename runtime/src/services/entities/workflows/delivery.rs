@@ -55,7 +55,10 @@ impl Executions {
         if running.is_err() && (parent.is_some() || subject.is_some()) {
             return Err(TurnRefusal::SetAside.into());
         }
+        let is_start = matches!(operation, WorkflowOperation::Start { .. });
         let mut execution = self.take_execution(turn, &name)?;
+        // Whether an earlier workflow has the id of this start, and whether that one has ended.
+        let has_earlier_ended = execution.as_ref().filter(|_| is_start).map(|it| it.history.ended.is_some());
         let reply = match &mut execution {
             Some(it) if running.is_err() && it.replays_for(&operation) => Err(TurnRefusal::SetAside),
             Some(execution) => execution.apply(operation, &env),
@@ -80,6 +83,17 @@ impl Executions {
             (refusal @ (Ok(Err(_)) | Err(_)), Some(parent), _) => {
                 changes.extend(refuse_child(entity, *parent, refusal.err()));
                 Ok(WorkflowReply::Conflict)
+            }
+            (Ok(Ok(_)), None, _) if is_from_handler && has_earlier_ended == Some(false) => {
+                let reason = format!("the workflow {id:?} is running with the same arguments");
+                turn.warn(entity, "a handler's start of a workflow has no effect", &reason);
+                reply
+            }
+            (Ok(_), None, _) if is_from_handler && has_earlier_ended.is_some() => {
+                let reason = format!("a start of workflow {id:?}: an earlier workflow has this id");
+                turn.shard().refusals.note_taken_id(name.kind());
+                changes.extend(report_refusal(turn, &name, reason, &env));
+                reply
             }
             (Ok(Err(error)), None, Some(subject)) if is_from_handler => {
                 let reason = format!("a {subject} of workflow {id:?}: {error}");

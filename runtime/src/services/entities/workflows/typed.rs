@@ -84,7 +84,8 @@ impl<I: Interface, M: RemoteMessage> WorkflowCall<I, M> {
         self.start(id).await?.result().await
     }
 
-    /// Starts it together with the events of `from`, as [`Live::send`] sends. If other work has the id, that is logged and listed among the failed sends.
+    /// Starts it together with the events of `from`, as [`Live::send`] sends. If an earlier workflow has the id, nothing starts.
+    /// That is logged. Unless that workflow is still running with the same arguments, it is also listed among the failed sends, and `synod status` reports it.
     ///
     /// Callers can wait at once for a workflow that an entity starts on itself. One of another entity is not found until the start has arrived.
     pub fn send<E: Entity>(self, id: &str, from: &mut Live<'_, E>) {
