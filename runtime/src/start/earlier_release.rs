@@ -32,6 +32,13 @@ impl NodeBuilder {
         self
     }
 
+    /// The node announces the formats of release 0.4.0, so a cluster that it founds has level 4.
+    #[doc(hidden)]
+    pub fn announce_no_level_5(mut self) -> Self {
+        self.origin.hidden_capabilities |= Capability::FormatLevel5.bit();
+        self
+    }
+
     /// The node announces only the capabilities of release 0.2.0.
     #[doc(hidden)]
     pub fn announce_earlier_release(mut self) -> Self {

@@ -37,7 +37,7 @@ export function openLot(onFirstAnswer) {
       show(listing);
       if (isFirst) onFirstAnswer?.();
     }),
-    // After 410, the cluster was restored from a backup, so some bids on the page may be gone.
+    // After 410, as after a restore from a backup, the bids on the page may be wrong.
     api.watch("/api/lots/{id}/bids", { path: { id } }, addBids, ({ status }) => status === 410 && openLot()),
   ];
 }

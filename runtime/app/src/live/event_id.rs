@@ -1,6 +1,6 @@
 //! The id of an event on a shared connection. A browser sends only the last id again, so each has the cursors of all reads.
 //!
-//! It is `NAME=CURSOR&…`. A long one is packed: for each read `~`, then in base64 a hash of its name and its key, and then its era.
+//! It is `NAME=CURSOR&…`. A long one is packed: for each read `~`, then in base64 a hash of its name and its key, and then its era and revision.
 
 use std::fmt::Write;
 

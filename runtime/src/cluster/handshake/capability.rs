@@ -23,6 +23,8 @@ pub(crate) enum Capability {
     FormatLevel4 = 9,
     /// Sends and reads the receipts, losses and values of topics.
     TopicReceipts = 10,
+    /// Reads the formats of level 5, such as the key logs of followed collections.
+    FormatLevel5 = 15,
 }
 
 impl Capability {
@@ -36,6 +38,7 @@ impl Capability {
         | Self::WritePause.bit()
         | Self::Demotion.bit()
         | Self::FormatLevel4.bit()
+        | Self::FormatLevel5.bit()
         | Self::TopicReceipts.bit();
 
     pub(crate) const fn bit(self) -> u64 {

@@ -8,7 +8,7 @@ use synod_transport::PeerName;
 use super::capability::Capability;
 
 /// For each level from 1 on, the capability that it needs and the fixes that wait for it.
-const LEVELS: [(Capability, &str); 4] = [
+const LEVELS: [(Capability, &str); 5] = [
     (
         Capability::FormatLevel1,
         "workflow histories that record what the function observed, so that races keep their winners; \
@@ -30,6 +30,7 @@ const LEVELS: [(Capability, &str); 4] = [
      replicas of state machines that compare their states; \
      cached values that are checked against the fields of their key",
     ),
+    (Capability::FormatLevel5, "followers of a collection that are told of a new row below their cursor"),
 ];
 
 /// Ends the refusal of a node that is too old.

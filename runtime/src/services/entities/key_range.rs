@@ -67,6 +67,13 @@ impl KeyRange {
         Self::new(prefix, Bound::Unbounded, Bound::Unbounded)
     }
 
+    /// The shortest span with all its keys. `None` if it is empty.
+    pub(crate) fn hull(&self) -> Option<RowSpan> {
+        let start = self.spans.iter().map(|span| &span.start).min()?.clone();
+        let end = self.spans.iter().map(|span| &span.end).max()?.clone();
+        Some(RowSpan { start, end })
+    }
+
     /// The ascending order of two keys.
     pub(crate) fn compare(&self, one: &[u8], other: &[u8]) -> Ordering {
         compare_keys_by_date(&self.date_prefixes, one, other)

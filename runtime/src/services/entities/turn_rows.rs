@@ -56,7 +56,35 @@ pub(crate) struct FollowedPage {
     pub(crate) after: Option<Bytes>,
     /// For a reader without a cursor: it begins with so many of the last rows of that range.
     pub(crate) tail: Option<usize>,
+    /// Set if the turn may create a key log.
+    pub(crate) first_revision: Option<u32>,
     pub(crate) read: Mutex<PagesRead>,
+    pub(crate) check: Mutex<Option<CursorCheck>>,
+}
+
+/// What the key log of a followed page says.
+pub(crate) struct CursorCheck {
+    pub(crate) revisions: KeyRevisions,
+    /// The host has to store it before it answers.
+    pub(crate) new_log: Option<RowUpdate>,
+}
+
+/// The revisions of a key log with which a follower has all rows up to its cursor.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KeyRevisions {
+    /// `None` if no log covers the cursor.
+    pub(crate) current: Option<u32>,
+    /// How many of the last revisions have added only keys above the cursor.
+    pub(crate) harmless: u32,
+    /// Whether the followed range has rows up to the cursor.
+    pub(crate) has_passed_rows: bool,
+}
+
+impl KeyRevisions {
+    /// Whether a follower whose cursor has this revision may lack a row.
+    pub(crate) fn has_missed_row(self, revision: u32) -> bool {
+        self.has_passed_rows && self.current.is_none_or(|it| it.wrapping_sub(revision) > self.harmless)
+    }
 }
 
 /// The pages that a followed turn has read so far.
@@ -105,6 +133,10 @@ impl TurnRows {
     pub(crate) fn of_journal(journal: &Journal) -> Self {
         let rows = Self::new(Arc::new(journal.row_view().clone()), RowLayer::default());
         Self { marks: CollectionMarks::stored_in(journal), ..rows }
+    }
+
+    pub(crate) const fn is_deleted(&self) -> bool {
+        self.is_deleted
     }
 
     /// Whether there were such rows before the turn.

@@ -78,7 +78,7 @@ impl Node {
         self.system().core.greetings.level().waiting_fixes()
     }
 
-    /// The cluster's format level as this node knows it. Levels 2, 3 and 4 refuse the releases 0.2.0, 0.2.1 and 0.3.0.
+    /// The cluster's format level as this node knows it. Levels 2 to 5 refuse the releases 0.2.0, 0.2.1, 0.3.0 and 0.4.0.
     #[doc(hidden)]
     #[must_use]
     pub fn format_level(&self) -> u8 {
@@ -147,6 +147,11 @@ impl ActorSystem {
     /// The same for level 4, which release 0.3.0 does not read.
     pub(crate) fn may_write_level_4(&self) -> bool {
         self.core.greetings.level() >= FormatLevel(4)
+    }
+
+    /// The same for level 5, which release 0.4.0 does not read.
+    pub(crate) fn may_write_level_5(&self) -> bool {
+        self.core.greetings.level() >= FormatLevel(5)
     }
 
     /// Shares the format level with the other hosts of entities, for a node without a cluster. The future stores it.

@@ -13,6 +13,7 @@ use crate::address::stable_hash;
 use crate::services::Applied;
 use crate::services::entities::backup::export::read_head;
 use crate::services::entities::backup::withdrawal::{is_one_way, withdraw_messages};
+use crate::services::entities::collections::key_log::key_log_removal;
 use crate::services::entities::indexes::layout::{CLAIMS, IndexRows};
 use crate::services::entities::indexes::upkeep::stored_index_removal;
 use crate::services::entities::name::kind_of;
@@ -130,6 +131,7 @@ impl LaterErasures {
             }
             let mut changes = vec![erasure_of(&entity, erasure.erased_ms)];
             changes.extend(stored_index_removal(journal.row_view(), &entity)?);
+            changes.extend(key_log_removal(&entity, &mut |scan| journal.row_view().read(&[], scan))?);
             for name in self.unique_values_of(journal, pool, &entity) {
                 changes.extend(stored_claim_removal(journal.row_view(), &entity, name)?);
             }

@@ -4,6 +4,7 @@ pub(crate) mod collection;
 pub(crate) mod compatibility;
 pub(crate) mod conversion;
 pub(crate) mod inspection;
+pub(crate) mod key_log;
 pub(crate) mod page;
 pub(crate) mod range;
 pub(crate) mod stored_form;

@@ -30,6 +30,8 @@ pub struct RowCursor {
     pub(crate) last: Option<Vec<u8>>,
     /// For a follower, the era of the shard in which it got that row. A restore or a forced recovery begins another one.
     pub(crate) era: Option<u32>,
+    /// For a follower, the revision of the key log at which it had all rows so far. Only a cursor with an era has one.
+    pub(crate) revision: Option<u32>,
 }
 
 /// A text is no [`RowCursor`].
@@ -45,7 +47,7 @@ impl<K, V> Default for RowPage<K, V> {
 }
 
 impl RowCursor {
-    pub(super) const START: Self = Self { last: None, era: None };
+    pub(super) const START: Self = Self { last: None, era: None, revision: None };
 }
 
 impl fmt::Display for RowCursor {
@@ -53,7 +55,7 @@ impl fmt::Display for RowCursor {
         // The letter keeps a query string from taking it for a number.
         f.write_str(if self.last.is_some() { "r" } else { "start" })?;
         self.last.iter().flatten().try_for_each(|byte| write!(f, "{byte:02x}"))?;
-        self.era.map_or(Ok(()), |era| write!(f, ".{era}"))
+        self.era.iter().chain(&self.revision).try_for_each(|number| write!(f, ".{number}"))
     }
 }
 
@@ -64,17 +66,18 @@ impl FromStr for RowCursor {
         if text == "start" {
             return Ok(Self::START);
         }
-        let (text, era) = match text.split_once('.') {
-            Some((text, era)) => (text, Some(era.parse().map_err(|_| ParseRowCursorError)?)),
-            None => (text, None),
-        };
+        let mut parts = text.splitn(3, '.');
+        let text = parts.next().unwrap_or_default();
+        let mut number = || parts.next().map(str::parse::<u32>).transpose().map_err(|_| ParseRowCursorError);
+        let era = number()?;
+        let revision = number()?;
         let bytes_max = KEY_BYTES_MAX + if text.starts_with("rff") { CURSOR_TAG_BYTES } else { 0 };
         let digits =
             text.strip_prefix('r').filter(|it| it.len() <= 2 * bytes_max).ok_or(ParseRowCursorError)?;
         let digit = |byte: &u8| char::from(*byte).to_digit(16);
         let byte = |pair: &[u8]| Some((digit(&pair[0])? << 4 | digit(pair.get(1)?)?) as u8);
         let key: Option<Vec<u8>> = digits.as_bytes().chunks(2).map(byte).collect();
-        Ok(Self { last: Some(key.ok_or(ParseRowCursorError)?), era })
+        Ok(Self { last: Some(key.ok_or(ParseRowCursorError)?), era, revision })
     }
 }
 
@@ -98,7 +101,7 @@ impl crate::wire::Wire for RowCursor {
     #[inline]
     fn wire_json_type() -> crate::wire::JsonType {
         crate::wire::JsonType::Scalar(
-            r#"{"type":"string","pattern":"^(start|r([0-9a-fA-F]{2})*([.][0-9]{1,9})?)$","x-checked":true}"#,
+            r#"{"type":"string","pattern":"^(start|r([0-9a-fA-F]{2})*([.][0-9]{1,9}([.][0-9]{1,10})?)?)$","x-checked":true}"#,
         )
     }
 }

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 
 use crate::error::Cause;
 use crate::services::entities::collections::compatibility::check_key;
+use crate::services::entities::collections::key_log::FollowedKeys;
 use crate::services::entities::collections::page::{CURSOR_TAG_BYTES, RowCursor, RowPage};
 use crate::services::entities::collections::stored_form::{
     StoredForm, abandon, checked_key, fault, require_conversion, row_key, split_row_key, unreadable,
@@ -151,9 +152,15 @@ impl RawRowRange {
         };
         if let Some(cursor) = self.next.as_ref().filter(|_| is_followable) {
             let last = self.later(self.key_at(cursor.last.as_deref())?, self.key_at(after.as_deref())?);
-            self.next = Some(RowCursor { last: last.map(|key| self.place_of(key)), era: cursor.era });
+            self.next = Some(RowCursor { last: last.map(|key| self.place_of(key)), ..*cursor });
         }
         let rows = self.next_page(turn, limit)?;
+        if is_followable && let Some(span) = self.selection.as_ref().ok().and_then(KeyRange::hull) {
+            let keys = FollowedKeys { entity: &turn.name, collection: self.collection, span };
+            let check =
+                keys.check_cursor(&turn.rows, self.key_at(after.as_deref())?, followed.first_revision);
+            *followed.check.lock() = Some(check.map_err(|why| (why, None))?);
+        }
         let last = rows.last().map(|row| Bytes::from(self.place_of(key_in(row))));
         *followed.read.lock() = match followed.tail {
             _ if !is_followable => PagesRead::Other,
@@ -199,7 +206,7 @@ impl RawRowRange {
         let rows_max = limit.saturating_add(1);
         let mut found = turn.rows.read_by(&mut || self.scan(turn, std::mem::take(&mut spans), rows_max))?;
         found.rows.truncate(limit);
-        let after = |row| RowCursor { last: Some(self.place_of(key_in(row))), era: None };
+        let after = |row| RowCursor { last: Some(self.place_of(key_in(row))), ..RowCursor::START };
         self.next = found.is_full.then(|| found.rows.last().map_or(cursor, after));
         Ok(found.rows)
     }

@@ -61,7 +61,7 @@ impl PoolDivision {
     }
 
     fn child_of_row(&self, key: &[u8]) -> Option<u32> {
-        if let Some((entity, _)) = RowSpace::Collections.split(key) {
+        if let Some((entity, _)) = RowSpace::Collections.split(key).or(RowSpace::KeyLogs.split(key)) {
             return Some(self.child_of(entity));
         }
         let (kind, id) = if let Some(claim) = RowSpace::Claims.strip(key) {

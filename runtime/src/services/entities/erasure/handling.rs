@@ -5,6 +5,7 @@ use std::time::UNIX_EPOCH;
 use actix::ResponseFuture;
 
 use crate::error::Cause;
+use crate::services::entities::collections::key_log::key_log_removal;
 use crate::services::entities::entity::millis;
 use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
@@ -49,6 +50,8 @@ pub(crate) fn handle_erase(
         }
         changes.extend(index_removal(turn, entity)?);
         changes.extend(claim_removal(turn, entity)?);
+        let key_logs = key_log_removal(entity, &mut |scan| turn.scan_rows(scan));
+        changes.extend(key_logs.map_err(|unread| turn.want_rows(entity, unread))?);
         if size_of_all(&changes) + entity.len() + RECEIPT_BYTES > turn.shard().round_bytes_max {
             turn.warn(entity, "an erasure fails", "its index entries exceed raft.max_uncommitted_bytes");
             return Err(Cause::TooLarge.into());

@@ -14,7 +14,7 @@ use crate::services::entities::recovery_epoch::STRIDE;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
 use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::Unhandled;
-use crate::services::entities::turn_rows::{FollowedPage, PagesRead};
+use crate::services::entities::turn_rows::{FollowedPage, KeyRevisions, PagesRead};
 use crate::wire::{AnswerType, JsonForm, encode_body};
 
 const PROOF_TIMEOUT: Duration = Duration::from_secs(1);
@@ -25,24 +25,27 @@ impl Region {
         let (ask, entity): (LiveAsk, _) = (side_body(message.call)?, message.entity);
         self.ensure_awake(entity)?;
         let began = self.work_time();
-        let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
+        let mut after = self.residents.find(entity, began).map_or(0, |it| it.changed);
         self.ruled.rules = CallRules { message: ask.json, answer: ask.json, ..CallRules::default() };
         let body = self.stored_message(entity, ask.message, &ask.body)?;
         if ask.is_shown && is_strict(&self.host.kinds.settings, entity) {
             // Its reader knows whether it is a `Result`, so no `Ok` is added.
             self.ruled.json_answer = Some((AnswerType::of::<Result<(), ()>>(), JsonForm::Strict));
         }
-        let followed = ask.follows.then(|| {
-            Arc::new(FollowedPage { after: ask.after.clone(), tail: ask.tail, read: Default::default() })
-        });
+        let followed = ask.follows.then(|| Arc::new(self.followed_page(&ask)));
         self.rows.followed.clone_from(&followed);
         let ran = self.run_entity(entity, EntityWork::Message(ask.message, &body));
         let ran = ran.map_err(|failed| self.undo(entity, failed));
         self.count_message(entity, ask.message, began, ran.as_ref().err().copied());
         let (answer, changed) = ran?;
         let reply = if changed.actions.is_empty() {
+            let mut check = followed.as_ref().and_then(|it| it.check.lock().take());
+            if let Some(new_log) = check.as_mut().and_then(|it| it.new_log.take()) {
+                after = self.gather_turn(entity, vec![new_log.into()], Vec::new());
+            }
+            let revisions = check.filter(|_| ask.wants_revisions).map(|it| it.revisions);
             let pages = followed.map(|it| std::mem::take(&mut *it.read.lock()));
-            self.set_watch(entity, &ask, answer, pages.unwrap_or_default())
+            self.set_watch(entity, &ask, answer, pages.unwrap_or_default(), revisions)
         } else {
             self.renew(entity);
             LiveReply::NotReadOnly
@@ -69,12 +72,30 @@ impl Region {
         }
     }
 
-    fn set_watch(&mut self, entity: &str, ask: &LiveAsk, encoded: Bytes, pages: PagesRead) -> LiveReply {
+    fn followed_page(&mut self, ask: &LiveAsk) -> FollowedPage {
+        let may_create_log = self.host.system.may_write_level_5() && !self.host.gate.is_blocked();
+        FollowedPage {
+            after: ask.after.clone(),
+            tail: ask.tail,
+            first_revision: may_create_log.then(|| self.names.next_u64() as u32),
+            read: Default::default(),
+            check: Default::default(),
+        }
+    }
+
+    fn set_watch(
+        &mut self,
+        entity: &str,
+        ask: &LiveAsk,
+        encoded: Bytes,
+        pages: PagesRead,
+        revisions: Option<KeyRevisions>,
+    ) -> LiveReply {
         let bytes_max = self.host.budget.live_max();
         let Some(id) = self.watches.add(ask.watch, entity, self.names.next_u64(), bytes_max) else {
             return LiveReply::Overloaded;
         };
         let era = (self.journal.inspect(|journal| journal.succession().tenure().0) / STRIDE) as u32;
-        LiveReply::Answer { encoded, pages, queue: (self.host.system.name().to_string(), id), era }
+        LiveReply::Answer { encoded, pages, queue: (self.host.system.name().to_string(), id), era, revisions }
     }
 }

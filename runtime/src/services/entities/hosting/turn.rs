@@ -7,6 +7,7 @@ use std::time::UNIX_EPOCH;
 use bytes::Bytes;
 
 use crate::services::entities::collections::compatibility::check_collections;
+use crate::services::entities::collections::key_log::log_keys;
 use crate::services::entities::entity::{EntityTurn, millis};
 use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
@@ -106,6 +107,8 @@ pub(crate) fn run_turn(
     }
     index_turn(indexes, &name, entity.as_any(), was_stored.then_some(&rows), &mut changed.actions)?;
     unique_values.compare(&name, entity.as_any(), &rows, &mut changed)?;
+    let key_logs = log_keys(&name, &rows).map_err(|why| Failed { why, is_torn: true, reason: None })?;
+    changed.actions.extend(key_logs);
     changed.actions.extend(rows.changes.into_iter().map(ShardChange::Row));
     changed.actions.extend(rows.new_marks.iter().map(CollectionMark::change));
     changed.actions.extend(history);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::services::entities::collections::page::RowCursor;
 use crate::services::entities::live::error::LiveReadError;
 use crate::services::entities::memory_budget::MemoryBudget;
-use crate::services::entities::turn_rows::PagesRead;
+use crate::services::entities::turn_rows::{KeyRevisions, PagesRead};
 use crate::telemetry::Gauge;
 use crate::wire::json::answer::{ERR, OK};
 use crate::wire::json::untyped::json_of;
@@ -18,6 +18,8 @@ pub struct LiveAnswer {
     /// The key of the last row in a followed page.
     pub(super) last: Option<Bytes>,
     pub(super) era: u32,
+    /// Only for a followed page, and not from a host of release 0.4.0.
+    pub(super) revisions: Option<KeyRevisions>,
     /// Whether it is a followed page without rows.
     is_empty_page: bool,
     /// Whether it is the first page of a follower with a tail.
@@ -54,7 +56,12 @@ impl LiveAnswer {
     pub fn cursor(&self) -> Option<RowCursor> {
         let last = self.last.as_deref().map(<[u8]>::to_vec);
         let era = last.is_some().then_some(self.era);
-        self.moves_cursor().then_some(RowCursor { last, era })
+        self.moves_cursor().then_some(RowCursor { last, era, revision: era.and(self.revision()) })
+    }
+
+    /// The revision of the key log for the cursor that follows this answer.
+    pub(super) fn revision(&self) -> Option<u32> {
+        self.revisions?.current
     }
 
     /// An empty tail does too. A follower that asked for the tail again could skip rows.
@@ -73,6 +80,7 @@ impl LiveAnswer {
         (encoded, is_fallible): (Bytes, bool),
         pages: PagesRead,
         era: u32,
+        revisions: Option<KeyRevisions>,
         total: &MemoryBudget,
     ) -> Result<Self, LiveReadError> {
         let is_tail = matches!(pages, PagesRead::Tail { .. });
@@ -88,6 +96,7 @@ impl LiveAnswer {
             encoded,
             is_empty_page: page == Some(None),
             is_tail: is_tail && page.is_some(),
+            revisions: revisions.filter(|_| page.is_some()),
             last: page.flatten(),
             era,
             is_fallible,
@@ -100,6 +109,7 @@ impl LiveAnswer {
 impl PartialEq for LiveAnswer {
     fn eq(&self, other: &Self) -> bool {
         self.era == other.era
+            && self.revisions == other.revisions
             && self.is_tail == other.is_tail
             && self.last == other.last
             && self.encoded == other.encoded

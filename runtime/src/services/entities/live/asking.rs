@@ -77,9 +77,10 @@ pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, que
             {
                 Err(LiveReadError::Unsupported)
             }
-            Ok((pool, LiveReply::Answer { encoded, pages, queue: name, era })) => {
+            Ok((pool, LiveReply::Answer { encoded, pages, queue: name, era, revisions })) => {
                 queue = Some(polled_queue(&all, pool, &question.key.entity, name));
-                LiveAnswer::new((encoded, question.key.is_fallible), pages, era, &all.budget).map(Arc::new)
+                LiveAnswer::new((encoded, question.key.is_fallible), pages, era, revisions, &all.budget)
+                    .map(Arc::new)
             }
             Ok((_, LiveReply::NotReadOnly)) => Err(LiveReadError::NotReadOnly),
             Ok((_, LiveReply::Overloaded)) => Err(LiveReadError::Overloaded),
@@ -150,8 +151,9 @@ async fn ask(
     if question.is_unwanted() {
         return Err(Cause::Stopped);
     }
-    let ask = LiveAsk { watch, message, body, follows, after, json, is_shown, tail };
-    let body = if ask.json.is_some() || ask.is_shown || ask.tail.is_some() {
+    let ask =
+        LiveAsk { watch, message, body, follows, after, json, is_shown, tail, wants_revisions: follows };
+    let body = if ask.json.is_some() || ask.is_shown || ask.follows {
         encode_named(&ask, None).ok_or(Cause::Encode)?
     } else {
         encode_body(&ask)

@@ -20,9 +20,10 @@ pub enum LiveReadError {
     /// A followed method reads several pages, a descending one, or rows only by `iter`.
     #[error("a method can be followed only if it reads one page of a collection, in ascending order")]
     NotFollowable,
-    /// The follower's cursor is from before a restore or a forced recovery, so it may have rows that no longer exist.
+    /// The follower has to begin again. Its cursor is from before a restore or a forced recovery, so it may have rows that no longer exist.
+    /// Or the collection has got a new row below the cursor, which the follower lacks.
     #[error(
-        "the entity was restored after this cursor: drop the rows that you have, and follow without a cursor"
+        "the entity was restored after this cursor, or has a new row below it: drop the rows that you have, and follow without a cursor"
     )]
     Restored,
     /// This node or the host has reached its limit of memory for live reads.

@@ -1,4 +1,4 @@
-//! Live reads: the answer of a reading method, now and after each change. Nothing of them is stored.
+//! Live reads: the answer of a reading method, now and after each change. They store nothing but the key log of a followed collection.
 //!
 //! Readers with equal messages share a *question* (`questions`). Its task asks the entity (`asking`), and the same turn sets a *watch*
 //! on the host (`watches`). A watch fires once: at the next committed change, or when the host may have lost the shard. A long poll

@@ -37,6 +37,8 @@ pub struct RawLiveRead {
     pub(super) key: QuestionKey,
     /// That of the cursor in `key`, if it has one.
     pub(super) era: Option<u32>,
+    /// The revision of the key log at which it had all rows up to that cursor.
+    pub(super) revision: Option<u32>,
     /// Whether it has a cursor, which may be the start.
     has_cursor: bool,
     client: Option<CallerShare>,
@@ -90,6 +92,7 @@ impl RawLiveRead {
     pub fn after(mut self, cursor: RowCursor) -> Self {
         self.key.after = cursor.last.filter(|_| self.key.follows).map(Bytes::from);
         self.era = cursor.era.filter(|_| self.key.follows);
+        self.revision = cursor.revision.filter(|_| self.key.follows);
         self.key.tail = None;
         self.has_cursor = true;
         self
@@ -159,7 +162,14 @@ impl RawLiveRead {
             is_fallible: true,
             ..QuestionKey::default()
         };
-        Self { system: system.map_err(LiveReadError::of), key, era: None, has_cursor: false, client: None }
+        Self {
+            system: system.map_err(LiveReadError::of),
+            key,
+            era: None,
+            revision: None,
+            has_cursor: false,
+            client: None,
+        }
     }
 
     /// Moves the cursor behind the rows of an answer.
@@ -171,23 +181,23 @@ impl RawLiveRead {
         if answer.last.is_some() {
             (self.key.after, self.era) = (answer.last.clone(), Some(answer.era));
         }
+        self.revision = answer.revision().or(self.revision);
+    }
+
+    /// Whether the rows up to the cursor may differ from those that the follower has got.
+    fn is_cursor_void(&self, answer: &LiveAnswer) -> bool {
+        let is_restored = self.era.is_some_and(|era| era != answer.era);
+        is_restored || answer.revisions.zip(self.revision).is_some_and(|(now, own)| now.has_missed_row(own))
     }
 }
 
 impl LiveReader {
     async fn next(&mut self) -> Result<LiveUpdate, LiveReadError> {
-        let last = self.last.clone();
-        let era = self.read.era;
-        let is_restored = |answer: &LiveAnswer| era.is_some_and(|era| era != answer.era);
-        let is_new = |answer: &Arc<LiveAnswer>| {
-            is_restored(answer) || last.as_ref().is_none_or(|last| answer.is_news_after(last))
-        };
         let share = match self.share.take() {
             Some(share) => share,
             None => self.join().await?,
         };
-        match share.wait(is_new, self.freshness).await {
-            Ok(QuestionNews::Answer(answer, _)) if is_restored(&answer) => Err(LiveReadError::Restored),
+        match self.wait(&share).await {
             Ok(QuestionNews::Answer(answer, ended)) => {
                 self.read.advance(&answer);
                 self.share = (!answer.moves_cursor()).then_some(share);
@@ -205,6 +215,27 @@ impl LiveReader {
                 Ok(LiveUpdate::Stale)
             }
             Err(error) => Err(error),
+        }
+    }
+
+    /// Waits for news. The cursor takes the revision of a page without any, so that it does not grow too old.
+    async fn wait(&mut self, share: &QuestionShare) -> Result<QuestionNews, LiveReadError> {
+        loop {
+            let is_news =
+                |answer: &LiveAnswer| self.last.as_ref().is_none_or(|last| answer.is_news_after(last));
+            let is_revised =
+                |answer: &LiveAnswer| answer.revision().is_some_and(|it| Some(it) != self.read.revision);
+            let is_wanted = |answer: &Arc<LiveAnswer>| {
+                self.read.is_cursor_void(answer) || is_news(answer) || is_revised(answer)
+            };
+            let news = share.wait(is_wanted, self.freshness).await?;
+            match &news {
+                QuestionNews::Answer(answer, _) if self.read.is_cursor_void(answer) => {
+                    return Err(LiveReadError::Restored);
+                }
+                QuestionNews::Answer(answer, _) if !is_news(answer) => self.read.revision = answer.revision(),
+                QuestionNews::Answer(..) | QuestionNews::Freshness(_) => return Ok(news),
+            }
         }
     }
 

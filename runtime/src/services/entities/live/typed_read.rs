@@ -39,9 +39,10 @@ impl<I: Accepts<M>, M: RemoteMessage> Invocation<I, M> {
         LiveRead { read, answers: None, is_live: false, value: PhantomData }
     }
 
-    /// Watches a method that reads one ascending [page](crate::services::entities::RowRange::page) of a collection whose keys only grow.
+    /// Watches a method that reads one ascending [page](crate::services::entities::RowRange::page) of a collection.
     ///
     /// Each page begins after the last row of the one before, so each row comes once. Only the first page may be empty.
+    /// A new row below the cursor ends the read with [`LiveReadError::Restored`], also if it comes while no reader is open.
     pub fn follow(self) -> LiveRead<M::Result> {
         let live = self.live();
         LiveRead { read: live.read.following(), ..live }
@@ -65,7 +66,8 @@ impl<T: RemoteValue> LiveRead<T> {
     /// The place after the last row that a follower has received. Before its first page, that is the start, also with a [`tail`](Self::tail).
     #[must_use]
     pub fn cursor(&self) -> RowCursor {
-        RowCursor { last: self.read.key.after.as_deref().map(<[u8]>::to_vec), era: self.read.era }
+        let RawLiveRead { key, era, revision, .. } = &self.read;
+        RowCursor { last: key.after.as_deref().map(<[u8]>::to_vec), era: *era, revision: era.and(*revision) }
     }
 
     /// Lets a follower begin after the [`cursor`](Self::cursor) of an earlier one, from any node.

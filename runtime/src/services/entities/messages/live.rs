@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
 use crate::actor::number_of;
-use crate::services::entities::turn_rows::PagesRead;
+use crate::services::entities::turn_rows::{KeyRevisions, PagesRead};
 use crate::wire::JsonForm;
 
 /// The number of a [`LiveAsk`]. Release 8216cee refuses it, and runs no method.
@@ -36,6 +36,9 @@ pub(crate) struct LiveAsk {
     /// How many of the last rows a follower without a cursor wants. The ask has named fields too, and release 606ea518 ignores it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) tail: Option<usize>,
+    /// Whether a follower can read the `revisions` of an answer. The ask has named fields too, and release 0.4.0 ignores it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) wants_revisions: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -64,6 +67,8 @@ pub(crate) enum LiveReply {
         queue: (String, u64),
         /// A restore or a forced recovery of the shard raises it.
         era: u32,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        revisions: Option<KeyRevisions>,
     },
     NotReadOnly,
     Overloaded,

@@ -18,6 +18,8 @@ pub(crate) enum RowSpace {
     IndexKeys = 3,
     /// By the name of a declared unique value and the id of its owner: the claim that it holds.
     Claims = 8,
+    /// By entity, collection and prefix, from format level 5 on.
+    KeyLogs = 9,
     IndexHeads = PINNED,
     Transactions = PINNED + 1,
 }
