@@ -16,7 +16,7 @@ use bytes::Bytes;
 
 thread_local! {
     static SCOPE: RefCell<CallScope> =
-        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, may_have_ignored: false, spells_numbers: false, expectations: None, successor: None, spare: None, trace: None, work: None, rules: None, request: None, turn: None }) };
+        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, may_have_ignored: false, spells_numbers: false, expectations: None, successor: None, spare: None, trace: None, work: None, rules: None, request: None, writes: 0, turn: None }) };
 }
 
 struct CallScope {
@@ -32,6 +32,7 @@ struct CallScope {
     work: Option<Box<dyn Any>>,
     rules: Option<Box<dyn Any + Send>>,
     request: Option<AnyRequest>,
+    writes: u64,
     turn: Option<Rc<dyn Any>>,
 }
 
@@ -47,6 +48,17 @@ pub(crate) fn request() -> Option<AnyRequest> {
 /// Sets that mark, and gives the previous one.
 pub(crate) fn replace_request(request: Option<AnyRequest>) -> Option<AnyRequest> {
     SCOPE.with_borrow_mut(|scope| mem::replace(&mut scope.request, request))
+}
+
+/// Counts a call of this thread that may change something.
+#[inline]
+pub(crate) fn count_write() {
+    let _ending = SCOPE.try_with(|scope| scope.try_borrow_mut().map(|mut it| it.writes += 1));
+}
+
+/// The number of such calls that this thread has begun. It shows whether a handler has told or published.
+pub(crate) fn writes_begun() -> u64 {
+    SCOPE.with_borrow(|scope| scope.writes)
 }
 
 /// The thread's account of its handlers' time. A thread that is ending gets an empty one.

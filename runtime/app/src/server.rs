@@ -21,7 +21,9 @@ use synod::error::Cause;
 use synod::node::Node;
 use synod::overload::RequestMark;
 use synod::telemetry::{Gauge, TraceSpan};
-use synod_gateway::{ConnectionLimit, LoadShedder, ReloadingTls, end_request_span, request_span};
+use synod_gateway::{
+    ConnectionLimit, LoadShedder, ReloadingTls, end_request_span, request_span, with_true_outcome,
+};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -201,7 +203,7 @@ pub(crate) fn application(
         .configure(|app| settings.add_to_routes(app));
     let (app, metrics) = (routes.iter().fold(app, |app, routes| app.configure(&**routes)), Rc::new(metrics));
     let admission = Rc::new((shedder, node.clone()));
-    let app = app.wrap(from_fn(move |request, next| shed_load(admission.clone(), request, next)));
+    let app = app.wrap(from_fn(move |request, next| count_calls(admission.clone(), request, next)));
     let app = app.wrap_fn(move |request, next| metrics.clone().count(next.call(request)));
     let probe = node.service::<ServingProbe>();
     app.wrap_fn(move |request, routes| {
@@ -220,27 +222,24 @@ pub(crate) fn application(
     })
 }
 
-/// Tells the client when to try again if an overloaded shard has refused the request's first call.
-async fn shed_load(
-    admission: Rc<(Arc<LoadShedder>, Data<Node>)>,
-    request: ServiceRequest,
-    next: Next<BoxBody>,
-) -> Result<ServiceResponse, Error> {
-    let (response, is_refused) = RequestMark::around(pin!(admit(admission, request, next))).await;
-    let mut response = response?;
-    if is_refused && response.status().is_server_error() {
-        HttpError::add_retry_after(response.headers_mut());
-    }
-    Ok(response)
-}
-
-/// A refused request reaches neither a handler nor the program's middleware.
-async fn admit(
+/// Counts the request's calls, which decide the outcome of an error and whether the client may try again.
+async fn count_calls(
     admission: Rc<(Arc<LoadShedder>, Data<Node>)>,
     request: ServiceRequest,
     next: Next<BoxBody>,
 ) -> Result<ServiceResponse, Error> {
     let (shedder, node) = &*admission;
+    let (response, calls) = RequestMark::around(pin!(admit(shedder, node, request, next))).await;
+    with_true_outcome(response, &calls, Some(node))
+}
+
+/// A refused request reaches neither a handler nor the program's middleware.
+async fn admit(
+    shedder: &Arc<LoadShedder>,
+    node: &Node,
+    request: ServiceRequest,
+    next: Next<BoxBody>,
+) -> Result<ServiceResponse, Error> {
     let Some(_ticket) = shedder.admit(node, &|| request.match_pattern().unwrap_or_default()).await else {
         return Ok(request.into_response(HttpError::overload_response()));
     };
@@ -248,9 +247,6 @@ async fn admit(
     let (response, refusal) = CallRules::default().around(pin!(methods::dispatch(request, next))).await;
     let mut response = long_responses::limit(response?);
     keep_private(&mut response);
-    if response.status() == StatusCode::SERVICE_UNAVAILABLE {
-        HttpError::add_retry_after_if_closed(node, response.headers_mut());
-    }
     let has_failed = response.status().is_server_error() || response.status() == StatusCode::BAD_REQUEST;
     if refusal.is_some_and(|it| it.error().cause == Cause::Denied) && has_failed {
         let message = "the route writes, and the token may only read";

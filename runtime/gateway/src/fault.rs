@@ -2,6 +2,7 @@
 //!
 //! The body is JSON: `error` in words, and `outcome` wherever a write may be in doubt.
 
+use serde_json::json;
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
@@ -18,6 +19,7 @@ use synod::services::registers::{RegisterCause, RegisterError};
 use synod::services::replicated::ReplicaCause;
 
 use crate::backend::service::Unchanged;
+use crate::routing::request_outcome::error_response;
 
 /// Why a request has no ordinary answer.
 #[derive(Debug, thiserror::Error)]
@@ -294,13 +296,14 @@ impl ResponseError for Fault {
         }
         let elsewhere =
             matches!(self, Self::Elsewhere(_) | Self::Map(KvError { cause: KvCause::NoReplica, .. }));
-        response.json(Body {
+        let body = json!(Body {
             error: self.to_string(),
             outcome: outcome_text(self.outcome()),
             oldest,
             last,
             elsewhere,
-        })
+        });
+        error_response(&mut response, body)
     }
 }
 

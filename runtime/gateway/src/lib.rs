@@ -78,6 +78,8 @@ pub use routes::registers::RegisterStore;
 pub use routes::shards::{Shard, Shards};
 #[doc(hidden)]
 pub use routes::workflows::shown as workflow_status_json;
+#[doc(hidden)]
+pub use routing::request_outcome::with_true_outcome;
 pub use routing::{HttpError, HttpResult, Right, Route, RouteRequest};
 #[doc(hidden)]
 pub use server::connection_limit::ConnectionLimit;

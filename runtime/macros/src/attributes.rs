@@ -2,7 +2,7 @@
 
 use proc_macro2::{TokenStream, TokenTree};
 use syn::spanned::Spanned;
-use syn::{Attribute, Error, LitStr, Meta};
+use syn::{Attribute, Error, LitBool, LitStr, Meta};
 
 /// What the attributes of one type, variant or field say.
 #[derive(Default)]
@@ -11,6 +11,8 @@ pub(crate) struct Form {
     pub(crate) id: Option<LitStr>,
     /// `#[wire(doc = "…")]`, which replaces the doc comment in a JSON schema.
     pub(crate) doc: Option<String>,
+    /// `#[wire(read = …)]`, which `#[entity]` and `#[actor]` write: whether the message changes nothing.
+    pub(crate) is_read: bool,
     /// What is written is not what is declared: by `#[wire(opaque)]`, or by a type or function that serde is told to use.
     pub(crate) opaque: bool,
     /// Arrays would shift silently: the type travels as a named map.
@@ -64,6 +66,8 @@ impl Form {
                 self.id = Some(id);
             } else if meta.path.is_ident("doc") {
                 self.doc = Some(meta.value()?.parse::<LitStr>()?.value());
+            } else if meta.path.is_ident("read") {
+                self.is_read = meta.value()?.parse::<LitBool>()?.value;
             } else if meta.path.is_ident("opaque") {
                 self.opaque = true;
             } else {

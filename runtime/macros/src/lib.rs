@@ -38,6 +38,7 @@ pub fn derive_wire(input: TokenStream) -> TokenStream {
 /// panicked actor is replaced by what its factory makes. With `supervised` you implement it, and your `restarting` repairs the same instance.
 ///
 /// `reads(Get, List)` names the messages that change nothing. A request that may only read then reaches no others.
+/// With `#[actor]`, they also do not count as effects of a request that fails later.
 ///
 /// With `futures = 64`, further messages wait in the mailbox while 64 futures of its handlers run.
 #[proc_macro_derive(Remote, attributes(remote))]

@@ -30,10 +30,12 @@ fn implement(input: &DeriveInput) -> syn::Result<TokenStream> {
         parameter.bounds.push(parse_quote!(#synod::wire::Wire));
     }
     let (implementation, types, conditions) = generics.split_for_impl();
+    let is_read = form.is_read;
     let id = form.id.as_ref().map(|id| {
         quote! {
             impl #implementation #synod::wire::WireId for #ident #types #conditions {
                 const ID: &'static str = #id;
+                const IS_READ: bool = #is_read;
             }
         }
     });

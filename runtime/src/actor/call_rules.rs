@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::actor::remote_message::RemoteMessage;
 use crate::actor::share_counter::CallerShare;
 use crate::error::{AskError, Cause};
-use crate::overload::RequestMark;
+use crate::overload::{PossibleEffect, RequestMark};
 use crate::scope::with_rules_slot;
 use crate::wire::{AnswerType, FieldError, JsonCodec, JsonForm, decode, encode_body};
 
@@ -128,7 +128,23 @@ impl CallRules {
         with_state(|(rules, _, share)| rules.restriction().or(share.map(|_| CallEffect::Write)))?
     }
 
-    /// Call it before a write.
+    /// Call it before a write, and report a failure of the write to the result.
+    ///
+    /// # Errors
+    /// `Denied` in a request that may only read.
+    pub fn begin_write() -> Result<PossibleEffect, AskError> {
+        Self::check_write().map(|()| PossibleEffect::begin())
+    }
+
+    /// As [`CallRules::begin_write`], for an operation with its own type of error.
+    ///
+    /// # Errors
+    /// What `error` makes of the reason.
+    pub fn begin_write_or<E>(error: fn(String) -> E) -> Result<PossibleEffect, E> {
+        Self::check_write_or(error).map(|()| PossibleEffect::begin())
+    }
+
+    /// Checks the right to write, without beginning a write.
     ///
     /// # Errors
     /// `Denied` in a request that may only read.

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use crate::actor::call_rules::CallRules;
 use crate::address::stable_hash;
 use crate::error::AskError;
+use crate::overload::PossibleEffect;
 use crate::telemetry::TraceContext;
 
 /// The first character of the name of a transient entity. No kind has it.
@@ -49,6 +50,8 @@ pub(crate) struct EntityEnvelope {
     pub(crate) answer: Option<EntityReplySender>,
     /// The sampled span from which it was sent.
     pub(crate) trace: Option<Box<TraceContext>>,
+    /// `None` until a router accepts it. A sender that counts the effect itself sets [`PossibleEffect::NONE`].
+    pub(crate) effect: Option<PossibleEffect>,
 }
 
 impl EntityEnvelope {
@@ -59,8 +62,19 @@ impl EntityEnvelope {
             body: self.body.clone(),
             answer: None,
             trace: self.trace.clone(),
+            effect: self.effect.as_ref().map(|_| PossibleEffect::NONE),
             ..*self
         }
+    }
+
+    /// A router has accepted it, so it may have an effect from now on.
+    pub(crate) fn note_accepted(&mut self) {
+        self.effect.get_or_insert_with(PossibleEffect::begin);
+    }
+
+    /// Whether its request has to learn if it changes nothing.
+    pub(crate) fn asks_for_effect(&self) -> bool {
+        self.answer.is_some() && self.effect.as_ref().is_some_and(PossibleEffect::is_of_request)
     }
 }
 

@@ -31,6 +31,8 @@ impl<'de> Deserialize<'de> for AskError {
 }
 
 impl Wire for AskError {
+    const MARK_UNKNOWN: Option<fn(&mut Self)> = Some(|error| error.outcome = Outcome::Unknown);
+
     fn describe(schema: &mut Schema) {
         FailedAsk::describe(schema);
     }

@@ -24,6 +24,7 @@ use super::sending::outgoing::Outgoing;
 use super::sending::route::Destination;
 use super::target::Target;
 use crate::error::AskError;
+use crate::overload::PossibleEffect;
 use crate::scope;
 use crate::wire::{Schema, Wire};
 
@@ -106,13 +107,14 @@ impl<I: Interface> ActorRef<I> {
         M: RemoteMessage,
         I: Accepts<M>,
     {
-        if const { !is_of_the_node(M::ID) } {
-            CallRules::check_write()?;
-        }
-        match Self::outgoing(message).tell(&self.destination)? {
-            None => Ok(()),
-            Some(deferred) => deferred.await,
-        }
+        let effect =
+            if const { is_of_the_node(M::ID) } { PossibleEffect::NONE } else { CallRules::begin_write()? };
+        let told = match Self::outgoing(message).tell(&self.destination) {
+            Ok(None) => Ok(()),
+            Ok(Some(deferred)) => deferred.await,
+            Err(error) => Err(error),
+        };
+        told.inspect_err(|error| effect.fail(error.outcome))
     }
 
     /// Sends a message that wants no answer, without waiting: when there is no link yet, it fails.
@@ -124,10 +126,9 @@ impl<I: Interface> ActorRef<I> {
         M: RemoteMessage,
         I: Accepts<M>,
     {
-        if const { !is_of_the_node(M::ID) } {
-            CallRules::check_write()?;
-        }
-        Self::outgoing(message).tell_now(&self.destination)
+        let effect =
+            if const { is_of_the_node(M::ID) } { PossibleEffect::NONE } else { CallRules::begin_write()? };
+        Self::outgoing(message).tell_now(&self.destination).inspect_err(|error| effect.fail(error.outcome))
     }
 
     /// Asks: await what this gives, after setting a deadline if the default does not fit.

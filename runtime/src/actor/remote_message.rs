@@ -38,10 +38,16 @@ impl<M: Clone> CloneMessage for M {}
 /// A [`RemoteMessage`] without its type, so that all messages share the code that sends them.
 pub(crate) trait ErasedMessage: Encodable + Send {
     fn message_id(&self) -> &'static str;
+
+    fn is_read(&self) -> bool;
 }
 
 impl<M: RemoteMessage> ErasedMessage for M {
     fn message_id(&self) -> &'static str {
         M::ID
+    }
+
+    fn is_read(&self) -> bool {
+        M::IS_READ
     }
 }

@@ -159,6 +159,9 @@ impl ActorSystem {
     /// Tells the sender of a letter to an entity what became of it. A failure that nobody waits for is a dead letter.
     pub(crate) fn finish_envelope(&self, envelope: EntityEnvelope, answer: Result<Bytes, AskError>) {
         self.core.outcomes.entities.count_call(answer.as_ref().err().map(|error| error.cause));
+        if let (Some(effect), Err(error)) = (envelope.effect, &answer) {
+            effect.fail(error.outcome);
+        }
         match (envelope.answer, answer) {
             // The sender may have given up.
             (Some(waiting), answer) => drop(waiting.send(answer)),

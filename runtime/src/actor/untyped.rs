@@ -23,6 +23,7 @@ use super::system::ActorSystem;
 use super::target::Target;
 use crate::cluster::{Quarantine, ReplyBody};
 use crate::error::{AskError, Cause};
+use crate::overload::PossibleEffect;
 use crate::wire::{Verbatim, encode_body, normalize_json};
 
 const UNSUPPORTED: AskError = AskError::not_executed(Cause::Unsupported);
@@ -99,6 +100,23 @@ impl UntypedRef {
         body: &Bytes,
         limit: Duration,
     ) -> Result<Bytes, AskError> {
+        let effect = PossibleEffect::begin();
+        let answer = self.deliver(rules, message, body, limit).await;
+        match &answer {
+            Ok(answer) if CallRefusal::in_answer(answer.clone()).is_err() => effect.rule_out(),
+            Ok(_) => {}
+            Err(error) => effect.fail(error.outcome),
+        }
+        answer
+    }
+
+    async fn deliver(
+        &self,
+        rules: CallRules,
+        message: &str,
+        body: &Bytes,
+        limit: Duration,
+    ) -> Result<Bytes, AskError> {
         let call = RuledCall { rules, message: 0, body: body.clone() };
         if is_of_the_node(&self.interface) {
             return Err(AskError::not_executed(Cause::Denied));
@@ -144,5 +162,9 @@ impl UntypedRef {
 impl ErasedMessage for Verbatim {
     fn message_id(&self) -> &'static str {
         "synod.Untyped"
+    }
+
+    fn is_read(&self) -> bool {
+        false
     }
 }

@@ -1,4 +1,4 @@
-//! Connects an HTTP request with its first call to an entity, which an overloaded shard may refuse.
+//! Connects an HTTP request with its calls: whether one may have had an effect, and whether an overloaded shard may refuse the first.
 //!
 //! A request that has made any other call is never refused, because that would stop it halfway.
 
@@ -17,20 +17,22 @@ pub struct RequestMark {
     has_met_overload: AtomicBool,
     was_refused: AtomicBool,
     calls: AtomicUsize,
+    /// The number of calls that may have had an effect.
+    effects: AtomicUsize,
 }
 
 /// Restores the thread's previous request.
 struct RequestGuard(Option<AnyRequest>);
 
 impl RequestMark {
-    /// Counts the calls that `work` makes. Also returns whether its only call was refused, so that it is safe to repeat.
-    pub async fn around<F: Future + Unpin>(mut work: F) -> (F::Output, bool) {
+    /// Counts the calls that `work` makes. Also returns what became of them.
+    pub async fn around<F: Future + Unpin>(mut work: F) -> (F::Output, Arc<Self>) {
         let mark = Arc::new(Self::default());
         let output = poll_fn(|task| {
             let _guard = RequestGuard(replace_request(Some(mark.clone())));
             Pin::new(&mut work).poll(task)
         });
-        (output.await, mark.is_refused())
+        (output.await, mark)
     }
 
     /// The mark of the request that this thread polls.
@@ -54,6 +56,20 @@ impl RequestMark {
     #[must_use]
     pub fn is_refused(&self) -> bool {
         self.was_refused.load(Relaxed) && self.is_refusable()
+    }
+
+    /// Whether one of the request's calls has had an effect, or may still have one.
+    #[must_use]
+    pub fn may_have_had_effect(&self) -> bool {
+        self.effects.load(Relaxed) > 0
+    }
+
+    pub(super) fn add_effect(&self) {
+        self.effects.fetch_add(1, Relaxed);
+    }
+
+    pub(super) fn remove_effect(&self) {
+        self.effects.fetch_sub(1, Relaxed);
     }
 
     /// Counts a call of the current request. Returns its mark if this is the first one.

@@ -121,6 +121,12 @@ pub trait StateMachine: Sized + Send + 'static {
         false
     }
 
+    /// Whether this reply proves that its command has changed nothing.
+    #[doc(hidden)]
+    fn is_without_effect(_reply: &Self::Reply) -> bool {
+        false
+    }
+
     /// Whether a cluster that is closed for writes still proposes this encoded command.
     #[doc(hidden)]
     fn passes_write_closure(_command: &[u8]) -> bool {

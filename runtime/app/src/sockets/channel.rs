@@ -159,7 +159,7 @@ impl RawChannel {
     }
 
     fn appear(&self, socket: &Socket, user: &str, value: String) -> Result<(), ChannelError> {
-        CallRules::check_write().map_err(|_| ChannelError::ReadOnly)?;
+        CallRules::begin_write().map_err(|_| ChannelError::ReadOnly)?;
         let entry = PresenceEntry::new(user, value, self.node.env().clock.wall().as_micros() as u64)?;
         let Some(channels) = socket.kept::<SocketChannels>(GUARD) else { return Ok(()) };
         self.with_handle(&channels, |handle| handle.appear(entry))?

@@ -21,6 +21,8 @@ mod machine_schemas;
 mod open_load;
 mod other_systems;
 #[cfg(feature = "sim")]
+mod outcomes;
+#[cfg(feature = "sim")]
 mod overload;
 mod process;
 mod real_node;

@@ -36,9 +36,7 @@ impl<S: StateMachine> BftClient<S> {
     /// # Errors
     /// [`BftError`] says whether the command may have taken effect.
     pub async fn execute(&self, command: &S::Command, deadline: Duration) -> Result<S::Reply, BftError> {
-        CallRules::check_write_or(BftCause::Forbidden).map_err(BftCause::not_executed)?;
-        let operation = Operation::Execute(encoded(command)?);
-        Ok(self.call(operation, deadline).await?.0)
+        self.write(Operation::Execute(encoded(command)?), deadline).await
     }
 
     /// Lets a command take effect once among all requests with this tag and this key, also from other processes.
@@ -52,9 +50,7 @@ impl<S: StateMachine> BftClient<S> {
         command: &S::Command,
         deadline: Duration,
     ) -> Result<S::Reply, BftError> {
-        CallRules::check_write_or(BftCause::Forbidden).map_err(BftCause::not_executed)?;
-        let operation = Operation::Once(tag, encoded(command)?);
-        Ok(self.call(operation, deadline).await?.0)
+        self.write(Operation::Once(tag, encoded(command)?), deadline).await
     }
 
     /// Answers a query from a state that reflects everything acknowledged before, with its index. It is ordered like a command.
@@ -74,6 +70,13 @@ impl<S: StateMachine> BftClient<S> {
     #[must_use]
     pub fn wrong_replies(&self) -> u64 {
         self.peers.wrong_replies.get()
+    }
+
+    async fn write(&self, operation: Operation, deadline: Duration) -> Result<S::Reply, BftError> {
+        let effect = CallRules::begin_write_or(BftCause::Forbidden).map_err(BftCause::not_executed)?;
+        let (reply, _) =
+            self.call(operation, deadline).await.inspect_err(|error| effect.fail(error.outcome))?;
+        Ok(reply)
     }
 
     async fn call<T: DeserializeOwned>(

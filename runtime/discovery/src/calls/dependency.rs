@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod::Node;
+use synod::overload::PossibleEffect;
 use tokio::time::Instant;
 
 use crate::calls::attempts::{AttemptPlan, Callee, limited};
@@ -58,7 +59,9 @@ impl Dependency {
         mut attempt: impl FnMut(Duration) -> F,
     ) -> Result<T, FailedCall<E>> {
         let send = |plan: AttemptPlan| limited(plan.until, attempt(plan.until - Instant::now()));
-        self.0.run(options, send).await.map(|(answer, _slot)| answer)
+        let effect = PossibleEffect::begin();
+        let (answer, _slot) = self.0.run(options, send).await.inspect_err(|it| effect.fail(it.outcome))?;
+        Ok(answer)
     }
 
     /// The state of its breaker, bulkhead and retry budget.

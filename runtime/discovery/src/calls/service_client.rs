@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod::Node;
+use synod::overload::PossibleEffect;
 use synod::protocols::balance::{Pick, Reason};
 use tokio::time::Instant;
 
@@ -97,7 +98,8 @@ impl ServiceClient {
             let (until, (callable, pick)) = (plan.until, plan.into_choice());
             limited(until, attempt(CallTarget { callable, pick, until }))
         };
-        self.0.run(options, send).await
+        let effect = PossibleEffect::begin();
+        self.0.run(options, send).await.inspect_err(|failed| effect.fail(failed.outcome))
     }
 
     /// Like [`call_streaming`](Self::call_streaming), but never drops an attempt. It has to keep [`CallTarget::time_left`] itself.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use synod::Node;
 use synod::actor::CallRules;
+use synod::overload::PossibleEffect;
 use synod::services::ServiceError;
 use synod_macros::boxed;
 use tokio::time::timeout;
@@ -146,7 +147,9 @@ impl Registry {
         self.local.await_sync().await?;
         let instance = self.find_by_check(check_id).await.filter(|it| self.may_change(&it.service));
         let instance = instance.ok_or_else(|| RegistryError::NoCheck(check_id.to_owned()))?;
-        heartbeats::send(&self.local, &instance, check_id, health, validation::one_line(output)).await
+        heartbeats::send(&self.local, &instance, check_id, health, validation::one_line(output)).await?;
+        PossibleEffect::begin();
+        Ok(())
     }
 
     /// Takes an instance out of service with a reason, or puts it back with `None`. It is critical meanwhile, and its checks go on.

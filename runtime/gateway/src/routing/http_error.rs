@@ -3,21 +3,22 @@
 use std::fmt;
 
 use actix_web::http::StatusCode;
-use actix_web::http::header::{HeaderMap, HeaderValue, RETRY_AFTER};
 use actix_web::{HttpResponse, ResponseError};
 use serde_json::json;
-use synod::Node;
 use synod::error::{AskError, Cause, Outcome, outcome_text};
 use synod::services::ServiceError;
 use synod::services::kv::KvError;
 use synod::services::rows::RowsError;
 
 use crate::fault::Fault;
+use crate::routing::request_outcome::{add_retry_after, error_response};
 
 /// The result of a handler.
 pub type HttpResult<T> = Result<T, HttpError>;
 
 /// A request that failed. Its body is `{"error": "…", "outcome": "not_executed"}`, or `"unknown"` if it may have had an effect.
+///
+/// The server changes the outcome to `"unknown"` if any call of the request may have had an effect.
 ///
 /// An error type of your own gives its status and outcome by `impl From<YourError> for HttpError`.
 ///
@@ -41,12 +42,12 @@ pub struct HttpError {
 }
 
 impl HttpError {
-    /// A request that had no effect.
+    /// An error that had no effect of its own.
     pub fn new(status: StatusCode, message: impl fmt::Display) -> Self {
         Self { status, message: message.to_string(), outcome: Outcome::NotExecuted }
     }
 
-    /// Status 400: the request is refused, and had no effect.
+    /// Status 400: the request is refused.
     pub fn bad_request(message: impl fmt::Display) -> Self {
         Self::new(StatusCode::BAD_REQUEST, message)
     }
@@ -61,24 +62,8 @@ impl HttpError {
     #[must_use]
     pub fn overload_response() -> HttpResponse {
         let mut response = HttpResponse::from_error(Self::from(Fault::Overloaded));
-        Self::add_retry_after(response.headers_mut());
+        add_retry_after(response.headers_mut());
         response
-    }
-
-    /// Completes the headers of a request that was refused, and is safe to repeat.
-    #[doc(hidden)]
-    pub fn add_retry_after(headers: &mut HeaderMap) {
-        if !headers.contains_key(RETRY_AFTER) {
-            headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
-        }
-    }
-
-    /// Completes the headers of a 503 while the cluster is closed for writes.
-    #[doc(hidden)]
-    pub fn add_retry_after_if_closed(node: &Node, headers: &mut HeaderMap) {
-        if node.system().is_closed_for_writes() {
-            Self::add_retry_after(headers);
-        }
     }
 
     /// Whether the request may have had an effect.
@@ -158,7 +143,7 @@ impl ResponseError for HttpError {
 
     fn error_response(&self) -> HttpResponse {
         let body = json!({ "error": self.message, "outcome": outcome_text(self.outcome) });
-        HttpResponse::build(self.status).json(body)
+        error_response(&mut HttpResponse::build(self.status), body)
     }
 }
 

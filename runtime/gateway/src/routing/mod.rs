@@ -2,6 +2,7 @@
 
 mod http_error;
 mod long_poll;
+pub(crate) mod request_outcome;
 mod right;
 mod route;
 mod route_request;

@@ -11,13 +11,14 @@ use actix_web::http::header::{
 use actix_web::http::{Method, StatusCode};
 use actix_web::middleware::Next;
 use actix_web::web::{Bytes, Data};
+use synod::Node;
 use synod::overload::RequestMark;
 use synod::telemetry::TraceSpan;
 
 use crate::auth::authenticator::Caller;
 use crate::auth::origin::check_host;
 use crate::fault::Fault;
-use crate::routing::HttpError;
+use crate::routing::request_outcome::with_true_outcome;
 use crate::server::connections::OpenRequest;
 use crate::server::request_span::{end_request_span, request_span};
 use crate::state::gateway_state::GatewayState;
@@ -38,12 +39,11 @@ pub(crate) async fn complete(
         Ok(()) => {
             let span = span_of(&request);
             let answering = pin!(async move { next.call(request).await });
-            let (answer, is_refused) =
+            let (answer, calls) =
                 TraceSpan::around(span.as_ref(), pin!(RequestMark::around(answering))).await;
-            let mut answer = answer?.map_into_boxed_body();
-            if is_refused && answer.status().is_server_error() {
-                HttpError::add_retry_after(answer.headers_mut());
-            }
+            let answer = answer.map(ServiceResponse::map_into_boxed_body);
+            let node = answer.as_ref().ok().filter(|it| it.status().is_server_error()).and_then(node_of);
+            let mut answer = with_true_outcome(answer, &calls, node.as_ref())?;
             end_request_span(span, &mut answer);
             answer
         }
@@ -54,12 +54,6 @@ pub(crate) async fn complete(
         && matches!(Caller::of(answer.request()), Ok(Caller::Known(_)))
     {
         answer.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static(INSUFFICIENT_SCOPE));
-    }
-    if answer.status() == StatusCode::SERVICE_UNAVAILABLE {
-        let node = answer.request().app_data::<Data<GatewayState>>().and_then(|state| state.first.node());
-        if let Some(node) = node {
-            HttpError::add_retry_after_if_closed(&node, answer.headers_mut());
-        }
     }
     Ok(answer.map_body(|_, body| Sent { size: body.size(), body: (!is_head).then_some(body), _busy: busy }))
 }
@@ -83,6 +77,10 @@ fn check(request: &ServiceRequest) -> Result<(), Fault> {
         return Err(Fault::Malformed(words.to_owned()));
     }
     Ok(())
+}
+
+fn node_of(answer: &ServiceResponse) -> Option<Node> {
+    answer.request().app_data::<Data<GatewayState>>()?.first.node()
 }
 
 /// The span of a request that was admitted, if it is sampled.

@@ -104,6 +104,11 @@ fn message(owner: &Ident, name: &LitStr, options: &BlockOptions, method: &Method
     let (synod, message, derives) = (root(), method.message(owner), &options.derives);
     let id = method.id.as_ref().map_or_else(|| format!("{}.{}", name.value(), method.title()), LitStr::value);
     let doc = format!("The message `{id}` of `{owner}::{ident}`.");
+    // An actor's method may have an effect without `&mut`, such as a tell or a mail.
+    let is_read = match options.target {
+        Target::Entity => method.is_reading,
+        Target::Actor => options.lists_read(&message),
+    };
     let fields: Vec<_> = method
         .fields()
         .map(|Field { ident, ty, attributes, is_caller }| if *is_caller {
@@ -130,7 +135,7 @@ quote!(#[serde(rename = "@caller")] #visibility #ident: #synod::services::entiti
     quote! {
         #[doc = #doc]
         #[derive(#synod::Wire, ::serde::Serialize, #(#derives),*)]
-        #[wire(id = #id, doc = #description)]
+        #[wire(id = #id, doc = #description, read = #is_read)]
         #[allow(missing_docs, unreachable_pub)]
         #definition
 

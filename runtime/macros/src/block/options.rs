@@ -4,7 +4,7 @@ use proc_macro2::{Span, TokenStream};
 use quote::ToTokens;
 use syn::parse::{ParseStream, Parser};
 use syn::punctuated::Punctuated;
-use syn::{Error, LitStr, Meta, Path, Token};
+use syn::{Error, Ident, LitStr, Meta, Path, Token};
 
 /// Which of the two attributes is expanded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,6 +94,15 @@ impl BlockOptions {
             (None, Some(path)) => Err(Error::new_spanned(path, cure)),
             (None, None) => Ok(()),
         }
+    }
+
+    /// Whether `reads(…)` names this message.
+    pub(super) fn lists_read(&self, message: &Ident) -> bool {
+        let lists = self.hosting.iter().filter(|it| it.path().is_ident("reads"));
+        let paths = lists.filter_map(|it| {
+            it.require_list().ok()?.parse_args_with(Punctuated::<Path, Token![,]>::parse_terminated).ok()
+        });
+        paths.flatten().any(|path| path.segments.last().is_some_and(|it| it.ident == *message))
     }
 
     fn add(&mut self, option: Meta) -> syn::Result<()> {

@@ -79,7 +79,9 @@ impl EntityRequest<'_> {
         });
         match RequestMark::around(sending).await {
             // The shard serves the other requests, so a refusal must not open the route's breaker.
-            (Err(error), true) => Err(Failure::answer(error.with_retry_after(Some(Duration::from_secs(1))))),
+            (Err(error), calls) if calls.is_refused() => {
+                Err(Failure::answer(error.with_retry_after(Some(Duration::from_secs(1)))))
+            }
             (result, _) => result.map_err(failure_of),
         }
     }

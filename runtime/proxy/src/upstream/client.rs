@@ -16,6 +16,7 @@ use crate::message::framing::peer_error;
 use crate::message::hop_by_hop;
 use crate::upstream::outbound::{Outbound, UpstreamProtocol};
 use crate::upstream::pool::{Pool, PooledSender};
+use crate::upstream::repeated_write::{needs_check, with_true_outcome};
 
 /// Marks the answer of a sidecar whose program has not received the request.
 pub(crate) const NOT_EXECUTED: HeaderName = HeaderName::from_static("synod-not-executed");
@@ -55,13 +56,20 @@ impl Upstream {
                     .await
                     .map_err(|error| error.with_outcome(outcome))?,
             };
-            let mut failed = match exchange(sender, request.attempt(address).ok_or_else(body_used)?).await {
+            let attempt = request.attempt(address).ok_or_else(body_used)?;
+            // Set first, because a timeout drops this future.
+            let earlier = request.outcome.replace(Outcome::Unknown);
+            let mut failed = match exchange(sender, attempt).await {
                 Ok(response) if is_returned(&response, request) => {
+                    request.outcome.set(earlier);
                     request.rewind();
                     let message =
                         "the instance's sidecar cannot reach its program, or has no valid certificate";
                     return Err(ProxyError::new(StatusCode::BAD_GATEWAY, "connect_failed", message)
                         .with_outcome(outcome));
+                }
+                Ok(response) if needs_check(&response, request) => {
+                    return Box::pin(with_true_outcome(accept(response, request)?, request, earlier)).await;
                 }
                 Ok(response) => return accept(response, request),
                 Err(failed) => failed,
@@ -70,6 +78,9 @@ impl Upstream {
             // After a GOAWAY, a shared connection looks open until it has returned one request.
             unsent_count += u32::from(unsent.is_some());
             let was_stale = is_reused || (unsent.is_some() && unsent_count <= UNSENT_MAX);
+            if unsent.is_some() || is_unprocessed(&error) {
+                request.outcome.set(earlier);
+            }
             match unsent {
                 Some(unsent) => request.restore(unsent),
                 None if is_unprocessed(&error) => request.rewind(),

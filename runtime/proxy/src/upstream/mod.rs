@@ -3,6 +3,7 @@
 pub(crate) mod client;
 pub(crate) mod outbound;
 mod pool;
+mod repeated_write;
 mod replay;
 mod socket;
 pub(crate) mod tls;

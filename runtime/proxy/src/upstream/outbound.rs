@@ -1,7 +1,8 @@
 //! A request on its way to an instance, kept so that another attempt can send it again.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
+use synod::error::Outcome;
 
 use hyper::body::Body as _;
 use hyper::header::{HOST, HeaderValue, TRANSFER_ENCODING, UPGRADE};
@@ -41,6 +42,8 @@ pub struct Outbound {
     pub(crate) is_grpc: bool,
     /// Whether it is sent again if a pooled connection breaks before the answer.
     pub(crate) is_repeatable: bool,
+    /// Whether an attempt so far may have been executed.
+    pub(super) outcome: Cell<Outcome>,
     pub(super) tls: Option<Arc<InstanceTls>>,
 }
 
@@ -76,6 +79,7 @@ impl Outbound {
         };
         Ok(Self {
             is_repeatable: head.method.is_idempotent(),
+            outcome: Cell::new(Outcome::NotExecuted),
             tls: None,
             head,
             protocol,

@@ -92,6 +92,24 @@ fn a_request_is_repeated_only_if_that_is_safe() {
 }
 
 #[test]
+fn a_refusal_of_the_second_attempt_does_not_deny_the_first() {
+    run(async |gateway| {
+        let origins = [gateway.origin("api", "one").await, gateway.origin("api", "two").await];
+        gateway.apply(&route("a", "retries = 1\nbreaker = false\nbalancer = 'round_robin'")).await;
+        let refused = gateway.send("PUT /a", &["x-one: refuse", "x-two: refuse"]).await;
+        assert_eq!(refused.error(), "503 busy not_executed");
+        assert_eq!(origins.each_ref().map(|origin| origin.requests()), [1, 1]);
+        // In one of the two requests, the instance that refuses is the second.
+        let mut errors = Vec::new();
+        for headers in [["x-one: close", "x-two: refuse"], ["x-one: refuse", "x-two: close"]] {
+            errors.push(gateway.send("PUT /a", &headers).await.error());
+        }
+        assert!(errors.iter().all(|error| error.ends_with("unknown")), "{errors:?}");
+        assert!(errors.iter().any(|error| error == "503 busy unknown"), "{errors:?}");
+    });
+}
+
+#[test]
 fn errors_say_what_happened_and_a_dead_canary_gets_no_request() {
     run(async |gateway| {
         let (origin, dead) = (gateway.origin("api", "one").await, gateway.origin("dead", "two").await);

@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
 
-/// The header `x-NAME` makes the origin of that name answer with this status, or `hang`, or `close` the connection.
+/// The header `x-NAME` makes the origin of that name answer with this status, or `hang`, `close` the connection, or `refuse` as not executed.
 pub(super) struct Origin {
     pub(super) address: SocketAddr,
     requests: Arc<AtomicUsize>,
@@ -77,6 +77,11 @@ async fn echo(name: &str, request: Request<Incoming>) -> Result<Response<Full<By
     let status = match head.headers.get(format!("x-{name}")).map(|it| it.to_str().unwrap()) {
         Some("hang") => match std::future::pending::<Infallible>().await {},
         Some("close") => return Err("closed on purpose"),
+        Some("refuse") => {
+            let refusal = json!({ "error": "busy", "cause": "busy", "outcome": "not_executed" });
+            let response = Response::builder().status(503).header("content-type", "application/json");
+            return Ok(response.body(refusal.to_string().into()).unwrap());
+        }
         status => status.unwrap_or("200"),
     };
     let values = |name| head.headers.get_all(name).iter().map(|it| String::from_utf8_lossy(it.as_bytes()));

@@ -14,14 +14,16 @@ use futures_util::future::LocalBoxFuture;
 use tokio::task::coop::consume_budget;
 
 use super::handler_scope::HandlerScope;
+use crate::overload::RequestMark;
 use crate::scope::replace_spare;
+use crate::wire::Wire;
 
 /// The response that `#[actor]` writes for an `async fn`.
 pub struct AsyncMethod<A, R>(AtomicResponse<A, R>);
 
 type MethodCall<A, R> = Box<dyn FnOnce(&mut A) -> LocalBoxFuture<'_, R>>;
 
-impl<A: Actor<Context = Context<A>>, R: 'static> AsyncMethod<A, R> {
+impl<A: Actor<Context = Context<A>>, R: Wire + 'static> AsyncMethod<A, R> {
     /// Calls the method before the actor takes its next message.
     #[must_use]
     pub fn new(call: MethodCall<A, R>) -> Self {
@@ -34,7 +36,8 @@ impl<A: Actor<Context = Context<A>>, R: 'static> AsyncMethod<A, R> {
             wrap_future::<_, A>(async move {
                 // A flood of methods that never wait must not keep the thread.
                 consume_budget().await;
-                let answer = AssertUnwindSafe(scope.around(call(&mut actor))).catch_unwind().await;
+                let answer =
+                    AssertUnwindSafe(scope.around(with_true_outcome(call(&mut actor)))).catch_unwind().await;
                 (actor, answer)
             })
         };
@@ -51,4 +54,15 @@ impl<A: Actor<Context = Context<A>>, M: Message> MessageResponse<A, M> for Async
     fn handle(self, ctx: &mut Context<A>, answer: Option<OneshotSender<M::Result>>) {
         MessageResponse::<A, M>::handle(self.0, ctx, answer);
     }
+}
+
+/// An `AskError` that a method passes on says *not executed* only if no other call of the method may have had an effect.
+fn with_true_outcome<'a, R: Wire + 'static>(method: LocalBoxFuture<'a, R>) -> LocalBoxFuture<'a, R> {
+    let Some(mark_unknown) = R::MARK_UNKNOWN else { return method };
+    Box::pin(RequestMark::around(method).map(move |(mut answer, calls)| {
+        if calls.may_have_had_effect() {
+            mark_unknown(&mut answer);
+        }
+        answer
+    }))
 }

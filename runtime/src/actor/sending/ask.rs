@@ -21,7 +21,7 @@ use crate::actor::mailbox::local_message::{LocalCall, known};
 use crate::actor::offer::is_of_the_node;
 use crate::actor::remote_message::RemoteMessage;
 use crate::error::{AskError, Cause};
-use crate::overload::RequestMark;
+use crate::overload::{PossibleEffect, RequestMark};
 
 const AGAIN: &str = "an ask was awaited again after its answer";
 
@@ -30,6 +30,7 @@ const AGAIN: &str = "an ask was awaited again after its answer";
 pub struct Ask<M: RemoteMessage> {
     stage: AskStage<M>,
     deadline: Option<Duration>,
+    effect: PossibleEffect,
 }
 
 /// How far it has come.
@@ -55,7 +56,7 @@ struct PendingLocalAsk<M: RemoteMessage> {
 
 impl<M: RemoteMessage> Ask<M> {
     pub(crate) fn new(to: Arc<Destination>, outgoing: Outgoing<M>) -> Self {
-        Self { stage: AskStage::Open(to, outgoing), deadline: None }
+        Self { stage: AskStage::Open(to, outgoing), deadline: None, effect: PossibleEffect::NONE }
     }
 
     /// Waits at most this long for the answer.
@@ -77,6 +78,9 @@ impl<M: RemoteMessage> Ask<M> {
         // The queue of a shard counts the calls to its entities.
         if const { !is_of_the_node(M::ID) } && to.entity().is_none() {
             RequestMark::count_call();
+            if const { !M::IS_READ } {
+                self.effect = PossibleEffect::begin();
+            }
         }
         let Some(local) = to.local(outgoing.key).map_err(failed)? else {
             self.stage = AskStage::Elsewhere(Box::pin(async move {
@@ -124,6 +128,9 @@ impl<M: RemoteMessage> Future for Ask<M> {
         };
         if answered.is_ready() {
             this.stage = AskStage::Over;
+        }
+        if let Poll::Ready(Err(error)) = &answered {
+            mem::replace(&mut this.effect, PossibleEffect::NONE).fail(error.outcome);
         }
         answered
     }

@@ -14,6 +14,7 @@ use crate::actor::core::Core;
 use crate::actor::entity_router::{EntityEnvelope, EntityReplySender, EntityRouter, TRANSIENT, number_of};
 use crate::actor::remote_message::{ErasedMessage, RemoteMessage, RemoteValue};
 use crate::error::{AskError, Cause};
+use crate::overload::PossibleEffect;
 use crate::telemetry::TraceContext;
 use crate::wire::{Decoder, Form, encode_erased};
 
@@ -164,9 +165,12 @@ impl EntityTarget {
         {
             return Err(AskError::not_executed(Cause::TooLarge));
         }
+        // The host of a stored entity reports whether a call has changed anything.
+        let is_known_read = message.is_read() && self.name.starts_with(TRANSIENT);
+        let effect = is_known_read.then_some(PossibleEffect::NONE);
         let (entity, id) = (Arc::clone(&self.name), message.message_id());
         let (message, body) = (number_of(id), body.freeze());
         let (is_foreign, trace) = (self.is_foreign, TraceContext::current().map(Box::new));
-        Ok(EntityEnvelope { entity, message, id, body, until, is_foreign, answer, trace })
+        Ok(EntityEnvelope { entity, message, id, body, until, is_foreign, answer, trace, effect })
     }
 }

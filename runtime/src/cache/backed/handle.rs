@@ -84,7 +84,7 @@ where
     /// # Errors
     /// After a shutdown, or when the store fails. Write-behind retries instead of reporting errors of the store.
     pub async fn put(&self, key: K, value: V) -> Result<(), CacheWriteError> {
-        CallRules::check_write_or(|reason| CacheWriteError::Store(reason.into()))?;
+        CallRules::begin_write_or(|reason| CacheWriteError::Store(reason.into()))?;
         let guard = self.tiers.locks.lock(&key).await;
         if self.tiers.is_closed.load(Ordering::Acquire) {
             return Err(CacheWriteError::Closed);

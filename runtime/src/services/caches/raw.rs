@@ -14,6 +14,7 @@ use synod_protocols::coherence::{
 use tokio::time::{sleep, timeout};
 
 use crate::actor::CallRules;
+use crate::overload::PossibleEffect;
 use crate::services::caches::engine::{CacheEngine, LocalEntries};
 use crate::services::caches::error::CacheError;
 use crate::services::caches::loading::LoadQueues;
@@ -96,7 +97,12 @@ impl ByteCache {
             }
             CallRules::check_write().or(Err(CacheError::ReadOnly))?;
         }
-        Ok(self.engine.call(Route::Owner, Request::Write(conditions, mutations)).await? == Response::Done)
+        let effect = PossibleEffect::begin();
+        let response = self.engine.call(Route::Owner, Request::Write(conditions, mutations)).await;
+        if !matches!(response, Ok(Response::Done) | Err(CacheError::Unknown)) {
+            effect.rule_out();
+        }
+        Ok(response? == Response::Done)
     }
 
     /// Removes all entries on all nodes. Loads that are under way store nothing.
@@ -105,7 +111,7 @@ impl ByteCache {
     /// [`CacheError::Unknown`]: some nodes may still have their entries.
     #[boxed]
     pub async fn clear(&self) -> Result<(), CacheError> {
-        CallRules::check_write().or(Err(CacheError::ReadOnly))?;
+        CallRules::begin_write().or(Err(CacheError::ReadOnly))?;
         self.ask_all(Request::Clear).await.map(drop).map_err(|_| CacheError::Unknown)
     }
 

@@ -88,6 +88,9 @@ pub(crate) trait ShardTurn {
     /// Stages the changes with the message's receipt, and replies once they are committed.
     fn reply(&mut self, message: SideMessage<'_>, turn: SideTurn) -> CallOutcome;
 
+    /// As [`ShardTurn::reply`], for a refusal. Without changes, its sender learns that it had no effect.
+    fn refuse(&mut self, message: SideMessage<'_>, turn: SideTurn) -> CallOutcome;
+
     /// A random number from the shard's seed.
     fn draw(&mut self) -> u64;
 

@@ -9,7 +9,9 @@ use crate::driver::Frozen;
 use crate::services::kv::command::{Answer, Command, Extension, Query, Reply};
 use crate::services::kv::limits::KvLimits;
 use crate::services::kv::map::Map;
-use crate::services::kv::model::{EventKind, LeaseId, RESERVED_ROWS, ROW_KEYS, system_prefix};
+use crate::services::kv::model::{
+    DeleteOutcome, EventKind, LeaseId, OperationResult, PutOutcome, RESERVED_ROWS, ROW_KEYS, system_prefix,
+};
 use crate::services::kv::owner;
 use crate::services::kv::plain_put::PlainPut;
 use crate::services::kv::row::RowBuilder;
@@ -64,6 +66,16 @@ impl StateMachine for Map {
 
     fn is_open_to_readers(command: &Command) -> bool {
         matches!(command, Command::Txn(_)) && command.written().is_empty()
+    }
+
+    fn is_without_effect(reply: &Reply) -> bool {
+        match reply {
+            Reply::Put(outcome) => matches!(outcome, PutOutcome::Conflict { .. }),
+            Reply::Delete(outcome) => !matches!(outcome, DeleteOutcome::Deleted { .. }),
+            Reply::Txn(outcome) => outcome.results.iter().all(|it| matches!(it, OperationResult::Get { .. })),
+            Reply::Granted(_) | Reply::Done => false,
+            Reply::LeaseUnknown | Reply::LeaseLimit | Reply::ReadLimit(_) | Reply::LeaseFull => true,
+        }
     }
 
     /// A plain put is copied once, into its row.

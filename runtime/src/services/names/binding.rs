@@ -104,7 +104,7 @@ impl Node {
     }
 
     fn unbind_name(&self, key: &str) -> bool {
-        CallRules::check_write().is_ok()
+        CallRules::begin_write().is_ok()
             && self.bindings().0.lock().remove(key).is_some_and(|keeps| !keeps.is_closed())
     }
 

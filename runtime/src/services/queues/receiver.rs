@@ -69,7 +69,7 @@ impl<M: DeserializeOwned + Send + 'static> ReliableReceiver<M> {
     /// # Errors
     /// [`ReceiveError`]; after [`ReceiveError::Unreadable`] the next one may be readable.
     pub async fn next(&mut self) -> Result<Delivered<M>, ReceiveError> {
-        CallRules::check_write().or(Err(ReceiveError::Ended))?;
+        CallRules::begin_write().or(Err(ReceiveError::Ended))?;
         let PendingDelivery { ticket, attempt, payload } = loop {
             let hand = self.hands.recv().await.ok_or(ReceiveError::Ended)?;
             // What was handed to the receiver before it, and came late, the machine has taken back.

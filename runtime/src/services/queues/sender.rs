@@ -13,6 +13,7 @@ use tokio::sync::SemaphorePermit;
 
 use crate::actor::CallRules;
 use crate::driver::CommandError;
+use crate::overload::PossibleEffect;
 use crate::services::queue_error::{QueueError, SendError};
 use crate::services::queues::end::QueueEnd;
 use crate::services::queues::options::SenderOptions;
@@ -165,7 +166,8 @@ impl<M: Serialize + Send + 'static> ReliableSender<M> {
             self.end.bytes.add_permits(bytes);
             Err(error)
         };
-        match self.end.command(Command::Send(payload)).await {
+        let effect = PossibleEffect::begin();
+        let sent = match self.end.command(Command::Send(payload)).await {
             Ok(Reply::Accepted(sequence)) => Ok(sequence),
             // The machine has given the room back, as it does where nobody waits for the answer.
             Ok(Reply::Refused(Refusal::NoSpace)) => Err(SendError::NoSpace),
@@ -175,7 +177,8 @@ impl<M: Serialize + Send + 'static> ReliableSender<M> {
                 not_taken(error.into())
             }
             Err(error @ CommandError::Lost) => Err(error.into()),
-        }
+        };
+        sent.inspect_err(|error: &SendError| effect.fail(error.outcome()))
     }
 }
 

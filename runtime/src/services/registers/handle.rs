@@ -14,6 +14,7 @@ use tokio::time::sleep;
 
 use crate::actor::{ActorSystem, CallRules, NamedRef};
 use crate::address::node_id;
+use crate::overload::PossibleEffect;
 use crate::services::registers::error::{RegisterCause, RegisterError};
 use crate::services::registers::key::{checked, prefix_of};
 use crate::services::registers::local_store::LocalStore;
@@ -229,12 +230,20 @@ impl Registers {
         if size > VALUE_LIMIT {
             return Err(RegisterError::not_executed(RegisterCause::TooLarge { size, limit: VALUE_LIMIT }));
         }
-        match self.ask(Command::Change { key, change: Change { condition, value } }).await? {
-            Reply::Changed { version, had_value } => Ok(Written::Changed { version, had_value }),
-            Reply::Holds(register) => Ok(Written::Unchanged(register)),
-            Reply::Status(_) => Err(unexpected()),
-            Reply::Refused(refusal) => Err(refusal.into()),
+        let effect = PossibleEffect::begin();
+        let written = match self.ask(Command::Change { key, change: Change { condition, value } }).await {
+            Ok(Reply::Changed { version, had_value }) => Ok(Written::Changed { version, had_value }),
+            Ok(Reply::Holds(register)) => Ok(Written::Unchanged(register)),
+            Ok(Reply::Status(_)) => Err(unexpected()),
+            Ok(Reply::Refused(refusal)) => Err(refusal.into()),
+            Err(error) => Err(error),
+        };
+        match &written {
+            Ok(Written::Changed { .. }) => {}
+            Ok(Written::Unchanged(_)) => effect.rule_out(),
+            Err(error) => effect.fail(error.outcome),
         }
+        written
     }
 
     async fn ask(&self, command: Command) -> Result<Reply, RegisterError> {

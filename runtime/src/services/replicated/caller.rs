@@ -17,6 +17,7 @@ use synod_transport::PeerName;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::cluster::Capability;
+use crate::overload::PossibleEffect;
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::local::replica::Replica;
@@ -72,7 +73,8 @@ impl<S: StateMachine> Caller<S> {
     /// # Errors
     /// [`ReplicaError`] says whether the command may have taken effect.
     pub async fn execute(&self, command: &S::Command, deadline: Duration) -> Result<S::Reply, ReplicaError> {
-        self.execute_packed(self.encode_command(command)?, Instant::now() + deadline).await
+        let (payload, effect) = (self.encode_command(command)?, PossibleEffect::begin());
+        Self::counted(effect, self.execute_packed(payload, Instant::now() + deadline).await)
     }
 
     /// Executes a command that only [`StateMachine::apply_encoded`] reads, once among all requests with its tag.
@@ -82,10 +84,12 @@ impl<S: StateMachine> Caller<S> {
         command: &impl Serialize,
         until: Instant,
     ) -> Result<S::Reply, ReplicaError> {
-        match tag {
-            Some(tag) => self.execute_tagged(tag, &encode(command)?, until).await,
-            None => self.execute_packed(encode(command)?, until).await,
-        }
+        let (payload, effect) = (encode(command)?, PossibleEffect::begin());
+        let reply = match tag {
+            Some(tag) => self.execute_tagged(tag, &payload, until).await,
+            None => self.execute_packed(payload, until).await,
+        };
+        Self::counted(effect, reply)
     }
 
     /// The name of a member that is down, or has not announced a capability.
@@ -137,7 +141,8 @@ impl<S: StateMachine> Caller<S> {
         command: &S::Command,
         deadline: Duration,
     ) -> Result<S::Reply, ReplicaError> {
-        self.execute_tagged(tag, &self.encode_command(command)?, Instant::now() + deadline).await
+        let (payload, effect) = (self.encode_command(command)?, PossibleEffect::begin());
+        Self::counted(effect, self.execute_tagged(tag, &payload, Instant::now() + deadline).await)
     }
 
     async fn execute_tagged(
@@ -159,7 +164,21 @@ impl<S: StateMachine> Caller<S> {
         command: &S::Command,
         deadline: Duration,
     ) -> Result<S::Reply, ReplicaError> {
-        self.execute_by(None, &self.encode_command(command)?, Instant::now() + deadline).await
+        let (payload, effect) = (self.encode_command(command)?, PossibleEffect::begin());
+        Self::counted(effect, self.execute_by(None, &payload, Instant::now() + deadline).await)
+    }
+
+    /// Tells the current request whether its command has had an effect.
+    fn counted(
+        effect: PossibleEffect,
+        reply: Result<S::Reply, ReplicaError>,
+    ) -> Result<S::Reply, ReplicaError> {
+        match &reply {
+            Ok(reply) if S::is_without_effect(reply) => effect.rule_out(),
+            Ok(_) => {}
+            Err(error) => effect.fail(error.outcome),
+        }
+        reply
     }
 
     /// Answers a query from a state that reflects everything acknowledged before; with the last index it reflects.

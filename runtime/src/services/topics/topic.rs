@@ -87,7 +87,7 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
     /// [`PublishError`], when the message cannot go to the other nodes with subscribers. Those of this node, for whom it is not encoded, hear
     /// it all the same.
     pub fn publish(&self, message: M) -> Result<Publication, PublishError> {
-        CallRules::check_write_or(PublishError::Encode)?;
+        CallRules::begin_write_or(PublishError::Encode)?;
         let TopicInner { registry, fanout, .. } = &*self.inner;
         let sent = self.send(&message, &|_| true);
         registry.meters.published.inc();
@@ -104,7 +104,7 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
     /// # Errors
     /// As [`Topic::publish`].
     pub fn relay(&self, message: M, is_meant: impl Fn(NodeId) -> bool) -> Result<Publication, PublishError> {
-        CallRules::check_write_or(PublishError::Encode)?;
+        CallRules::begin_write_or(PublishError::Encode)?;
         let sent = self.send(&message, &is_meant);
         self.inner.fanout.offer_relayed(message);
         sent
@@ -117,7 +117,7 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
     /// [`PublishError`]. No subscriber gets the message then.
     #[doc(hidden)]
     pub fn publish_with_low_priority(&self, message: &M) -> Result<Publication, PublishError> {
-        CallRules::check_write_or(PublishError::Encode)?;
+        CallRules::begin_write_or(PublishError::Encode)?;
         let payload = encoded(message)?;
         let TopicInner { registry, fanout, routes, .. } = &*self.inner;
         let sent = send_to_peers(registry, routes, Some(&payload), &|_| true, LaneShare::Quarter);

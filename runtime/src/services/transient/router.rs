@@ -77,7 +77,7 @@ impl Service for TransientRouter {
 }
 
 impl EntityRouter for TransientRouter {
-    fn accept(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
+    fn accept(&self, mut envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
         RequestMark::count_call();
         let (kind, mut routes) = (parts(&envelope).0, self.routes.lock());
         if routes.lookup(kind).is_none() && routes.len() < KINDS_MAX {
@@ -86,6 +86,7 @@ impl EntityRouter for TransientRouter {
         let Some(route) = routes.lookup(kind) else { return Err(envelope) };
         let bytes = WAITING_BYTES_MAX.min(ENVELOPE_BYTES + envelope.body.len());
         let Ok(room) = route.room.clone().try_acquire_many_owned(bytes as u32) else { return Err(envelope) };
+        envelope.note_accepted();
         route.envelopes.send((envelope, room)).map_err(|refused| refused.0.0)
     }
 }

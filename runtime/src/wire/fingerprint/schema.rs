@@ -20,6 +20,9 @@ pub trait Wire {
     /// Whether the type is a `Result`, whose `Err` aborts a transaction.
     #[doc(hidden)]
     const IS_STD_RESULT: bool = false;
+    /// For an `AskError`, or a `Result` with one: sets its outcome to unknown.
+    #[doc(hidden)]
+    const MARK_UNKNOWN: Option<fn(&mut Self)> = None;
 
     /// Tells `schema` the structure, member by member.
     fn describe(schema: &mut Schema);
@@ -88,6 +91,9 @@ impl<T> WithoutWire for WireProbe<T> {}
 pub trait WireId: Wire {
     /// The stable id.
     const ID: &'static str;
+    /// Whether the message is of an entity's method without `&mut`, or an `#[actor]` lists it in `reads(…)`.
+    #[doc(hidden)]
+    const IS_READ: bool = false;
 }
 
 /// Whether the id at `position` differs from all before it. `interface!` asks, while it is compiled.

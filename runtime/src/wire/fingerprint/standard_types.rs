@@ -249,6 +249,14 @@ impl<K: Wire, V: Wire, S> Wire for HashMap<K, V, S> {
 
 impl<T: Wire, E: Wire> Wire for Result<T, E> {
     const IS_STD_RESULT: bool = true;
+    const MARK_UNKNOWN: Option<fn(&mut Self)> = match E::MARK_UNKNOWN {
+        None => None,
+        Some(_) => Some(|result| {
+            if let (Err(error), Some(mark)) = (result, E::MARK_UNKNOWN) {
+                mark(error);
+            }
+        }),
+    };
 
     fn describe(schema: &mut Schema) {
         schema.word("result");

@@ -129,7 +129,7 @@ impl HostedStore {
         request: KeyRequest<'_>,
         value: Option<Bytes>,
     ) -> Result<StoreContext, StoreError> {
-        CallRules::check_write().map_err(StoreError::unavailable)?;
+        let effect = CallRules::begin_write().map_err(StoreError::unavailable)?;
         let write = async {
             self.check_open(Outcome::NotExecuted)?;
             let scope = self.check(&request)?;
@@ -144,7 +144,7 @@ impl HostedStore {
             }
         };
         let written = write.await.and_then(|context| self.check_open(Outcome::Unknown).map(|()| context));
-        self.writes.count(written)
+        self.writes.count(written).inspect_err(|error| effect.fail(error.outcome))
     }
 
     fn check_open(&self, outcome: Outcome) -> Result<(), StoreError> {

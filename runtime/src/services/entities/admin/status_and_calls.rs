@@ -96,6 +96,7 @@ impl Entities {
             is_foreign: access.is_outsider(),
             answer: Some(sender),
             trace: TraceContext::current().map(Box::new),
+            effect: None,
         };
         let pools = Pools::of(self.system()).ok_or(AskError::not_executed(Cause::Unreachable))?;
         if let Some(asking) = CallRules::current().and_then(|rules| pools.clone().ask_by(rules, &envelope)) {

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use synod_protocols::shard::{Arrival, MessageId, Receipts};
 
 use crate::actor::CallEffect;
-use crate::error::Cause;
+use crate::error::{AskError, Cause};
+use crate::scope::writes_begun;
 use crate::services::entities::entity::EntityTurn;
 use crate::services::entities::erasure::reports::ErasureError;
 use crate::services::entities::hosting::receipts::{is_keeping, refused};
@@ -105,6 +106,7 @@ impl Region {
         ticket.into_iter().for_each(|ticket| self.replies.in_flight.hold(letter.id, ticket));
         let sender = call.trace.map(TraceSpan::passing);
         let _entered = sender.as_ref().map(TraceSpan::enter);
+        self.bundle.writes_before = call.flags.asks_for_effect.then(writes_begun);
         let message = SideMessage { origin: letter, entity: name, call: &call };
         match self.dispatch(message) {
             CallDispatch::Cut => self.cut(letter.id, name),
@@ -158,7 +160,9 @@ impl Region {
         self.count_message(name, call.message, began, handled.as_ref().err().copied());
         let (answer, changed) = match handled {
             Ok(handled) => handled,
-            Err(Unhandled::Refused(refusal)) => (refused(refusal.cause()), Changed::default()),
+            Err(Unhandled::Refused(refusal)) => {
+                (self.without_changes(refused(refusal.cause())), Changed::default())
+            }
             Err(Unhandled::Paged) => return self.defer(letter, name, call),
         };
         self.hold(letter, &call.entity, answer, changed, after)
@@ -204,14 +208,26 @@ impl Region {
             }
             let is_unread = call.flags.is_silent && changed.actions.is_empty();
             let answer = CallResult::Success(if is_unread { Bytes::new() } else { answer });
-            if !changed.actions.is_empty() {
-                changed.actions.push(self.receipt(letter, &call.entity, &answer));
-                self.admit(letter.id.sender, &changed.actions)?;
-                self.admit_write(letter.id.sender, shape, &changed.actions)?;
+            if changed.actions.is_empty() {
+                return Ok((self.without_changes(answer), changed));
             }
+            changed.actions.push(self.receipt(letter, &call.entity, &answer));
+            self.admit(letter.id.sender, &changed.actions)?;
+            self.admit_write(letter.id.sender, shape, &changed.actions)?;
             Ok((answer, changed))
         });
         ran.map_err(|failed| self.undo(name, failed))
+    }
+
+    /// The answer to a call that has changed no entity. A tell or a publication of its handler still counts as an effect.
+    pub(super) fn without_changes(&self, answer: CallResult) -> CallResult {
+        let Some(writes_before) = self.bundle.writes_before else { return answer };
+        let has_written = writes_begun() != writes_before;
+        match answer {
+            CallResult::Success(value) if !has_written => CallResult::Unchanged(value),
+            CallResult::Failure(error) if has_written => CallResult::Failure(AskError::unknown(error.cause)),
+            answer => answer,
+        }
     }
 
     /// One turn of an entity that is awake. Its changes are either gathered or undone. The caller checks its claims.
@@ -353,16 +369,17 @@ impl Region {
     ) -> CallOutcome {
         self.rows.release(entity);
         let Changed { actions, state, .. } = changed;
-        let answer_bytes = if let CallResult::Success(answer) = &answer { answer.len() } else { 0 };
+        let stored = answer.stored();
+        let answer_bytes = if let CallResult::Success(answer) = &*stored { answer.len() } else { 0 };
         if !actions.is_empty() {
             self.record_earlier(letter, entity);
             after =
                 self.gather_turn(std::str::from_utf8(entity).expect("it names an entity"), actions, state);
         } else if !is_keeping(letter.id.sender) {
-            self.replies.unrecorded.add(letter.id, entity, &answer);
-        } else if matches!(answer, CallResult::Success(_)) {
+            self.replies.unrecorded.add(letter.id, entity, &stored);
+        } else if matches!(*stored, CallResult::Success(_)) {
             // The next owner of the sender's shard may send it again long after it was answered.
-            after = self.gather([self.receipt(letter, entity, &answer)]);
+            after = self.gather([self.receipt(letter, entity, &stored)]);
         }
         self.backlog.is_urgent = true;
         self.owner.handled(HeldReply { letter: letter.id, answer }, None, after);

@@ -53,11 +53,12 @@ impl Region {
         self.rows.end_turn(entity, sort, ran.as_mut().err());
         let mut actions = turn.changes;
         let admitted = ran.map(CallResult::Success).and_then(|answer| {
-            if !actions.is_empty() {
-                actions.push(self.receipt(origin, &call.entity, &answer));
-                self.admit(origin.id.sender, &actions)?;
-                self.admit_write(origin.id.sender, shape, &actions)?;
+            if actions.is_empty() {
+                return Ok(self.without_changes(answer));
             }
+            actions.push(self.receipt(origin, &call.entity, &answer));
+            self.admit(origin.id.sender, &actions)?;
+            self.admit_write(origin.id.sender, shape, &actions)?;
             Ok(answer)
         });
         let answer = admitted.map_err(|failed| self.undo(entity, Failed { is_torn: false, ..failed }))?;

@@ -62,6 +62,8 @@ pub(super) struct BundleState {
     pub(super) awaits_merge: bool,
     /// Whether that message goes back for lack of time, unless an earlier copy of it was handled.
     pub(super) is_cut: bool,
+    /// The thread's count of tells and publications before that message. `None` unless its sender asks for its effect.
+    pub(super) writes_before: Option<u64>,
 }
 
 /// The messages to one entity that wait until a round is settled and its rows are read.

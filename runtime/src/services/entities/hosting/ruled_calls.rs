@@ -46,7 +46,7 @@ impl Region {
             _ => return Err(cause.into()),
         };
         let after = self.backlog.last;
-        Ok(self.reply(outer, SideTurn { answer: refusal.to_answer(), changes: Vec::new(), after }))
+        Ok(self.refuse(outer, SideTurn { answer: refusal.to_answer(), changes: Vec::new(), after }))
     }
 
     /// Converts the message of a method, and prepares its turn.

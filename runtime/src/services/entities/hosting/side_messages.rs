@@ -72,7 +72,8 @@ impl Region {
             Err(Unhandled::Paged) => self.defer(origin, entity, call),
             Err(Unhandled::Refused(refusal)) => {
                 let after = self.backlog.last;
-                self.hold(origin, &call.entity, refused(refusal.cause()), Changed::default(), after)
+                let answer = self.without_changes(refused(refusal.cause()));
+                self.hold(origin, &call.entity, answer, Changed::default(), after)
             }
         }
     }

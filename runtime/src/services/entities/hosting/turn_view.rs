@@ -141,15 +141,18 @@ impl ShardTurn for Region {
         let ran = self.run_entity(entity, work).and_then(|(answer, mut changed)| {
             // Of the messages that come here, only those with a key have rules.
             if self.ruled.is_read(&changed) {
-                return Ok((CallResult::Success(encode_body(&KeyedReply::Answer(answer))), changed));
+                let answer = CallResult::Success(encode_body(&KeyedReply::Answer(answer)));
+                return Ok((self.without_changes(answer), changed));
             }
+            // A kept answer is no effect that the caller can see.
+            let is_unchanged = changed.actions.is_empty();
             let (answer, further) = wrap(answer)?;
             let answer = CallResult::Success(answer);
             changed.actions.extend(further);
             changed.actions.push(self.receipt(origin, &call.entity, &answer));
             self.admit(origin.id.sender, &changed.actions)?;
             self.admit_write(origin.id.sender, shape, &changed.actions)?;
-            Ok((answer, changed))
+            Ok((if is_unchanged { self.without_changes(answer) } else { answer }, changed))
         });
         let ran = ran.map_err(|failed| self.undo(entity, failed));
         self.count_message(entity, inner, began, ran.as_ref().err().copied());
@@ -163,6 +166,14 @@ impl ShardTurn for Region {
             actions.push(self.receipt(origin, &call.entity, &answer));
         }
         self.hold(origin, &call.entity, answer, Changed { actions, ..Changed::default() }, turn.after)
+    }
+
+    fn refuse(&mut self, message: SideMessage<'_>, turn: SideTurn) -> CallOutcome {
+        if !turn.changes.is_empty() {
+            return self.reply(message, turn);
+        }
+        let answer = self.without_changes(CallResult::Success(turn.answer));
+        self.hold(message.origin, &message.call.entity, answer, Changed::default(), turn.after)
     }
 
     fn draw(&mut self) -> u64 {

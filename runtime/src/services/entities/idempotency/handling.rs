@@ -65,15 +65,15 @@ impl IdempotencyKeys {
                 Some(answer) => KeyedReply::Answer(answer),
                 None => KeyedReply::NotKept,
             };
-            return Ok(
-                turn.reply(keyed, SideTurn { answer: encode_body(&reply), changes: Vec::new(), after })
-            );
+            let side_turn = SideTurn { answer: encode_body(&reply), changes: Vec::new(), after };
+            // A repetition stands for its first attempt, which may have had an effect.
+            return Ok(if is_same { turn.reply(keyed, side_turn) } else { turn.refuse(keyed, side_turn) });
         }
         let share = share.filter(|it| it.applies(&turn.shard().kinds.settings, keyed.entity));
         if share.is_some_and(|share| KeptShares::of(&turn.shard().kinds.settings).is_exceeded(share)) {
             turn.warn(keyed.entity, OVER_SHARE, KEPT_ADVICE);
             let answer = encode_body(&KeyedReply::OverShare);
-            return Ok(turn.reply(keyed, SideTurn { answer, ..SideTurn::default() }));
+            return Ok(turn.refuse(keyed, SideTurn { answer, ..SideTurn::default() }));
         }
         let first = kept_form(&body, &|| turn.shard().kinds.find(kind_of(keyed.entity))?.rewriter(message));
         let mut kept = KeptAnswer {

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::actor::EntityEnvelope;
 use crate::error::Cause;
+use crate::overload::PossibleEffect;
 use crate::retry::Backoff;
 use crate::services::entities::live::answer::LiveAnswer;
 use crate::services::entities::live::error::LiveReadError;
@@ -168,6 +169,7 @@ async fn ask(
         is_foreign,
         answer: Some(sender),
         trace: None,
+        effect: Some(PossibleEffect::NONE),
     };
     queues.enqueue(envelope).map_err(|_| Cause::MailboxFull)?;
     all.asks.inc();

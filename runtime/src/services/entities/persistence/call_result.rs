@@ -1,5 +1,7 @@
 //! The answer to a message, as receipts store it and bundles carry it.
 
+use std::borrow::Cow;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::error::{AskError, Cause, outcome_code, outcome_of};
@@ -11,6 +13,7 @@ const TAG_UNKNOWN: u8 = 3;
 const TAG_LOCKED: u8 = 4;
 const TAG_UNDECIDED: u8 = 5;
 const TAG_CUT: u8 = 6;
+const TAG_UNCHANGED: u8 = 7;
 /// In place of a receipt: this message is older than those that were dropped, and has not taken effect. An owner of release dea9174 gives it
 /// as the answer, so the sender keeps the message.
 pub(crate) const STILL_OPEN: CallResult = CallResult::Failure(AskError::not_executed(Cause::Unsupported));
@@ -32,23 +35,30 @@ pub(crate) enum CallResult {
     Undecided,
     /// It had no effect, because the host has used up the time for its bundle. No receipt has this answer.
     Cut,
+    /// It was handled, and has changed nothing. A receipt has `Success` in its place.
+    Unchanged(Bytes),
 }
 
 impl CallResult {
     /// Whether later messages to its entity may follow. After any other answer, the sender repeats this one first.
     pub(crate) const fn is_final(&self) -> bool {
-        matches!(self, Self::Success(_) | Self::Failure(_))
+        matches!(self, Self::Success(_) | Self::Unchanged(_) | Self::Failure(_))
+    }
+
+    /// The answer as a receipt stores it, which every release reads.
+    pub(crate) fn stored(&self) -> Cow<'_, Self> {
+        if let Self::Unchanged(answer) = self {
+            Cow::Owned(Self::Success(answer.clone()))
+        } else {
+            Cow::Borrowed(self)
+        }
     }
 }
 
 pub(crate) fn put_answer(out: &mut BytesMut, answered: &CallResult) {
     match answered {
-        CallResult::Success(answer) => {
-            out.reserve(5 + answer.len());
-            out.put_u8(TAG_SUCCESS);
-            out.put_u32(u32::try_from(answer.len()).expect("the length of an answer is limited"));
-            out.put_slice(answer);
-        }
+        CallResult::Success(answer) => put_value(out, TAG_SUCCESS, answer),
+        CallResult::Unchanged(answer) => put_value(out, TAG_UNCHANGED, answer),
         CallResult::Failure(AskError { cause, outcome }) => {
             out.put_slice(&[TAG_FAILURE, cause.code(), outcome_code(*outcome)]);
         }
@@ -63,10 +73,8 @@ pub(crate) fn put_answer(out: &mut BytesMut, answered: &CallResult) {
 /// The next answer; `None` when there is none.
 pub(crate) fn take_answer(answers: &mut Bytes) -> Option<CallResult> {
     match answers.try_get_u8().ok()? {
-        TAG_SUCCESS => {
-            let length = answers.try_get_u32().ok()? as usize;
-            (length <= answers.len()).then(|| CallResult::Success(answers.split_to(length)))
-        }
+        TAG_SUCCESS => take_value(answers).map(CallResult::Success),
+        TAG_UNCHANGED => take_value(answers).map(CallResult::Unchanged),
         TAG_ELSEWHERE => Some(CallResult::Elsewhere),
         TAG_UNKNOWN => Some(CallResult::Unknown),
         TAG_LOCKED => Some(CallResult::Locked),
@@ -77,4 +85,16 @@ pub(crate) fn take_answer(answers: &mut Bytes) -> Option<CallResult> {
             Some(CallResult::Failure(AskError { cause, outcome: outcome_of(answers.try_get_u8().ok()?) }))
         }
     }
+}
+
+fn put_value(out: &mut BytesMut, tag: u8, value: &[u8]) {
+    out.reserve(5 + value.len());
+    out.put_u8(tag);
+    out.put_u32(u32::try_from(value.len()).expect("the length of an answer is limited"));
+    out.put_slice(value);
+}
+
+fn take_value(answers: &mut Bytes) -> Option<Bytes> {
+    let length = answers.try_get_u32().ok()? as usize;
+    (length <= answers.len()).then(|| answers.split_to(length))
 }

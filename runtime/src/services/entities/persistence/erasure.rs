@@ -118,8 +118,9 @@ pub(crate) fn packed_for(entity: &[u8], answered: &CallResult) -> Bytes {
 /// The body of an answer, unless it is a single byte such as `()` or a `bool`.
 pub(crate) const fn data_in(answered: &CallResult) -> Option<&Bytes> {
     match answered {
-        CallResult::Success(answer) if answer.len() > 1 => Some(answer),
+        CallResult::Success(answer) | CallResult::Unchanged(answer) if answer.len() > 1 => Some(answer),
         CallResult::Success(_)
+        | CallResult::Unchanged(_)
         | CallResult::Failure(_)
         | CallResult::Elsewhere
         | CallResult::Unknown

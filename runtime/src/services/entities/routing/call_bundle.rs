@@ -118,6 +118,7 @@ impl CallBundle {
                 knows_locks: true,
                 knows_cuts: true,
                 is_urgent,
+                asks_for_effect: envelope.asks_for_effect(),
             };
             put_call(calls, (*number, flags), &envelope.entity, envelope.message, &envelope.body);
         }

@@ -102,6 +102,7 @@ impl OutboxSender {
             until: now + NO_TIMEOUT,
             answer: Some(answered),
             trace: trace.map(Box::new),
+            effect: None,
         };
         let kind = kind_of(&envelope.entity);
         if self.pools.lookup(kind).is_none() {

@@ -65,6 +65,8 @@ pub(crate) struct CallFlags {
     pub(crate) knows_cuts: bool,
     /// A caller has waited long for a call of its bundle, so the bundle gets more time.
     pub(crate) is_urgent: bool,
+    /// Its sender wants [`CallResult::Unchanged`] where that applies. Release 0.4.0 neither sets nor reads this mark.
+    pub(crate) asks_for_effect: bool,
 }
 
 /// How many bytes a call takes.
@@ -89,6 +91,7 @@ pub(crate) fn put_call(
         flags.knows_locks,
         flags.knows_cuts,
         flags.is_urgent,
+        flags.asks_for_effect,
     ];
     out.put_u8((0..).zip(flags).map(|(bit, is_set)| u8::from(is_set) << bit).sum());
     out.put_u16(u16::try_from(entity.len()).expect("the length of a name is limited"));
@@ -112,9 +115,18 @@ pub(crate) fn put_traces(out: &mut BytesMut, traces: impl DoubleEndedIterator<It
 /// The next call; `None` when `calls` is empty or holds none.
 pub(crate) fn take_call(calls: &mut Bytes) -> Option<EntityCall> {
     let (number, flags) = (calls.try_get_u64().ok()?, calls.try_get_u8().ok()?);
-    let [is_again, is_silent, is_foreign, is_traced, knows_locks, knows_cuts, is_urgent] =
-        [1, 2, 4, 8, 16, 32, 64].map(|bit: u8| flags & bit != 0);
-    let flags = CallFlags { is_again, is_silent, is_foreign, is_traced, knows_locks, knows_cuts, is_urgent };
+    let [is_again, is_silent, is_foreign, is_traced, knows_locks, knows_cuts, is_urgent, asks_for_effect] =
+        [1, 2, 4, 8, 16, 32, 64, 128].map(|bit: u8| flags & bit != 0);
+    let flags = CallFlags {
+        is_again,
+        is_silent,
+        is_foreign,
+        is_traced,
+        knows_locks,
+        knows_cuts,
+        is_urgent,
+        asks_for_effect,
+    };
     let length = usize::from(calls.try_get_u16().ok()?);
     let entity = split(calls, length)?;
     let message = calls.try_get_u32().ok()?;
@@ -211,11 +223,12 @@ mod tests {
             CallResult::Elsewhere,
             CallResult::Unknown,
             CallResult::Cut,
+            CallResult::Unchanged(Bytes::from_static(b"six")),
         ];
         let mut out = BytesMut::new();
         answers.iter().for_each(|answer| put_answer(&mut out, answer));
         let mut packed = out.freeze();
-        assert_eq!([(); 5].map(|()| take_answer(&mut packed).unwrap()), answers);
+        assert_eq!([(); 6].map(|()| take_answer(&mut packed).unwrap()), answers);
         assert_eq!(take_answer(&mut packed), None);
     }
 

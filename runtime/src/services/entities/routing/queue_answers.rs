@@ -56,13 +56,24 @@ impl ShardQueue {
     }
 
     /// The same for one message.
-    pub(super) fn settle(&self, system: &ActorSystem, queued: Queued, answer: CallResult) -> Option<Queued> {
+    pub(super) fn settle(
+        &self,
+        system: &ActorSystem,
+        mut queued: Queued,
+        answer: CallResult,
+    ) -> Option<Queued> {
         if answer.is_final() {
             self.sample_times(&queued);
         }
         match answer {
             CallResult::Cut => return Some(queued.after_cut()),
             CallResult::Success(answer) => system.finish_envelope(queued.envelope, Ok(answer)),
+            CallResult::Unchanged(answer) => {
+                if let Some(effect) = queued.envelope.effect.take() {
+                    effect.rule_out();
+                }
+                system.finish_envelope(queued.envelope, Ok(answer));
+            }
             CallResult::Failure(error) => self.fail(system, queued, error),
             CallResult::Elsewhere => return Some(queued),
             CallResult::Locked => self.defer(system, queued),

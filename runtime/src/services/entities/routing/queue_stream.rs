@@ -139,6 +139,7 @@ mod tests {
             is_foreign: false,
             answer: Some(oneshot::channel().0),
             trace: None,
+            effect: None,
         }
     }
 

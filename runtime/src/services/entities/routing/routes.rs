@@ -93,10 +93,11 @@ impl KindRoutes {
     }
 
     /// Keeps a message until [`KindRoutes::flush`] finds its pool, or gives it back because too many wait.
-    pub(crate) fn hold(&mut self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
+    pub(crate) fn hold(&mut self, mut envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
         if self.waiting.len() >= WAITING_MAX.0 || self.bytes >= WAITING_MAX.1 {
             return Err(envelope);
         }
+        envelope.note_accepted();
         self.arrivals += 1;
         self.bytes += envelope.body.len();
         self.waiting.push((self.arrivals, envelope));

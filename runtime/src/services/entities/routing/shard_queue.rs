@@ -150,6 +150,7 @@ impl ShardQueue {
             state.extend_tell(&mut queued);
             return Err(queued.envelope);
         }
+        queued.envelope.note_accepted();
         if queued.is_ask() {
             queued.request = RequestMark::count_call();
             queued.token = self.load.as_ref().map(|load| load.open_ask());

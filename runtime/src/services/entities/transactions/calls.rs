@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::actor::{ActorSystem, CallEffect, CallRules, CallerShare, Core, EntityEnvelope, EntityRouter};
 use crate::error::{AskError, Cause};
 use crate::node::Node;
+use crate::overload::PossibleEffect;
 use crate::scope::AnyNode;
 use crate::services::entities::entity::millis;
 use crate::services::entities::messages::transactions::{
@@ -140,6 +141,8 @@ impl TransactionOptions {
                 }
                 limit = limit.saturating_sub(began.elapsed());
             }
+            let may_write = list.reads < list.calls.len();
+            let effect = if may_write { PossibleEffect::begin() } else { PossibleEffect::NONE };
             let reply = send(&system, list, self.key, limit).await;
             let answers = reply.and_then(|reply| verified(reply, &sent).into_answers());
             system.core.outcomes.transactions.count_call(match &answers {
@@ -148,7 +151,7 @@ impl TransactionOptions {
                 ) => Some(*cause),
                 Ok(_) | Err(_) => None,
             });
-            match answers {
+            let result = match answers {
                 Ok(answers) => Ok((answers, system.core as AnyNode)),
                 // The key may not have been read. An earlier attempt may have committed, or hold the lock in the way.
                 Err(
@@ -162,7 +165,8 @@ impl TransactionOptions {
                     Err(AskError::unknown(cause).into())
                 }
                 Err(error) => Err(error.with_conversion(&conversions)),
-            }
+            };
+            result.inspect_err(|error| effect.fail(error.outcome()))
         })
     }
 }
@@ -193,8 +197,19 @@ async fn send(
         list.into_request(&|call| Some(pool_of(call).name().to_owned()), key, millis(limit) / 5 * 4)?;
     let ((answered, answer), trace) = (oneshot::channel(), TraceContext::current().map(Box::new));
     let (entity, message, body) = (entity.into(), TRANSACT, [REQUEST_MARK, &body[..]].concat().into());
-    let mut envelope =
-        EntityEnvelope { entity, message, id: "", body, until, is_foreign, answer: Some(answered), trace };
+    // Only the reply says whether the transaction has committed, so the caller counts its effect.
+    let effect = Some(PossibleEffect::NONE);
+    let mut envelope = EntityEnvelope {
+        entity,
+        message,
+        id: "",
+        body,
+        until,
+        is_foreign,
+        answer: Some(answered),
+        trace,
+        effect,
+    };
     while let Err(refused) = if is_chain { pool.enqueue_chain(envelope) } else { pool.enqueue(envelope) } {
         if Instant::now() >= until {
             return Err(AskError::not_executed(Cause::MailboxFull).into());
@@ -232,6 +247,7 @@ async fn check_reads(
             is_foreign: false,
             answer: None,
             trace: None,
+            effect: Some(PossibleEffect::NONE),
         };
         let asking = Pools::of(system).and_then(|pools| pools.ask_by(rules, &call));
         asking.ok_or(AskError::not_executed(Cause::Unreachable))?.await?;

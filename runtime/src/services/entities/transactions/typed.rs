@@ -54,6 +54,8 @@ pub struct TransactionCalls {
     /// The body and the type of each call, by position.
     pub(super) sent: Vec<(Bytes, Rewriter)>,
     pub(super) share: Option<CallerShare>,
+    /// The number of calls whose methods cannot write.
+    pub(super) reads: usize,
     /// Each with the position of its call.
     pub(super) conversions: Vec<(usize, RefusalConversion)>,
     /// For each claim: its position, the name of its `Unique`, and the kind of that one's owners.
@@ -154,6 +156,7 @@ impl<I: Accepts<M> + EntityKind, M: RemoteMessage> Transactable for Invocation<I
     fn add_calls(&self, list: &mut TransactionCalls) -> Result<(), TransactionError> {
         let traits = (number_of(M::ID), <M::Result as Wire>::IS_STD_RESULT, I::IS_LAST_IN_TRANSACTIONS);
         list.note_conversion(I::REFUSAL_CONVERSIONS, <I as Accepts<M>>::POSITION);
+        list.reads += usize::from(M::IS_READ);
         list.add(self.to.entity_target(), (&self.message, Rewriter::of::<M>()), traits)
     }
 

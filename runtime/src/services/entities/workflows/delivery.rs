@@ -102,8 +102,13 @@ impl Executions {
             }
             _ => reply,
         };
-        let outcome =
-            reply.map(|reply| turn.reply(request, SideTurn { answer: encode_body(&reply), changes, after }));
+        let outcome = reply.map(|reply| {
+            let side_turn = SideTurn { answer: encode_body(&reply), changes, after };
+            match reply.into_result() {
+                Ok(()) => turn.reply(request, side_turn),
+                Err(_) => turn.refuse(request, side_turn),
+            }
+        });
         if let Some(mut execution) = execution {
             if is_changed {
                 self.written(&mut execution, turn.last_round());

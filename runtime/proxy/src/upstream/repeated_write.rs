@@ -1,0 +1,48 @@
+//! Keeps the outcome of a repeated write true. An instance that answers `not_executed` knows only its own attempt.
+
+use hyper::Response;
+use hyper::body::Body as _;
+use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE};
+use serde_json::Value;
+use synod::error::{Outcome, outcome_text};
+
+use crate::message::body::Body;
+use crate::message::error::ProxyError;
+use crate::upstream::outbound::Outbound;
+
+/// Maximum size of an error whose outcome is read.
+const ERROR_BYTES_MAX: usize = 16 << 10;
+
+/// Checks an instance's answer. `earlier` is the outcome of all attempts before this one.
+pub(super) async fn with_true_outcome(
+    mut response: Response<Body>,
+    request: &Outbound,
+    earlier: Outcome,
+) -> Result<Response<Body>, ProxyError> {
+    let bytes = response.body_mut().read_all(ERROR_BYTES_MAX).await;
+    let mut error: Value = serde_json::from_slice(&bytes.map_err(unreadable)?).unwrap_or_default();
+    if error["outcome"] != outcome_text(Outcome::NotExecuted) {
+        return Ok(response);
+    }
+    request.outcome.set(earlier);
+    if earlier == Outcome::Unknown {
+        error["outcome"] = outcome_text(Outcome::Unknown).into();
+        let text = error.to_string();
+        response.headers_mut().insert(CONTENT_LENGTH, text.len().into());
+        *response.body_mut() = Body::full(text);
+    }
+    Ok(response)
+}
+
+/// Whether the request is a write that may be repeated, and its answer may be an error with an outcome.
+pub(super) fn needs_check(response: &Response<Body>, request: &Outbound) -> bool {
+    (response.status().is_client_error() || response.status().is_server_error())
+        && request.is_repeatable
+        && !request.head().method.is_safe()
+        && response.headers().get(CONTENT_TYPE).is_some_and(|it| it == "application/json")
+        && response.body().size_hint().exact().is_some_and(|size| size <= ERROR_BYTES_MAX as u64)
+}
+
+fn unreadable(error: ProxyError) -> ProxyError {
+    error.with_outcome(Outcome::Unknown)
+}
