@@ -14,7 +14,7 @@
 //!     total: u64,
 //! }
 //!
-//! #[entity("counter", strict)]
+//! #[entity("counter")]
 //! impl Counter {
 //!     fn apply(&mut self, added: u64) {
 //!         self.total = self.total.saturating_add(added);

@@ -27,6 +27,7 @@ mod indexes;
 mod inspection;
 mod jobs;
 mod large_shards;
+mod lax_kinds;
 pub(crate) mod ledger;
 mod limits;
 mod live;

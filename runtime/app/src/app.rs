@@ -68,7 +68,7 @@ pub struct App {
     pub(crate) configure: Box<dyn FnOnce(NodeBuilder) -> NodeBuilder>,
     pub(crate) has_gateway: bool,
     /// Whether the program has called [`App::shards`].
-    pub(crate) has_chosen_shards: bool,
+    has_chosen_shards: bool,
     /// The first call that contradicts another one.
     pub(crate) mistake: Option<&'static str>,
 }
@@ -127,9 +127,9 @@ impl App {
         self
     }
 
-    /// Sets the number of shards of a new cluster or pool, 1 to 4,096. Each shard is one Raft group. Default 256.
+    /// Sets the number of shards of a new cluster or pool, 1 to 4,096. Each shard is one Raft group. Default 1.
     ///
-    /// Start with 1: a small cluster writes faster and starts sooner with few shards. An existing cluster keeps its number,
+    /// A small cluster writes faster and starts sooner with few shards. An existing cluster keeps its number,
     /// which `restore --shards` can multiply, but nothing can reduce.
     pub fn shards(mut self, shards: u32) -> Self {
         if !(1..=4096).contains(&shards) {

@@ -14,13 +14,12 @@ use serde_json::{Value, json};
 use synod::node::{NodeConfig, Override};
 use synod::protocols::small_code::SortCold;
 use synod::protocols::vec_map::VecMap;
-use synod::services::entities::EntityOptions;
 use synod::transport::PeerName;
 
 use crate::app::App;
 use crate::cli::ends::stop_requests_with;
 use crate::cli::failure::Failure;
-use crate::cli::output::{Form, note, print, print_json};
+use crate::cli::output::{Form, print, print_json};
 use crate::cli::processes::{
     Children, Place, Root, choose_http, consecutive_http, last_words, prepare, quic_ports, quoted,
     restrict_hosts,
@@ -84,21 +83,6 @@ impl App {
     pub const fn with_gateway_ports(mut self) -> Self {
         self.has_gateway = true;
         self
-    }
-
-    /// Says so if the program would found a pool with a number of shards that it has not chosen.
-    pub(crate) fn note_default_shards(&self) {
-        let shards = self.program.options.shards;
-        if self.program.kinds.is_some()
-            && !self.has_chosen_shards
-            && shards == EntityOptions::default().shards
-        {
-            note(format_args!(
-                "note: {} begins with the default of {shards} shards, and a cluster can never reduce that number. \
-                 A small cluster is faster with one: call `.shards(1)` on the App",
-                self.name
-            ));
-        }
     }
 }
 
@@ -176,7 +160,6 @@ impl DevelopmentOptions {
         let gateways = self.add_gateways(&app, &places)?;
         restrict_hosts(&places)?;
         check_settings(&mut app, &places[0], set)?;
-        self.note_shards(&app, &places[0]);
         let options = places.iter().map(|place| (place.name.clone(), set_options(&app, set))).collect();
         Ok(ProcessPlan { places, options, gateways, ..ProcessPlan::default() })
     }
@@ -234,16 +217,8 @@ impl DevelopmentOptions {
                 plan.places.push(place);
             }
             check_settings(&mut service.app, &plan.places[first], &set)?;
-            self.note_shards(&service.app, &plan.places[first]);
         }
         Ok(plan)
-    }
-
-    /// Only a new pool takes the program's number of shards. A copy has that of its backup.
-    fn note_shards(&self, app: &App, founder: &Place) {
-        if self.copy_of.is_none() && !founder.data().exists() {
-            app.note_default_shards();
-        }
     }
 
     fn places(&self, cluster: &'static str, root: &Path, nodes: u16) -> Result<Vec<Place>, Failure> {

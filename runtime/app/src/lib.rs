@@ -15,7 +15,7 @@
 //!     total: u64,
 //! }
 //!
-//! #[entity("counter", strict)]
+//! #[entity("counter")]
 //! impl Counter {
 //!     fn apply(&mut self, added: u64) {
 //!         self.total = self.total.saturating_add(added);
@@ -33,7 +33,7 @@
 //! }
 //!
 //! fn main() -> std::process::ExitCode {
-//!     App::new("counters").shards(1).entity::<Counter>().post("/add/{name}/{n}", add).run()
+//!     App::new("counters").entity::<Counter>().post("/add/{name}/{n}", add).run()
 //! }
 //! # }
 //! ```

@@ -69,9 +69,13 @@ pub(crate) fn print_differences(differences: &[SchemaDifference]) -> Result<(), 
 }
 
 pub(crate) fn refuse_breaking(differences: &[SchemaDifference]) -> Result<(), Failure> {
-    let Some(first) = differences.iter().find(|it| it.is_breaking()).map(SchemaDifference::to_json) else {
-        return Ok(());
-    };
+    let Some(first) = differences.iter().find(|it| it.is_breaking()) else { return Ok(()) };
+    if first.needs_strict() {
+        return Err(Failure::new(
+            "this program would not start: check each kind as its line says, and then write `strict`",
+        ));
+    }
+    let first = first.to_json();
     let owner = printable(first["path"].as_str().and_then(|path| path.split('/').next()).unwrap_or_default());
     let route = match owner.strip_prefix("state machine ") {
         Some(name) => format!("machines/schemas?name={name}"),

@@ -63,7 +63,7 @@ pub fn interface(input: TokenStream) -> TokenStream {
 ///
 /// | option | effect |
 /// |---|---|
-/// | `strict` | an `Err` changes nothing, a cancel fails all later steps, and keys that would sort wrongly are refused |
+/// | `strict` | says that you have checked a kind that release 0.4.0 or an earlier one stored; a host asks for it where it is needed |
 /// | `clients` | opens the kind to clients and to HTTP |
 /// | `gateway` | opens only what the routes of the API gateway name |
 /// | `was = "old"` | renames the kind, which keeps this name on the disk, on the wire and in rights |

@@ -22,7 +22,7 @@ const CALLERS_PER_ADDRESS: u64 = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
 pub struct CallerShare {
     pub(crate) caller: u64,
-    /// Without it, a host applies shares only to strict kinds.
+    /// Without it, a host of release 0.4.0 applies shares only to strict kinds.
     pub is_of_strict_route: bool,
     /// Hosts count only callers.
     #[serde(skip)]

@@ -1,5 +1,6 @@
 //! Log and snapshots of a node together, and a machine recovered from both.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -211,6 +212,14 @@ impl Store {
     #[must_use]
     pub fn knows(&self, machine: MachineId) -> bool {
         self.snapshots.newest(machine).is_some() || self.log.recoverable().contains(&machine)
+    }
+
+    /// The machines that it [knows](Self::knows).
+    pub(crate) fn machines(&self) -> BTreeSet<MachineId> {
+        let mut machines = BTreeSet::new();
+        machines.extend(self.log.recoverable());
+        machines.extend(self.snapshots.all().into_iter().map(|(machine, _)| machine));
+        machines
     }
 
     /// Whether a machine was removed for good, or is being removed.

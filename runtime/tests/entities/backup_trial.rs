@@ -155,8 +155,11 @@ fn each_unreadable_item_is_one_failure_and_no_step_runs() {
     assert_eq!((untyped.differences, STEPS.load(Ordering::SeqCst)), (None, 0));
 
     let labelled = trial(kinds::<Labelled>(), &backup).unwrap();
-    assert_eq!(summary(&labelled), "entities 0/4, keys 2/4, messages 4/4, rows 0/0, workflows 4/4");
-    assert_eq!(labelled.counts[3].skipped, 4);
+    assert_eq!(summary(&labelled), "entities 0/4, keys 2/4, messages 4/4, rows 4/4, workflows 4/4");
+
+    let hand_written = trial(Kinds::default().with::<Labelled, LabelledApi>("desk"), &backup).unwrap();
+    assert_eq!(summary(&hand_written), "entities 0/4, messages 4/4, rows 0/0, workflows 4/4");
+    assert_eq!(hand_written.counts[2].skipped, 4);
 
     let unknown = trial(Kinds::default(), &backup).unwrap();
     assert_eq!(summary(&unknown), "entities 4/4, rows 4/4, workflows 4/4");

@@ -67,12 +67,6 @@ fn run(test: impl AsyncFnOnce(Node)) {
     SimCluster::run(1, &["a"], start, async |cluster| test(cluster.node("a").await).await);
 }
 
-fn strict(caller: &str) -> CallerShare {
-    let mut share = CallerShare::of(caller);
-    share.is_of_strict_route = true;
-    share
-}
-
 async fn in_share<T>(share: CallerShare, call: impl Future<Output = T>) -> T {
     let request = Box::pin(async {
         share.make_current();
@@ -84,7 +78,7 @@ async fn in_share<T>(share: CallerShare, call: impl Future<Output = T>) -> T {
 async fn stall(entities: &Entities, caller: &str, id: u32) -> Result<(), WorkflowError> {
     sleep(Duration::from_millis(10)).await;
     let workflow = entities.workflow("printer", caller, &id.to_string());
-    in_share(strict(caller), workflow.start("printer.Stall", NO_FIELDS)).await
+    in_share(CallerShare::of(caller), workflow.start("printer.Stall", NO_FIELDS)).await
 }
 
 #[test]
@@ -101,7 +95,7 @@ fn kept_answers_have_shares() {
                 NO_FIELDS,
                 TIMEOUT,
             );
-            in_share(strict(caller), call).await.map(drop)
+            in_share(CallerShare::of(caller), call).await.map(drop)
         };
         for key in 0..10 {
             print("hog", key).await.unwrap();
@@ -124,12 +118,6 @@ fn running_workflows_have_shares() {
             }
             assert_eq!(stall(&entities, caller, count).await, Err(WorkflowError::OverShare));
         }
-        let lenient = entities.workflow("printer", "hog", "other");
-        assert_eq!(
-            in_share(CallerShare::of("hog"), lenient.start("printer.Stall", NO_FIELDS)).await,
-            Ok(()),
-            "neither kind nor route is strict"
-        );
         entities.workflow("printer", "ann", "0").kill().await.unwrap();
         assert_eq!(stall(&entities, "ann", 32).await, Ok(()));
     });
@@ -146,13 +134,12 @@ fn keys_of_transactions_have_shares() {
             in_share(share, order.into_future()).await.map(drop)
         };
         for key in 0..10 {
-            order(strict("hog"), key).await.unwrap();
+            order(CallerShare::of("hog"), key).await.unwrap();
         }
-        assert_eq!(order(strict("hog"), 10).await, Err(TransactionError::OverShare));
+        assert_eq!(order(CallerShare::of("hog"), 10).await, Err(TransactionError::OverShare));
         let reordered = node.transact((shop.bill(), printer.print())).idempotent("9");
-        in_share(strict("hog"), reordered.into_future()).await.unwrap();
-        assert_eq!(order(strict("ann"), 10).await, Ok(()));
-        assert_eq!(order(CallerShare::of("hog"), 11).await, Ok(()), "neither kind nor route is strict");
+        in_share(CallerShare::of("hog"), reordered.into_future()).await.unwrap();
+        assert_eq!(order(CallerShare::of("ann"), 10).await, Ok(()));
     });
 }
 
@@ -163,7 +150,7 @@ fn children_count_for_the_caller_of_their_parent() {
         let entities = node.entities().unwrap();
         let spread = async |caller: &str, id: &str| {
             let workflow = entities.workflow("shop", caller, id);
-            in_share(strict(caller), workflow.start("shop.Spread", NO_FIELDS)).await
+            in_share(CallerShare::of(caller), workflow.start("shop.Spread", NO_FIELDS)).await
         };
         spread("hog", "first").await.unwrap();
         sleep(REST + Duration::from_secs(3)).await;

@@ -78,7 +78,7 @@ impl Indirect {
 #[derive(Default, Serialize, Deserialize)]
 struct Listed;
 
-#[entity("hall", strict, collections(first::SEATS))]
+#[entity("hall", collections(first::SEATS))]
 impl Listed {
     fn apply(&mut self, (): ()) {}
 
@@ -97,6 +97,11 @@ fn fill_seat<E: HostedEntity>(hall: &mut Live<'_, E>) {
 
 fn kinds<E: HostedEntity>() -> Kinds {
     Kinds::default().entity::<E>().with_memory_budget(0)
+}
+
+/// As a hand-written kind, which declares no collections.
+fn hand_written() -> TestEntity<Indirect> {
+    TestEntity::with_interface::<IndirectApi>("hall", "1")
 }
 
 fn hall_at(world: &World, id: &str) -> first::HallRef {
@@ -139,19 +144,21 @@ fn only_an_entity_with_rows_in_an_unknown_collection_is_refused() {
 }
 
 #[test]
-fn an_undeclared_collection_works_unless_its_kind_is_strict() {
-    let (mut listed, mut indirect) = (TestEntity::<Listed>::new("1"), TestEntity::<Indirect>::new("1"));
+fn an_undeclared_collection_works_only_in_a_hand_written_kind() {
+    let (mut listed, mut indirect) = (TestEntity::<Listed>::new("1"), hand_written());
     listed.call(|it| it.fill()).unwrap();
     indirect.call(|it| it.fill()).unwrap();
     indirect.restart().unwrap();
     indirect.call(|it| it.look()).unwrap();
     assert!(indirect.rows(first::SEATS).is_ok() && indirect.rows(swapped::SEATS).is_err());
-    assert_eq!(listed.call(|it| it.fill_unlisted()), Err(AskError::not_executed(Cause::Encode)));
+    let refused = Err(AskError::not_executed(Cause::Encode));
+    assert_eq!(listed.call(|it| it.fill_unlisted()), refused);
+    assert_eq!(TestEntity::<Indirect>::new("1").call(|it| it.fill()), refused);
 }
 
 #[test]
 fn a_kind_that_may_use_any_collection_refuses_one_that_is_no_longer_declared() {
-    let (mut old, mut new) = (TestEntity::<first::Hall>::new("1"), TestEntity::<Indirect>::new("1"));
+    let (mut old, mut new) = (TestEntity::<first::Hall>::new("1"), hand_written());
     old.call(|it| it.sell("ann")).unwrap();
     new.restore(&old.stored()).unwrap();
     assert_eq!(new.call(|it| it.fill_unlisted()), Err(AskError::not_executed(Cause::Decode)));
@@ -161,7 +168,7 @@ fn a_kind_that_may_use_any_collection_refuses_one_that_is_no_longer_declared() {
 
 #[test]
 fn a_roll_back_notices_the_rows_that_code_outside_a_block_has_written() {
-    let (mut new, mut old) = (TestEntity::<Indirect>::new("1"), TestEntity::<first::Hall>::new("1"));
+    let (mut new, mut old) = (hand_written(), TestEntity::<first::Hall>::new("1"));
     new.call(|it| it.fill_unlisted()).unwrap();
     old.restore(&new.stored()).unwrap();
     assert_eq!(old.call(|it| it.sell("bob")), Err(AskError::not_executed(Cause::Decode)));

@@ -7,7 +7,7 @@ use synod::services::entities::{EntityOptions, Kinds, PlacementError};
 use tokio::time::sleep;
 
 use crate::entities::ledger::{Add, Count, Ledgers, Note};
-use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, run_cluster, run_sharded};
+use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, run_cluster};
 use crate::sim_nodes::named;
 
 /// Adds a note to ledgers in all shards, which have so many then.
@@ -135,22 +135,6 @@ fn a_client_with_one_address_follows_the_shards_and_reaches_open_kinds_only() {
         add_to_all(&world, "app", 2).await;
         let closed = client.entity::<Ledgers>("purse", "one").unwrap().ask(Count).await;
         assert_eq!(closed, Err(AskError::not_executed(Cause::Denied)));
-    });
-}
-
-#[test]
-fn a_sender_with_another_number_of_shards_makes_no_second_entity() {
-    // Without a cluster, it cannot learn the number.
-    run_sharded(SHARDS, 6, |world| async move {
-        add_to_all(&world, "writer", 1).await;
-        world.client(1).await;
-        let mut refused = 0;
-        for id in 0..24 {
-            let count = world.ledger("app", &id.to_string()).ask(Count).await;
-            refused += u32::from(count == Err(AskError::not_executed(Cause::Unsupported)));
-            assert_ne!(count, Ok(0));
-        }
-        assert!(refused > 0);
     });
 }
 

@@ -126,15 +126,23 @@ fn removed_fields_rounding_and_the_order_of_sets_do_not_count_in_short_requests(
 
 #[test]
 fn different_requests_are_conflicts() {
+    // A host takes an unknown field only if no missing one could be its new name.
+    let complete_with = |field: &str, value: Value| {
+        let mut sale = json!({"cents": 0, "memo": null, "way": "Cash", "rate": 0, "tags": [], "lines": [], "counts": {}});
+        sale[field] = value;
+        sale
+    };
+    let gift =
+        |is_gift: bool| complete_with("lines", json!([{"item": 1, "discount": 0, "is_gift": is_gift}]));
     let pairs = json!([
         [{"cents": 5}, {"amount": 6}],
         [{"cents": 5}, {"cents": 5, "memo": ""}],
         [{"way": "Card"}, {}],
         [{"counts": {}}, {"counts": {"a": 0}}],
         [{"lines": [{"item": 1}, {"item": 2}]}, {"lines": [{"item": 2}, {"item": 1}]}],
-        [{"of_a_later_version": true}, {"of_a_later_version": false}],
-        [{"lines": [{"item": 1, "is_gift": true}]}, {"lines": [{"item": 1, "is_gift": false}]}],
-        [{"renamed_cents": 5}, {}],
+        [complete_with("of_a_later_version", true.into()), complete_with("of_a_later_version", false.into())],
+        [gift(true), gift(false)],
+        [complete_with("later_cents", 5.into()), {}],
     ]);
     for padding in [0, 600] {
         assert_eq!(repeated(&pairs, padding), [false; 8], "{padding}");

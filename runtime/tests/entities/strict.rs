@@ -1,4 +1,4 @@
-//! The rules of a strict kind, and what a kind without them does.
+//! The rules of all kinds, and those of a workflow that began in a lax kind of an earlier release.
 
 use std::cell::Cell;
 use std::cmp::Reverse;
@@ -90,7 +90,7 @@ trait InfallibleMeter {
 #[derive(Default, Serialize, Deserialize)]
 struct Door(u8);
 
-#[entity("door", strict)]
+#[entity("door")]
 impl Door {
     fn apply(&mut self, n: u8) {
         self.0 = n;
@@ -120,7 +120,7 @@ impl Door {
 fn run(test: impl AsyncFnOnce(SimCluster)) {
     let start = |boot| {
         let kinds = Kinds::default().entity::<Meter>();
-        host(boot, if IS_STRICT.get() { kinds.strict("meter") } else { kinds })
+        host(boot, if IS_STRICT.get() { kinds } else { kinds.with_lax_workflow_starts() })
     };
     IS_STRICT.set(true);
     SimCluster::run(1, &["a"], start, test);
@@ -176,13 +176,13 @@ fn a_running_workflow_keeps_the_rules_of_its_start() {
 }
 
 #[test]
-fn the_test_kit_has_the_rules_of_the_attribute() {
+fn the_test_kit_has_the_same_rules() {
     let (mut door, mut meter) = (TestEntity::<Door>::new("1"), TestEntity::<Meter>::new("1"));
     assert_eq!((door.call(|it| it.set(1)), meter.call(|it| it.refuse(false))), (Ok(Err(())), Ok(Err(10))));
     assert!(
         TestTransaction::new().with(&mut door).run(vec![Door::at("1").set(3), Door::at("1").set(1)]).is_err()
     );
-    assert_eq!((door.state().0, meter.state().0), (0, 10));
+    assert_eq!((door.state().0, meter.state().0), (0, 0));
     let mut workflow = door.start(|it| it.open());
     workflow.cancel().unwrap();
     assert_eq!(workflow.status(), WorkflowStatus::Done(false));
@@ -191,7 +191,7 @@ fn the_test_kit_has_the_rules_of_the_attribute() {
 #[test]
 fn a_key_that_would_sort_wrongly_is_refused() {
     let (mut meter, refused) = (TestEntity::<Meter>::new("1"), AskError::not_executed(Cause::Encode));
-    assert_eq!([meter.call(|it| it.rank()), meter.strict().call(|it| it.rank())], [Ok(()), Err(refused)]);
+    assert_eq!(meter.call(|it| it.rank()), Err(refused));
     assert_eq!(TestEntity::<Door>::new("1").call(|it| it.set(2)), Err(refused));
     SimCluster::run(
         1,

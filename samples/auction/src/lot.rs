@@ -63,7 +63,7 @@ pub enum Event {
     Paid,
 }
 
-#[entity("lot", strict, gateway)]
+#[entity("lot", gateway)]
 impl Lot {
     fn apply(&mut self, event: Event) {
         match event {

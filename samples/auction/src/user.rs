@@ -20,7 +20,7 @@ pub enum Event {
     NewBalance(u64),
 }
 
-#[entity("user", strict, gateway)]
+#[entity("user", gateway)]
 impl User {
     const STATE_VERSION: StateVersion<Self> = StateVersion::after::<UserV1>();
 

@@ -51,7 +51,7 @@ pub struct Room {
     last_number: u64,
 }
 
-#[entity("room", strict)]
+#[entity("room")]
 impl Room {
     fn apply(&mut self, number: u64) {
         self.last_number = number;

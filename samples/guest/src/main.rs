@@ -17,7 +17,7 @@ const USAGE: &str = "usage: guest [ADDRESS] [--config FILE]";
 #[derive(Default, Serialize, Deserialize)]
 struct Post(BTreeSet<Uuid>);
 
-#[entity("post", strict)]
+#[entity("post")]
 impl Post {
     fn apply(&mut self, user: Uuid) {
         self.0.insert(user);

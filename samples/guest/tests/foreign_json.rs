@@ -23,7 +23,7 @@ pub(crate) struct Foreign {
 #[derive(Default, Serialize, Deserialize)]
 struct Archive(Uuid);
 
-#[entity("archive", strict, clients)]
+#[entity("archive", clients)]
 impl Archive {
     fn apply(&mut self, id: Uuid) {
         self.0 = id;
@@ -53,7 +53,7 @@ enum Stamp {
     Signed { by: Uuid, on: chrono::NaiveDate },
 }
 
-#[entity("vault", strict)]
+#[entity("vault")]
 impl Vault {
     fn apply(&mut self, count: u8) {
         *self = filled(count);
@@ -152,7 +152,7 @@ async fn come_back_from_an_export(node: &Node) {
 
 #[tokio::test]
 async fn foreign_values_come_back_by_call_live_read_index_key_and_import() {
-    let app = || App::new("demo").entity::<Archive>().entity::<Vault>().shards(1);
+    let app = || App::new("demo").entity::<Archive>().entity::<Vault>();
     let node = App::start_temporary(app).await.unwrap();
     for seed in 0..16 {
         for form in [JsonForm::Loose, JsonForm::Strict] {

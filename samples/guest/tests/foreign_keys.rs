@@ -42,7 +42,7 @@ const QUERIES: [Query; 20] = [
 #[derive(Default, Serialize, Deserialize)]
 struct Shelf(u8);
 
-// A strict kind refuses decimals and timestamps in a key.
+// A kind refuses decimals and timestamps in a key.
 #[entity("shelf")]
 impl Shelf {
     fn apply(&mut self, count: u8) {
@@ -81,7 +81,7 @@ impl Shelf {
 
 #[tokio::test]
 async fn an_index_finds_foreign_keys_in_each_spelling_and_up_to_their_limits() {
-    let node = App::start_temporary(|| App::new("demo").entity::<Shelf>().shards(1)).await.unwrap();
+    let node = App::start_temporary(|| App::new("demo").entity::<Shelf>()).await.unwrap();
     let shelves = node.entities_of::<Shelf>().unwrap();
     shelves.get("one").fill().deadline(TIMEOUT).await.unwrap();
     let pool = node.entities().unwrap();

@@ -39,7 +39,7 @@ fn foreign_types_travel_and_keep_the_bytes_of_an_opaque_field() {
 #[derive(Default, Serialize, Deserialize)]
 struct Ticket(Uuid);
 
-#[entity("ticket", strict)]
+#[entity("ticket")]
 impl Ticket {
     fn apply(&mut self, owner: Uuid) {
         self.0 = owner;

@@ -10,7 +10,7 @@ use synod_testkit::TIMEOUT;
 #[derive(Default, Serialize, Deserialize)]
 struct Inbox(u32);
 
-#[entity("inbox", strict, clients)]
+#[entity("inbox", clients)]
 impl Inbox {
     fn apply(&mut self, added: u32) {
         self.0 += added;
@@ -43,7 +43,7 @@ fn request(text: &str, payload: &Value, attempt: &Value) -> Value {
 
 #[tokio::test]
 async fn a_retry_has_the_first_answer_in_either_form_of_its_numbers() {
-    let node = App::start_temporary(|| App::new("demo").entity::<Inbox>().shards(1)).await.unwrap();
+    let node = App::start_temporary(|| App::new("demo").entity::<Inbox>()).await.unwrap();
     let long = "t".repeat(1_000);
     let old = request(&long, &spelt("7"), &spelt("1"));
     let new = request(&long, &json!(7), &json!(1));

@@ -15,7 +15,7 @@ impl Greeter {
 #[derive(Default, Serialize, Deserialize)]
 struct Guest(u64); // an entity: the cluster has one for each name, on three disks
 
-#[entity("guest", strict)]
+#[entity("guest")]
 impl Guest {
     fn apply(&mut self, visits: u64) {
         self.0 += visits;
@@ -33,6 +33,5 @@ async fn visit(node: Data<Node>, name: String) -> HttpResult<String> {
 }
 
 fn main() -> std::process::ExitCode {
-    let app = App::new("hello").shards(1);
-    app.actor("greeter", || Greeter(0)).entity::<Guest>().post("/visit", visit).run()
+    App::new("hello").actor("greeter", || Greeter(0)).entity::<Guest>().post("/visit", visit).run()
 }

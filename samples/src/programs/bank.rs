@@ -32,7 +32,7 @@ pub(crate) enum Booked {
     Sent(u64),
 }
 
-#[entity("account", strict)]
+#[entity("account")]
 impl Account {
     fn apply(&mut self, event: Booked) {
         match event {
@@ -102,7 +102,7 @@ async fn trade(mode: Mode) -> Result<(), Box<dyn Error>> {
 async fn host(cluster: &LocalCluster, name: &str) -> Result<Node, Box<dyn Error>> {
     let node = cluster.start(name).await?;
     let kinds = Kinds::default().entity::<Account>();
-    // A sample has few accounts. A cluster does well with the default of 256 shards.
+    // Several shards spread the entities over the nodes.
     node.host_entities(NODES, kinds, EntityOptions { shards: 8, ..EntityOptions::default() }).await?;
     Ok(node)
 }

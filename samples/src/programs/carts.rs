@@ -133,8 +133,8 @@ async fn host(cluster: &LocalCluster, name: &str) -> Result<Node, Box<dyn Error>
     } else {
         Cluster::join(&node).await?;
     }
-    let kinds = Kinds::default().with::<Cart, CartApi>("cart").strict("cart");
-    // A sample has few carts. A cluster does well with the default of 256 shards.
+    let kinds = Kinds::default().with::<Cart, CartApi>("cart");
+    // Several shards spread the entities over the nodes.
     node.host_entities(FOUNDERS, kinds, EntityOptions { shards: 8, ..EntityOptions::default() }).await?;
     Ok(node)
 }

@@ -12,7 +12,7 @@ pub enum Event {
     Added(u64),
 }
 
-#[entity("counter", strict)]
+#[entity("counter")]
 impl Counter {
     /// Only events change the state. They are applied again after a restart.
     fn apply(&mut self, event: Event) {

@@ -16,7 +16,6 @@ fn main() -> std::process::ExitCode {
 fn app() -> App {
     App::new(env!("CARGO_PKG_NAME"))
         .entity::<Counter>()
-        .shards(1)
         .actor("recent", Recent::default)
         .post("/counters/{name}/{key}", add)
         .get("/counters/{name}", total)

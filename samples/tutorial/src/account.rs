@@ -16,7 +16,7 @@ pub enum Event {
     Withdrawn(u32),
 }
 
-#[entity("account", strict, clients)]
+#[entity("account", clients)]
 impl Account {
     fn apply(&mut self, event: Event) {
         match event {

@@ -13,7 +13,6 @@ fn app() -> App {
     App::new("bank")
         .entity::<Account>()
         .kinds(|kinds| kinds.with_history("account"))
-        .shards(1)
         .get("/{id}", balance)
         .post("/{id}/deposits/{key}", deposit)
         .post("/lobbies/{at}", enter)

@@ -196,9 +196,6 @@ impl DeployCommand {
             directory.write_machine(&inventory.program, machine, node_file, &issuer)?;
         }
         directory.save(inventory)?;
-        if earlier.iter().all(|it| it.service != self.service) {
-            service.app.note_default_shards();
-        }
 
         let mut instructions = Instructions::new(inventory, &self.out);
         instructions.say(format!(

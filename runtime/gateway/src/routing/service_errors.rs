@@ -38,7 +38,7 @@ impl From<LiveReadError> for HttpError {
     }
 }
 
-/// If a handler of a strict kind refused, the program's `From` for that error applies. Otherwise the status is 409.
+/// If a handler refused, the program's `From` for that error applies. Otherwise the status is 409.
 impl From<TransactionError> for HttpError {
     fn from(error: TransactionError) -> Self {
         if let Some(own) = error.converted_refusal().and_then(|it| it.downcast::<Self>().ok()) {

@@ -34,17 +34,15 @@ pub(super) fn items(
     let doc = format!("A client of `{owner}`. Each method gives an invocation, which you await or send.");
     let reference = quote!(#synod::actor::ActorRef<#api>);
     let kind = (options.target == Target::Entity).then(|| {
-        let strict = options.is_strict().then(|| {
-            let conversions = refusal_conversions(owner, options, methods);
-            quote! { const IS_STRICT_INTERFACE: bool = true; #conversions }
-        });
+        let strict = options.is_strict().then(|| quote! { const IS_STRICT_INTERFACE: bool = true; });
+        let conversions = refusal_conversions(owner, options, methods);
         let new_name = options.new_name().map(|name| quote! { const NEW_NAME: &'static str = #name; });
         let last =
             options.transact_last.as_ref().map(|_| quote! { const IS_LAST_IN_TRANSACTIONS: bool = true; });
         quote! {
             impl #synod::services::entities::EntityKind for #api {
                 const KIND: &'static str = #kind;
-                #new_name #last #strict
+                #new_name #last #strict #conversions
                 type Api = Self;
                 type Ref = #client;
             }

@@ -17,7 +17,7 @@ impl From<Unpaid> for HttpError {
     }
 }
 
-#[entity("turnstile", strict)]
+#[entity("turnstile")]
 impl Turnstile {
     fn apply(&mut self, (): ()) {}
 
@@ -32,22 +32,10 @@ impl Turnstile {
     }
 }
 
-#[derive(Default, Serialize, Deserialize)]
-struct Barrier;
-
-#[entity("barrier")]
-impl Barrier {
-    fn apply(&mut self, (): ()) {}
-
-    pub(super) fn enter(&self) -> Result<(), Unpaid> {
-        Err(Unpaid)
-    }
-}
-
 #[test]
 fn a_refused_transaction_has_the_status_of_its_handlers_error() {
     let start = |boot| {
-        let app = App::new("station").entity::<Turnstile>().entity::<Barrier>();
+        let app = App::new("station").entity::<Turnstile>();
         app.entity_options(EntityOptions { shards: 1, ..EntityOptions::default() }).start_simulated(boot, "")
     };
     SimCluster::run(1, &["a"], start, async |cluster: SimCluster| {
@@ -60,7 +48,5 @@ fn a_refused_transaction_has_the_status_of_its_handlers_error() {
         }
         let text = node.transact((it.leave(), it.enter())).await.unwrap_err();
         assert_eq!(HttpError::from(text).status_code(), StatusCode::CONFLICT);
-        let not_strict = node.transact(Barrier::at("1").enter()).await.unwrap_err();
-        assert_eq!(HttpError::from(not_strict).status_code(), StatusCode::CONFLICT);
     });
 }

@@ -10,7 +10,6 @@ use tokio::time::Instant;
 
 use crate::actor::share_counter::{CallerShare, ShareCounts};
 use crate::services::entities::settings::EntitySettings;
-use crate::services::entities::strict::is_strict;
 
 /// What a host logs about a refusal.
 pub(crate) const OVER_SHARE: &str = "a caller is above its share";
@@ -36,12 +35,6 @@ pub(crate) struct KeptShares {
     keys_kept: Duration,
     /// With the time at which they last faded.
     counts: Mutex<(ShareCounts, Instant)>,
-}
-
-impl CallerShare {
-    pub(crate) fn applies(self, settings: &EntitySettings, entity: &str) -> bool {
-        self.is_of_strict_route || is_strict(settings, entity)
-    }
 }
 
 impl KeptShares {

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use crate::actor::{Accepts, RemoteMessage, number_of};
 use crate::error::Cause;
 use crate::scope::{AnyNode, DecodeGuard, may_have_ignored};
+use crate::services::entities::error_answer::is_error;
 use crate::services::entities::name::{EntityName, id_of, name_of};
 use crate::services::entities::one_way::check_infallible;
 use crate::services::entities::persistence::change::EntityAction;
@@ -19,7 +20,6 @@ use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::starting_state::StartingState;
 use crate::services::entities::state_version::StateVersion;
-use crate::services::entities::strict::{is_error, is_strict};
 use crate::services::entities::turn_rows::TurnRows;
 use crate::services::entities::unique_ids::UniqueIds;
 use crate::wire::{
@@ -42,7 +42,7 @@ pub const EVENT_BYTES_MAX: usize = 1 << 20;
 ///     items: Vec<String>,
 /// }
 ///
-/// #[entity("cart", strict)]
+/// #[entity("cart")]
 /// impl Cart {
 ///     // The attribute implements `Entity` from this method, with `Event = String`.
 ///     fn apply(&mut self, added: String) {
@@ -97,7 +97,7 @@ pub trait Receive<M: RemoteMessage>: Entity {
 ///     holder: Option<String>,
 /// }
 ///
-/// #[entity("seat", strict)]
+/// #[entity("seat")]
 /// impl Seat {
 ///     fn apply(&mut self, holder: Option<String>) {
 ///         self.holder = holder;
@@ -146,7 +146,7 @@ pub(crate) struct EntityTurn {
     pub(crate) misreading: Option<String>,
     /// Whether the entity is erased before the actions.
     pub(crate) is_erasure: bool,
-    /// Whether it has returned an `Err` under the rules of a strict kind.
+    /// Whether it has returned an `Err`.
     pub(crate) is_refused: bool,
     /// Whether its changes take effect even then.
     pub(crate) keeps_changes: bool,
@@ -183,16 +183,16 @@ impl EntityTurn {
         self.rows.count_write(size);
     }
 
-    /// In a strict kind, refuses the message that was just decoded if a parameter may have been renamed.
+    /// Refuses the message that was just decoded if a parameter may have been renamed.
     pub(crate) fn check_names(&mut self, body: &[u8], removed: &[&str], of: Rewriter) -> Result<(), Cause> {
-        let is_checked = may_have_ignored() && !self.is_json && is_strict(&self.settings, &self.name);
+        let is_checked = may_have_ignored() && !self.is_json;
         self.misreading = check_decoded(body, is_checked.then_some(removed), of).err();
         if self.misreading.is_some() { Err(Cause::Decode) } else { Ok(()) }
     }
 
     /// Takes the encoded answer of a method that returns a `Result`.
     pub(crate) fn note_result(&mut self, answer: &[u8]) {
-        self.is_refused = is_error(answer) && is_strict(&self.settings, &self.name);
+        self.is_refused = is_error(answer);
     }
 }
 
@@ -223,7 +223,7 @@ impl<E: Entity> Live<'_, E> {
 
     /// Lets all changes of this message take effect although it returns `Err`, as when it counts a wrong password.
     ///
-    /// Only a strict kind needs it. In a transaction, an `Err` still undoes everything.
+    /// In a transaction, an `Err` still undoes everything.
     pub fn keep_changes_on_error(&mut self) {
         self.turn.keeps_changes = true;
     }

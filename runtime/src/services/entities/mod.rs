@@ -11,7 +11,7 @@
 //!     articles: Vec<String>,
 //! }
 //!
-//! #[entity("cart", strict)]
+//! #[entity("cart")]
 //! impl Cart {
 //!     // Only this method changes the state. It runs again when the entity is loaded from disk.
 //!     fn apply(&mut self, added: String) {
@@ -35,7 +35,7 @@
 //! }
 //! ```
 //!
-//! With the crate `synod-app`, `App::new("shop").shards(1).entity::<Cart>()` hosts these carts. The attribute
+//! With the crate `synod-app`, `App::new("shop").entity::<Cart>()` hosts these carts. The attribute
 //! [`entity`](macro@crate::entity) describes the methods and options that an entity can have.
 //!
 //! # What you can do
@@ -79,6 +79,7 @@ mod division;
 mod entity;
 mod erasure;
 mod error;
+mod error_answer;
 mod facts;
 mod feeds;
 mod history;
@@ -116,7 +117,6 @@ mod shard_turn;
 mod starting_state;
 mod state_version;
 mod stored_schema;
-mod strict;
 mod testing;
 mod time_slice;
 mod transactions;

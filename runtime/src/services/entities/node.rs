@@ -19,6 +19,7 @@ use crate::services::entities::control::claim::{ClaimObstacle, KindClaim};
 use crate::services::entities::control::controller::control;
 use crate::services::entities::control::gauges::ShardGauges;
 use crate::services::entities::control::host_probe::probe_hosts;
+use crate::services::entities::control::local_pool::{LocalPool, correct_shards, record_shards};
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::control::purge_schedule::PurgeSchedule;
 use crate::services::entities::control::reconfiguration::reconfigure;
@@ -30,11 +31,12 @@ use crate::services::entities::hosting::metrics::HostMetrics;
 use crate::services::entities::hosting::region::HostContext;
 use crate::services::entities::indexes::host::IndexHost;
 use crate::services::entities::jobs::host::host_jobs;
+use crate::services::entities::kinds::lax_rules::refuse_lax;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::live::questions::LiveQuestions;
 use crate::services::entities::messages::interfaces::PLACEMENT_SERVER;
 use crate::services::entities::name::checked_name;
-use crate::services::entities::options::EntityOptions;
+use crate::services::entities::options::{EntityOptions, SHARDS_MAX};
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::quarantine::state::WorkQuarantine;
@@ -82,7 +84,7 @@ impl Node {
     /// Hosts entities of these kinds. Every host calls this after each start, with the same founders and kinds.
     ///
     /// The shards begin on the `founders`. In a [`Cluster`], which the node has to enter first, they follow the members that host entities from
-    /// then on, and start in the background. Without one they stay on the founders, and all nodes need the same number of shards.
+    /// then on, and start in the background. Without one they stay on the founders, and all hosts need the same number of shards at their first start.
     ///
     /// # Errors
     /// [`ServiceError`]; some shards may run on this node then. A kind of another pool is [`ServiceError::Settings`] if the cluster answers
@@ -127,11 +129,18 @@ impl Node {
         }
         kinds.check_aliases().map_err(ServiceError::Settings)?;
         PeerName::new(name).ok_or_else(|| ServiceError::Name(name.to_owned()))?;
-        let placements = self.placements(PoolName::new(name), founders, &options)?;
+        let pool = PoolName::new(name);
+        let told = self.placements(pool.clone(), &founders, &options)?.known().1;
         let names: Vec<String> = kinds.names().map(str::to_owned).collect();
         let store = self.drivers().ok_or(ServiceError::NoDirectory)?.store().clone();
+        let local = if pool.is_default() { LocalPool::read(self, &store).await? } else { LocalPool::Empty };
+        let options = EntityOptions { shards: local.shards(self, &told), ..options };
+        let placements = self.placements(pool, &founders, &options)?;
         self.check_host(&placements, &names, &store).await?;
-        let claim = KindClaim::new(&placements, &kinds);
+        let claim = KindClaim::new(&placements, &kinds, local);
+        if claim.is_none() {
+            self.adopt_directory(local, &kinds, options.shards).await?;
+        }
         // Founders start before the first map has a majority. Without an answer, the claim makes this check later.
         if let Some(claim) = &claim
             && let Ok(Err(ClaimObstacle::Refused(error))) = timeout(FIRST_READ_TIMEOUT, claim.check()).await
@@ -169,7 +178,9 @@ impl Node {
         self.begin_entities(placements, names, async move {
             let (node, placements) = (&replicas.node, &replicas.host.placements);
             let controlling = async {
-                let (Some(claim), Some(cluster)) = (&claim, &placements.cluster) else { return };
+                let (Some(claim), Some(cluster)) = (&claim, &placements.cluster) else {
+                    return correct_shards(&replicas).await;
+                };
                 if claim.run(node).await {
                     // So that the first sends of its shards find their pools, and no shard runs work that is set aside.
                     join(directory.refresh(), replicas.host.quarantine.refresh()).await;
@@ -266,6 +277,24 @@ impl Node {
         Ok(())
     }
 
+    /// What the claim does in a cluster. The directory does not say which kinds an earlier release stored, so all count.
+    async fn adopt_directory(
+        &self,
+        local: LocalPool,
+        kinds: &Kinds,
+        shards: u32,
+    ) -> Result<(), ServiceError> {
+        match local {
+            LocalPool::Recorded { .. } => return Ok(()),
+            LocalPool::Empty => {}
+            LocalPool::Unrecorded { .. } => {
+                refuse_lax(kinds.lax_differences().iter()).map_err(ServiceError::Settings)?;
+            }
+        }
+        record_shards(self, shards).await;
+        Ok(())
+    }
+
     fn host_context(
         &self,
         resources: &HostResources,
@@ -332,7 +361,7 @@ impl Node {
         self.check_undeclared(&pool)?;
         let rules = [
             (!founders.is_empty(), "entities need a node that hosts them"),
-            ((1..=4096).contains(&options.shards), "EntityOptions::shards has to be 1 to 4,096"),
+            ((1..=SHARDS_MAX).contains(&options.shards), "EntityOptions::shards has to be 1 to 4,096"),
             (
                 (1..=ShardHost::WEIGHT_MAX).contains(&options.weight),
                 "EntityOptions::weight has to be 1 to 1,000",

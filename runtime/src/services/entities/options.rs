@@ -8,14 +8,14 @@ use std::time::Duration;
 /// use synod::prelude::*;
 ///
 /// /// For `App::entity_options`.
-/// fn small_cluster() -> EntityOptions {
+/// fn large_cluster() -> EntityOptions {
 ///     EntityOptions { shards: 12, ..EntityOptions::default() }
 /// }
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EntityOptions {
-    /// Number of shards with which a new pool begins. An existing pool keeps its number, which `restore --shards` multiplies. Default 256.
-    /// Without a cluster, it has to stay the same on all nodes.
+    /// Number of shards with which a new pool begins. An existing pool keeps its number, which `restore --shards` multiplies. Default 1.
+    /// Without a cluster, all hosts have to begin with the same number.
     pub shards: u32,
     /// Maximum number of entities that are awake on a node. The longest idle ones sleep first. Default 1,000,000.
     pub awake_max: usize,
@@ -34,7 +34,7 @@ pub struct EntityOptions {
 impl Default for EntityOptions {
     fn default() -> Self {
         Self {
-            shards: 256,
+            shards: 1,
             awake_max: 1_000_000,
             idle: Duration::from_secs(600),
             memory_bytes: 64 << 20,
@@ -43,6 +43,9 @@ impl Default for EntityOptions {
         }
     }
 }
+
+/// Maximum number of shards in a pool.
+pub(crate) const SHARDS_MAX: u32 = 4096;
 
 /// Size of a shard's undelivered messages above which a message that sends fails. Messages between entities may add three times as much,
 /// because only they empty outboxes. A small pool does not multiply that reserve, since a snapshot's head ends at 4 GiB.

@@ -205,7 +205,7 @@ pub(crate) struct Changed {
     pub(crate) unsaved: Option<String>,
     /// Whether a new entity could not store its starting state.
     pub(crate) lacks_start: bool,
-    /// Set if an `Err` of a strict kind has dropped all changes.
+    /// Set if an `Err` has dropped all changes.
     pub(crate) undone: Option<UndoneTurn>,
     /// Whether the handler has returned `Err`, also if it has kept its changes.
     pub(crate) is_refused: bool,

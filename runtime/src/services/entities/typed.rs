@@ -60,7 +60,7 @@ pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
     const IS_OPEN: bool = false;
     /// Whether it is [open to the API gateway alone](Kinds::open_to_gateway).
     const IS_OPEN_TO_GATEWAY: bool = false;
-    /// Whether it is [strict](Kinds::strict).
+    /// Whether it has the option [`strict`](Kinds::strict).
     const IS_STRICT_KIND: bool = false;
 
     #[doc(hidden)]
@@ -89,12 +89,10 @@ pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
     }
 }
 
-/// A strict kind may use only the declared ones.
+/// A kind may use only the declared ones.
 pub(crate) fn collections_of<E: HostedEntity>() -> Vec<Option<CollectionDefinition>> {
     let mut all = E::declared_collections();
-    if E::IS_STRICT_KIND {
-        all.retain(Option::is_some);
-    }
+    all.retain(Option::is_some);
     all
 }
 
@@ -150,7 +148,10 @@ impl Kinds {
     pub fn entity<E: HostedEntity>(self) -> Self {
         let kinds = self.with::<E, E::Api>(E::KIND).with_workflows(E::KIND, <E as HostedEntity>::workflows());
         let kinds = kinds.with_collections(E::KIND, collections_of::<E>());
-        let kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
+        let mut kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
+        if E::declared_collections().iter().any(Option::is_none) {
+            kinds.passing_live.push(E::KIND.to_owned());
+        }
         let kinds = if E::IS_STRICT_KIND { kinds.strict(E::KIND) } else { kinds };
         let kinds = if E::IS_OPEN_TO_GATEWAY { kinds.open_to_gateway(E::KIND) } else { kinds };
         let kinds = if E::NEW_NAME.is_empty() { kinds } else { kinds.renamed(E::KIND, E::NEW_NAME) };

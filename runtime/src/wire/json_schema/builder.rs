@@ -25,6 +25,8 @@ const BYTE: JsonType = JsonType::Integer(0, 255);
 pub(crate) struct SchemaBuilder {
     direction: JsonDirection,
     form: JsonForm,
+    /// Whether a type had no schema, as that of an opaque field.
+    pub(crate) has_unknown_type: bool,
     /// The texts of all declarations so far.
     pub(crate) declarations: Vec<&'static str>,
     types: Map<String, Value>,
@@ -40,6 +42,7 @@ impl SchemaBuilder {
         Self {
             direction,
             form,
+            has_unknown_type: false,
             declarations: Vec::new(),
             types: Map::new(),
             pending: Vec::new(),
@@ -62,7 +65,10 @@ impl SchemaBuilder {
     pub(crate) fn schema(&mut self, of: JsonType) -> Value {
         let is_loose = self.form == JsonForm::Loose;
         match of {
-            JsonType::Any => any(),
+            JsonType::Any => {
+                self.has_unknown_type = true;
+                any()
+            }
             JsonType::Scalar(text) => parsed(text),
             JsonType::Integer(least, most) => {
                 let format = if i32::try_from(most).is_ok() { "int32" } else { "int64" };

@@ -52,7 +52,9 @@ impl Annotated {
 
     pub(crate) fn crowd(hall: &mut Live<Self>) {
         for number in 0..1_024 {
-            Collection::<u8, u8>::new(format!("made-up-{number}").leak()).put(hall, 0, 0);
+            let made_up = Collection::<u8, u8>::new(format!("made-up-{number}").leak());
+            made_up.put(hall, 0, 0);
+            made_up.remove(hall, 0);
         }
     }
 
@@ -102,7 +104,8 @@ fn no_row_moves_beside_an_unknown_collection() {
 
 #[test]
 fn a_shard_without_room_for_the_mark_neither_moves_nor_adds_a_row() {
-    let mut old = TestEntity::<Annotated>::new("one");
+    // Only a hand-written kind may use collections that it does not declare.
+    let mut old = TestEntity::<Annotated>::with_interface::<AnnotatedApi>("hall", "one");
     old.call(|it| it.crowd()).unwrap();
     let mut new = restored::<second::Hall>(&old.stored());
     assert_eq!((new.call(|it| it.fill(0, 1)), new.call(|it| it.sold())), (Err(REFUSED), Ok(0)));

@@ -47,7 +47,7 @@ pub(crate) struct Shelf {
     mark: u32,
 }
 
-#[entity("shelf")]
+#[entity("shelf", collections(ITEMS[0], ITEMS[1]))]
 impl Shelf {
     fn apply(&mut self, added: u32) {
         self.mark += added;

@@ -496,8 +496,8 @@ fn a_cancel_fails_every_wait_after_running_steps_have_ended() {
             };
             let (first, second) = join(try_join(flow.sleep("a", HOUR), charge), flow.sleep("b", HOUR)).await;
             assert!(is_charged.get() && first.is_err() && second.is_err());
-            effect(&flow.strict(), "strict").await.unwrap_err();
-            effect(&flow, "refund").await
+            effect(&flow, "ordinary").await.unwrap_err();
+            effect(&flow.without_cancel(), "refund").await
         })
     });
     run.cancel().unwrap();

@@ -8,7 +8,9 @@ use synod::prelude::*;
 use synod::services::entities::{WorkflowHandle, WorkflowOptions, WorkflowStatus};
 
 use crate::entities::workflows::job::Action::{Ask, Call, Change, Join, Panic, Signal, Sleep};
-use crate::entities::workflows::job::{JobFollow, Mishap, results, seconds, step, with_jobs, with_options};
+use crate::entities::workflows::job::{
+    JobFollow, Mishap, kinds, results, seconds, step, with_jobs, with_options,
+};
 use crate::entities::world::NAMES;
 
 async fn assert_pauses(workflow: &WorkflowHandle<JobFollow>) {
@@ -74,7 +76,9 @@ fn a_workflow_that_keeps_failing_pauses_until_it_is_resumed_cancelled_or_killed(
             site.set("pay", Some(Mishap::Fails));
             let mut workflows = Vec::new();
             for id in ["resumed", "cancelled", "killed"] {
-                workflows.push(site.start(id, &[step("pay", Call), step("after", Sleep(1))]).await);
+                workflows.push(
+                    site.start(id, &[step("pay", Call), step("after", Sleep(1)).without_cancel()]).await,
+                );
                 assert_pauses(workflows.last().unwrap()).await;
             }
             site.restart().await;
@@ -95,8 +99,10 @@ fn a_workflow_that_keeps_failing_pauses_until_it_is_resumed_cancelled_or_killed(
 
 #[test]
 #[ignore = "slow"]
-fn a_cancel_is_an_error_at_one_step_also_after_a_replay() {
+fn in_a_lax_run_a_cancel_is_an_error_at_one_step_also_after_a_replay() {
     with_jobs(async |site| {
+        let program = kinds(&site.outside, WorkflowOptions::default());
+        site.world.restart(Some(program.clone().with_lax_workflow_starts())).await;
         let steps = [
             step("a", Change),
             step("nap", Sleep(99_000)),
@@ -104,6 +110,7 @@ fn a_cancel_is_an_error_at_one_step_also_after_a_replay() {
             step("end", Signal(99_000)),
         ];
         let workflow = site.start("w", &steps).await;
+        site.world.deploy(program);
         for _ in 0..2 {
             seconds(3).await;
             workflow.cancel().await.unwrap();
@@ -111,6 +118,20 @@ fn a_cancel_is_an_error_at_one_step_also_after_a_replay() {
         }
         workflow.signal("end", "now").await.unwrap();
         assert_eq!(results(&workflow).await, ["a=1", "nap=cancelled:NotExecuted", "undo=2", "end=now"]);
+    });
+}
+
+#[test]
+fn in_a_lax_run_a_cancel_fails_every_wait_and_no_later_step() {
+    with_jobs(async |site| {
+        let program = kinds(&site.outside, WorkflowOptions::default());
+        seconds(3).await;
+        site.world.restart(Some(program.with_lax_workflow_starts())).await;
+        let waits = vec![step("a", Sleep(99_000)), step("b", Sleep(99_000))];
+        site.outside.lock().branches.insert("both".to_owned(), waits);
+        let workflow = site.start("w", &[step("both", Join), step("undo", Change)]).await;
+        workflow.cancel().await.unwrap();
+        assert_eq!(results(&workflow).await, ["a=cancelled:NotExecuted b=cancelled:NotExecuted", "undo=1"]);
     });
 }
 
@@ -183,14 +204,14 @@ fn no_more_calls_run_at_once_than_the_kind_allows() {
 fn a_program_that_skips_a_failed_or_cancelled_step_pauses_until_it_is_resumed() {
     with_jobs(async |site| {
         let (charge, nap, wait) =
-            (step("charge", Call), step("nap", Sleep(60_000)), step("wait", Signal(60_000)));
+            (step("charge", Call), step("nap", Sleep(60_000)), step("wait", Signal(60_000)).without_cancel());
         site.set("charge", Some(Mishap::Refuses));
         let failed = site.start("failed", &[charge.clone(), wait.clone()]).await;
         let cancelled = site.start("cancelled", &[nap, wait.clone()]).await;
         seconds(1).await;
         cancelled.raw().cancel().await.unwrap();
         seconds(1).await;
-        site.outside.lock().program = Some(vec![step("renamed", Call), wait.clone()]);
+        site.outside.lock().program = Some(vec![step("renamed", Call).without_cancel(), wait.clone()]);
         site.restart().await;
         for workflow in [&failed, &cancelled] {
             workflow.signal("wait", "go").await.unwrap();

@@ -26,7 +26,7 @@ fn a_cancel_ends_a_call_unless_it_has_its_result() {
             ),
             (
                 "during",
-                [step("during", Interruptible), step("undo", Change)],
+                [step("during", Interruptible), step("undo", Change).without_cancel()],
                 ["during=cancelled:Unknown", "undo=1"],
                 1,
             ),
@@ -64,7 +64,9 @@ fn an_attempt_ends_at_once_while_the_cancel_waits_for_another_call() {
 fn a_call_begins_again_at_the_next_host_only_until_it_is_cancelled() {
     with_jobs(async |site| {
         site.set("think", Some(Mishap::Stalls));
-        let workflow = site.start("w", &[step("think", Interruptible), step("end", Signal(99_000))]).await;
+        let workflow = site
+            .start("w", &[step("think", Interruptible), step("end", Signal(99_000)).without_cancel()])
+            .await;
         let fail_over = async || {
             seconds(3).await;
             let host = site.outside.lock().nodes.last().cloned().unwrap();

@@ -19,6 +19,7 @@ pub(crate) struct Step {
     action: Action,
     /// Zero for the kind's policy.
     attempts: u32,
+    ignores_cancel: bool,
 }
 
 #[derive(Clone, Debug, Wire, Serialize, Deserialize)]
@@ -38,12 +39,16 @@ pub(crate) enum Action {
 }
 
 pub(crate) fn step(name: &str, action: Action) -> Step {
-    Step { name: name.to_owned(), action, attempts: 0 }
+    Step { name: name.to_owned(), action, attempts: 0, ignores_cancel: false }
 }
 
 impl Step {
     pub(crate) fn failing_after(self, attempts: u32) -> Self {
         Self { attempts, ..self }
+    }
+
+    pub(crate) fn without_cancel(self) -> Self {
+        Self { ignores_cancel: true, ..self }
     }
 }
 
@@ -143,11 +148,12 @@ impl Job {
 }
 
 fn take<'a>(workflow: &'a Workflow<Job>, step: Step, after: &'a [String]) -> LocalBoxFuture<'a, String> {
-    let Step { name, action, attempts } = step;
+    let Step { name, action, attempts, ignores_cancel } = step;
     let (outside, id, label) =
         (workflow.settings::<Mutex<Outside>>(), workflow.id().to_owned(), name.clone());
     let policy = RetryPolicy::fail_after(attempts).timeout(Duration::from_secs(1));
     let own = if attempts == 0 { workflow.clone() } else { workflow.with_retry(policy) };
+    let own = if ignores_cancel { own.without_cancel() } else { own };
     let branches = outside.lock().branches.get(&name).cloned().unwrap_or_default();
     let branches = branches.into_iter().map(move |step| take(workflow, step, after));
     async move {

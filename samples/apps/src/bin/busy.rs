@@ -14,7 +14,7 @@ fn block_thread() {
 #[derive(Default, Serialize, Deserialize)]
 struct Counter(u64);
 
-#[entity("counter", strict)]
+#[entity("counter")]
 impl Counter {
     fn apply(&mut self, amount: u64) {
         self.0 += amount;
@@ -88,7 +88,6 @@ async fn put_in_register(node: Data<Node>, key: Path<String>) -> HttpResult<Json
 
 fn main() -> std::process::ExitCode {
     App::new("busy")
-        .shards(1)
         .entity::<Counter>()
         .actor("worker", || Worker(0))
         .state_machine("tally", Tally(0))

@@ -20,7 +20,7 @@ impl SerdeStateMachine for Tickets {
 #[derive(Default, Serialize, Deserialize)]
 struct Guest(u64);
 
-#[entity("guest", strict)]
+#[entity("guest")]
 impl Guest {
     fn apply(&mut self, price: u64) {
         self.0 += price;

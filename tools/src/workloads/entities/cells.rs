@@ -48,7 +48,7 @@ impl Receive<CellAccess> for ValueCell {
 
 /// Adds the kind of cells.
 pub(crate) fn cell_kinds(kinds: Kinds) -> Kinds {
-    kinds.with::<ValueCell, CellApi>(CELL).open_to_clients(CELL)
+    kinds.with::<ValueCell, CellApi>(CELL).strict(CELL).open_to_clients(CELL)
 }
 
 /// Hosts cells that fall asleep and go to the disk as often as they can.

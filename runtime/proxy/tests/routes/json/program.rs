@@ -8,7 +8,7 @@ use synod::prelude::*;
 use synod_testkit::eventually;
 
 use super::super::gateway::{Gateway, run};
-use super::values::{Draws, Id, Item, Key};
+use super::values::{Draws, Id, IndexKey, Item, Key};
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Shelf(u32);
@@ -86,8 +86,8 @@ impl Shelf {
     }
 
     #[index]
-    fn by_key(&self) -> Vec<Key> {
-        (0..8).map(|seed| Draws(seed).key()).collect()
+    fn by_key(&self) -> Vec<IndexKey> {
+        (0..8).map(|seed| Draws(seed).index_key()).collect()
     }
 }
 

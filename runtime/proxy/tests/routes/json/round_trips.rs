@@ -152,7 +152,7 @@ async fn by_index_key(gateway: &Gateway, document: &Value) {
     let page = gateway.send("GET /keys", &[]).await.json;
     assert_meets(document, &document["paths"]["/keys"]["get"]["responses"]["200"], &page);
     for entry in (0..8).map(|at| &page["entries"][at]) {
-        assert!(entry["key"][2] == 0.1 || entry["key"][2] == -7.3, "{entry}");
+        assert!(entry["key"][1] == 0.1 || entry["key"][1] == -7.3, "{entry}");
         let line =
             format!("GET /keys?prefix={}", utf8_percent_encode(&entry["key"].to_string(), NON_ALPHANUMERIC));
         assert_eq!(gateway.send(&line, &[]).await.json["entries"], json!([entry]));
@@ -162,7 +162,7 @@ async fn by_index_key(gateway: &Gateway, document: &Value) {
 #[derive(Default, Serialize, Deserialize)]
 struct Badge;
 
-#[entity("badge", strict)]
+#[entity("badge")]
 impl Badge {
     fn apply(&mut self, (): ()) {}
 
@@ -172,7 +172,7 @@ impl Badge {
 }
 
 #[test]
-fn a_typed_live_read_of_a_strict_kind_shows_its_own_json() {
+fn a_typed_live_read_shows_its_own_json() {
     run(async |gateway| {
         let node = &gateway.node;
         let options = EntityOptions { shards: 1, ..EntityOptions::default() };

@@ -137,12 +137,14 @@ pub(crate) enum Item {
 }
 
 pub(super) type Key = (Id, IpAddr, f32, i128, Bytes);
+/// An index refuses an address.
+pub(super) type IndexKey = (Id, f32, i128, Bytes);
 
 pub(super) struct Draws(pub(super) u64);
 
 impl Draws {
-    pub(super) fn key(&mut self) -> Key {
-        (Id(self.number() as u32), self.address(), self.pick([0.1, -7.3]), self.wide(), self.bytes())
+    pub(super) fn index_key(&mut self) -> IndexKey {
+        (Id(self.number() as u32), self.pick([0.1, -7.3]), self.wide(), self.bytes())
     }
 
     pub(super) fn items(&mut self) -> Vec<Item> {

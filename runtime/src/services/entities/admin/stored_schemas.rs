@@ -5,10 +5,12 @@ use synod_macros::boxed;
 
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::routing::handle::Entities;
+use crate::services::entities::stored_schema::checked_kinds::{CheckedKinds, mark_of};
 use crate::services::entities::stored_schema::schema_rows::SchemaRows;
+use crate::services::kv::Consistency;
 
 impl Entities {
-    /// For each kind: the texts of its `schemas`, the oldest first, their `facts`, and the `changes` of the newest.
+    /// For each kind: the texts of its `schemas`, the oldest first, their `facts` with its mark, and the `changes` of the newest.
     ///
     /// # Errors
     /// The node is in no cluster, or the first map did not answer.
@@ -16,7 +18,16 @@ impl Entities {
     #[boxed]
     pub async fn stored_schemas(&self) -> Result<Value, PlacementError> {
         let cluster = self.placements().cluster.as_ref().ok_or(PlacementError::NoCluster)?;
-        Ok(SchemaRows::read(cluster.map(), SchemaRows::keys(&self.placements().pool)).await?.report())
+        let (map, pool) = (cluster.map(), &self.placements().pool);
+        let schemas = SchemaRows::read(map, SchemaRows::keys(pool)).await?;
+        let checked = map.get(&CheckedKinds::key(pool), Consistency::Linearizable).await?.value;
+        let mut report = schemas.report();
+        for kind in CheckedKinds::of_row(checked).covered(&schemas.trees()) {
+            if let Some(Value::Array(facts)) = report.get_mut(kind).map(|it| &mut it["facts"]) {
+                facts.push(mark_of(kind).to_string().into());
+            }
+        }
+        Ok(report)
     }
 
     /// The pool adopts the kind's schema from the next host that starts. Says whether it had any.

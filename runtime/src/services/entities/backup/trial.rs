@@ -22,7 +22,6 @@ use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::side_records::EXPIRE;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::stored_schema::declared::DeclaredKind;
-use crate::services::entities::strict::is_strict;
 use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::services::entities::workflows::dry_run::dry_run;
@@ -69,9 +68,7 @@ fn try_row(kinds: &Kinds, row: BackupRow<'_>, conversion: &mut TrialConversion, 
     let Some(kind) = DeclaredKind::find(&kinds.settings, kind_of(entity)) else {
         return trial.attempt(entity, "rows", &mut || Err(UNKNOWN_KIND.to_owned()));
     };
-    let may_be_undeclared = kind.has_removed(collection)
-        || !kind.lacks_collection(collection)
-        || !is_strict(&kinds.settings, entity);
+    let may_be_undeclared = kind.has_removed(collection) || !kind.lacks_collection(collection);
     if may_be_undeclared && kind.definitions_of(collection).next().is_none() {
         trial.count_of(entity, "rows").skipped += 1;
         return;
@@ -125,14 +122,14 @@ fn try_message(kinds: &Kinds, OutboxMessage { to, message, body }: &OutboxMessag
         number => (number, body.clone()),
     };
     let id = kind.messages().iter().copied().find(|id| number_of(id) == number);
-    let strict = DeclaredKind::find(&kinds.settings, kind_of(to)).filter(|_| is_strict(&kinds.settings, to));
+    let removed =
+        DeclaredKind::find(&kinds.settings, kind_of(to)).map_or(&[][..], DeclaredKind::removed_names);
     trial.attempt(to, "messages", &mut || {
         let (id, rewriter) =
             id.zip(kind.rewriter(number)).ok_or("this program lacks the method of a send or reminder")?;
         let failed = |reason: &str| format!("a send or reminder of {id}: {reason}");
         rewriter.rewrite(&body).ok_or_else(|| failed("its parameters cannot be read"))?;
-        let Some(strict) = strict else { return Ok(()) };
-        check_names(&body, strict.removed_names(), rewriter).map_err(|reason| failed(&reason))
+        check_names(&body, removed, rewriter).map_err(|reason| failed(&reason))
     });
 }
 
@@ -147,9 +144,7 @@ fn try_start(kinds: &Kinds, to: &str, request: &[u8], trial: &mut BackupTrial) {
     let mut history = WorkflowHistory { workflow, input, ..WorkflowHistory::default() };
     history.run.is_observed = true;
     history.run.has_verified_caller = kinds.workflows(kind_of(to)).takes_caller(&history.workflow);
-    if is_strict(&kinds.settings, to) {
-        history.make_strict();
-    }
+    history.make_strict(&kinds.settings);
     trial.attempt(to, "messages", &mut || replay(kinds, &WorkflowName::new(to, &id), history.clone()));
 }
 

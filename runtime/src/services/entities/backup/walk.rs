@@ -15,7 +15,8 @@ use crate::services::entities::persistence::rows::keys::RowSpace;
 use crate::services::entities::persistence::sequential::{JournalEntry, read_journal};
 use crate::services::entities::persistence::side_records::{FAR_REMINDERS, SideRecord};
 use crate::services::entities::pool::PoolName;
-use crate::services::entities::stored_schema::schema_rows::SchemaRows;
+use crate::services::entities::stored_schema::checked_kinds::{CheckedKinds, mark_of};
+use crate::services::entities::stored_schema::schema_rows::{SchemaRows, trees_in};
 use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::services::kv::visit_snapshot;
 use crate::services::replicated::{part_of_service, read_sessions};
@@ -91,12 +92,18 @@ fn walk_first_map(
 ) -> io::Result<()> {
     read_sessions(state)?;
     let (keys, mut text) = (SchemaRows::keys(pool), Vec::new());
+    let (checked_key, mut checked) = (CheckedKinds::key(pool), CheckedKinds::of_row(None));
     visit_snapshot(state, &mut |key, value| {
         if keys.iter().any(|it| it == key) {
             text.extend_from_slice(value);
+        } else if key == checked_key {
+            checked = CheckedKinds::of_value(value);
         }
     })?;
     if !text.is_empty() {
+        for kind in checked.covered(&trees_in(&text)) {
+            text.extend(mark_of(kind).to_string().bytes());
+        }
         visit(BackupItem::Schemas(&text));
     }
     Ok(())

@@ -44,7 +44,7 @@ use crate::wire::{Rewriter, StoredJson, TraceFn, probe_type};
 /// #[derive(Default, Serialize, Deserialize)]
 /// struct Game;
 ///
-/// #[entity("game", strict)]
+/// #[entity("game")]
 /// impl Game {
 ///     fn apply(&mut self, (): ()) {}
 ///
@@ -158,10 +158,8 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
     /// If this message has read the row, it keeps the stored fields that `V` does not know.
     pub fn put<E: Entity>(&self, entity: &mut Live<'_, E>, key: K, value: V) {
         self.form.check_conversion(entity.turn);
-        match mark_key(entity.turn, self.form.name, probe_type::<K>) {
-            Ok(true) => warn_of_order(self.form.name, encode_key_in(KeyOrder::Checked, &key)),
-            Ok(false) => {}
-            Err(fault) => return entity.turn.rows.fail(fault),
+        if let Err(fault) = mark_key(entity.turn, self.form.name, probe_type::<K>) {
+            return entity.turn.rows.fail(fault);
         }
         match self.form.row(entity.turn, &key, &value, E::REMOVED) {
             Ok((key, value)) => entity.turn.rows.write_counted(RowUpdate::Put { key, value }),
@@ -276,13 +274,6 @@ fn dated_prefix<K: Serialize + DeserializeOwned>(prefix: Vec<u8>) -> DatedKey {
 
 fn with_type<T: Any>(argument: &dyn Any) -> &T {
     argument.downcast_ref().expect("converted_from has stored this type")
-}
-
-/// Only a strict kind refuses such a key, because released programs have stored some.
-fn warn_of_order(collection: &str, key: Result<Vec<u8>, KeyError>) {
-    if let Err(error) = key {
-        tracing::warn!(collection, %error, "a collection has an unsuitable key");
-    }
 }
 
 fn find_row(

@@ -11,7 +11,6 @@ use crate::services::entities::stored_schema::collection_marks::CollectionMark;
 use crate::services::entities::stored_schema::declared::DeclaredKind;
 use crate::services::entities::stored_schema::difference::DifferenceClass;
 use crate::services::entities::stored_schema::key_comparison::compare_keys;
-use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::{Failed, TurnRefusal};
 use crate::services::entities::turn_rows::RowFault;
 use crate::wire::{SchemaNode, TraceFn, UNCHECKED, trace_key};
@@ -61,11 +60,11 @@ pub(super) fn check_key(turn: &EntityTurn, collection: &str, key: TraceFn) -> Re
     Ok(has_own)
 }
 
-/// The same before a `put`, which stores the mark if the shard lacks it. Gives whether it does.
-pub(crate) fn mark_key(turn: &mut EntityTurn, collection: &str, key: TraceFn) -> Result<bool, RowFault> {
+/// The same before a `put`, which stores the mark if the shard lacks it.
+pub(crate) fn mark_key(turn: &mut EntityTurn, collection: &str, key: TraceFn) -> Result<(), RowFault> {
     let rows = &turn.rows;
     if check_key(turn, collection, key)? || rows.new_marks.iter().any(|it| it.collection == collection) {
-        return Ok(false);
+        return Ok(());
     }
     let declared = DeclaredKind::find(&turn.settings, kind_of(&turn.name));
     if rows.marks.is_full() {
@@ -75,15 +74,15 @@ pub(crate) fn mark_key(turn: &mut EntityTurn, collection: &str, key: TraceFn) ->
                 "its shard has too many names of collections to record a conversion: run the earlier program";
             return Err(fault(collection, TurnRefusal::Unreadable, reason));
         }
-        return Ok(false);
+        return Ok(());
     }
-    if is_strict(&turn.settings, &turn.name) && declared.is_some_and(|it| it.lacks_collection(collection)) {
-        let reason = "a strict kind has to declare it: name it in `collections(…)` of #[entity]";
+    if declared.is_some_and(|it| it.lacks_collection(collection)) {
+        let reason = "its kind has to declare it: name it in `collections(…)` of #[entity]";
         return Err(fault(collection, Cause::Encode, reason));
     }
     let mark = own_mark(turn, collection, key);
     turn.rows.new_marks.push(mark);
-    Ok(true)
+    Ok(())
 }
 
 fn own_mark(turn: &EntityTurn, collection: &str, key: TraceFn) -> CollectionMark {

@@ -23,7 +23,6 @@ use crate::services::entities::state_version::{Rebuilt, StateVersion, untagged};
 use crate::services::entities::stored_schema::declared::{
     CollectionDefinition, DeclaredKind, ReadRowFn, RowConversion,
 };
-use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 use crate::services::entities::turn_rows::RowFault;
 use crate::wire::{ExaminedType, ProgramValue, Rewriter, with_unknown_fields};
@@ -114,9 +113,7 @@ impl<V: Serialize + DeserializeOwned> StoredForm<V> {
         value: &V,
         removed: &[&str],
     ) -> Result<SortedRow, RowFault> {
-        let order =
-            if is_strict(&turn.settings, &turn.name) { KeyOrder::Checked } else { KeyOrder::Unchecked };
-        let key = encode_key_in(order, key).and_then(|key| decode_key::<K>(&key).map(|_| key));
+        let key = encode_key_in(KeyOrder::Checked, key).and_then(|key| decode_key::<K>(&key).map(|_| key));
         let key = checked_key(self.name, key)?;
         if key.len() > KEY_BYTES_MAX {
             return Err(fault(self.name, Cause::TooLarge, "a key has more than 1,024 bytes"));

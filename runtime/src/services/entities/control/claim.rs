@@ -1,6 +1,6 @@
 //! Enters a host's kinds into the directory before it opens any shard, so that no kind ever has entities in two pools.
 //!
-//! It also enters their schemas, so that no host misreads what another has stored.
+//! It also enters their schemas, so that no host misreads what another has stored, and marks them as checked against the strict rules.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,13 +16,17 @@ use crate::node::{DataCheck, Node, Problem, Service};
 use crate::retry::Backoff;
 use crate::services::backup_parts::pending::read_pending_row;
 use crate::services::entities::control::kind_survey::stored_kind;
+use crate::services::entities::control::local_pool::LocalPool;
 use crate::services::entities::error::PlacementError;
+use crate::services::entities::kinds::lax_rules::refuse_lax;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::name::KindAlias;
 use crate::services::entities::placement_key::changed_placement;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::directory::{self, KindDirectory, stored_placement};
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::stored_schema::checked_kinds::CheckedKinds;
+use crate::services::entities::stored_schema::difference::SchemaDifference;
 use crate::services::entities::stored_schema::later_fields::LaterFields;
 use crate::services::entities::stored_schema::schema_rows::SchemaRows;
 use crate::services::kv::{Consistency, KvCause, KvError, Versioned};
@@ -43,12 +47,23 @@ pub(crate) struct KindClaim {
     kinds: Vec<String>,
     aliases: Vec<KindAlias>,
     schema: Vec<SchemaNode>,
+    /// One for each kind that is refused if an earlier release has stored it.
+    lax_differences: Vec<SchemaDifference>,
+    local: LocalPool,
     pub(crate) later_fields: Arc<LaterFields>,
     /// How each kind's schema stands to its earlier ones. A node's first claim has those of all its pools.
     status: Mutex<Option<Value>>,
     /// Why the host has not started, for its readiness.
     problem: Mutex<Option<String>>,
     data_check: Mutex<DataCheck>,
+}
+
+/// The rows of the first map that a claim changes.
+pub(crate) struct ClaimRows {
+    /// The directory with the new kinds, if there are any.
+    directory: Option<KindDirectory>,
+    schemas: SchemaRows,
+    checked: CheckedKinds,
 }
 
 /// Why a claim has not succeeded.
@@ -83,9 +98,13 @@ impl Service for KindClaim {
 
 impl KindClaim {
     /// `None` outside a cluster.
-    pub(crate) fn new(placements: &Arc<PlacementStore>, kinds: &Kinds) -> Option<Arc<Self>> {
+    pub(crate) fn new(
+        placements: &Arc<PlacementStore>,
+        kinds: &Kinds,
+        local: LocalPool,
+    ) -> Option<Arc<Self>> {
         let (cluster, placements) = (placements.cluster.clone()?, placements.clone());
-        let aliases = kinds.aliases().to_vec();
+        let (aliases, lax_differences) = (kinds.aliases().to_vec(), kinds.lax_differences());
         let (schema, kinds) = (kinds.schema(), kinds.names().map(str::to_owned).collect());
         Some(Arc::new(Self {
             cluster,
@@ -93,6 +112,8 @@ impl KindClaim {
             kinds,
             aliases,
             schema,
+            lax_differences,
+            local,
             later_fields: Arc::default(),
             status: Mutex::default(),
             problem: Mutex::default(),
@@ -132,18 +153,19 @@ impl KindClaim {
         }
     }
 
-    /// Gives the directory with the new kinds, if there are any, and the pool's schemas. Changes nothing.
-    pub(crate) async fn check(&self) -> Result<(Option<KindDirectory>, SchemaRows), ClaimObstacle> {
+    /// Reads the rows, and changes nothing.
+    pub(crate) async fn check(&self) -> Result<ClaimRows, ClaimObstacle> {
         let pool = &self.placements.pool;
         self.placements.read().await?;
         let [schemas_key, facts_key] = SchemaRows::keys(pool);
-        let keys = vec![directory::KEY.to_owned(), schemas_key, facts_key];
+        let keys = vec![directory::KEY.to_owned(), schemas_key, facts_key, CheckedKinds::key(pool)];
         let read = self.cluster.map().several_within(DEADLINE, keys, Consistency::Linearizable).await;
         let mut rows = read.map_err(PlacementError::Map)?.value.into_iter();
         let mut next = || rows.next().flatten().map(|it| Versioned { value: it.value, index: it.index });
         let (mut directory, mut new) = (KindDirectory::of_row(next())?, Vec::new());
         directory.check_names(&self.kinds, &self.aliases).map_err(ClaimObstacle::Refused)?;
         let schemas = SchemaRows::of_rows(SchemaRows::keys(pool), next(), next());
+        let checked = CheckedKinds::of_row(next());
         for kind in &self.kinds {
             match directory.kinds.get(kind) {
                 Some(owner) if owner != pool.as_str() => return Err(self.taken(kind, owner)),
@@ -158,6 +180,7 @@ impl KindClaim {
         {
             return Err(ClaimObstacle::Refused(mistake));
         }
+        self.check_rules(&directory, &schemas, &checked)?;
         if !pool.is_default() {
             if !directory.kinds.values().any(|owner| owner == pool.as_str()) {
                 self.check_members().await?;
@@ -170,29 +193,57 @@ impl KindClaim {
         new.extend(self.aliases.iter().map(KindAlias::entry).filter(|it| !directory.kinds.contains_key(it)));
         let is_changed = !new.is_empty();
         directory.kinds.extend(new.into_iter().map(|kind| (kind, pool.to_string())));
-        Ok((is_changed.then_some(directory), schemas))
+        Ok(ClaimRows { directory: is_changed.then_some(directory), schemas, checked })
+    }
+
+    /// Refuses the kinds that an earlier release has stored, and that could have relied on its lax rules.
+    fn check_rules(
+        &self,
+        directory: &KindDirectory,
+        schemas: &SchemaRows,
+        checked: &CheckedKinds,
+    ) -> Result<(), ClaimObstacle> {
+        let (pool, stored) = (&self.placements.pool, schemas.trees());
+        let has_shards =
+            self.placements.known().0 != LogIndex::ZERO || matches!(self.local, LocalPool::Unrecorded { .. });
+        let has_entries = checked.is_stored() || directory.kinds.values().any(|owner| owner == pool.as_str());
+        // Release dea9174, and hosts without a cluster, stored kinds without entering them.
+        let is_stored = |kind: &str| directory.kinds.contains_key(kind) || (has_shards && !has_entries);
+        let refused = self
+            .lax_differences
+            .iter()
+            .filter(|it| is_stored(&it.path) && !checked.covers(&it.path, &stored));
+        refuse_lax(refused).map_err(|text| ClaimObstacle::Refused(pool.label(&text)))
     }
 
     /// Reports through `first`, because a node shows only the first status of a name.
     async fn attempt(&self, first: &Self) -> Result<(), ClaimObstacle> {
         let (map, pool) = (self.cluster.map(), &self.placements.pool);
-        let (directory, mut schemas) = Box::pin(self.check()).await?;
+        let ClaimRows { directory, mut schemas, mut checked } = Box::pin(self.check()).await?;
+        let before = schemas.trees();
         schemas
             .admit(&self.schema)
             .map_err(|text| ClaimObstacle::Refused(pool.label(&text) + WITHOUT_DATA))?;
-        let entry = || Vec::from_iter(directory.as_ref().map(KindDirectory::to_write));
-        match schemas.write(map, entry()).await {
+        let after = schemas.trees();
+        for kind in &self.kinds {
+            checked.mark(kind, &before, &after);
+        }
+        let mut writes = Vec::from_iter(directory.as_ref().map(KindDirectory::to_write));
+        writes.extend(checked.to_write(pool));
+        match schemas.write(map, writes.clone()).await {
             Ok(true) => first.add_status(schemas.status(&self.schema)),
             // With a full disk, a host still has to serve reads and deletes.
             Err(error @ KvError { cause: KvCause::TooLarge { .. } | KvCause::NoSpace, .. }) => {
-                if !write_together(map, entry()).await.unwrap_or(false) {
+                // A kind that has an entry and no mark counts as one of an earlier release.
+                let is_written = write_together(map, writes).await.unwrap_or(false);
+                if !is_written && directory.is_some() {
                     return Err(ClaimObstacle::Retry);
                 }
                 tracing::warn!(%pool, %error, "the schema is not stored, so later programs are not compared with it");
             }
             _ => return Err(ClaimObstacle::Retry),
         }
-        self.later_fields.learn(&schemas.trees(), &self.schema);
+        self.later_fields.learn(&after, &self.schema);
         Ok(())
     }
 

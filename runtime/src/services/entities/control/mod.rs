@@ -8,6 +8,7 @@ mod flush_timing;
 pub(crate) mod gauges;
 pub(crate) mod host_probe;
 pub(crate) mod kind_survey;
+pub(crate) mod local_pool;
 pub(crate) mod local_replicas;
 mod merges;
 mod purge;

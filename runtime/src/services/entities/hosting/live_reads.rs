@@ -12,7 +12,6 @@ use crate::services::entities::kinds::registry::EntityWork;
 use crate::services::entities::messages::live::{LiveAsk, LiveReply};
 use crate::services::entities::recovery_epoch::STRIDE;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
-use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::turn_rows::{FollowedPage, KeyRevisions, PagesRead};
 use crate::wire::{AnswerType, JsonForm, encode_body};
@@ -28,7 +27,7 @@ impl Region {
         let mut after = self.residents.find(entity, began).map_or(0, |it| it.changed);
         self.ruled.rules = CallRules { message: ask.json, answer: ask.json, ..CallRules::default() };
         let body = self.stored_message(entity, ask.message, &ask.body)?;
-        if ask.is_shown && is_strict(&self.host.kinds.settings, entity) {
+        if ask.is_shown {
             // Its reader knows whether it is a `Result`, so no `Ok` is added.
             self.ruled.json_answer = Some((AnswerType::of::<Result<(), ()>>(), JsonForm::Strict));
         }

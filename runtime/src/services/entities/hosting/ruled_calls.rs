@@ -19,7 +19,6 @@ use crate::services::entities::quarantine::work::UserWork;
 use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::services::entities::routing::packing::EntityCall;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
-use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflows::scheduler::value_bytes_max;
@@ -122,7 +121,7 @@ impl Region {
             let running = host.quarantine.admit(entity, UserWork::workflow(&request.id));
             let _running = running.map_err(|_| TurnRefusal::SetAside)?;
             let mut stored = self.converted(&definition.json_input, input)?;
-            if self.ruled.rules.message.is_some() && is_strict(&host.kinds.settings, entity) {
+            if self.ruled.rules.message.is_some() {
                 stored = without_renamed(&stored, definition.rewriter);
             }
             if stored != *input && !self.repeats_unconverted_start(entity, &request.id, input)? {

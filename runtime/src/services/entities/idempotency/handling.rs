@@ -37,7 +37,7 @@ pub(crate) struct IdempotencyKeys {
 impl Kinds {
     /// Bytes that callers of routes may have this host keep under idempotency keys and ids of workflows. Default 2 GiB.
     ///
-    /// Once half of it is used, a caller with more than a 256th gets status 429 for new keys and starts. That needs a strict kind or route.
+    /// Once half of it is used, a caller with more than a 256th gets status 429 for new keys and starts.
     #[must_use]
     pub fn with_kept_answers_budget(self, bytes: u64) -> Self {
         self.with_settings(Arc::new(KeptBudget(bytes)))
@@ -69,7 +69,6 @@ impl IdempotencyKeys {
             // A repetition stands for its first attempt, which may have had an effect.
             return Ok(if is_same { turn.reply(keyed, side_turn) } else { turn.refuse(keyed, side_turn) });
         }
-        let share = share.filter(|it| it.applies(&turn.shard().kinds.settings, keyed.entity));
         if share.is_some_and(|share| KeptShares::of(&turn.shard().kinds.settings).is_exceeded(share)) {
             turn.warn(keyed.entity, OVER_SHARE, KEPT_ADVICE);
             let answer = encode_body(&KeyedReply::OverShare);

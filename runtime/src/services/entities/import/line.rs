@@ -19,7 +19,6 @@ use crate::services::entities::repetition::equivalence::is_same_value;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::state_version::{StateVersion, VersionTypes};
 use crate::services::entities::stored_schema::declared::{CollectionDefinition, DeclaredKind};
-use crate::services::entities::strict::is_strict;
 use crate::wire::{ProgramValue, StoredJson, in_order_of, is_alike, widen_header};
 
 /// No event number may be larger, so that counting on never overflows.
@@ -140,7 +139,7 @@ fn read_row<'a>(
         ));
     }
     let read = |collection: &'a CollectionDefinition| -> Result<(LineTarget<'a>, LineValue, Value), String> {
-        let (key, mut given) = (key_of_line(settings, collection, entity, line)?, line["value"].clone());
+        let (key, mut given) = (key_of_line(collection, entity, line)?, line["value"].clone());
         let encoded = read_exactly(collection.json, "value", &mut given, kind.removed_names())?;
         let value = LineValue::new("value", collection.json, encoded, collection.rows.len())?;
         Ok((LineTarget::Row(collection, key), value, given))
@@ -159,13 +158,12 @@ fn read_row<'a>(
 
 /// The whole key of its row.
 pub(super) fn key_of_line(
-    settings: &EntitySettings,
     collection: &CollectionDefinition,
     entity: &str,
     line: &Value,
 ) -> Result<Bytes, String> {
-    let order = if is_strict(settings, entity) { KeyOrder::Checked } else { KeyOrder::Unchecked };
-    let read = |key: &Value| key_from_json(key).and_then(|key| (collection.normal_key)(&key, order));
+    let read =
+        |key: &Value| key_from_json(key).and_then(|key| (collection.normal_key)(&key, KeyOrder::Checked));
     // A key of any type can be given as a text, which keeps its digits.
     let given = converted(&line["key"], |it| literal_of(it).map(Value::from));
     let given = given.as_ref().unwrap_or(&line["key"]);

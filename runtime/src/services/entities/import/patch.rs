@@ -92,7 +92,7 @@ impl<'a> PatchPlan<'a> {
         let (kind, mut lines) = (declared_kind(settings, kind_of(&turn.name))?, BTreeMap::new());
         for text in texts {
             let line = parse_line(text)?;
-            lines.insert(place_of(settings, kind, &turn.name, &line)?, line);
+            lines.insert(place_of(kind, &turn.name, &line)?, line);
         }
         let span = match (mode, lines.keys().next()) {
             _ if lines.len() < texts.len() => return Err("two lines have the same key".to_owned()),
@@ -171,7 +171,7 @@ impl<'a> PatchPlan<'a> {
                     }
                 }
                 LineTarget::Row(collection, key) => match mark_key(turn, collection.name, collection.key) {
-                    Ok(_) => turn.rows.write_counted(RowUpdate::Put { key, value: value.stored() }),
+                    Ok(()) => turn.rows.write_counted(RowUpdate::Put { key, value: value.stored() }),
                     Err(fault) => turn.rows.fail(fault),
                 },
             }
@@ -183,15 +183,10 @@ impl<'a> PatchPlan<'a> {
     }
 }
 
-fn place_of(
-    settings: &EntitySettings,
-    kind: &DeclaredKind,
-    entity: &str,
-    line: &Value,
-) -> Result<Bytes, String> {
+fn place_of(kind: &DeclaredKind, entity: &str, line: &Value) -> Result<Bytes, String> {
     let Some(name) = line.get("collection") else { return Ok(Bytes::new()) };
     let definitions = kind.definitions_of(name.as_str().unwrap_or_default());
-    let key = definitions.map(|it| key_of_line(settings, it, entity, line)).reduce(Result::or);
+    let key = definitions.map(|it| key_of_line(it, entity, line)).reduce(Result::or);
     key.unwrap_or_else(|| Err(format!("its kind declares no collection {name}")))
 }
 

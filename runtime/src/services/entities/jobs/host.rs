@@ -26,6 +26,7 @@ impl Kinds {
         let kind = kind_of_jobs(K::KIND);
         self.with::<StoredJob, StoredJobApi>(&kind)
             .with_collections(&kind, vec![CollectionProbe(&QUEUE).collection_definition()])
+            .strict(&kind)
             .with_settings(Arc::new(JobHosting(add_running_jobs)))
     }
 }

@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::actor::{ActorSystem, EntityTarget};
 use crate::boxed_join::join_all;
 use crate::error::{AskError, Cause, Outcome};
+use crate::services::entities::error_answer::is_error;
 use crate::services::entities::indexes::raw_query::RawIndexQuery;
 use crate::services::entities::jobs::running::{JobTenure, RunningJobs};
 use crate::services::entities::jobs::stored_job::{AdvanceJob, JobBatch, JobPlan, JobPosition, JobStep};
@@ -19,7 +20,6 @@ use crate::services::entities::messages::idempotency::{KeyedMessage, KeyedReply,
 use crate::services::entities::messages::index_error::IndexError;
 use crate::services::entities::messages::indexes::IndexSelection;
 use crate::services::entities::routing::pools::Pools;
-use crate::services::entities::strict::is_error;
 use crate::services::replicated::DEADLINE;
 use crate::wire::json::untyped::json_of;
 

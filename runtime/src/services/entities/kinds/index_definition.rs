@@ -51,7 +51,6 @@ pub struct IndexDefinition {
     pub(crate) entity_type: u64,
     pub(crate) key_type: JsonTypeFn,
     key_name: &'static str,
-    order: KeyOrder,
     keys: Arc<KeyFn>,
     convert: fn(&[u8]) -> Result<Vec<u8>, KeyError>,
     rewrite: RewriteKeyFn,
@@ -61,7 +60,7 @@ pub struct IndexDefinition {
 /// The keys of one entity in one index, sorted and distinct.
 pub(crate) type EncodedKeys = Vec<Vec<u8>>;
 
-type KeyFn = dyn Fn(&dyn Any, KeyOrder) -> Result<EncodedKeys, KeyError> + Send + Sync;
+type KeyFn = dyn Fn(&dyn Any) -> Result<EncodedKeys, KeyError> + Send + Sync;
 
 impl IndexDefinition {
     /// The index `X` of the entity `E`, with the source of its method.
@@ -71,11 +70,11 @@ impl IndexDefinition {
         key_type: JsonTypeFn,
         method: fn(&E) -> R,
     ) -> Self {
-        let keys = move |state: &dyn Any, order| {
+        let keys = move |state: &dyn Any| {
             let keys = method(state.downcast_ref().expect("an index belongs to the type of its kind"));
             // A key that does not read back would fail every query that meets it.
             let checked = |bytes: Vec<u8>| decode_key::<X::Key>(&bytes).map(|_| bytes);
-            keys.into_iter().map(|key| encode_key_in(order, &key).and_then(checked)).collect()
+            keys.into_iter().map(|key| encode_key_in(KeyOrder::Checked, &key).and_then(checked)).collect()
         };
         Self {
             name: X::NAME,
@@ -84,7 +83,6 @@ impl IndexDefinition {
             entity_type: stable_hash(type_name::<E>().as_bytes()),
             key_type,
             key_name: type_name::<X::Key>(),
-            order: KeyOrder::Unchecked,
             keys: Arc::new(keys),
             convert: convert_prefix::<X::Key>,
             rewrite: rewrite_key::<X::Key>,
@@ -92,16 +90,15 @@ impl IndexDefinition {
         }
     }
 
-    /// Refuses keys that would sort wrongly. It fails at once if the name of their type shows that.
-    pub(super) fn require_order(&mut self) -> Result<(), KeyError> {
-        self.order = KeyOrder::Checked;
-        self.order.check(self.key_name)
+    /// Fails if the name of the key's type shows that it would sort wrongly.
+    pub(super) fn check_order(&self) -> Result<(), KeyError> {
+        KeyOrder::Checked.check(self.key_name)
     }
 
     /// Runs the method. An error has the reason for the log.
     pub(crate) fn keys_of(&self, state: &dyn Any) -> Result<EncodedKeys, (Cause, String)> {
         let failed = |cause, reason: &str| (cause, format!("its index {} {reason}", self.name));
-        let keys = catch_unwind(AssertUnwindSafe(|| (self.keys)(state, self.order)));
+        let keys = catch_unwind(AssertUnwindSafe(|| (self.keys)(state)));
         let keys = keys.map_err(|_| failed(Cause::Panicked, "panicked"))?;
         let mut keys = keys.map_err(|error| failed(Cause::Encode, &format!("gives a bad key: {error}")))?;
         keys.sort_unstable();

@@ -5,9 +5,9 @@
 pub(crate) mod exposure;
 pub(crate) mod index_definition;
 pub(crate) mod kind_types;
+pub(crate) mod lax_rules;
 mod program_schema;
 pub(crate) mod registry;
 mod renamed_kinds;
-mod strict_kinds;
 pub(crate) mod unique_definition;
 pub(crate) mod workflow_definition;

@@ -13,7 +13,10 @@ impl Kinds {
     #[doc(hidden)]
     #[must_use]
     pub fn schema_differences(&self, stored: &str) -> Option<Vec<SchemaDifference>> {
-        Some(compare_schemas(&SchemaNode::parse(stored)?, &self.schema()))
+        let stored = SchemaNode::parse(stored)?;
+        let mut differences = compare_schemas(&stored, &self.schema());
+        differences.extend(self.lax_differences_from(&stored));
+        Some(differences)
     }
 
     /// The schema of each kind, and then the facts of each.

@@ -103,6 +103,10 @@ pub struct Kinds {
     workflows: VecMap<String, KindWorkflows>,
     pub(super) indexes: VecMap<String, Vec<IndexDefinition>>,
     pub(super) message_types: VecMap<String, Vec<CallTypes>>,
+    /// The kinds that have the option `strict`.
+    pub(super) checked: Vec<String>,
+    /// The kinds whose `impl` block may give its `Live` to code that uses undeclared collections.
+    pub(crate) passing_live: Vec<String>,
     keys_kept: Option<Duration>,
     /// Names that are none, or are given twice.
     pub(crate) mistake: Option<String>,
@@ -200,6 +204,11 @@ impl Kinds {
     pub(crate) fn with_indexes(mut self, kind: &str, definitions: Vec<IndexDefinition>) -> Self {
         if definitions.len() > INDEXES_MAX {
             self.mistake.get_or_insert(format!("the kind {kind:?} has more than {INDEXES_MAX} indexes"));
+        }
+        for index in &definitions {
+            if let Err(error) = index.check_order() {
+                self.mistake.get_or_insert(format!("the index {} of the kind {kind:?}: {error}", index.name));
+            }
         }
         self.indexes.extend((!definitions.is_empty()).then(|| (kind.to_owned(), definitions)));
         self

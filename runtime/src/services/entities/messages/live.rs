@@ -30,7 +30,7 @@ pub(crate) struct LiveAsk {
     /// The form of message and answer, for a route. With one the ask has named fields, so that release 20efa77 ignores it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) json: Option<JsonForm>,
-    /// Whether a typed read goes to a page. A strict kind then answers in the strict form. The ask has named fields too.
+    /// Whether a typed read goes to a page. The host then answers in the strict form. The ask has named fields too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_shown: bool,
     /// How many of the last rows a follower without a cursor wants. The ask has named fields too, and release 606ea518 ignores it.

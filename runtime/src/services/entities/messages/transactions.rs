@@ -11,7 +11,7 @@ use synod_protocols::shard::transaction::{ChainRank, OutboxTraffic};
 
 use crate::actor::{CallerShare, number_of};
 use crate::error::Cause;
-use crate::services::entities::strict::is_error;
+use crate::services::entities::error_answer::is_error;
 use crate::wire::{Encodable, WireId, encode_named};
 
 /// A [`TransactionRequest`] from a caller.

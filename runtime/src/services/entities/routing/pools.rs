@@ -236,7 +236,12 @@ impl Pools {
     pub(crate) fn listing(&self) -> Option<PoolListing> {
         let routes = self.routes.read();
         let kinds = routes.listed.as_ref()?.iter().map(|(kind, pool)| (kind.clone(), pool.to_string()));
-        let founded = routes.pools.values().filter(|pool| pool.placements().known().0 != LogIndex::ZERO);
+        // Without a cluster, only the hosts know the number of shards.
+        let is_fixed_host = self.cluster.is_none() && !routes.hosted.is_empty();
+        let founded = routes
+            .pools
+            .values()
+            .filter(|pool| is_fixed_host || pool.placements().known().0 != LogIndex::ZERO);
         let shards = founded.map(|pool| (pool.name().to_owned(), pool.placements().shards()));
         Some(PoolListing { kinds: kinds.collect(), shards: shards.collect() })
     }
@@ -294,12 +299,14 @@ impl Pools {
         }
     }
 
-    fn learn(&self, routes: &mut KindRoutes, PoolListing { kinds, shards }: PoolListing) {
+    fn learn(&self, routes: &mut KindRoutes, PoolListing { kinds, mut shards }: PoolListing) {
         for alias in kinds.iter().filter_map(|(entry, _)| KindAlias::of_entry(entry)) {
             if routes.alias(&alias.name).is_none() {
                 routes.aliases.push(alias);
             }
         }
+        // Hosts without a cluster list no kinds and give no placement, so only a node that names their founders reaches them.
+        shards.retain(|(pool, _)| !kinds.is_empty() || routes.pools.contains_key(&PoolName::new(pool)));
         let kinds = kinds.into_iter().map(|(kind, pool)| (kind, PoolName::new(&pool)));
         routes.listed.get_or_insert_default().extend(kinds);
         for (pool, shards) in shards.into_iter().filter(|(_, shards)| (1..=4096).contains(shards)) {

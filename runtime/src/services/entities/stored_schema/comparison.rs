@@ -4,7 +4,7 @@
 
 use crate::services::entities::stored_schema::declared::OPEN_KIND;
 use crate::services::entities::stored_schema::difference::DifferenceClass::{
-    Misreads, OneWay, Refuses, Safe, Unchecked,
+    LaxRules, Misreads, OneWay, Refuses, Safe, Unchecked,
 };
 use crate::services::entities::stored_schema::difference::{DifferenceClass, SchemaDifference};
 use crate::services::entities::stored_schema::key_comparison::compare_keys;
@@ -336,7 +336,9 @@ impl<'a> SchemaComparison<'a> {
             Safe | Unchecked => "test that it reads the stored values",
             OneWay => "the earlier program refuses a value that does not fit",
             Refuses => "it refuses a stored value that does not fit, so keep the type",
-            Misreads => "restore the type, or convert it by STATE_VERSION or Collection::with_earlier",
+            LaxRules | Misreads => {
+                "restore the type, or convert it by STATE_VERSION or Collection::with_earlier"
+            }
         };
         let other = if stored.form == own.form { "another " } else { "" };
         self.add(

@@ -12,7 +12,6 @@ use crate::services::entities::keys::parts::KeyError;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::state_version::{Rebuilt, VersionTypes};
-use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::Unhandled;
 use crate::wire::{
     ExaminedType, FieldFacts, ProgramValue, Rewriter, SchemaNode, StoredJson, StructFinder, TraceFn,
@@ -119,6 +118,10 @@ impl DeclaredKind {
 
     pub(crate) fn converts_into(&self, name: &str) -> bool {
         self.conversions.iter().any(|it| it.target.name == name)
+    }
+
+    pub(crate) fn may_use_collections(&self) -> bool {
+        !self.collections.is_empty()
     }
 
     /// Whether the kind surely does not use it.
@@ -242,14 +245,14 @@ pub(crate) fn has_unknown_state(settings: &EntitySettings, value: &Bytes, finder
         || check_states(settings, &value, finder).is_err()
 }
 
-/// Fails if an upgraded signal has a state of a strict kind with a renamed field. Defaults would hide that it is of a later version.
+/// Fails if an upgraded signal has a state with a renamed field. Defaults would hide that it is of a later version.
 pub(crate) fn check_states(
     settings: &EntitySettings,
     value: &[u8],
     finder: StructFinder,
 ) -> Result<(), String> {
     for kind in settings.peek::<Vec<DeclaredKind>>().into_iter().flatten() {
-        let Some(own) = kind.versions.last().filter(|_| is_strict(settings, &kind.name)) else { continue };
+        let Some(own) = kind.versions.last() else { continue };
         let states = finder.maps_of(value, own.finder);
         for state in &states {
             check_names_within(state, own.removed, own.rewriter, SIGNAL_PROBED_BYTES_MAX / states.len())?;

@@ -21,6 +21,8 @@ pub(crate) enum DifferenceClass {
     OneWay,
     /// This program refuses the entities that use it.
     Refuses,
+    /// An earlier release stored the kind, which could have relied on the lax rules. It stops a host.
+    LaxRules,
     /// It stops a host, so it has to be certain.
     Misreads,
 }
@@ -30,6 +32,12 @@ impl SchemaDifference {
     #[must_use]
     pub fn is_breaking(&self) -> bool {
         self.class >= DifferenceClass::Refuses
+    }
+
+    /// Whether the kind only lacks the option `strict`.
+    #[must_use]
+    pub fn needs_strict(&self) -> bool {
+        self.class == DifferenceClass::LaxRules
     }
 
     /// Its `class`, `path` and `text`.
@@ -52,6 +60,7 @@ impl DifferenceClass {
             Self::Unchecked => "unchecked",
             Self::OneWay => "one-way",
             Self::Refuses => "refuses",
+            Self::LaxRules => "lax-rules",
             Self::Misreads => "misreads",
         }
     }

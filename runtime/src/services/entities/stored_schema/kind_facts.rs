@@ -6,7 +6,7 @@ use crate::address::stable_hash;
 use crate::services::entities::stored_schema::difference::DifferenceClass;
 use crate::wire::{DefaultConflict, FieldFacts, FieldWriting, LEFT_OUT, START, SchemaNode, VISITOR, WRITTEN};
 
-const FORM: &str = "facts";
+pub(super) const FORM: &str = "facts";
 const NOT_WRITTEN: &str =
     "this program no longer writes it, and would lose its values: write it, or list it in Entity::REMOVED";
 const WRITTEN_OTHERWISE: &str =

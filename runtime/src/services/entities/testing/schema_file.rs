@@ -3,7 +3,9 @@
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
+use crate::services::entities::kinds::lax_rules::refuse_lax;
 use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::stored_schema::checked_kinds::{is_mark, mark_of};
 use crate::services::entities::stored_schema::comparison::{compare_schemas, is_machine};
 use crate::services::entities::stored_schema::difference::DifferenceClass;
 use crate::services::entities::stored_schema::kind_facts::is_facts;
@@ -25,9 +27,16 @@ impl Kinds {
     /// If the program would refuse or misread data of that schema, or the file cannot be read or written.
     #[track_caller]
     pub fn assert_schema(&self, file: impl AsRef<Path>) {
-        if let Err(error) = compare_with_file(file.as_ref(), SchemaSection::Kinds, &self.schema()) {
+        if let Err(error) = self.check_file(file.as_ref()) {
             panic!("{}: {error}", file.as_ref().display());
         }
+    }
+
+    fn check_file(&self, file: &Path) -> Result<(), String> {
+        refuse_lax(self.lax_differences_from(&read_trees(file)?).iter())?;
+        let mut own = self.schema();
+        own.extend(self.names().map(mark_of));
+        compare_with_file(file, SchemaSection::Kinds, &own)
     }
 }
 
@@ -37,11 +46,7 @@ pub(crate) fn compare_with_file(
     section: SchemaSection,
     own: &[SchemaNode],
 ) -> Result<(), String> {
-    let text = match std::fs::read_to_string(file) {
-        Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-        read => read.map_err(|error| format!("cannot read the schema: {error}"))?,
-    };
-    let trees = SchemaNode::parse(&text).ok_or("this is no schema")?;
+    let trees = read_trees(file)?;
     let (kinds, machines) = trees.split_at(trees.iter().position(is_machine).unwrap_or(trees.len()));
     let (stored, updated) = match section {
         SchemaSection::Kinds => (kinds, text_of(own) + &text_of(machines)),
@@ -60,10 +65,20 @@ pub(crate) fn compare_with_file(
         // A test that passes hides the output of `eprintln!`.
         let _unshown = writeln!(std::io::stderr(), "{}: {difference}", file.display());
     }
-    let is_of_earlier_release = stored.iter().eq(own.iter().filter(|it| !is_facts(it) && !is_machine(it)));
+    let is_of_earlier_release = stored.iter().eq(own.iter().filter(|it| !is_facts(it) && !is_machine(it)))
+        || stored.iter().eq(own.iter().filter(|it| !is_mark(it)));
     match std::fs::write(file, updated) {
-        // Release 0.3.0 wrote neither facts nor machines, and its file may be in a checkout that is read-only.
+        // Release 0.3.0 wrote neither facts nor machines, and 0.4.0 no marks. Their files may be in a checkout that is read-only.
         Err(_) if is_of_earlier_release && file.exists() => Ok(()),
         written => written.map_err(|error| format!("cannot write the schema: {error}")),
     }
+}
+
+/// A missing file has none.
+fn read_trees(file: &Path) -> Result<Vec<SchemaNode>, String> {
+    let text = match std::fs::read_to_string(file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
+        read => read.map_err(|error| format!("cannot read the schema: {error}"))?,
+    };
+    SchemaNode::parse(&text).ok_or_else(|| "this is no schema".to_owned())
 }

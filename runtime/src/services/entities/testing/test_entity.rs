@@ -55,7 +55,7 @@ const REMINDERS_AT_ONCE_MAX: u32 = 10_000;
 ///     total: u64,
 /// }
 ///
-/// #[entity("counter", strict)]
+/// #[entity("counter")]
 /// impl Counter {
 ///     fn apply(&mut self, added: u64) {
 ///         self.total = self.total.saturating_add(added);
@@ -97,7 +97,7 @@ impl<E: HostedEntity> TestEntity<E> {
         let entity = Self::with_interface::<E::Api>(E::KIND, id);
         let kinds = entity.kinds.with_indexes(E::KIND, E::declared_indexes());
         let kinds = kinds.with_collections(E::KIND, collections_of::<E>());
-        Self { kinds: if E::IS_STRICT_KIND { kinds.strict(E::KIND) } else { kinds }, ..entity }
+        Self { kinds, ..entity }
     }
 
     /// The keys by which an index finds the entity, in ascending order.
@@ -163,12 +163,6 @@ impl<E: Entity> TestEntity<E> {
         let later_fields = LaterFields::default();
         later_fields.learn(&SchemaNode::parse(text).unwrap_or_default(), &self.kinds.schema());
         self.with_settings(later_fields)
-    }
-
-    /// With the rules of [`Kinds::strict`], for a hand-written interface.
-    #[must_use]
-    pub fn strict(self) -> Self {
-        Self { kinds: self.kinds.strict(kind_of(&self.name)), ..self }
     }
 
     /// Sends a message and gives its answer. Both are encoded and decoded.

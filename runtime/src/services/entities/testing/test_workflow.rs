@@ -67,9 +67,7 @@ impl<E: HostedEntity> TestEntity<E> {
         let input = encoded(&call.message).unwrap_or_else(|cause| panic!("{} cannot start: {cause}", M::ID));
         let mut history = WorkflowHistory { workflow: M::ID.to_owned(), input, ..WorkflowHistory::default() };
         (history.run.is_observed, history.run.has_verified_caller) = (true, true);
-        if E::IS_STRICT_KIND {
-            history.make_strict();
-        }
+        history.make_strict(&self.kinds.settings);
         let name = WorkflowName::new(&self.name, "test");
         self.with_history(name, history)
     }

@@ -186,8 +186,7 @@ impl ChainLink {
 
     /// The chain goes on with the refusal, so a retry in another order still finds its answers.
     fn check_share(&mut self, turn: &mut dyn LinkTurn) {
-        let (Some(key), entity) = (&mut self.key, &self.calls[0].entity) else { return };
-        key.share = key.share.filter(|it| it.applies(&turn.shard().kinds.settings, entity));
+        let (Some(key), entity) = (&self.key, &self.calls[0].entity) else { return };
         if key.share.is_some_and(|it| KeptShares::of(&turn.shard().kinds.settings).is_exceeded(it)) {
             turn.warn(entity, OVER_SHARE, KEPT_ADVICE);
             self.chain.refusal = Some(TransactionReply::OverShare);

@@ -201,7 +201,7 @@ impl Kinds {
         let ErasedUnique { name, owner_kind, .. } = values;
         let source = stable_hash(body.as_bytes());
         UniqueDefinition { name, owner_kind, method, source }
-            .add_to(self.with::<ValueClaim, ValueClaimApi>(name))
+            .add_to(self.with::<ValueClaim, ValueClaimApi>(name).strict(name))
     }
 }
 

@@ -18,11 +18,11 @@ use tokio::time::timeout;
 use crate::actor::{Accepts, Invocation, RemoteMessage, number_of};
 use crate::scope::{AnyNode, DecodeRefusals};
 use crate::services::entities::entity::{Entity, Live, millis, stored};
+use crate::services::entities::error_answer::{is_error, is_result};
 use crate::services::entities::name::{checked_name, id_of, kind_of};
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::stored_schema::declared::{check_states, upgraded};
-use crate::services::entities::strict::{is_error, is_result};
 use crate::services::entities::workflow_steps::attempt::CallAttempt;
 use crate::services::entities::workflow_steps::awaited::{AwaitedStep, pause};
 use crate::services::entities::workflow_steps::error::{CallError, StepError};
@@ -47,7 +47,7 @@ use crate::wire::{DecodeError, Decoder, StructFinder, check_arguments, decode_an
 ///     is_approved: bool,
 /// }
 ///
-/// #[entity("order", strict)]
+/// #[entity("order")]
 /// impl Order {
 ///     fn apply(&mut self, is_approved: bool) {
 ///         self.is_approved = is_approved;
@@ -73,7 +73,7 @@ pub struct Workflow<E> {
 impl<E: Entity> Workflow<E> {
     /// Changes or reads the entity, exactly once. Events, sends and the result are stored together.
     ///
-    /// In a strict kind, a closure that returns `Err` changes nothing.
+    /// A closure that returns `Err` changes nothing.
     ///
     /// # Errors
     /// The workflow was cancelled, or the retry policy gave up on a closure that panics. The entity is unchanged.
@@ -228,7 +228,7 @@ impl<E> Workflow<E> {
 
     /// The same workflow, all of whose steps fail after a cancel. Compensate with [`Workflow::without_cancel`].
     ///
-    /// The workflows of a strict kind begin so. In others, the steps that the function enters after it has learned of the cancel still run.
+    /// Every workflow begins so, except a run that release 0.4.0 or an earlier one began in a kind without `strict`.
     #[must_use]
     pub fn strict(&self) -> Self {
         Self { policy: StepPolicy { cancel: CancelMode::Strict, ..self.policy }, ..self.clone() }

@@ -13,6 +13,7 @@ use crate::actor::CallerShare;
 use crate::scope::DecodeRefusals;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::repetition::equivalence::kept_request;
+use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::workflow_steps::error::StepError;
 use crate::services::entities::workflow_steps::name::IdGeneration;
 use crate::services::entities::workflow_steps::step_record::{
@@ -24,7 +25,7 @@ use crate::wire::{decode, encode_body};
 const DROP_BYTES: usize = 1_024;
 /// The first byte of a state with observations, which is an array of three.
 const OBSERVED_STATE: u8 = 0x93;
-/// The upper half of the nonce of a workflow that began in a strict kind. Earlier releases keep that, and would refuse a further field.
+/// The upper half of the nonce of a workflow that began under the strict rules. Earlier releases keep that, and would refuse a further field.
 const STRICT_NONCE: u64 = 0x7374_7263;
 
 /// The state of one workflow. A *position* is the number of an entry, from 1 on.
@@ -126,6 +127,9 @@ pub(crate) enum HistoryEntry {
     Batch(u64, Vec<HistoryEntry>),
 }
 
+/// Among the settings of a pool in tests.
+pub(crate) struct LaxStarts;
+
 impl WorkflowHistory {
     /// Reads a record that is in memory. `None` if a later version wrote it.
     pub(crate) fn read(record: &EntityRecord) -> Option<Self> {
@@ -154,10 +158,13 @@ impl WorkflowHistory {
     }
 
     /// For a run that begins. Its continuations count on in the lower half of the nonce.
-    pub(crate) const fn make_strict(&mut self) {
-        self.nonce = STRICT_NONCE << 32 | self.nonce >> 33;
+    pub(crate) fn make_strict(&mut self, settings: &EntitySettings) {
+        if !self.is_strict() && settings.peek::<LaxStarts>().is_none() {
+            self.nonce = STRICT_NONCE << 32 | self.nonce >> 33;
+        }
     }
 
+    /// False for a run that release 0.4.0 or an earlier one began in a kind without `strict`. It keeps the lax rules.
     pub(crate) const fn is_strict(&self) -> bool {
         self.nonce >> 32 == STRICT_NONCE
     }

@@ -43,7 +43,7 @@ pub(crate) struct TaskScope {
     /// How often the workflow has continued as new.
     pub(crate) run: u32,
     pub(crate) generation: Option<IdGeneration>,
-    /// Whether its kind was strict when it started.
+    /// Whether its run began under the strict rules.
     pub(crate) is_strict: bool,
     /// The fields that its arguments and results may lose. `None` if they may lose any.
     pub(crate) removed: Option<&'static [&'static str]>,
@@ -133,6 +133,7 @@ pub(crate) struct StepPolicy {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CancelMode {
     /// A step gets a cancel unless the function entered it after it had learned of that.
+    /// Only in a run that an earlier release began. Once a step has returned the cancel, later ones run.
     Lenient,
     Strict,
     /// As `Strict`, and a call gets the cancel even if it runs or may have begun.

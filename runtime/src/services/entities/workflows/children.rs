@@ -6,7 +6,6 @@ use crate::services::entities::messages::workflows::{WorkflowOperation, Workflow
 use crate::services::entities::persistence::annotations::trace_of_sends;
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::side_records::SideRecord;
-use crate::services::entities::strict::is_strict;
 use crate::services::entities::workflow_steps::history::{HistoryEntry, ParentStep};
 use crate::services::entities::workflow_steps::pending::WorkflowStart;
 use crate::services::entities::workflow_steps::step_record::{StepChange, StepState};
@@ -59,9 +58,7 @@ impl Execution {
         early.sort();
         self.close_signals(env);
         self.history.begin_run(input);
-        if !self.history.is_strict() && is_strict(env.settings, self.name.entity()) {
-            self.history.make_strict();
-        }
+        self.history.make_strict(env.settings);
         self.history.run.has_verified_caller = env.workflows.takes_caller(&self.history.workflow);
         for (_, name, value) in early {
             self.history.apply(HistoryEntry::Step(name, StepChange::Signalled(value)));

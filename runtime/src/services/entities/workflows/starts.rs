@@ -13,7 +13,6 @@ use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::services::entities::repetition::spelt_numbers::kept_form;
 use crate::services::entities::shard_turn::ShardTurn;
-use crate::services::entities::strict::is_strict;
 use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::workflow_steps::error::StepError;
 use crate::services::entities::workflow_steps::history::{RunRecord, WorkflowEnd, WorkflowHistory};
@@ -58,7 +57,6 @@ impl Executions {
         };
         // A child only counts. Its refusal would fail work that was admitted.
         let is_child = history.run.parent.is_some();
-        let share = share.filter(|it| is_child || it.applies(env.settings, name.entity()));
         history.run.share = share.filter(|_| env.counts_uses);
         let most = EXECUTIONS_MAX * limit_factor(turn.shard().shards);
         if let Some(advice) = share.filter(|_| !is_child).and_then(|share| self.excess(share, most, env)) {
@@ -112,9 +110,7 @@ fn start(
     (history.fingerprint, history.bytes) = (fingerprint(&first), history.input.len());
     history.trace = TraceContext::current().map(|parent| parent.to_string().into());
     history.nonce = turn.draw();
-    if is_strict(env.settings, name.entity()) {
-        history.make_strict();
-    }
+    history.make_strict(env.settings);
     let is_known = env.workflows.definitions.lookup(history.workflow.as_str()).is_some();
     Execution::start(name.clone(), history, env).map_err(|reason| {
         turn.warn(name.entity(), "a workflow does not start", &reason);

@@ -78,7 +78,8 @@ impl Trial<'_> {
         let programs = self.cases.iter().map(|case| case.version(version)).collect();
         let deployment = Arc::new(Deployment { version, programs, recorder: self.recorder.clone() });
         let kinds = Kinds::default().entity::<Script>().with_workflow_options("script", options);
-        let kinds = budgeted(kinds, self.scenario.seed);
+        // Only a lax run has all three modes of steps.
+        let kinds = budgeted(kinds.with_lax_workflow_starts(), self.scenario.seed);
         let builder = self.nodes.builder(name, self.nodes.env(name), &[self.hosts, &["writer"]].concat());
         let builder = if self.scenario.is_upgrading { builder.found_unfinished() } else { builder };
         let node = builder.start().await.unwrap();
