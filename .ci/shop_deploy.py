@@ -71,6 +71,7 @@ def main() -> None:
         try:
             deploy(box)
             check_rights(box)
+            check_existing_users(box)
             add_machine(box)
             renew(box)
             lose_machine(box)
@@ -184,6 +185,28 @@ def check_rights(box: Sandbox) -> None:
     box.succeeds(as_operator("shop check"))
     box.run(f"scp -rp deployment/node-2 root@{NODES[0]}:")
     box.refuses(f"ssh root@{NODES[0]} sh node-2/install.sh", "is not overwritten")
+
+
+def check_existing_users(box: Sandbox) -> None:
+    """On the fourth machine, which has no node yet. It keeps the last user, whose group is its own."""
+    machine = box.folder / NODES[3]
+    box.run(f"scp -rp deployment/node-1 root@{NODES[3]}:")
+    box.run(f"scp .cargo/bin/shop root@{NODES[3]}:/usr/local/bin/shop")
+
+    def set_accounts(users: str, groups: str) -> None:
+        (machine / "etc/passwd").write_text(f"root:x:0:0::/:/bin/sh\nshop:x:900:900::/:/bin/sh\n{users}")
+        (machine / "etc/group").write_text(f"root:x:0:\n{groups}")
+
+    for users, groups, cause in [
+        ("", "users:x:900:\n", "a group of its own"),
+        ("", "", "a group of its own"),
+        ("ann:x:901:0::/:/bin/sh\n", "shop:x:900:shop,ann\n", "the user ann could read"),
+        ("bob:x:901:900::/:/bin/sh\n", "shop:x:900:\n", "the user bob could read"),
+    ]:
+        set_accounts(users, groups)
+        box.refuses(f"ssh root@{NODES[3]} sh node-1/install.sh", cause)
+        assert not (machine / "etc/shop").exists()
+    set_accounts("ann:x:901:9000::/:/bin/sh\n", "shop:x:900:shop\n")
 
 
 def add_machine(box: Sandbox) -> None:

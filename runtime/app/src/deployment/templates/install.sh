@@ -18,6 +18,16 @@ fi
 
 id "$program" >/dev/null 2>&1 || useradd --system --user-group --home-dir "/var/lib/$program" --shell /usr/sbin/nologin "$program"
 group=$(id -g "$program")
+# The user's group can read the key. A directory service may not list its users, so a group of another name counts as shared.
+group_name=$(getent group "$group" | cut -d : -f 1)
+if [ "$group_name" != "$program" ]; then
+    fail "the group ${group_name:-$group} of the user $program could read the node's key: give that user a group of its own, called $program"
+fi
+members=$(getent group "$group" | cut -d : -f 4 | tr , ' ')
+primary_members=$(getent passwd | cut -d : -f 1,4 | sed -n "s/:$group\$//p")
+for member in $members $primary_members; do
+    [ "$member" = "$program" ] || fail "the user $member could read the node's key: remove that user from the group $program"
+done
 install -d -m 750 -g "$group" "/etc/$program"
 for file in "$node-key.pem" "$node.pem" ca.pem tokens.toml node.toml; do
     # An old copy of this folder must not bring back revoked tokens.
