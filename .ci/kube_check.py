@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 from kube_cluster import MACHINES, ControlPlane, LocalPod
-from kube_rollouts import HookJob, check_rollouts, recreate, terminating
+from kube_rollouts import HTTPS_ADVICE, HookJob, check_rollouts, recreate, terminating
 from s3_store import Store
 from sandbox import TIMEOUT_SECONDS, Sandbox, request, sandbox
 from shop_backup import await_point
@@ -55,10 +55,17 @@ def check_values(box: Sandbox) -> None:
         ("restore.at=latest", "needs restore.from"),
         ("restore.from=s3://a/b,restore.at=latest,restore.newest=true", "only one of them"),
         ("voters.service=order", "gateway, orders"),
-        ("restore.from=s3://a/b --is-upgrade", "only for `helm install`"),
+        ("restore.from=s3://a/b,https=own --is-upgrade", "only for `helm install`"),
+        ("https=false", HTTPS_ADVICE),
+        ("https= --is-upgrade", HTTPS_ADVICE),
+        ("monitoring.podMonitor=true,certManager.issuer=issuer", "Set https=shared"),
     ]:
         box.refuses(f"helm template {SHOP} --set {change}", cause)
-    assert "kind: PodMonitor" in box.run(f"helm template {SHOP} --set monitoring.podMonitor=true,https=true")
+    monitor = f"helm template {SHOP} --set monitoring.podMonitor=true"
+    assert re.findall(r"serverName: (.*)", box.run(f"{monitor},https=true")) == ["shop"]
+    assert {"gateway-1.shop.synod", "stock-2.shop.synod"} < set(re.findall(r"serverName: (.*)", box.run(monitor)))
+    objects = box.run("helm template shop deploy/helm --set node.image=shop")
+    assert "SYNOD_HTTP_CERTIFICATE, value: /etc/synod/own/tls.crt" in objects and "CLEAR_TEXT" not in objects
     sections = "node services.stock voters spread certManager monitoring rollout backup restore node.env[0] node.resources".split()
     unknown = ["replicas", "restore.url", *(f"{section}.typo{number}" for number, section in enumerate(sections))]
     wrong = "backup.intervalMs=1h backup.keep=0 backup.url=s3:/a restore.from=s3:/a node.storage=1GB node.replicas=many https=no".split()
@@ -85,7 +92,7 @@ def check_values(box: Sandbox) -> None:
         assert ("no place for backups" in box.run(f"helm install {SHOP} --dry-run=client --set backup.url={url}")) == has_note
     objects = box.run("helm template shop deploy/helm --set node.image=shop,ipv6=true")
     assert '"[::]:8080"' in objects and "0.0.0.0" not in objects
-    box.run(f"helm template {SHOP} --set voters.count=2 --is-upgrade")
+    box.run(f"helm template {SHOP} --set voters.count=2,https=own --is-upgrade")
     restart = f"helm template {SHOP} --set services.stock.restartedAt=1,node.restartedAt="
     before, after = (set(re.findall(r"synod/checksum: \S+", box.run(restart + it))) for it in "23")
     assert before and not before & after, "node.restartedAt has to restart every service"
@@ -147,6 +154,11 @@ def add_issuer(box: Sandbox) -> None:
     box.run("deploy/helm/create-keys synod")
 
 
+def apply_again(box: Sandbox, values: str) -> None:
+    box.run("kubectl delete job synod-rollout")
+    box.run("kubectl apply -f -", box.run(f"helm template synod deploy/helm -f deploy/helm/examples/synod.yaml --set {values}"))
+
+
 def plain_nodes(box: Sandbox, plane: ControlPlane) -> None:
     plane.add_namespace("plain")
     follow(box, "synod")
@@ -162,8 +174,8 @@ def plain_nodes(box: Sandbox, plane: ControlPlane) -> None:
     box.until("a budget of one pod", lambda: plane.ask(budget)["status"]["disruptionsAllowed"] == 1)
 
     # A fourth node, whose key comes from cert-manager.
-    more = "--set node.replicas=4,certManager.issuer=issuer"
-    box.run("kubectl apply -f -", box.run(f"helm template synod deploy/helm -f deploy/helm/examples/synod.yaml {more}"))
+    more = "node.replicas=4,certManager.issuer=issuer"
+    apply_again(box, more)
     pods = plane.scheduled("synod", 4)
     check_spread(pods)
     fourth = pods["synod-3"]
@@ -179,6 +191,10 @@ def plain_nodes(box: Sandbox, plane: ControlPlane) -> None:
 
     # The job gives the founders such keys too. It takes synod-0 for unready, because its port has moved.
     assert sorted(roll(box, plane, "synod")) == ["synod-0", "synod-1", "synod-2"]
+
+    # The job checks each node's own certificate with the issuer's authority.
+    apply_again(box, f"{more},https=own")
+    assert sorted(roll(box, plane, "synod")) == sorted(pods)
     box.kill(*pods)
 
 
@@ -220,7 +236,7 @@ def small_shop(box: Sandbox, plane: ControlPlane, store: Store) -> None:
         call(box, pods, f"POST /{path}")
     box.until("a scheduled backup", lambda: store.keys("first/orders-"))
     token = (box.folder / "shop-keys/operator.token").read_text()
-    box.succeeds(f"synod backup s3://backups/first/unsold.backup --addr {voter.host}:8080", **voter.env, SYNOD_TOKEN=token)
+    box.succeeds(f"synod backup s3://backups/first/unsold.backup --addr https://{voter.host}:8080", **voter.env, SYNOD_TOKEN=token)
     call(box, pods, "POST /orders/checkout/0")
 
     def latest_point() -> float:

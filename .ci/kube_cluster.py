@@ -191,9 +191,10 @@ class LocalPod:
         """The files that cert-manager's csi-driver is asked for. The issuer names the files of an authority."""
         asked = {key.partition("/")[2]: value.replace("${POD_NAME}", self.name) for key, value in attributes.items()}
         usages, issuer = ",".join(f"{it}Auth" for it in re.findall(r"(\w+) auth", asked["key-usages"])), asked["issuer-name"]
+        names = ",".join(f"DNS:{it}" for it in asked["dns-names"].split(","))
         self.box.run(
             f"""openssl req -x509 -newkey rsa:2048 -nodes -days 90 -CA {issuer}.pem -CAkey {issuer}.key -keyout tls.key -out tls.crt
-            -subj /CN={asked['common-name']} -addext subjectAltName=DNS:{asked['dns-names']} -addext extendedKeyUsage={usages}
+            -subj /CN={asked['common-name']} -addext subjectAltName={names} -addext extendedKeyUsage={usages}
             -addext basicConstraints=critical,CA:FALSE"""
         )
         paths = {"tls.key": "tls.key", "tls.crt": "tls.crt", "ca.crt": f"{issuer}.pem"}
@@ -203,7 +204,7 @@ class LocalPod:
         port = next(it["containerPort"] for it in self.container["ports"] if it["name"] == probe["port"])
         tls = None
         if probe["scheme"] == "HTTPS":
-            tls = ssl.create_default_context(cafile=self.env["SYNOD_HTTP_CERTIFICATE"])
+            tls = ssl.create_default_context(cafile=self.env["SYNOD_CA"])
             tls.check_hostname = False
         headers = {"Authorization": f"Bearer {token}"} if token else {}
         status, body, _ = request(self.local(f"0.0.0.0:{port}"), f"GET {probe['path']}", b"", headers, tls)

@@ -3,7 +3,10 @@
 The nodes are mocks, so that a scenario decides which are ready. kube_check.py also rolls real ones.
 """
 
+import base64
 import http.server
+import socket
+import ssl
 import subprocess
 import threading
 from pathlib import Path
@@ -12,9 +15,10 @@ from typing import Any
 from kube_cluster import ControlPlane, LocalPod
 from sandbox import TIMEOUT_SECONDS, Handler
 
-OLD_RELEASE = "20efa77"
+OLD_RELEASE = "e6ac6ae6"
 PODS, SETS = "/api/v1/~/pods", "/apis/apps/v1/~/statefulsets"
 UPGRADE = "upgrade shop deploy/helm --reuse-values --set"
+HTTPS_ADVICE = "Set https=own"
 VOTERS = ["shop-2", "shop-1", "shop-0"]
 
 
@@ -36,7 +40,10 @@ class HookJob:
 
     def __init__(self, plane: ControlPlane, name: str) -> None:
         def new_pod() -> Any:
-            return next((it for key, it in plane.objects(f"{PODS}?labelSelector=job-name={name}").items() if key not in self.seen), None)
+            # No garbage collector runs, so the pods of a deleted job stay.
+            job = plane.objects("/apis/batch/v1/~/jobs").get(name)
+            pods = plane.objects(f"{PODS}?labelSelector=controller-uid={job['metadata']['uid']}") if job else {}
+            return next((it for key, it in pods.items() if key not in self.seen), None)
 
         box = plane.box
         self.plane, self.pod = plane, LocalPod(plane, box.until(name, new_pod))
@@ -72,15 +79,47 @@ class MockNode(Handler):
         self.reply(b"", self.statuses.get(self.headers["Host"].partition(".")[0] if self.path == "/readyz" else self.path, 200))
 
 
+def for_openssl(key: Path) -> Path:
+    """OpenSSL 3.0 cannot read the Ed25519 keys of `synod ca`, which are in version 2 of PKCS #8. This copies one in version 1."""
+    der = base64.b64decode("".join(key.read_text().splitlines()[1:-1]))
+    _, algorithm, rest = der.partition(bytes.fromhex("300506032b657004220420"))
+    if not algorithm:
+        return key
+    converted = base64.b64encode(bytes.fromhex("302e020100") + algorithm + rest[:32]).decode()
+    header, *_, footer = key.read_text().splitlines()
+    copy = key.with_suffix(".v1")
+    copy.write_text(f"{header}\n{converted}\n{footer}\n")
+    return copy
+
+
+class MockServer(http.server.HTTPServer):
+    """Port 8080 of a pod, with the certificate that the pod's present definition names."""
+
+    def __init__(self, release: "Release", name: str) -> None:
+        super().__init__((release.pods[name].host, 8080), MockNode)
+        self.release, self.name = release, name
+
+    def get_request(self) -> tuple[socket.socket, Any]:
+        connection, address = super().get_request()
+        pod = self.release.pods[self.name]
+        if not pod.env:
+            pod.prepare()
+        if "SYNOD_HTTP_CERTIFICATE" not in pod.env:
+            return connection, address
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(pod.env["SYNOD_HTTP_CERTIFICATE"], for_openssl(Path(pod.env["SYNOD_HTTP_KEY"])))
+        return tls.wrap_socket(connection, server_side=True), address
+
+
 class Release:
     def __init__(self, plane: ControlPlane, namespace: str, chart: str, count: int) -> None:
         self.plane, self.box = plane, plane.box
         plane.add_namespace(namespace)
-        plane.ask("POST /api/v1/~/secrets", {"metadata": {"name": "shop-monitor"}, "stringData": {"token": "unchecked"}})
+        self.box.run("deploy/helm/create-keys shop shop-0 shop-1 shop-2 gateway-0 solo-0")
         self.box.run(f"helm install shop {chart} --set node.image=shop:1")
         self.pods = plane.scheduled("shop", count)
-        for name, pod in self.pods.items():
-            threading.Thread(target=http.server.HTTPServer((pod.host, 8080), MockNode).serve_forever, daemon=True).start()
+        for name in self.pods:
+            threading.Thread(target=MockServer(self, name).serve_forever, daemon=True).start()
             self.mark(name, "serving")
 
     def mark(self, name: str, state: str) -> None:
@@ -91,14 +130,10 @@ class Release:
     def answer_may_stop(self, status: int, *names: str) -> None:
         MockNode.statuses |= {f"/status/may-stop?nodes={it}": status for it in names}
 
-    def begin(self, command: str, *jobs: str) -> None:
-        """Starts Helm, and runs all its jobs but the last."""
+    def begin(self, command: str) -> None:
+        """Starts Helm, and waits for its job."""
         self.box.start("helm", ["helm", *command.split()])
-        for name in jobs or ["rollout"]:
-            self.job = HookJob(self.plane, f"shop-{name}")
-            if name in jobs[:-1]:
-                self.job.run_round()
-                assert self.job.code == 0, self.job.log
+        self.job = HookJob(self.plane, "shop-rollout")
 
     def settle(self) -> None:
         def is_settled() -> bool:
@@ -200,12 +235,32 @@ def two_unready(shop: Release) -> None:
     shop.finish()
 
 
+def changed_schemes(shop: Release) -> None:
+    """The job asks the replaced pods in the new scheme, and the others in the old one."""
+    shop.begin(f"{UPGRADE} https=shared")
+    shop.replaces(*VOTERS)
+    shop.finish()
+    shop.box.refuses(f"helm {UPGRADE} https=", HTTPS_ADVICE)
+    shop.begin(f"{UPGRADE} https=clearText")
+    shop.replaces(*VOTERS)
+    shop.finish()
+    shop.box.refuses("helm upgrade shop deploy/helm --set node.image=shop:1", HTTPS_ADVICE)
+
+    # As Argo CD does it, which hides the upgrade from the chart.
+    shop.box.run("kubectl delete job shop-rollout")
+    shop.box.run("kubectl apply --server-side --force-conflicts -f -", shop.box.run("helm template shop deploy/helm --set node.image=shop:1"))
+    shop.job = HookJob(shop.plane, "shop-rollout")
+    shop.expect()
+    assert shop.job.code == 1 and HTTPS_ADVICE in shop.job.log, shop.job.log
+
+
 def services_of_the_old_chart(plane: ControlPlane) -> None:
     values = "voters.service=shop,services.shop.replicas=3,services.gateway.replicas=1,services.solo.replicas=1,services.solo.poolFounders=1"
     shop = Release(plane, "old", f"old/deploy/helm --set {values}", 5)
     shop.mark("gateway-0", "running")
     shop.answer_may_stop(409, "gateway-0", "solo-0", "shop-2")
-    shop.begin(f"{UPGRADE} node.image=shop:2", "on-delete", "rollout")
+    plane.box.refuses(f"helm {UPGRADE} node.image=shop:2", HTTPS_ADVICE)
+    shop.begin(f"{UPGRADE} node.image=shop:2,https=own")
     shop.expect()
     shop.mark("gateway-0", "serving")
     shop.answer_may_stop(200, "gateway-0")
@@ -215,25 +270,14 @@ def services_of_the_old_chart(plane: ControlPlane) -> None:
     shop.answer_may_stop(200, "shop-2")
     shop.replaces("shop-2", "solo-0", "gateway-0")
     shop.finish()
-    assert list(plane.objects("/apis/rbac.authorization.k8s.io/v1/~/roles")) == ["shop-rollout"]
 
-    # The old revision has no job, and must not bring RollingUpdate back.
-    shop.mark("shop-0", "down")
-    plane.box.run("helm rollback shop 1")
-    shop.settle()
-    assert not terminating(plane)
-    (plane.box.folder / "first.yaml").write_text(plane.box.run("helm get values shop --revision 1 -o yaml"))
-    shop.begin("upgrade shop deploy/helm -f first.yaml")
-    shop.replaces("shop-0", "shop-2", "shop-1", "solo-0", "gateway-0")
-    shop.finish()
+    # The job of the old chart asks all pods in its one scheme, so the new chart changes that first.
+    for command in f"{UPGRADE} https=clearText", "rollback shop 1":
+        shop.answer_may_stop(200, *shop.pods)
+        shop.begin(command)
+        shop.replaces(*VOTERS, "solo-0", "gateway-0")
+        shop.finish()
     assert shop.images() == {"shop:1"}
-
-
-def old_manifest(plane: ControlPlane) -> None:
-    plane.add_namespace("manifest")
-    plane.box.run("kubectl apply -f old/deploy/kubernetes/synod.yaml")
-    plane.box.run("kubectl apply -f deploy/kubernetes/synod.yaml")
-    assert plane.objects(SETS)["synod"]["spec"]["updateStrategy"] == {"type": "OnDelete"}
 
 
 def check_rollouts(plane: ControlPlane) -> None:
@@ -242,12 +286,12 @@ def check_rollouts(plane: ControlPlane) -> None:
     subprocess.run(archive, cwd=Path(__file__).resolve().parent.parent, check=True)
     box.run("tar xf old.tar")
     for name in "shop", "synod":
-        box.run(f"helm template {name} deploy/helm -f old/deploy/helm/values.yaml -f old/deploy/helm/examples/{name}.yaml")
+        box.run(f"helm template {name} deploy/helm -f old/deploy/helm/values.yaml -f old/deploy/helm/examples/{name}.yaml --set https=own")
     shop = Release(plane, "rollouts", "deploy/helm", 3)
     box.refuses(f"helm {UPGRADE} voters.count=2", "cannot change")
     unready_at_each_position(shop)
     bad_image(shop)
     lost_majority(shop)
     two_unready(shop)
+    changed_schemes(shop)
     services_of_the_old_chart(plane)
-    old_manifest(plane)

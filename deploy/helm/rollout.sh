@@ -3,19 +3,20 @@
 set -euf
 trap 'exit 143' TERM
 
-# Prints NAME,STATE,REVISION,UID,IP for each pod, in the order of replacement. Prints nothing while the controller is behind.
+# Prints NAME,STATE,REVISION,UID,IP,CERTIFICATE for each pod, in the order of replacement. Prints nothing while the controller is behind.
 list_pods() {
     sets=$(kubectl get statefulsets -o "jsonpath={range .items[*]}set,{.metadata.name},{.spec.replicas},\
 {.status.updateRevision},{.metadata.generation},{.status.observedGeneration} {end}") || return
     pods=$(kubectl get pods -l "app=$RELEASE,controller-revision-hash" -o "jsonpath={range .items[*]}pod,{.metadata.name},\
 {.metadata.deletionTimestamp},{.status.conditions[?(@.type=='Ready')].status},\
 {.status.containerStatuses[?(@.name=='$RELEASE')].started},\
-{.metadata.labels.controller-revision-hash},{.metadata.uid},{.status.podIP} {end}") || return
+{.metadata.labels.controller-revision-hash},{.metadata.uid},{.status.podIP},\
+{.spec.containers[?(@.name=='$RELEASE')].env[?(@.name=='SYNOD_HTTP_CERTIFICATE')].value} {end}") || return
     printf '%s\n' $sets $pods | awk -F, -v OFS=, -v services="$SERVICES" '
         $1 == "set" && $5 == $6 { replicas[$2] = $3; wanted[$2] = $4 }
         $1 == "pod" {
             state[$2] = $3 != "" ? "absent" : $4 == "True" ? "serving" : $5 == "true" ? "running" : "down"
-            revision[$2] = $6; uid[$2] = $7; ip[$2] = $8
+            revision[$2] = $6; uid[$2] = $7; ip[$2] = $8; certificate[$2] = $9
         }
         END {
             count = split(services, sets, " ")
@@ -23,7 +24,7 @@ list_pods() {
             for (i = 1; i <= count; i++) for (n = replicas[sets[i]] - 1; n >= 0; n--) {
                 pod = sets[i] "-" n
                 if (!(pod in state) || state[pod] == "absent") print pod, "absent,current"
-                else print pod, state[pod], (revision[pod] == wanted[sets[i]] ? "current" : "outdated"), uid[pod], ip[pod]
+                else print pod, state[pod], (revision[pod] == wanted[sets[i]] ? "current" : "outdated"), uid[pod], ip[pod], certificate[pod]
                 delete state[pod]
             }
             for (pod in state) if (state[pod] == "absent") print pod, "absent,current"
@@ -32,19 +33,42 @@ list_pods() {
 
 # Sets the variables of one line of list_pods.
 select_pod() {
-    IFS=, read -r name state revision uid ip <<END
+    IFS=, read -r name state revision uid ip certificate <<END
 $1
 END
+    case $certificate in
+        '') https=clearText ;;
+        */keys/http.pem) https=shared ;;
+        *) https=own ;;
+    esac
 }
 
 contains() { case " $1 " in *" $2 "*) ;; *) return 1 ;; esac }
 
 # Prints the HTTP status of a pod for a path, or 000. It connects by address, because DNS lags behind a new pod.
+# The pod's own definition gives the scheme, because an upgrade may change it.
 http_status() (
     select_pod "$1"
-    echo "Authorization: Bearer $TOKEN" | curl --silent --show-error --max-time 15 --noproxy '*' --header @- \
-        --resolve "$name.$DOMAIN:8080:$ip" --output /dev/null --write-out '%{http_code}' "$SCHEME://$name.$DOMAIN:8080$2" || true
+    case $https in
+        clearText) scheme=http host=$name.$DOMAIN authority='' ;;
+        shared) scheme=https host=$name.$DOMAIN authority=$SHARED_CERTIFICATE ;;
+        own) scheme=https host=$name.$CLUSTER.synod authority=$AUTHORITY ;;
+    esac
+    echo "Authorization: Bearer $TOKEN" | curl --silent --show-error --max-time 15 --noproxy '*' --header @- ${authority:+--cacert "$authority"} \
+        --resolve "$host:8080:$ip" --output /dev/null --write-out '%{http_code}' "$scheme://$host:8080$2" || true
 )
+
+# Argo CD and `helm template` hide an upgrade from the chart. So without the value `https`, the job changes no pod's scheme.
+check_scheme() {
+    [ -n "${HTTPS_ADVICE-}" ] || return 0
+    for pod in $pods; do
+        select_pod "$pod"
+        if [ "$revision" = outdated ] && [ "$https" != own ]; then
+            echo "$name has https=$https, and would get https=own. $HTTPS_ADVICE"
+            exit 1
+        fi
+    done
+}
 
 # The probe also passes with a full disk, and at a node of 0.2.1 that still catches up. So /readyz decides.
 classify_pods() {
@@ -113,6 +137,7 @@ while :; do
     pods=$(list_pods)
     refusals='' report="waiting for the controller of the StatefulSets $SERVICES"
     if [ -n "$pods" ]; then
+        check_scheme
         classify_pods
         [ -n "$unready$outdated_ready" ] || break
         replace_next

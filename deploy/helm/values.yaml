@@ -65,8 +65,11 @@ certManager:
   kind: Issuer
   group: cert-manager.io
 
-# TLS on port 8080, with http.pem and http-key.pem of the secret NAME-keys.
-https: false
+# The certificate of port 8080, which receives tokens. Empty means `own`, and refuses an upgrade that would change to it.
+#   own        each node's own, for the name POD.CLUSTER.synod
+#   shared     http.pem of the secret NAME-keys, for the names of the Services. `true` means the same.
+#   clearText  none: anybody who reads the cluster's network gets the tokens
+https: ""
 # Admits only the cluster's pods, the rollout job, Prometheus, and callers of exposed ports.
 networkPolicy: true
 

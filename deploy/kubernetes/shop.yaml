@@ -63,7 +63,7 @@ data:
   payment.toml: ""
   provider.toml: ""
   stock.toml: ""
-  rollout.sh: "# Replaces the outdated pods of a release, and ends when all pods are current and ready. It can be killed at any point.\n# templates/rollout.yaml sets its variables. docs/operations/kubernetes.md has the rules.\nset -euf\ntrap 'exit 143' TERM\n\n# Prints NAME,STATE,REVISION,UID,IP for each pod, in the order of replacement. Prints nothing while the controller is behind.\nlist_pods() {\n    sets=$(kubectl get statefulsets -o \"jsonpath={range .items[*]}set,{.metadata.name},{.spec.replicas},\\\n{.status.updateRevision},{.metadata.generation},{.status.observedGeneration} {end}\") || return\n    pods=$(kubectl get pods -l \"app=$RELEASE,controller-revision-hash\" -o \"jsonpath={range .items[*]}pod,{.metadata.name},\\\n{.metadata.deletionTimestamp},{.status.conditions[?(@.type=='Ready')].status},\\\n{.status.containerStatuses[?(@.name=='$RELEASE')].started},\\\n{.metadata.labels.controller-revision-hash},{.metadata.uid},{.status.podIP} {end}\") || return\n    printf '%s\\n' $sets $pods | awk -F, -v OFS=, -v services=\"$SERVICES\" '\n        $1 == \"set\" && $5 == $6 { replicas[$2] = $3; wanted[$2] = $4 }\n        $1 == \"pod\" {\n            state[$2] = $3 != \"\" ? \"absent\" : $4 == \"True\" ? \"serving\" : $5 == \"true\" ? \"running\" : \"down\"\n            revision[$2] = $6; uid[$2] = $7; ip[$2] = $8\n        }\n        END {\n            count = split(services, sets, \" \")\n            for (i = 1; i <= count; i++) if (!(sets[i] in wanted)) exit\n            for (i = 1; i <= count; i++) for (n = replicas[sets[i]] - 1; n >= 0; n--) {\n                pod = sets[i] \"-\" n\n                if (!(pod in state) || state[pod] == \"absent\") print pod, \"absent,current\"\n                else print pod, state[pod], (revision[pod] == wanted[sets[i]] ? \"current\" : \"outdated\"), uid[pod], ip[pod]\n                delete state[pod]\n            }\n            for (pod in state) if (state[pod] == \"absent\") print pod, \"absent,current\"\n        }'\n}\n\n# Sets the variables of one line of list_pods.\nselect_pod() {\n    IFS=, read -r name state revision uid ip <<END\n$1\nEND\n}\n\ncontains() { case \" $1 \" in *\" $2 \"*) ;; *) return 1 ;; esac }\n\n# Prints the HTTP status of a pod for a path, or 000. It connects by address, because DNS lags behind a new pod.\nhttp_status() (\n    select_pod \"$1\"\n    echo \"Authorization: Bearer $TOKEN\" | curl --silent --show-error --max-time 15 --noproxy '*' --header @- \\\n        --resolve \"$name.$DOMAIN:8080:$ip\" --output /dev/null --write-out '%{http_code}' \"$SCHEME://$name.$DOMAIN:8080$2\" || true\n)\n\n# The probe also passes with a full disk, and at a node of 0.2.1 that still catches up. So /readyz decides.\nclassify_pods() {\n    unready='' outdated_ready='' outdated_unready='' outdated_serving='' current_unready='' ready_pod=''\n    for pod in $pods; do\n        select_pod \"$pod\"\n        if [ \"$state\" = serving ] && [ \"$(http_status \"$pod\" /readyz)\" = 200 ]; then\n            ready_pod=${ready_pod:-$pod}\n            contains \"$seen_ready\" \"$name\" || seen_ready=\"$seen_ready $name\"\n            [ \"$revision\" = current ] || outdated_ready=\"$outdated_ready $pod\"\n        else\n            unready=\"$unready $name\"\n            case $revision,$state in\n                current,*) current_unready=$name ;;\n                *,serving) outdated_serving=\"$outdated_serving $pod\" ;;\n                *) outdated_unready=\"$outdated_unready $pod\" ;;\n            esac\n        fi\n    done\n    # The budget refuses to evict a pod that serves until the others serve too.\n    outdated_unready=$outdated_unready$outdated_serving\n}\n\n# Asks the pod $1 about the selected one. 404 comes from 0.2.0, or for a node that has never joined.\nmay_stop() {\n    status=$(http_status \"$1\" \"/status/may-stop?nodes=$name\")\n    [ \"$status\" != 200 ] || return 0\n    refusals=\"$refusals; \\`synod nodes may-stop $name\\` does not agree (HTTP $status)\"\n    [ \"${unready:- $name}\" = \" $name\" ] && { [ \"$status\" = 404 ] || contains \"$ACCEPT_OUTAGE\" \"${name%-*}\"; }\n}\n\n# An eviction takes the disruption budget, so it cannot coincide with the drain of a machine or with a second job.\nreplace() {\n    echo \"replacing $name, which is $state\"\n    path=/api/v1/namespaces/$POD_NAMESPACE/pods/$name options=\"{\\\"preconditions\\\":{\\\"uid\\\":\\\"$uid\\\"}}\"\n    if [ \"$state\" = serving ]; then\n        printf '{\"apiVersion\":\"policy/v1\",\"kind\":\"Eviction\",\"metadata\":{\"name\":\"%s\"},\"deleteOptions\":%s}' \"$name\" \"$options\" |\n            kubectl create --raw \"$path/eviction\" -f -\n    else\n        echo \"$options\" | kubectl delete --raw \"$path\" -f -\n    fi >/dev/null || echo \"Kubernetes did not confirm the removal of $name\"\n}\n\nreplace_next() {\n    # These may need each other to become ready. A pod that crashes later keeps its revision while the new one fails.\n    for pod in $outdated_unready; do\n        select_pod \"$pod\"\n        if [ \"$state\" = down ] && ! contains \"$seen_ready\" \"$name\"; then replace && return; fi\n    done\n    [ -z \"$current_unready\" ] || return 0\n    # A node that is unready may still vote.\n    for pod in $outdated_unready; do\n        select_pod \"$pod\"\n        if [ \"$state\" = down ] || may_stop \"${ready_pod:-$pod}\"; then replace && return; fi\n    done\n    [ -z \"$unready\" ] || return 0\n    service=''\n    for pod in $outdated_ready; do\n        select_pod \"$pod\"\n        if [ \"${service:=${name%-*}}\" = \"${name%-*}\" ] && may_stop \"$pod\"; then replace && return; fi\n    done\n}\n\nseen_ready=''\nwhile :; do\n    pods=$(list_pods)\n    refusals='' report=\"waiting for the controller of the StatefulSets $SERVICES\"\n    if [ -n \"$pods\" ]; then\n        classify_pods\n        [ -n \"$unready$outdated_ready\" ] || break\n        replace_next\n        report=\"not ready:${unready:- none}$refusals\"\n    fi\n    [ \"$report\" = \"${last_report-}\" ] || echo \"$report\"\n    last_report=$report\n    sleep 2\ndone\necho \"all pods are current and ready\"\n"
+  rollout.sh: "# Replaces the outdated pods of a release, and ends when all pods are current and ready. It can be killed at any point.\n# templates/rollout.yaml sets its variables. docs/operations/kubernetes.md has the rules.\nset -euf\ntrap 'exit 143' TERM\n\n# Prints NAME,STATE,REVISION,UID,IP,CERTIFICATE for each pod, in the order of replacement. Prints nothing while the controller is behind.\nlist_pods() {\n    sets=$(kubectl get statefulsets -o \"jsonpath={range .items[*]}set,{.metadata.name},{.spec.replicas},\\\n{.status.updateRevision},{.metadata.generation},{.status.observedGeneration} {end}\") || return\n    pods=$(kubectl get pods -l \"app=$RELEASE,controller-revision-hash\" -o \"jsonpath={range .items[*]}pod,{.metadata.name},\\\n{.metadata.deletionTimestamp},{.status.conditions[?(@.type=='Ready')].status},\\\n{.status.containerStatuses[?(@.name=='$RELEASE')].started},\\\n{.metadata.labels.controller-revision-hash},{.metadata.uid},{.status.podIP},\\\n{.spec.containers[?(@.name=='$RELEASE')].env[?(@.name=='SYNOD_HTTP_CERTIFICATE')].value} {end}\") || return\n    printf '%s\\n' $sets $pods | awk -F, -v OFS=, -v services=\"$SERVICES\" '\n        $1 == \"set\" && $5 == $6 { replicas[$2] = $3; wanted[$2] = $4 }\n        $1 == \"pod\" {\n            state[$2] = $3 != \"\" ? \"absent\" : $4 == \"True\" ? \"serving\" : $5 == \"true\" ? \"running\" : \"down\"\n            revision[$2] = $6; uid[$2] = $7; ip[$2] = $8; certificate[$2] = $9\n        }\n        END {\n            count = split(services, sets, \" \")\n            for (i = 1; i <= count; i++) if (!(sets[i] in wanted)) exit\n            for (i = 1; i <= count; i++) for (n = replicas[sets[i]] - 1; n >= 0; n--) {\n                pod = sets[i] \"-\" n\n                if (!(pod in state) || state[pod] == \"absent\") print pod, \"absent,current\"\n                else print pod, state[pod], (revision[pod] == wanted[sets[i]] ? \"current\" : \"outdated\"), uid[pod], ip[pod], certificate[pod]\n                delete state[pod]\n            }\n            for (pod in state) if (state[pod] == \"absent\") print pod, \"absent,current\"\n        }'\n}\n\n# Sets the variables of one line of list_pods.\nselect_pod() {\n    IFS=, read -r name state revision uid ip certificate <<END\n$1\nEND\n    case $certificate in\n        '') https=clearText ;;\n        */keys/http.pem) https=shared ;;\n        *) https=own ;;\n    esac\n}\n\ncontains() { case \" $1 \" in *\" $2 \"*) ;; *) return 1 ;; esac }\n\n# Prints the HTTP status of a pod for a path, or 000. It connects by address, because DNS lags behind a new pod.\n# The pod's own definition gives the scheme, because an upgrade may change it.\nhttp_status() (\n    select_pod \"$1\"\n    case $https in\n        clearText) scheme=http host=$name.$DOMAIN authority='' ;;\n        shared) scheme=https host=$name.$DOMAIN authority=$SHARED_CERTIFICATE ;;\n        own) scheme=https host=$name.$CLUSTER.synod authority=$AUTHORITY ;;\n    esac\n    echo \"Authorization: Bearer $TOKEN\" | curl --silent --show-error --max-time 15 --noproxy '*' --header @- ${authority:+--cacert \"$authority\"} \\\n        --resolve \"$host:8080:$ip\" --output /dev/null --write-out '%{http_code}' \"$scheme://$host:8080$2\" || true\n)\n\n# Argo CD and `helm template` hide an upgrade from the chart. So without the value `https`, the job changes no pod's scheme.\ncheck_scheme() {\n    [ -n \"${HTTPS_ADVICE-}\" ] || return 0\n    for pod in $pods; do\n        select_pod \"$pod\"\n        if [ \"$revision\" = outdated ] && [ \"$https\" != own ]; then\n            echo \"$name has https=$https, and would get https=own. $HTTPS_ADVICE\"\n            exit 1\n        fi\n    done\n}\n\n# The probe also passes with a full disk, and at a node of 0.2.1 that still catches up. So /readyz decides.\nclassify_pods() {\n    unready='' outdated_ready='' outdated_unready='' outdated_serving='' current_unready='' ready_pod=''\n    for pod in $pods; do\n        select_pod \"$pod\"\n        if [ \"$state\" = serving ] && [ \"$(http_status \"$pod\" /readyz)\" = 200 ]; then\n            ready_pod=${ready_pod:-$pod}\n            contains \"$seen_ready\" \"$name\" || seen_ready=\"$seen_ready $name\"\n            [ \"$revision\" = current ] || outdated_ready=\"$outdated_ready $pod\"\n        else\n            unready=\"$unready $name\"\n            case $revision,$state in\n                current,*) current_unready=$name ;;\n                *,serving) outdated_serving=\"$outdated_serving $pod\" ;;\n                *) outdated_unready=\"$outdated_unready $pod\" ;;\n            esac\n        fi\n    done\n    # The budget refuses to evict a pod that serves until the others serve too.\n    outdated_unready=$outdated_unready$outdated_serving\n}\n\n# Asks the pod $1 about the selected one. 404 comes from 0.2.0, or for a node that has never joined.\nmay_stop() {\n    status=$(http_status \"$1\" \"/status/may-stop?nodes=$name\")\n    [ \"$status\" != 200 ] || return 0\n    refusals=\"$refusals; \\`synod nodes may-stop $name\\` does not agree (HTTP $status)\"\n    [ \"${unready:- $name}\" = \" $name\" ] && { [ \"$status\" = 404 ] || contains \"$ACCEPT_OUTAGE\" \"${name%-*}\"; }\n}\n\n# An eviction takes the disruption budget, so it cannot coincide with the drain of a machine or with a second job.\nreplace() {\n    echo \"replacing $name, which is $state\"\n    path=/api/v1/namespaces/$POD_NAMESPACE/pods/$name options=\"{\\\"preconditions\\\":{\\\"uid\\\":\\\"$uid\\\"}}\"\n    if [ \"$state\" = serving ]; then\n        printf '{\"apiVersion\":\"policy/v1\",\"kind\":\"Eviction\",\"metadata\":{\"name\":\"%s\"},\"deleteOptions\":%s}' \"$name\" \"$options\" |\n            kubectl create --raw \"$path/eviction\" -f -\n    else\n        echo \"$options\" | kubectl delete --raw \"$path\" -f -\n    fi >/dev/null || echo \"Kubernetes did not confirm the removal of $name\"\n}\n\nreplace_next() {\n    # These may need each other to become ready. A pod that crashes later keeps its revision while the new one fails.\n    for pod in $outdated_unready; do\n        select_pod \"$pod\"\n        if [ \"$state\" = down ] && ! contains \"$seen_ready\" \"$name\"; then replace && return; fi\n    done\n    [ -z \"$current_unready\" ] || return 0\n    # A node that is unready may still vote.\n    for pod in $outdated_unready; do\n        select_pod \"$pod\"\n        if [ \"$state\" = down ] || may_stop \"${ready_pod:-$pod}\"; then replace && return; fi\n    done\n    [ -z \"$unready\" ] || return 0\n    service=''\n    for pod in $outdated_ready; do\n        select_pod \"$pod\"\n        if [ \"${service:=${name%-*}}\" = \"${name%-*}\" ] && may_stop \"$pod\"; then replace && return; fi\n    done\n}\n\nseen_ready=''\nwhile :; do\n    pods=$(list_pods)\n    refusals='' report=\"waiting for the controller of the StatefulSets $SERVICES\"\n    if [ -n \"$pods\" ]; then\n        check_scheme\n        classify_pods\n        [ -n \"$unready$outdated_ready\" ] || break\n        replace_next\n        report=\"not ready:${unready:- none}$refusals\"\n    fi\n    [ \"$report\" = \"${last_report-}\" ] || echo \"$report\"\n    last_report=$report\n    sleep 2\ndone\necho \"all pods are current and ready\"\n"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -120,7 +120,7 @@ spec:
   template:
     metadata:
       labels: {"app":"shop","service":"gateway"}
-      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: http, synod/checksum: "a7b7a7ab49547c84" }
+      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: https, synod/checksum: "a7b7a7ab49547c84" }
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -169,7 +169,10 @@ spec:
             - { name: SYNOD_TLS_CERTIFICATE, value: /etc/synod/own/tls.crt }
             - { name: SYNOD_TLS_KEY, value: /etc/synod/own/tls.key }
             - { name: SYNOD_HTTP_TOKENS, value: /etc/synod/keys/tokens.toml }
-            - { name: SYNOD_HTTP_ALLOW_CLEAR_TEXT, value: "true" }
+            - { name: SYNOD_HTTP_CERTIFICATE, value: /etc/synod/own/tls.crt }
+            - { name: SYNOD_HTTP_KEY, value: /etc/synod/own/tls.key }
+            - { name: SYNOD_ADDR, value: "https://localhost:8080" }
+            - { name: SYNOD_CA, value: /etc/synod/keys/ca.pem }
             - { name: SYNOD_LISTEN_APP, value: "0.0.0.0:8000" }
             - { name: SYNOD_REGISTRY_ADDRESS, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
           ports:
@@ -178,18 +181,18 @@ spec:
             - { name: app, containerPort: 8000 }
           # The node answers after it has joined and read its log.
           startupProbe:
-            httpGet: { path: /healthz, port: operator, scheme: HTTP }
+            httpGet: { path: /healthz, port: operator, scheme: HTTPS }
             periodSeconds: 2
             failureThreshold: 300
           livenessProbe:
-            httpGet: { path: /healthz, port: operator, scheme: HTTP }
+            httpGet: { path: /healthz, port: operator, scheme: HTTPS }
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
             httpGet:
               path: /servingz?after_ready
               port: operator
-              scheme: HTTP
+              scheme: HTTPS
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:
@@ -237,7 +240,7 @@ spec:
   template:
     metadata:
       labels: {"app":"shop","service":"orders"}
-      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: http, synod/checksum: "62f9fc4fbec6cb24" }
+      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: https, synod/checksum: "62f9fc4fbec6cb24" }
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -289,7 +292,10 @@ spec:
             - { name: SYNOD_TLS_CERTIFICATE, value: /etc/synod/own/tls.crt }
             - { name: SYNOD_TLS_KEY, value: /etc/synod/own/tls.key }
             - { name: SYNOD_HTTP_TOKENS, value: /etc/synod/keys/tokens.toml }
-            - { name: SYNOD_HTTP_ALLOW_CLEAR_TEXT, value: "true" }
+            - { name: SYNOD_HTTP_CERTIFICATE, value: /etc/synod/own/tls.crt }
+            - { name: SYNOD_HTTP_KEY, value: /etc/synod/own/tls.key }
+            - { name: SYNOD_ADDR, value: "https://localhost:8080" }
+            - { name: SYNOD_CA, value: /etc/synod/keys/ca.pem }
             - { name: SYNOD_LISTEN_APP, value: "0.0.0.0:8000" }
             - { name: SYNOD_REGISTRY_ADDRESS, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: SYNOD_POOL_FOUNDERS, value: '["orders-0","orders-1","orders-2"]' }
@@ -302,18 +308,18 @@ spec:
             - { name: app, containerPort: 8000 }
           # The node answers after it has joined and read its log.
           startupProbe:
-            httpGet: { path: /healthz, port: operator, scheme: HTTP }
+            httpGet: { path: /healthz, port: operator, scheme: HTTPS }
             periodSeconds: 2
             failureThreshold: 300
           livenessProbe:
-            httpGet: { path: /healthz, port: operator, scheme: HTTP }
+            httpGet: { path: /healthz, port: operator, scheme: HTTPS }
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
             httpGet:
               path: /servingz?after_ready
               port: operator
-              scheme: HTTP
+              scheme: HTTPS
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:
@@ -364,7 +370,7 @@ spec:
   template:
     metadata:
       labels: {"app":"shop","service":"payment"}
-      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: http, synod/checksum: "4f53cda18c2baa0c" }
+      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: https, synod/checksum: "4f53cda18c2baa0c" }
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -413,7 +419,10 @@ spec:
             - { name: SYNOD_TLS_CERTIFICATE, value: /etc/synod/own/tls.crt }
             - { name: SYNOD_TLS_KEY, value: /etc/synod/own/tls.key }
             - { name: SYNOD_HTTP_TOKENS, value: /etc/synod/keys/tokens.toml }
-            - { name: SYNOD_HTTP_ALLOW_CLEAR_TEXT, value: "true" }
+            - { name: SYNOD_HTTP_CERTIFICATE, value: /etc/synod/own/tls.crt }
+            - { name: SYNOD_HTTP_KEY, value: /etc/synod/own/tls.key }
+            - { name: SYNOD_ADDR, value: "https://localhost:8080" }
+            - { name: SYNOD_CA, value: /etc/synod/keys/ca.pem }
             - { name: SYNOD_LISTEN_APP, value: "0.0.0.0:8000" }
             - { name: SYNOD_REGISTRY_ADDRESS, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: SYNOD_POOL_FOUNDERS, value: '["payment-0","payment-1","payment-2"]' }
@@ -423,18 +432,18 @@ spec:
             - { name: app, containerPort: 8000 }
           # The node answers after it has joined and read its log.
           startupProbe:
-            httpGet: { path: /healthz, port: operator, scheme: HTTP }
+            httpGet: { path: /healthz, port: operator, scheme: HTTPS }
             periodSeconds: 2
             failureThreshold: 300
           livenessProbe:
-            httpGet: { path: /healthz, port: operator, scheme: HTTP }
+            httpGet: { path: /healthz, port: operator, scheme: HTTPS }
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
             httpGet:
               path: /servingz?after_ready
               port: operator
-              scheme: HTTP
+              scheme: HTTPS
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:
@@ -482,7 +491,7 @@ spec:
   template:
     metadata:
       labels: {"app":"shop","service":"provider"}
-      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: http, synod/checksum: "4f53cda18c2baa0c" }
+      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: https, synod/checksum: "4f53cda18c2baa0c" }
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -531,7 +540,10 @@ spec:
             - { name: SYNOD_TLS_CERTIFICATE, value: /etc/synod/own/tls.crt }
             - { name: SYNOD_TLS_KEY, value: /etc/synod/own/tls.key }
             - { name: SYNOD_HTTP_TOKENS, value: /etc/synod/keys/tokens.toml }
-            - { name: SYNOD_HTTP_ALLOW_CLEAR_TEXT, value: "true" }
+            - { name: SYNOD_HTTP_CERTIFICATE, value: /etc/synod/own/tls.crt }
+            - { name: SYNOD_HTTP_KEY, value: /etc/synod/own/tls.key }
+            - { name: SYNOD_ADDR, value: "https://localhost:8080" }
+            - { name: SYNOD_CA, value: /etc/synod/keys/ca.pem }
             - { name: SYNOD_LISTEN_APP, value: "0.0.0.0:8000" }
             - { name: SYNOD_REGISTRY_ADDRESS, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: SYNOD_POOL_FOUNDERS, value: '["provider-0"]' }
@@ -541,18 +553,18 @@ spec:
             - { name: app, containerPort: 8000 }
           # The node answers after it has joined and read its log.
           startupProbe:
-            httpGet: { path: /healthz, port: operator, scheme: HTTP }
+            httpGet: { path: /healthz, port: operator, scheme: HTTPS }
             periodSeconds: 2
             failureThreshold: 300
           livenessProbe:
-            httpGet: { path: /healthz, port: operator, scheme: HTTP }
+            httpGet: { path: /healthz, port: operator, scheme: HTTPS }
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
             httpGet:
               path: /servingz?after_ready
               port: operator
-              scheme: HTTP
+              scheme: HTTPS
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:
@@ -600,7 +612,7 @@ spec:
   template:
     metadata:
       labels: {"app":"shop","service":"stock"}
-      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: http, synod/checksum: "4f53cda18c2baa0c" }
+      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: https, synod/checksum: "4f53cda18c2baa0c" }
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -649,7 +661,10 @@ spec:
             - { name: SYNOD_TLS_CERTIFICATE, value: /etc/synod/own/tls.crt }
             - { name: SYNOD_TLS_KEY, value: /etc/synod/own/tls.key }
             - { name: SYNOD_HTTP_TOKENS, value: /etc/synod/keys/tokens.toml }
-            - { name: SYNOD_HTTP_ALLOW_CLEAR_TEXT, value: "true" }
+            - { name: SYNOD_HTTP_CERTIFICATE, value: /etc/synod/own/tls.crt }
+            - { name: SYNOD_HTTP_KEY, value: /etc/synod/own/tls.key }
+            - { name: SYNOD_ADDR, value: "https://localhost:8080" }
+            - { name: SYNOD_CA, value: /etc/synod/keys/ca.pem }
             - { name: SYNOD_LISTEN_APP, value: "0.0.0.0:8000" }
             - { name: SYNOD_REGISTRY_ADDRESS, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: SYNOD_POOL_FOUNDERS, value: '["stock-0","stock-1","stock-2"]' }
@@ -659,18 +674,18 @@ spec:
             - { name: app, containerPort: 8000 }
           # The node answers after it has joined and read its log.
           startupProbe:
-            httpGet: { path: /healthz, port: operator, scheme: HTTP }
+            httpGet: { path: /healthz, port: operator, scheme: HTTPS }
             periodSeconds: 2
             failureThreshold: 300
           livenessProbe:
-            httpGet: { path: /healthz, port: operator, scheme: HTTP }
+            httpGet: { path: /healthz, port: operator, scheme: HTTPS }
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
             httpGet:
               path: /servingz?after_ready
               port: operator
-              scheme: HTTP
+              scheme: HTTPS
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:
@@ -740,7 +755,10 @@ spec:
             - { name: ACCEPT_OUTAGE, value: "provider" }
             - { name: DOMAIN, value: "shop-peers.$(POD_NAMESPACE).svc.cluster.local" }
             - { name: TOKEN, valueFrom: { secretKeyRef: { name: shop-monitor, key: token } } }
-            - { name: SCHEME, value: http }
+            - { name: CLUSTER, value: "shop" }
+            - { name: AUTHORITY, value: /etc/synod/keys/ca.pem }
+            - { name: SHARED_CERTIFICATE, value: /etc/synod/keys/http.pem }
+            - { name: HTTPS_ADVICE, value: "https: state how port 8080 is protected. Set https=own for each node's certificate, https=shared for http.pem, or https=clearText to send tokens unprotected" }
           volumeMounts:
             - { name: config, mountPath: /etc/synod/config }
             - { name: keys, mountPath: /etc/synod/keys }
@@ -748,4 +766,4 @@ spec:
         - name: config
           configMap: { name: shop-config, items: [{ key: rollout.sh, path: rollout.sh }] }
         - name: keys
-          secret: { secretName: shop-keys, optional: true, items: [{ key: http.pem, path: http.pem }] }
+          secret: { secretName: shop-keys, optional: true, items: [{ key: ca.pem, path: ca.pem }, { key: http.pem, path: http.pem }] }

@@ -2,7 +2,7 @@
 #
 #   CLUSTER=shop deploy/helm/create-keys synod synod-{0,1,2}
 cluster: shop
-https: true
+https: shared
 networkPolicy: false
 node:
   image: synod:0.4.0

@@ -59,6 +59,7 @@ securityContext:
 {{- $name := .root.Release.Name -}}
 {{- $voters := $values.voters.service | default $name -}}
 {{- $any := ternary "[::]" "0.0.0.0" ($values.ipv6 | default false) -}}
+{{- $authority := include "synod.authority" .root -}}
 {{- /* A short name could resolve in a public top-level domain. */ -}}
 {{- $domain := printf ".%s-peers.$(POD_NAMESPACE).svc.%s:7400" $name $values.clusterDomain -}}
 - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
@@ -70,13 +71,21 @@ securityContext:
 - { name: SYNOD_LISTEN_ADVERTISE, value: "$(SYNOD_NODE){{ $domain }}" }
 - { name: SYNOD_LISTEN_QUIC, value: "{{ $any }}:7400" }
 - { name: SYNOD_LISTEN_HTTP, value: "{{ $any }}:8080" }
-- { name: SYNOD_TLS_AUTHORITY, value: /etc/synod/{{ if $values.certManager.issuer }}own/ca.crt{{ else }}keys/ca.pem{{ end }} }
+- { name: SYNOD_TLS_AUTHORITY, value: {{ $authority }} }
 - { name: SYNOD_TLS_CERTIFICATE, value: /etc/synod/own/tls.crt }
 - { name: SYNOD_TLS_KEY, value: /etc/synod/own/tls.key }
 - { name: SYNOD_HTTP_TOKENS, value: /etc/synod/keys/tokens.toml }
-{{- if $values.https }}
+{{- $https := include "synod.https" .root }}
+{{- if eq $https "own" }}
+- { name: SYNOD_HTTP_CERTIFICATE, value: /etc/synod/own/tls.crt }
+- { name: SYNOD_HTTP_KEY, value: /etc/synod/own/tls.key }
+- { name: SYNOD_ADDR, value: "https://localhost:8080" }
+- { name: SYNOD_CA, value: {{ $authority }} }
+{{- else if eq $https "shared" }}
 - { name: SYNOD_HTTP_CERTIFICATE, value: /etc/synod/keys/http.pem }
 - { name: SYNOD_HTTP_KEY, value: /etc/synod/keys/http-key.pem }
+- { name: SYNOD_ADDR, value: "https://localhost:8080" }
+- { name: SYNOD_CA, value: /etc/synod/keys/http.pem }
 {{- else }}
 - { name: SYNOD_HTTP_ALLOW_CLEAR_TEXT, value: "true" }
 {{- end }}
@@ -105,6 +114,11 @@ securityContext:
 {{- range .it.env }}
 - {{ toJson . }}
 {{- end }}
+{{- end }}
+
+{{/* The file with the authority of the nodes. Takes the chart's context. */}}
+{{- define "synod.authority" -}}
+/etc/synod/{{ if .Values.certManager.issuer }}own/ca.crt{{ else }}keys/ca.pem{{ end }}
 {{- end }}
 
 {{/* A private authority of the bucket, and credentials that the kubelet renews. The secret's other keys stay out of the volume. */}}

@@ -48,7 +48,7 @@ spec:
     - { name: app, port: 80, targetPort: 8000, appProtocol: tcp }
     {{- end }}
     {{- if has "operator" .expose }}
-    - { name: {{ ternary "https" "http" $.Values.https }}, port: 8080, appProtocol: tcp }
+    - { name: {{ include "synod.scheme" $ }}, port: 8080, appProtocol: tcp }
     {{- end }}
 {{- if $.Values.networkPolicy }}
 ---

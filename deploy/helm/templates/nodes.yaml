@@ -1,6 +1,8 @@
 {{- $name := .Release.Name }}
 {{- $services := include "synod.services" . | fromJson }}
-{{- $scheme := ternary "HTTPS" "HTTP" .Values.https }}
+{{- $https := include "synod.https" . }}
+{{- $scheme := include "synod.scheme" . | upper }}
+{{- include "synod.checkHttps" . }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -115,7 +117,7 @@ spec:
               {{- if not $.Values.certManager.issuer }}
               - { key: ca.pem, path: ca.pem }
               {{- end }}
-              {{- if $.Values.https }}
+              {{- if eq $https "shared" }}
               - { key: http.pem, path: http.pem }
               - { key: http-key.pem, path: http-key.pem }
               {{- end }}
@@ -132,7 +134,8 @@ spec:
               csi.cert-manager.io/issuer-kind: {{ quote $.Values.certManager.kind }}
               csi.cert-manager.io/issuer-group: {{ quote $.Values.certManager.group }}
               csi.cert-manager.io/common-name: ${POD_NAME}
-              csi.cert-manager.io/dns-names: ${POD_NAME}.{{ $.Values.cluster | default $name }}.synod
+              # Commands in the pod ask localhost.
+              csi.cert-manager.io/dns-names: ${POD_NAME}.{{ $.Values.cluster | default $name }}.synod{{ if eq $https "own" }},localhost{{ end }}
               csi.cert-manager.io/key-usages: digital signature,server auth,client auth
               csi.cert-manager.io/key-encoding: PKCS8
               csi.cert-manager.io/fs-group: "7400"

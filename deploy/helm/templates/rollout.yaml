@@ -1,13 +1,10 @@
 {{- $name := .Release.Name }}
 {{- $job := printf "%s-rollout" $name }}
-{{- $hosts := list }}{{ $others := list }}{{ $outage := list }}{{ $rolling := list }}
+{{- $hosts := list }}{{ $others := list }}{{ $outage := list }}
 {{- range include "synod.services" . | fromJson }}
   {{- if .founders }}{{ $hosts = append $hosts .name }}{{ else }}{{ $others = append $others .name }}{{ end }}
   {{- if or .acceptOutage (has (int .poolFounders) (list 1 2)) (and .votes (lt (int $.Values.voters.count) 3)) }}
     {{- $outage = append $outage .name }}
-  {{- end }}
-  {{- if lookup "apps/v1" "StatefulSet" $.Release.Namespace .name | dig "spec" "updateStrategy" "type" "" | eq "RollingUpdate" }}
-    {{- $rolling = append $rolling .name }}
   {{- end }}
 {{- end }}
 {{- include "synod.account" (dict "name" $job) }}
@@ -30,28 +27,36 @@ rules:
             - { name: ACCEPT_OUTAGE, value: {{ join " " $outage | quote }} }
             - { name: DOMAIN, value: "{{ $name }}-peers.$(POD_NAMESPACE).svc.{{ .Values.clusterDomain }}" }
             - { name: TOKEN, valueFrom: { secretKeyRef: { name: {{ $name }}-monitor, key: token } } }
-            - { name: SCHEME, value: {{ ternary "https" "http" .Values.https }} }
-            {{- if .Values.https }}
-            - { name: CURL_CA_BUNDLE, value: /etc/synod/keys/http.pem }
+            - { name: CLUSTER, value: {{ .Values.cluster | default $name | quote }} }
+            - { name: AUTHORITY, value: {{ include "synod.authority" . }} }
+            - { name: SHARED_CERTIFICATE, value: /etc/synod/keys/http.pem }
+            {{- if not .Values.https }}
+            - { name: HTTPS_ADVICE, value: {{ include "synod.httpsAdvice" . | quote }} }
             {{- end }}
           volumeMounts:
             - { name: config, mountPath: /etc/synod/config }
             - { name: keys, mountPath: /etc/synod/keys }
+            {{- if .Values.certManager.issuer }}
+            - { name: own, mountPath: /etc/synod/own, readOnly: true }
+            {{- end }}
       volumes:
         - name: config
           configMap: { name: {{ $name }}-config, items: [{ key: rollout.sh, path: rollout.sh }] }
         - name: keys
-          secret: { secretName: {{ $name }}-keys, optional: true, items: [{ key: http.pem, path: http.pem }] }
-{{- end }}
-{{- if $rolling }}
-{{- /* Server-side apply cannot remove the default `rollingUpdate` of an earlier chart, which is invalid beside OnDelete.
-The patch also makes kubectl an owner of the strategy, so that it outlasts a roll-back to that chart. */}}
-{{- $job = printf "%s-on-delete" $name }}
-{{- $hook := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
-{{- $patch := list "kubectl" "patch" "-p" `{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}` "statefulsets" }}
----
-{{ include "synod.account" (dict "name" $job "annotations" $hook) }}
-rules: [{ apiGroups: [apps], resources: [statefulsets], resourceNames: {{ toJson $rolling }}, verbs: [get, patch] }]
----
-{{ include "synod.hook" (dict "root" $ "name" $job "account" $job "retries" 3 "command" (concat $patch $rolling) "annotations" (merge (dict "helm.sh/hook-weight" "1") $hook)) }}
+          secret: { secretName: {{ $name }}-keys, optional: true, items: [{ key: ca.pem, path: ca.pem }, { key: http.pem, path: http.pem }] }
+        {{- if .Values.certManager.issuer }}
+        # The job needs only ca.crt, so its certificate names no member.
+        - name: own
+          csi:
+            driver: csi.cert-manager.io
+            readOnly: true
+            volumeAttributes:
+              csi.cert-manager.io/issuer-name: {{ quote .Values.certManager.issuer }}
+              csi.cert-manager.io/issuer-kind: {{ quote .Values.certManager.kind }}
+              csi.cert-manager.io/issuer-group: {{ quote .Values.certManager.group }}
+              csi.cert-manager.io/dns-names: {{ $job }}.invalid
+              csi.cert-manager.io/common-name: {{ $job }}.invalid
+              csi.cert-manager.io/key-usages: digital signature,client auth
+              csi.cert-manager.io/fs-group: "7400"
+        {{- end }}
 {{- end }}
