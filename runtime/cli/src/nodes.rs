@@ -21,7 +21,9 @@ use crate::verdict::{MayStopCommand, ask_findings, conclude};
 const LONG_POLL: Duration = Duration::from_secs(2);
 /// How long a node may take to leave unless it is said.
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// The same for a replacement, which copies all data of a node.
+/// How often a drain that has not ended asks for the reason.
+const VERDICT_INTERVAL: Duration = Duration::from_secs(3);
+/// How long a replacement may take. It copies all data of a node.
 const REPLACE_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Lists the nodes of the cluster, and replaces or removes them.
@@ -58,6 +60,8 @@ enum NodesAction {
         connection: Connection,
     },
     /// Removes a running node. Other nodes take its votes, then its process ends.
+    ///
+    /// It waits until receivers have confirmed the messages of the node's queues.
     Drain {
         /// Name of the node.
         node: String,
@@ -69,7 +73,7 @@ enum NodesAction {
     },
     /// Removes a node that is down. Other nodes take its votes.
     ///
-    /// A removed node joins again if you start it.
+    /// A removed node joins again if you start it. Until then, the unconfirmed messages of its queues stay on its disk.
     Remove {
         /// Name of the node.
         node: String,
@@ -179,14 +183,22 @@ fn drain(connection: &Connection, node: &str, form: Form) -> Result<(), Failure>
     if form == Form::People && member.state == MemberState::Leaving {
         note(format_args!("{node} gives its duties to others"));
     }
+    let (mut awaited, mut verdict_due) = (None, begun + VERDICT_INTERVAL);
     while member.state == MemberState::Leaving {
         std::thread::sleep(Duration::from_millis(200));
+        if std::time::Instant::now() >= verdict_due {
+            let before = std::mem::replace(&mut awaited, awaited_queue(connection, node));
+            if let Some(reason) = awaited.as_ref().filter(|_| form == Form::People && awaited != before) {
+                note(format_args!("{reason}"));
+            }
+            verdict_due = std::time::Instant::now() + VERDICT_INTERVAL;
+        }
         let nodes = ask(&client, Path::new("/nodes"), TimeLimit::of(connection))?;
         let is_leaving = |found: &MemberNode| found.name == node && found.state == MemberState::Leaving;
         if begun.elapsed() > time_limit && nodes.nodes.iter().any(is_leaving) {
             return Err(Failure::new(format!(
                 "{node} still leaves after {time_limit:?}, because {}. The drain goes on; `synod nodes drain {node} --cancel` calls it off",
-                obstacle(&nodes)
+                awaited.unwrap_or_else(|| obstacle(&nodes))
             )));
         }
         let found = nodes.nodes.into_iter().find(|found| found.name == node);
@@ -227,6 +239,13 @@ fn replace(connection: &Connection, old: &str, new: &str, form: Form) -> Result<
         shown = left;
         std::thread::sleep(Duration::from_secs(1));
     }
+}
+
+/// The node's own report of a queue that holds its drain up. The drain goes on without a verdict, so a failed request counts as none.
+fn awaited_queue(connection: &Connection, node: &str) -> Option<String> {
+    let findings = ask_findings(connection).ok()??;
+    let is_of_queues = |it: &&Finding| it.service == "queues" && it.nodes.iter().any(|name| name == node);
+    findings.iter().find(is_of_queues).map(|it| printable(&it.what).to_string())
 }
 
 /// Why a drain may take long.

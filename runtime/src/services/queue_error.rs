@@ -15,7 +15,7 @@ pub enum QueueError {
     #[error("this node takes from the queue {0:?} already")]
     Taken(String),
     /// The disk holds messages of a durable queue of this name.
-    #[error("the queue {0:?} was durable, and its messages are on the disk: open it as a durable one")]
+    #[error("the queue {0:?} was durable, and its messages are on the disk: open it without `in_memory`")]
     Durable(String),
     /// The disk does not take the name of the durable queue.
     #[error("the disk does not take the name of the queue: {0}")]
@@ -28,7 +28,7 @@ pub enum QueueError {
 /// Why a message was not accepted, or nothing is known of it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
-    /// As much is unconfirmed as may be. Not accepted.
+    /// As much is unconfirmed as may be, or a drain has paused the sends. Not accepted.
     #[error("as many messages are unconfirmed as may be")]
     Full,
     /// A message has at most [`crate::services::queues::ReliableSender::MESSAGE_BYTES_MAX`] bytes, and no more than all unconfirmed ones together. Not
@@ -50,7 +50,7 @@ pub enum SendError {
     /// Too many wait for confirmations already. The message was accepted, and is delivered all the same.
     #[error("too many wait for confirmations")]
     Crowded,
-    /// The machine did not answer.
+    /// The machine did not answer, or the node has left its cluster.
     #[error(transparent)]
     Command(#[from] CommandError),
 }

@@ -41,9 +41,9 @@ fn a_node_keeps_its_disk_until_its_queue_is_delivered() {
     crate::world::run(1, &THREE, async |cluster| {
         let (a, b) = (cluster.node("a").await, cluster.node("b").await);
         let may_stop = async |absence| b.verdict().await.may_stop(&["a"], absence);
-        a.reliable_sender("notes", SenderOptions::jobs()).await.unwrap().send(1).await.unwrap();
+        a.reliable_sender("notes", SenderOptions::jobs().in_memory()).await.unwrap().send(1).await.unwrap();
         until("a may go", async || may_stop(Absence::Permanent).await.is_ok()).await;
-        a.reliable_sender("mails", SenderOptions::jobs().durable()).await.unwrap().send(1).await.unwrap();
+        a.reliable_sender("mails", SenderOptions::jobs()).await.unwrap().send(1).await.unwrap();
         let refusal = Err(vec!["a may hold the last copy of writes to the queue mails".to_owned()]);
         assert_eq!(may_stop(Absence::Permanent).await, refusal);
         cluster.restart("a");

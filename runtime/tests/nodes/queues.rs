@@ -15,11 +15,13 @@ use synod::env::Env;
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::{FaultKind, NetworkConfig, Tally};
+use synod::services::members::MemberState;
 use synod::services::queues::{Order, ReceiveError, SendError, Sequence, StreamId};
 use synod::sim::{Medium, Simulation, simulate, simulate_on};
 use synod::transport::PeerName;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::cluster::{found, sees};
 use crate::setup::{Disturbance, disturb, start};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -73,7 +75,7 @@ impl Plan {
         // So few that senders wait while receivers are away, and that the rest is through soon when peace comes.
         let few = NonZeroU32::new(60).expect("not zero");
         let options = options.unconfirmed_max(few, NonZeroU32::new(100_000).expect("not zero"));
-        if self.durable { options.durable() } else { options }
+        if self.durable { options } else { options.in_memory() }
     }
 
     fn receiver(self) -> ReceiverOptions {
@@ -538,7 +540,7 @@ fn what_a_durable_queue_holds_is_delivered_although_nobody_opens_its_sender_agai
     simulate(8, &["a", "b"], |simulation| async move {
         let (a, b) = (simulation.names()[0].clone(), simulation.names()[1].clone());
         let node = start(&simulation, &a, simulation.boot(&a)).await;
-        let options = SenderOptions::jobs().durable();
+        let options = SenderOptions::jobs();
         let sender = node.reliable_sender::<u64>(QUEUE, options).await.expect("opened");
         let mut left = BTreeSet::new();
         for number in 0..5 {
@@ -564,6 +566,56 @@ fn what_a_durable_queue_holds_is_delivered_although_nobody_opens_its_sender_agai
         sleep(Duration::from_secs(1)).await;
         let none_left = format!("synod_delivery_unconfirmed{{queue=\"{QUEUE}\"}} 0\n");
         assert!(node.metrics().render().contains(&none_left));
+    });
+}
+
+#[test]
+fn a_drain_waits_for_a_queue_under_load_and_leaves_no_message_behind() {
+    simulate(10, &NAMES, |simulation| async move {
+        let (names, mut members) = (simulation.names(), Vec::new());
+        for name in names {
+            members.push(found(&simulation, names, name, simulation.boot(name)).await);
+        }
+        let (node, cluster) = &members[1];
+        sees(cluster, names, MemberState::Up).await;
+        let sender = node.reliable_sender::<u64>(QUEUE, SenderOptions::jobs()).await.expect("opened");
+        sender.send(0).await.expect("accepted");
+        let is_awaited = async || node.problems().await.iter().any(|it| it.text.contains("the queue orders"));
+
+        cluster.drain("b").await.expect("it runs");
+        assert!(timeout(Duration::from_secs(15), cluster.left()).await.is_err(), "the queue has a message");
+        assert!(is_awaited().await);
+        cluster.cancel_drain("b").await.expect("it is leaving");
+        sleep(Duration::from_secs(3)).await;
+        assert!(!is_awaited().await);
+
+        // Each message is confirmed after the next one was sent, so the queue is empty only during a pause.
+        let many = NonZeroU32::new(100).expect("not zero");
+        let receiver = members[0].0.reliable_receiver::<u64>(QUEUE, ReceiverOptions::at_once(many));
+        let (mut receiver, confirmed) = (receiver.await.expect("opened"), Rc::new(Cell::new(0)));
+        let counted = confirmed.clone();
+        tokio::task::spawn_local(async move {
+            while let Ok(message) = receiver.next().await {
+                let counted = counted.clone();
+                tokio::task::spawn_local(async move {
+                    sleep(Duration::from_millis(300)).await;
+                    counted.set(counted.get() + 1);
+                    message.confirm();
+                });
+            }
+        });
+        cluster.drain("b").await.expect("it runs");
+        let mut accepted = 1;
+        let refusal = loop {
+            match sender.send(accepted).await {
+                Ok(_) => accepted += 1,
+                Err(error) => break error,
+            }
+            assert!(accepted < 300, "the drain never closes the queue");
+            sleep(Duration::from_millis(100)).await;
+        };
+        assert_eq!((refusal.outcome(), confirmed.get()), (Outcome::NotExecuted, accepted));
+        timeout(Duration::from_secs(5), cluster.left()).await.expect("it has left");
     });
 }
 

@@ -20,6 +20,7 @@ use crate::driver::{CommandError, DriverHandle};
 use crate::services::queue_error::QueueError;
 use crate::services::queues::catalog;
 use crate::services::queues::catalog::QueueCatalogEntry;
+use crate::services::queues::intake::SharedIntake;
 use crate::services::queues::meters::QueueMeters;
 use crate::services::queues::opening::Opening;
 use crate::services::queues::options::SenderOptions;
@@ -60,6 +61,7 @@ pub(crate) struct QueueEnd {
     pub(super) bytes: Semaphore,
     /// Has one permit, which belongs to the first of those who wait for room.
     pub(super) turn: Semaphore,
+    pub(super) intake: SharedIntake,
     /// How many have asked for a confirmation: each has a number.
     askers: AtomicU64,
     is_durable: AtomicBool,
@@ -78,6 +80,7 @@ impl QueueEnd {
         driver: DriverHandle<Delivery>,
         machine: MachineId,
         log: Log,
+        intake: SharedIntake,
     ) -> Self {
         Self {
             name,
@@ -88,6 +91,7 @@ impl QueueEnd {
             messages: Semaphore::new(0),
             bytes: Semaphore::new(0),
             turn: Semaphore::new(1),
+            intake,
             askers: AtomicU64::new(0),
             is_durable: AtomicBool::new(false),
             log,

@@ -2,25 +2,28 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_macros::boxed;
 use synod_protocols::Protocol;
 use synod_protocols::delivery::{Config, Delivery};
+use tokio::time::{sleep, timeout};
 
 use crate::actor::{ActorSystem, CallRules};
 use crate::address::{MachineId, node_id};
 use crate::driver::{CreateError, DriverHandle};
-use crate::node::{Node, Service};
+use crate::node::{Node, Problem, Service};
 use crate::services::error::ServiceError;
 use crate::services::queues::catalog;
 use crate::services::queues::catalog::QueueCatalogEntry;
 use crate::services::queues::end::QueueEnd;
 use crate::services::queues::host::QueueHost;
+use crate::services::queues::intake::{Intake, SharedIntake};
 use crate::services::queues::meters::QueueFamilies;
 use crate::services::queues::opening::Opening;
 use crate::services::queues::options::{ReceiverOptions, SenderOptions};
@@ -28,17 +31,30 @@ use crate::services::queues::receiver::ReliableReceiver;
 use crate::services::queues::sender::ReliableSender;
 use crate::storage::Log;
 
+/// How long one attempt of a drain pauses the sends, so that a queue under steady load becomes empty.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 /// The queues of a node.
 pub(crate) struct Queues {
     system: ActorSystem,
     meters: QueueFamilies,
     ends: Mutex<BTreeMap<String, Opening<Arc<QueueEnd>, CreateError>>>,
+    intake: SharedIntake,
+    /// The queues for which the drain of this node waits, as a sentence calls them.
+    awaited: Mutex<Vec<String>>,
 }
 
 impl Queues {
     pub(crate) fn start(system: &ActorSystem) -> Arc<Self> {
         let meters = QueueFamilies::new(system.metrics());
-        Arc::new(Self { system: system.clone(), meters, ends: Mutex::default() })
+        Arc::new(Self {
+            system: system.clone(),
+            meters,
+            ends: Mutex::default(),
+            intake: SharedIntake::default(),
+            awaited: Mutex::default(),
+        })
     }
 
     /// Begins this node's end of a queue.
@@ -50,8 +66,16 @@ impl Queues {
     ) -> BoxFuture<'static, Result<Arc<QueueEnd>, CreateError>> {
         let machine = MachineId::of(Delivery::NAME, name);
         let (core, meters) = (self.system.core.clone(), self.meters.of(name));
-        let end =
-            Arc::new(QueueEnd::new(name.to_owned(), core, meters, driver.clone(), machine, log.clone()));
+        let intake = self.intake.clone();
+        let end = Arc::new(QueueEnd::new(
+            name.to_owned(),
+            core,
+            meters,
+            driver.clone(),
+            machine,
+            log.clone(),
+            intake,
+        ));
         let host = QueueHost(end.clone());
         let config = Config { store: log.store_id(), ..Config::lan(node_id(self.system.name())) };
         let name = name.to_owned();
@@ -63,7 +87,15 @@ impl Queues {
     }
 }
 
-impl Service for Queues {}
+impl Service for Queues {
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        let problem = |queue: &String| {
+            let advice = "run a receiver, or stop and remove the node to leave them on its disk";
+            Problem::new("queues", format!("the drain waits for unconfirmed messages of {queue}: {advice}"))
+        };
+        Box::pin(ready(self.awaited.lock().iter().map(problem).collect()))
+    }
+}
 
 impl Node {
     /// The durable queues with unconfirmed messages, as a sentence calls them. No other disk has those messages.
@@ -75,6 +107,34 @@ impl Node {
             names.extend(end.map(|end| format!("the queue {}", end.name)));
         }
         names
+    }
+
+    /// The last step of a drain: refuses all further sends, if the durable queues become empty during a pause. Returns whether they did.
+    #[boxed]
+    pub(crate) async fn close_empty_queues(&self) -> bool {
+        let queues = self.service::<Queues>().expect("every node starts with this service");
+        let close = async {
+            let mut intake = queues.intake.write().await;
+            while !self.queues_with_backlog().await.is_empty() {
+                sleep(POLL_INTERVAL).await;
+            }
+            *intake = Intake::Closed;
+        };
+        let is_closed = timeout(PAUSE_MAX, close).await.is_ok();
+        let awaited = self.queues_with_backlog().await;
+        *queues.awaited.lock() = awaited;
+        is_closed
+    }
+
+    /// Accepts sends again, because this node is not leaving.
+    #[boxed]
+    pub(crate) async fn reopen_queues(&self) {
+        let queues = self.service::<Queues>().expect("every node starts with this service");
+        queues.awaited.lock().clear();
+        let intake = *queues.intake.read().await;
+        if intake == Intake::Closed {
+            *queues.intake.write().await = Intake::Open;
+        }
     }
 
     /// Sends to a queue: what is accepted is delivered until a receiver's handler confirms it. A node sends to a queue with one set of options.

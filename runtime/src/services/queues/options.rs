@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use synod_protocols::delivery::{ConsumerOptions, Order, ProducerOptions};
 
-/// What a sender is to be like. Start from [`SenderOptions::in_order`] or [`SenderOptions::jobs`].
+/// The settings of a sender. Start from [`SenderOptions::in_order`] or [`SenderOptions::jobs`]. Both keep the messages on the node's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SenderOptions(pub(super) ProducerOptions);
 
@@ -21,7 +21,14 @@ impl SenderOptions {
         Self::of(Order::Jobs)
     }
 
-    /// Keeps messages and confirmations on the node's disk, so that they outlive its process.
+    /// Keeps messages only in memory, so that a send does not wait for the disk. A stop or a drain of the node loses the unconfirmed ones.
+    #[must_use]
+    pub const fn in_memory(mut self) -> Self {
+        self.0.durable = false;
+        self
+    }
+
+    /// Keeps messages and confirmations on the node's disk, so that they outlive its process. This is the default.
     #[must_use]
     pub const fn durable(mut self) -> Self {
         self.0.durable = true;
@@ -37,7 +44,7 @@ impl SenderOptions {
     }
 
     const fn of(order: Order) -> Self {
-        Self(ProducerOptions { order, durable: false, messages_max: 1024, bytes_max: 16 << 20 })
+        Self(ProducerOptions { order, durable: true, messages_max: 1024, bytes_max: 16 << 20 })
     }
 }
 

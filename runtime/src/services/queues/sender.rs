@@ -9,13 +9,14 @@ use futures_util::future::poll_immediate;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_protocols::delivery::{Command, Refusal, Reply, Sequence, StreamId};
-use tokio::sync::SemaphorePermit;
+use tokio::sync::{RwLockReadGuard, SemaphorePermit};
 
 use crate::actor::CallRules;
 use crate::driver::CommandError;
 use crate::overload::PossibleEffect;
 use crate::services::queue_error::{QueueError, SendError};
 use crate::services::queues::end::QueueEnd;
+use crate::services::queues::intake::Intake;
 use crate::services::queues::options::SenderOptions;
 use crate::wire::{DecodeError, Form, check_nesting, decode, encode};
 
@@ -25,7 +26,7 @@ use crate::wire::{DecodeError, Form, check_nesting, decode, encode};
 /// use synod::prelude::*;
 ///
 /// async fn order_tea(node: &Node) -> Result<(), Box<dyn std::error::Error>> {
-///     let orders = node.reliable_sender::<String>("orders", SenderOptions::in_order().durable()).await?;
+///     let orders = node.reliable_sender::<String>("orders", SenderOptions::in_order()).await?;
 ///     let sequence = orders.send("tea".to_owned()).await?; // on this node's disk
 ///     orders.confirmed(sequence).await?; // a receiver has handled it
 ///     Ok(())
@@ -41,7 +42,11 @@ pub struct ReliableSender<M> {
 }
 
 /// Room for one message.
-struct QueuePermit<'a>(SemaphorePermit<'a>, SemaphorePermit<'a>);
+struct QueuePermit<'a> {
+    message: SemaphorePermit<'a>,
+    bytes: SemaphorePermit<'a>,
+    intake: RwLockReadGuard<'a, Intake>,
+}
 
 impl<M: Serialize + Send + 'static> ReliableSender<M> {
     /// The longest message, encoded.
@@ -84,10 +89,11 @@ impl<M: Serialize + Send + 'static> ReliableSender<M> {
         // Closed with the machine, which takes nothing any more.
         let closed = |_| CommandError::Stopped;
         let turn = self.end.turn.acquire().await.map_err(closed)?;
-        let room = QueuePermit(
-            self.end.messages.acquire().await.map_err(closed)?,
-            self.end.bytes.acquire_many(permits).await.map_err(closed)?,
-        );
+        let room = QueuePermit {
+            message: self.end.messages.acquire().await.map_err(closed)?,
+            bytes: self.end.bytes.acquire_many(permits).await.map_err(closed)?,
+            intake: self.end.intake.read().await,
+        };
         // The machine counts messages as they come to it, which is when this is first polled: the next one's turn is after that.
         let mut pushed = pin!(self.push(payload, room));
         let answered = poll_immediate(pushed.as_mut()).await;
@@ -152,12 +158,16 @@ impl<M: Serialize + Send + 'static> ReliableSender<M> {
             return None;
         }
         let message = self.end.messages.try_acquire().ok()?;
-        Some(QueuePermit(message, self.end.bytes.try_acquire_many(permits).ok()?))
+        let bytes = self.end.bytes.try_acquire_many(permits).ok()?;
+        Some(QueuePermit { message, bytes, intake: self.end.intake.try_read().ok()? })
     }
 
     async fn push(&self, payload: Bytes, room: QueuePermit<'_>) -> Result<Sequence, SendError> {
         let bytes = payload.len();
-        let QueuePermit(message, permits) = room;
+        let QueuePermit { message, bytes: permits, intake } = room;
+        if *intake == Intake::Closed {
+            return Err(CommandError::Stopped.into());
+        }
         // The machine counts from here on, whether anybody waits for its answer or not.
         message.forget();
         permits.forget();

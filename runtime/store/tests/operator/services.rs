@@ -78,7 +78,7 @@ pub(super) async fn open_queue(node: &Node, received: Received) -> Result<Reliab
             }
         }
     });
-    node.reliable_sender(QUEUE, SenderOptions::jobs().durable()).await
+    node.reliable_sender(QUEUE, SenderOptions::jobs()).await
 }
 
 /// Starts the node's member if it is one of `members`, and a client if there are any.

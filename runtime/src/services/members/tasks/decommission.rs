@@ -21,7 +21,7 @@ const EMPTY_POLLS: u32 = 3;
 /// How often otherwise.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Drains the services while members leave. A leaving node whose services are all drained removes itself.
+/// Drains the services while members leave. A leaving node removes itself once its services are drained and its queues are empty.
 pub(crate) async fn replace_leavers(local: Arc<LocalView>) {
     let (mut views, mut free) = (local.views(), 0);
     let mut drain = Drain { leaving: BTreeSet::new(), up: BTreeSet::new(), since: Instant::now() };
@@ -46,9 +46,16 @@ pub(crate) async fn replace_leavers(local: Arc<LocalView>) {
         free = if leaves && is_drained { free + 1 } else { 0 };
         // An election in the middle of a change looks the same for a moment.
         if free >= EMPTY_POLLS
+            && let Some(node) = Node::around(&local.system)
+            && node.close_empty_queues().await
             && let Err(error) = remove_leavers(&local).await
         {
             tracing::debug!(node = %local.system.name(), %error, "still a member");
+        }
+        if !drain.leaving.contains(&node_id(local.system.name()))
+            && let Some(node) = Node::around(&local.system)
+        {
+            node.reopen_queues().await;
         }
         // A change of members may have to be asked for again.
         let _ =
