@@ -344,7 +344,7 @@ fn services_go_on_when_a_node_is_removed_and_comes_back_as_another_incarnation()
                 job.confirm();
                 let published = nodes[1].topic::<u64>("numbers").expect("it is free").publish(7);
                 assert_eq!(published.map(|published| published.nodes), Ok(1));
-                assert_eq!(timeout(LONG, numbers.next()).await, Ok(Some(7)));
+                assert_eq!(timeout(LONG, numbers.next_ignoring_missed()).await, Ok(Some(7)));
             }
         });
     }

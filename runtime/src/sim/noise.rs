@@ -121,7 +121,7 @@ fn topic(prng: &mut Prng) -> TopicFrame {
     match prng.below(6) {
         0 => TopicFrame::Again,
         1 => TopicFrame::Publication(TopicNumber(number(prng, 1)), Bytes::from_static(&[0xA1, 0x61])),
-        2 => TopicFrame::Receipt(TopicNumber(number(prng, 1))),
+        2 => TopicFrame::Receipt(TopicNumber(number(prng, 1)), std::time::Duration::ZERO),
         3 => TopicFrame::Lost(TopicNumber(number(prng, 1))),
         4 => TopicFrame::Value(TopicNumber(number(prng, 1)), Bytes::from_static(b"value")),
         _ => {

@@ -51,7 +51,7 @@ fn a_topic_outlives_a_publication_that_panics() {
             assert_eq!(topic.publish(message).expect("published").nodes, 1);
         }
         for subscription in [&mut one, &mut other] {
-            let next = timeout(Duration::from_secs(1), subscription.next()).await;
+            let next = timeout(Duration::from_secs(1), subscription.next_ignoring_missed()).await;
             assert_eq!(next.expect("the topic goes on"), Some(SOUND));
         }
         let metrics = there.metrics().render();
@@ -88,7 +88,7 @@ fn a_publication_that_panics_when_it_is_dropped_costs_no_other() {
         assert!(!fuse.load(Ordering::Relaxed), "it went off");
         topic.publish(Brittle::default()).expect("published");
         for _ in 0..4 {
-            let heard = timeout(Duration::from_secs(1), listening.next()).await;
+            let heard = timeout(Duration::from_secs(1), listening.next_ignoring_missed()).await;
             assert!(heard.is_ok_and(|heard| heard.is_some()), "the topic goes on");
         }
     });

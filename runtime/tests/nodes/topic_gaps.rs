@@ -92,10 +92,30 @@ fn a_subscription_that_is_ready_gets_the_next_publication_of_the_farthest_node()
             }
             assert!(began.elapsed() < Duration::from_millis(300), "{order}: one round trip");
             topic(&nodes[2], order).publish(load(0, 0)).unwrap();
-            assert_eq!(drain(&mut subscription).await, numbers(u32::from(order != "never")), "{order}");
+            let expected = if order == "never" { MISSED } else { Some(0) };
+            assert_eq!(drain(&mut subscription).await, [expected], "{order}");
         }
         topic(&nodes[0], "no subscriber comes").ready().await;
         assert_metric(&nodes[0], "synod_topics 0");
+    });
+}
+
+#[test]
+fn only_a_publication_between_a_subscription_and_its_arrival_is_a_gap() {
+    simulate(8, &["a", "b"], |simulation| async move {
+        let (nodes, names) = (connected(&simulation).await, simulation.names());
+        simulation.distance(&names[0], &names[1], Duration::from_millis(100));
+        topic(&nodes[1], "earlier").publish(load(0, 0)).unwrap();
+        sleep(SETTLED / 2).await;
+        let mut earlier = listen(&nodes[0], "earlier", 9);
+        topic(&nodes[1], "another").publish(load(0, 0)).unwrap();
+        assert_eq!(drain(&mut earlier).await, numbers(0));
+
+        let mut raced = listen(&nodes[0], "raced", 9);
+        topic(&nodes[1], "raced").publish_with_low_priority(&load(0, 0)).unwrap();
+        raced.ready().await;
+        topic(&nodes[1], "raced").publish(load(1, 0)).unwrap();
+        assert_eq!(drain(&mut raced).await, [MISSED, Some(1)]);
     });
 }
 
@@ -106,6 +126,10 @@ fn a_receipt_that_comes_after_the_wait_is_a_gap() {
         let mut earlier = listen(&nodes[0], "earlier", 9);
         earlier.ready().await;
         simulation.distance(&names[0], &names[1], Duration::from_millis(1200));
+        let mut unused = listen(&nodes[0], "unused", 9);
+        unused.ready().await;
+        sleep(2 * SETTLED).await;
+        assert_eq!(drain(&mut unused).await, [MISSED]);
         let mut late = listen(&nodes[0], "late", 9);
         late.ready().await;
         assert_eq!(topic(&nodes[1], "late").publish(load(0, 0)).unwrap().nodes, 0);

@@ -82,7 +82,7 @@ fn a_publication_is_one_frame_for_each_node_however_many_subscribe() {
                 let told = read.clone();
                 let reader = node.spawn(format!("reader/{number}"), move || Reader { read: told.clone() });
                 let reader = reader.await.expect("spawned").reference::<Reading>();
-                topic.subscribe(&reader).expect("it lives here");
+                topic.subscribe_ignoring_missed(&reader).expect("it lives here");
                 readers.push((reader, read));
             }
         }
@@ -116,12 +116,15 @@ fn whoever_has_no_room_misses_some_and_nobody_waits() {
         sleep(SETTLED).await;
         topic.publish(news(10)).expect("published");
         for number in 0..=10 {
-            assert_eq!(large.next().await, Some(news(number)));
+            assert_eq!(large.next_ignoring_missed().await, Some(news(number)));
         }
-        assert_eq!([small.next().await, small.next().await], [Some(news(0)), Some(news(1))]);
+        assert_eq!(
+            [small.next_ignoring_missed().await, small.next_ignoring_missed().await],
+            [Some(news(0)), Some(news(1))]
+        );
         sleep(SETTLED).await;
         topic.publish(news(11)).expect("published");
-        assert_eq!(small.next().await, Some(news(11)), "there is room again");
+        assert_eq!(small.next_ignoring_missed().await, Some(news(11)), "there is room again");
         let metrics = node.metrics().render();
         assert!(metrics.contains("synod_topic_dropped_total{at=\"subscriber\"} 9\n"), "{metrics}");
     });
@@ -145,14 +148,14 @@ fn interest_ends_with_the_last_subscriber_by_his_word_or_his_death() {
         let told = read.clone();
         let spawned = nodes[1].spawn("reader", move || Reader { read: told.clone() }).await.expect("spawned");
         let reader = spawned.reference::<Reading>();
-        there.subscribe(&reader).expect("it lives here");
-        assert_eq!(there.subscribe(&reader), Err(SubscribeError::Twice));
-        assert_eq!(here.subscribe(&reader), Err(SubscribeError::Elsewhere));
+        there.subscribe_ignoring_missed(&reader).expect("it lives here");
+        assert_eq!(there.subscribe_ignoring_missed(&reader), Err(SubscribeError::Twice));
+        assert_eq!(here.subscribe_ignoring_missed(&reader), Err(SubscribeError::Elsewhere));
         assert_eq!(reached().await, 1);
         assert!(there.unsubscribe(&reader));
         assert!(!there.unsubscribe(&reader));
         assert_eq!(reached().await, 0);
-        there.subscribe(&reader).expect("it lives here");
+        there.subscribe_ignoring_missed(&reader).expect("it lives here");
         let listening = there.listen(room(9));
         assert_eq!(reached().await, 1);
         spawned.stop();
@@ -183,9 +186,12 @@ fn the_largest_publication_reaches_everybody_and_a_larger_one_only_its_own_node(
         assert_eq!(topics[0].publish(largest.clone()), Ok(Publication { nodes: 2, missed: 0 }));
         for (node, mut subscription) in listening.into_iter().enumerate() {
             if node == 0 {
-                assert!(subscription.next().await.as_ref() == Some(&larger), "whoever listens elsewhere");
+                assert!(
+                    subscription.next_ignoring_missed().await.as_ref() == Some(&larger),
+                    "whoever listens elsewhere"
+                );
             }
-            assert!(subscription.next().await.as_ref() == Some(&largest));
+            assert!(subscription.next_ignoring_missed().await.as_ref() == Some(&largest));
         }
     });
 }
@@ -229,9 +235,12 @@ fn the_own_code_of_a_message_may_use_its_topic() {
             topic.publish(ReentrantMessage { topic: Some(topic.clone()) }).expect("published");
         }
         for _ in 0..2 {
-            assert!(first.next().await.is_some_and(|heard| heard.topic.is_some()));
+            assert!(first.next_ignoring_missed().await.is_some_and(|heard| heard.topic.is_some()));
         }
-        assert!(first.next().await.is_some_and(|heard| heard.topic.is_none()), "it was published on the way");
+        assert!(
+            first.next_ignoring_missed().await.is_some_and(|heard| heard.topic.is_none()),
+            "it was published on the way"
+        );
     });
 }
 
@@ -245,16 +254,20 @@ fn a_subscription_ends_with_its_node() {
         topic.publish(news(1)).expect("published");
         sleep(SETTLED).await;
         nodes[0].shutdown(SETTLED).await;
-        assert_eq!(listening.next().await, Some(news(1)), "it came before the end");
+        assert_eq!(listening.next_ignoring_missed().await, Some(news(1)), "it came before the end");
         for _ in 0..2 {
-            assert_eq!(timeout(patience, listening.next()).await, Ok(None));
+            assert_eq!(timeout(patience, listening.next_ignoring_missed()).await, Ok(None));
         }
-        assert_eq!(timeout(patience, topic.listen(room(1)).next()).await, Ok(None), "it came after the end");
+        assert_eq!(
+            timeout(patience, topic.listen(room(1)).next_ignoring_missed()).await,
+            Ok(None),
+            "it came after the end"
+        );
 
         let killed = nodes.remove(1);
         let mut listening = killed.topic::<News>("news").expect("a proper name").listen(room(9));
         simulation.kill(killed.name());
-        assert_eq!(timeout(patience, listening.next()).await, Ok(None));
+        assert_eq!(timeout(patience, listening.next_ignoring_missed()).await, Ok(None));
     });
 }
 
@@ -281,7 +294,7 @@ fn a_topic_ends_with_its_last_handle_and_subscriber_and_can_be_opened_again() {
         let told = read.clone();
         let spawned = nodes[0].spawn("reader", move || Reader { read: told.clone() }).await.expect("spawned");
         let topic = nodes[0].topic::<News>("news").expect("a proper name");
-        topic.subscribe(&spawned.reference::<Reading>()).expect("it lives here");
+        topic.subscribe_ignoring_missed(&spawned.reference::<Reading>()).expect("it lives here");
         let listening = topic.listen(room(9));
         drop(topic);
         sleep(SETTLED).await;
@@ -300,7 +313,7 @@ fn a_topic_ends_with_its_last_handle_and_subscriber_and_can_be_opened_again() {
         sleep(SETTLED).await;
         let elsewhere = nodes[1].topic::<String>("news").expect("nobody has it there either");
         assert_eq!(elsewhere.publish("word".into()).expect("published").nodes, 1);
-        assert_eq!(words.next().await.as_deref(), Some("word"));
+        assert_eq!(words.next_ignoring_missed().await.as_deref(), Some("word"));
     });
 }
 
@@ -397,7 +410,7 @@ fn listen(node: &Node, topic: &'static str) -> Listener {
     let heard = Heard::default();
     let told = heard.clone();
     let task = tokio::task::spawn_local(async move {
-        while let Some(news) = subscription.next().await {
+        while let Some(news) = subscription.next_ignoring_missed().await {
             told.borrow_mut().push((news.from, news.number));
         }
     });
@@ -525,6 +538,6 @@ fn a_node_that_takes_long_to_start_knows_of_subscribers_of_which_it_was_told_mea
         sleep(SETTLED).await;
         let publication = publisher.topic::<News>("news").expect("a proper name").publish(news(7));
         assert_eq!(publication.expect("published").nodes, 1);
-        assert_eq!(listener.next().await, Some(news(7)));
+        assert_eq!(listener.next_ignoring_missed().await, Some(news(7)));
     });
 }

@@ -37,7 +37,7 @@ async fn trade(mode: Mode) -> Result<(), Box<dyn Error>> {
     let shop = cluster.start("shop").await?;
     let sold = shop.topic::<Purchase>("sold")?;
     let mut listening = sold.listen(NonZeroUsize::MIN);
-    let orders = shop.reliable_sender::<Purchase>("orders", SenderOptions::in_order().durable()).await?;
+    let orders = shop.reliable_sender::<Purchase>("orders", SenderOptions::in_order()).await?;
 
     let office = cluster.start("office").await?;
     println!("the office serves {}", serve(&office, 2).await?.join(", "));
@@ -48,13 +48,13 @@ async fn trade(mode: Mode) -> Result<(), Box<dyn Error>> {
 
     // Whoever listens hears of it; nobody has to.
     sold.publish(Purchase { item: "everything".to_owned() })?;
-    let heard = actix::clock::timeout(TIMEOUT, listening.next()).await?.ok_or("the node is gone")?;
-    println!("sold: {}", heard.item);
+    let heard = actix::clock::timeout(TIMEOUT, listening.next_or_missed()).await?;
+    println!("sold: {}", heard.ok_or("the node is gone")??.item);
     Ok(())
 }
 
 async fn sell(shop: &Node, items: &[&str]) -> Result<(), Box<dyn Error>> {
-    let orders = shop.reliable_sender::<Purchase>("orders", SenderOptions::in_order().durable()).await?;
+    let orders = shop.reliable_sender::<Purchase>("orders", SenderOptions::in_order()).await?;
     for item in items {
         // It has been accepted, and is on the disk, when this returns.
         let sequence = orders.send(Purchase { item: (*item).to_owned() }).await?;

@@ -67,7 +67,10 @@ async fn programs_and_clients_hear_each_other_once_through_the_topic_of_a_channe
         .await;
     topic.publish("2".into()).unwrap();
     listener.ask("", &["1", "2"].map(|it| encoded(&["message", "news", it])).concat()).await;
-    assert_eq!([heard.next().await.unwrap(), heard.next().await.unwrap()], ["1", "2"]);
+    assert_eq!(
+        [heard.next_ignoring_missed().await.unwrap(), heard.next_ignoring_missed().await.unwrap()],
+        ["1", "2"]
+    );
     a.stop().await;
     b.stop().await;
 }

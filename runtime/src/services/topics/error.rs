@@ -36,10 +36,20 @@ pub enum SubscribeError {
     Twice,
 }
 
-/// A subscriber may have missed publications: it or a node had no room for them, or a connection between nodes has ended or begun.
+/// A subscriber may have missed publications: it or a node had no room for them, a connection between nodes has ended or begun,
+/// or another node has published before it learned of the subscription.
 ///
 /// The subscription goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the subscriber may have missed publications")]
 #[non_exhaustive]
 pub struct Missed;
+
+/// No type implements it, so the compiler refuses the methods that would hide a loss without saying so in their names.
+#[diagnostic::on_unimplemented(
+    message = "a topic's subscriber has to say what it does when it misses publications",
+    label = "this call would hide the loss",
+    note = "write `next_or_missed` for `next`, and `subscribe_with_missed` for `subscribe`",
+    note = "to skip losses, write `next_ignoring_missed` or `subscribe_ignoring_missed`"
+)]
+pub trait HidesMissed {}

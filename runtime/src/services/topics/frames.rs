@@ -3,6 +3,8 @@
 //! The first byte says which it is; numbers are little-endian. Receipts, losses and values go only to peers that announce
 //! `Capability::TopicReceipts`.
 
+use std::time::Duration;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
@@ -44,7 +46,8 @@ pub(crate) enum TopicFrame {
     /// A notice did not follow what is known: tell the whole.
     Again,
     /// The sender has applied the receiver's notices up to the one with this topic, and has sent its values for those topics.
-    Receipt(TopicNumber),
+    /// For at least this time, it has published nothing to them without sending it. Release 0.4.0 omits the time, which reads as zero.
+    Receipt(TopicNumber, Duration),
     /// The sender has dropped publications to this topic of the receiver.
     Lost(TopicNumber),
     /// The sender's value for this topic of the receiver. An empty one removes it.
@@ -68,7 +71,10 @@ impl TopicFrame {
             NOTICE => decode(&frame, NOTICE_BYTES_MAX).ok().map(Self::Notice),
             PUBLICATION => Some(Self::Publication(read_number(&mut frame)?, frame)),
             AGAIN if frame.is_empty() => Some(Self::Again),
-            RECEIPT => Some(Self::Receipt(read_number(&mut frame)?)),
+            RECEIPT => {
+                let upto = read_number(&mut frame)?;
+                Some(Self::Receipt(upto, Duration::from_nanos(frame.try_get_u64_le().unwrap_or(0))))
+            }
             LOST => Some(Self::Lost(read_number(&mut frame)?)),
             VALUE => Some(Self::Value(read_number(&mut frame)?, frame)),
             _ => None,
@@ -84,7 +90,10 @@ impl TopicFrame {
             }
             Self::Publication(number, payload) => write_numbered(PUBLICATION, *number, payload, out),
             Self::Again => out.put_u8(AGAIN),
-            Self::Receipt(number) => write_numbered(RECEIPT, *number, &[], out),
+            Self::Receipt(number, quiet) => {
+                let nanos = u64::try_from(quiet.as_nanos()).unwrap_or(u64::MAX);
+                write_numbered(RECEIPT, *number, &nanos.to_le_bytes(), out);
+            }
             Self::Lost(number) => write_numbered(LOST, *number, &[], out),
             Self::Value(number, value) => write_numbered(VALUE, *number, value, out),
         }
@@ -115,7 +124,7 @@ mod tests {
             b"\x01\x83\xA4base\x01\xA7version\x03\xA7changes\x91\x82\xA5topic\xA6prices\xA6number\x07",
             b"\x02\x07\0\0\0\0\0\0\0words",
             b"\x03",
-            b"\x04\x07\0\0\0\0\0\0\0",
+            b"\x04\x07\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0",
             b"\x05\x07\0\0\0\0\0\0\0",
             b"\x06\x07\0\0\0\0\0\0\0value",
         ];
@@ -123,7 +132,7 @@ mod tests {
             TopicFrame::Notice(notice),
             publication.clone(),
             TopicFrame::Again,
-            TopicFrame::Receipt(TopicNumber(7)),
+            TopicFrame::Receipt(TopicNumber(7), Duration::from_nanos(9)),
             TopicFrame::Lost(TopicNumber(7)),
             TopicFrame::Value(TopicNumber(7), Bytes::from_static(b"value")),
         ];
@@ -133,6 +142,8 @@ mod tests {
             assert_eq!(out, kept);
             assert_eq!(TopicFrame::read(out.freeze()), Some(word));
         }
+        let without_time = TopicFrame::read(Bytes::from_static(b"\x04\x07\0\0\0\0\0\0\0"));
+        assert_eq!(without_time, Some(TopicFrame::Receipt(TopicNumber(7), Duration::ZERO)));
         let mut out = BytesMut::new();
         publication.write(Form::Compact, &mut out);
         assert_eq!(&out[..], b"\x02\x07\0\0\0\0\0\0\0words", "golden");

@@ -15,6 +15,7 @@ pub mod interest;
 mod meters;
 mod peer;
 mod peer_values;
+mod publication_times;
 mod registry;
 mod sender;
 mod subscription;

@@ -1,12 +1,15 @@
 //! The state of topics that this node and one peer have exchanged over one connection.
 
 use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use synod_protocols::vec_map::VecMap;
-use synod_protocols::{NodeId, SessionId};
+use synod_protocols::{NodeId, SessionId, Timestamp};
 use synod_transport::LinkError;
+use tokio::time::Instant;
 
 use crate::services::topics::fanout::ErasedFanout;
 use crate::services::topics::frames::{Notice, TopicFrame};
@@ -17,7 +20,13 @@ use crate::services::topics::sender::{FrameSender, LaneShare};
 const CHANGES_MAX: usize = 512;
 
 /// The topics with subscribers on this node.
-pub(super) type SubscribedTopics = BTreeMap<TopicNumber, Arc<dyn ErasedFanout>>;
+pub(super) type SubscribedTopics = BTreeMap<TopicNumber, SubscribedTopic>;
+
+pub(super) struct SubscribedTopic {
+    pub(super) fanout: Arc<dyn ErasedFanout>,
+    /// When its first subscriber came.
+    pub(super) since: Instant,
+}
 
 /// A peer over one connection.
 pub(super) struct Peer {
@@ -31,6 +40,8 @@ pub(super) struct Peer {
     pub(super) values: VecMap<TopicNumber, Bytes>,
     /// The receipt that is due.
     pub(super) receipt: Option<TopicNumber>,
+    /// When this node last published to a topic of that receipt before it knew of the peer's subscribers.
+    pub(super) last_unsent: Timestamp,
     /// It publishes to this node's topics up to this one.
     pub(super) confirmed: TopicNumber,
     /// The subscribers of the topics up to this one no longer wait for its receipt. So a later receipt means that they may have
@@ -48,23 +59,18 @@ impl Peer {
             has_gap: false,
             values: VecMap::new(),
             receipt: None,
+            last_unsent: Timestamp(0),
             confirmed: TopicNumber(0),
             overdue: own.last(),
         }
     }
 
-    /// Whether subscribers of this topic may be missing the peer's publications without waiting for it.
-    pub(super) fn is_late_for(&self, topic: TopicNumber) -> bool {
-        self.confirmed < topic && topic <= self.overdue
-    }
-
-    /// Takes the peer's receipt.
-    pub(super) fn confirm(&mut self, upto: TopicNumber, topics: &SubscribedTopics) {
-        if self.confirmed < self.overdue {
-            for (&topic, fanout) in topics {
-                if topic <= upto && self.is_late_for(topic) {
-                    fanout.note_gap();
-                }
+    /// Takes the peer's receipt. A subscription that is older than `quiet` may have missed a publication.
+    pub(super) fn confirm(&mut self, upto: TopicNumber, quiet: Duration, topics: &SubscribedTopics) {
+        let unconfirmed = topics.range((Excluded(self.confirmed), Unbounded));
+        for (&number, topic) in unconfirmed.take_while(|(number, _)| **number <= upto) {
+            if number <= self.overdue || topic.since.elapsed() >= quiet {
+                topic.fanout.note_gap();
             }
         }
         self.confirmed = self.confirmed.max(upto);
@@ -88,7 +94,7 @@ impl Peer {
             sender.send(node, &TopicFrame::Notice(notice), LaneShare::Whole)?;
             self.told = version;
             if version == own.version() && !sender.has_receipts(node) {
-                self.confirm(own.last(), topics);
+                self.confirm(own.last(), Duration::MAX, topics);
             }
         }
         if self.values.is_empty() && self.receipt.is_none() {
@@ -99,6 +105,7 @@ impl Peer {
         }
         self.values.clear();
         self.receipt = None;
+        self.last_unsent = Timestamp(0);
         Ok(())
     }
 
@@ -112,8 +119,9 @@ impl Peer {
             sent.is_err()
         });
         sent?;
+        let quiet = sender.now().since(self.last_unsent);
         match self.receipt {
-            Some(upto) => sender.send(node, &TopicFrame::Receipt(upto), LaneShare::Whole),
+            Some(upto) => sender.send(node, &TopicFrame::Receipt(upto, quiet), LaneShare::Whole),
             None => Ok(()),
         }
     }

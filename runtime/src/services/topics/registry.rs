@@ -15,7 +15,7 @@ use synod_protocols::vec_map::VecMap;
 use synod_protocols::{NodeId, SessionId};
 use synod_transport::LinkError;
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::actor::ActorSystem;
 use crate::address::stable_hash;
@@ -27,7 +27,8 @@ use crate::services::topics::interest::{
     Learned, NAME_BYTES_MAX, Own, TOPICS_MAX, Theirs, TopicNumber, Version,
 };
 use crate::services::topics::meters::TopicMeters;
-use crate::services::topics::peer::{Peer, SubscribedTopics};
+use crate::services::topics::peer::{Peer, SubscribedTopic, SubscribedTopics};
+use crate::services::topics::publication_times::PublicationTimes;
 use crate::services::topics::sender::FrameSender;
 
 /// Maximum time that a subscriber waits for the receipts of peers.
@@ -38,6 +39,7 @@ pub(crate) struct TopicRegistry {
     pub(super) system: ActorSystem,
     pub(super) sender: FrameSender,
     pub(super) meters: TopicMeters,
+    published: PublicationTimes,
     /// Told when there is something to tell a peer, and at the end.
     pub(super) changed: Arc<Notify>,
     /// Told when `State::ready` changes.
@@ -78,6 +80,7 @@ impl TopicRegistry {
             sender: FrameSender::new(&system),
             meters: TopicMeters::new(system.metrics()),
             system,
+            published: PublicationTimes::new(),
             changed: Arc::default(),
             ready_changed: Notify::new(),
             state: RwLock::default(),
@@ -144,7 +147,8 @@ impl TopicRegistry {
             None if !is_empty => {
                 let number = own.begin(topic);
                 open.number = Some(number);
-                numbers.insert(number, open.fanout.clone());
+                numbers
+                    .insert(number, SubscribedTopic { fanout: open.fanout.clone(), since: Instant::now() });
             }
             Some(number) if is_empty => {
                 own.end(topic);
@@ -190,6 +194,11 @@ impl TopicRegistry {
                 self.stop_waiting(number);
             }
         })
+    }
+
+    /// Call it for each publication, before you read the topic's routes.
+    pub(super) fn note_publication(&self, topic: &str) {
+        self.published.note(topic, self.sender.now());
     }
 
     /// Replaces this node's value for an open topic, and sends it to the peers with subscribers.
@@ -246,16 +255,16 @@ impl TopicRegistry {
                 }
                 self.changed.notify_one();
             }
-            Some(TopicFrame::Receipt(upto)) => self.confirm(from, session, upto),
+            Some(TopicFrame::Receipt(upto, quiet)) => self.confirm(from, session, upto, quiet),
             Some(TopicFrame::Lost(number)) => {
-                if let Some(fanout) = self.state.read().numbers.get(&number) {
+                if let Some(SubscribedTopic { fanout, .. }) = self.state.read().numbers.get(&number) {
                     fanout.note_gap();
                 }
             }
             Some(TopicFrame::Value(number, value)) => {
                 let state = self.state.read();
                 if state.peers.get(&from).is_some_and(|peer| peer.session == session)
-                    && let Some(fanout) = state.numbers.get(&number)
+                    && let Some(SubscribedTopic { fanout, .. }) = state.numbers.get(&number)
                 {
                     fanout.peer_values().set(from, &value);
                 }
@@ -325,18 +334,18 @@ impl TopicRegistry {
     fn receive(&self, from: NodeId, number: TopicNumber, payload: Bytes) {
         let state = self.state.read();
         // It may have been sent before the peer heard that the last subscriber has gone.
-        let Some(fanout) = state.numbers.get(&number) else { return };
-        // It has overtaken a late receipt, and must not overtake the gap.
-        if state.peers.get(&from).is_some_and(|peer| peer.is_late_for(number)) {
+        let Some(SubscribedTopic { fanout, .. }) = state.numbers.get(&number) else { return };
+        // It has overtaken the receipt, and must not overtake a gap that the receipt may show.
+        if state.peers.get(&from).is_some_and(|peer| peer.confirmed < number) {
             fanout.note_gap();
         }
         fanout.offer(payload);
     }
 
-    fn confirm(&self, from: NodeId, session: SessionId, upto: TopicNumber) {
+    fn confirm(&self, from: NodeId, session: SessionId, upto: TopicNumber, quiet: Duration) {
         let state = &mut *self.state.write();
         let Some(peer) = state.peers.get_mut(&from).filter(|peer| peer.session == session) else { return };
-        peer.confirm(upto, &state.numbers);
+        peer.confirm(upto, quiet, &state.numbers);
         self.send_or_defer(state);
     }
 
@@ -359,6 +368,10 @@ impl TopicRegistry {
         }
         let changed = notice.changes.iter().map(|change| change.topic.as_str());
         state.reroute(from, before.topics().chain(changed));
+        let peer = state.peers.get_mut(&from).expect("the table is still locked");
+        for change in notice.changes.iter().filter(|change| change.number.is_some()) {
+            peer.last_unsent = peer.last_unsent.max(self.published.last(&change.topic));
+        }
         self.send_or_defer(state);
         drop(guard);
         if learned == Learned::Cut {
@@ -381,7 +394,7 @@ impl State {
     /// The peer's subscriptions and values end with the connection, and publications may have been on their way.
     fn end_connection(&self, node: NodeId, peer: &Peer) {
         self.reroute(node, peer.theirs.topics());
-        for fanout in self.numbers.values() {
+        for SubscribedTopic { fanout, .. } in self.numbers.values() {
             fanout.note_gap();
             fanout.peer_values().set(node, &[]);
         }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use synod_protocols::NodeId;
 use synod_protocols::vec_map::VecMap;
+use synod_protocols::{NodeId, Timestamp};
 use synod_transport::{Lane, LinkError};
 
 use crate::actor::ActorSystem;
@@ -43,6 +43,10 @@ impl FrameSender {
         let core = &self.system.core;
         let Some((session, _)) = core.links.to(peer, self.protocol) else { return false };
         core.greetings.with(|admission| admission.shares(Capability::TopicReceipts, session.peer()))
+    }
+
+    pub(super) fn now(&self) -> Timestamp {
+        self.system.core.now()
     }
 
     pub(super) fn send(&self, to: NodeId, frame: &TopicFrame, share: LaneShare) -> Result<(), LinkError> {

@@ -9,11 +9,11 @@ use futures_util::future::BoxFuture;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{Receiver, channel};
 
-use crate::services::topics::error::Missed;
+use crate::services::topics::error::{HidesMissed, Missed};
 use crate::services::topics::fanout::{ErasedFanout, SubscriberFn, SubscriberId};
 use crate::services::topics::registry::TopicRegistry;
 
-/// The publications of a topic, until it is dropped. Await [`Subscription::ready`] before you make another node publish.
+/// The publications of a topic, until it is dropped. It gets each later one, or reports that it has [`Missed`] some.
 pub struct Subscription<M> {
     /// Each with the number of gaps before it.
     publications: Receiver<(u64, M)>,
@@ -63,8 +63,21 @@ impl<M> Subscription<M> {
         self.guard.ready()
     }
 
-    /// The next publication; waits for it. `None` once the node is gone and what came before is taken.
-    pub async fn next(&mut self) -> Option<M> {
+    /// ```compile_fail,E0277
+    /// async fn read(mut sales: synod::prelude::Subscription<u8>) {
+    ///     sales.next().await;
+    /// }
+    /// ```
+    #[doc(hidden)]
+    pub async fn next(&mut self) -> Option<M>
+    where
+        M: HidesMissed,
+    {
+        self.next_ignoring_missed().await
+    }
+
+    /// As [`Subscription::next_or_missed`], but it does not report losses.
+    pub async fn next_ignoring_missed(&mut self) -> Option<M> {
         if let Some(message) = self.after_gap.take() {
             return Some(*message);
         }
@@ -73,7 +86,9 @@ impl<M> Subscription<M> {
         Some(message)
     }
 
-    /// As [`Subscription::next`], with an `Err` at each place where publications may be missing. The subscription goes on after it.
+    /// Waits for the next publication. `None` once the node is gone and all earlier ones are taken.
+    ///
+    /// It gives an `Err` at each place where publications may be missing. The subscription goes on after it.
     pub async fn next_or_missed(&mut self) -> Option<Result<M, Missed>> {
         if let Some(message) = self.after_gap.take() {
             return Some(Ok(*message));

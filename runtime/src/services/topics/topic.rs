@@ -15,7 +15,7 @@ use crate::actor::{Accepts, ActorRef, CallRules, CloneMessage, RemoteMessage};
 use crate::address::stable_hash;
 use crate::error::Cause;
 use crate::node::Node;
-use crate::services::topics::error::{Missed, PublishError, SubscribeError, TopicError};
+use crate::services::topics::error::{HidesMissed, Missed, PublishError, SubscribeError, TopicError};
 use crate::services::topics::fanout::{ErasedFanout, SubscriberFn, SubscriberId, TopicFanout};
 use crate::services::topics::meters::Dropped;
 use crate::services::topics::peer_values::PeerValues;
@@ -33,9 +33,8 @@ use crate::wire::{Form, encode};
 /// async fn echo(node: &Node) -> Result<Option<String>, Box<dyn std::error::Error>> {
 ///     let sold = node.topic::<String>("sold")?;
 ///     let mut listener = sold.listen(NonZeroUsize::MIN);
-///     listener.ready().await;
 ///     sold.publish("tea".to_owned())?;
-///     Ok(listener.next().await)
+///     Ok(listener.next_or_missed().await.transpose()?)
 /// }
 /// ```
 pub struct Topic<M> {
@@ -119,7 +118,8 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
     pub fn publish_with_low_priority(&self, message: &M) -> Result<Publication, PublishError> {
         CallRules::begin_write_or(PublishError::Encode)?;
         let payload = encoded(message)?;
-        let TopicInner { registry, fanout, routes, .. } = &*self.inner;
+        let TopicInner { registry, name, fanout, routes } = &*self.inner;
+        registry.note_publication(name);
         let sent = send_to_peers(registry, routes, Some(&payload), &|_| true, LaneShare::Quarter);
         registry.meters.published.inc();
         if !fanout.is_empty() {
@@ -130,7 +130,8 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
 
     /// Sends a message to other nodes with subscribers.
     fn send(&self, message: &M, is_meant: &dyn Fn(NodeId) -> bool) -> Result<Publication, PublishError> {
-        let TopicInner { registry, routes, .. } = &*self.inner;
+        let TopicInner { registry, name, routes, .. } = &*self.inner;
+        registry.note_publication(name);
         if !routes.nodes().keys().any(|node| is_meant(*node)) {
             return Ok(Publication { nodes: 0, missed: 0 });
         }
@@ -142,7 +143,7 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
 
     /// Waits until the other nodes publish to this node's subscribers. That takes one round trip for the first subscriber of a topic.
     ///
-    /// From then on, a subscriber gets each publication or learns that it has [`Missed`] some. You may also call it first, and subscribe
+    /// A subscriber learns that it has [`Missed`] what they publish before that. You may also call it first, and subscribe
     /// while you hold this handle. It waits for at most a second, and not for nodes without a connection or of release 0.3.0.
     pub fn ready(&self) -> BoxFuture<'static, ()> {
         let TopicInner { registry, name, .. } = &*self.inner;
@@ -150,15 +151,20 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
         registry.clone().ready(name)
     }
 
-    /// Lets an actor of this node hear what is published, until it stops or [`Topic::unsubscribe`] is called. Publications are
-    /// told to it as if by [`ActorRef::try_tell`]: with a full mailbox it misses some.
-    ///
-    /// Await [`Topic::ready`] before you make another node publish. The messages of an `#[actor]` have the names of its type and
-    /// method, such as `MeterAdd`.
+    #[doc(hidden)]
+    pub fn subscribe<I>(&self, actor: &ActorRef<I>) -> Result<(), SubscribeError>
+    where
+        I: Accepts<M>,
+        M: RemoteMessage + HidesMissed,
+    {
+        self.subscribe_ignoring_missed(actor)
+    }
+
+    /// As [`Topic::subscribe_with_missed`], but the actor does not learn of losses.
     ///
     /// # Errors
     /// [`SubscribeError`].
-    pub fn subscribe<I>(&self, actor: &ActorRef<I>) -> Result<(), SubscribeError>
+    pub fn subscribe_ignoring_missed<I>(&self, actor: &ActorRef<I>) -> Result<(), SubscribeError>
     where
         I: Accepts<M>,
         M: RemoteMessage,
@@ -166,9 +172,11 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
         self.subscribe_actor(actor, Arc::default(), Box::pin(pending::<()>()))
     }
 
-    /// As [`Topic::subscribe`]. After the actor may have [`Missed`] publications, it gets the message that `missed` returns.
+    /// Tells each publication to an actor of this node, until it stops or you call [`Topic::unsubscribe`].
     ///
+    /// After the actor may have [`Missed`] publications, as with a full mailbox, it gets the message that `missed` returns.
     /// That message waits for room in the mailbox, so later publications can arrive before it.
+    /// The messages of an `#[actor]` have the names of its type and method, such as `MeterAdd`.
     ///
     /// # Errors
     /// [`SubscribeError`].
@@ -254,7 +262,7 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
 
     /// Subscribes code that is no actor. Beyond `room` publications that wait it misses some.
     ///
-    /// Await [`Subscription::ready`] before you make another node publish.
+    /// The subscription gets each later publication, or reports that it has [`Missed`] some.
     #[must_use]
     pub fn listen(&self, room: NonZeroUsize) -> Subscription<M> {
         self.listen_as(SubscriberId::Stream(self.inner.fanout.newcomer()), room)

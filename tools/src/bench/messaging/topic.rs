@@ -82,7 +82,9 @@ pub(crate) async fn subscribe(node: &Node) -> Result<(), Failure> {
     for _ in 0..READERS {
         let heard = heard.clone();
         let reader = node.system().spawn_anonymous(move || TopicSubscriber { heard: heard.clone() });
-        topic.subscribe(&reader.await.map_err(failed)?.reference::<Reading>()).map_err(failed)?;
+        topic
+            .subscribe_ignoring_missed(&reader.await.map_err(failed)?.reference::<Reading>())
+            .map_err(failed)?;
     }
     node.spawn(counter_of(node.name().as_str()), move || DeliveryCounter { heard: heard.clone() })
         .await

@@ -144,7 +144,8 @@ impl LocalSubscribers {
     ) -> Bridge {
         let table: Weak<_> = Arc::downgrade(&self.table);
         let task = self.runtime.spawn(async move {
-            while let (Some(message), Some(table)) = (heard.next().await, table.upgrade()) {
+            // The protocol of Redis has no message for a loss.
+            while let (Some(message), Some(table)) = (heard.next_ignoring_missed().await, table.upgrade()) {
                 deliver(&table.lock(), message);
             }
         });

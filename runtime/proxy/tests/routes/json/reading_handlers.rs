@@ -202,7 +202,7 @@ fn topics_and_queues_refuse_a_reader() {
         assert!(as_reader(async { topic.publish(1) }).await.is_none());
         assert!(as_reader(async { topic.relay(1, |_| true) }).await.is_none());
         topic.publish(2).unwrap();
-        assert_eq!(listener.next().await, Some(2));
+        assert_eq!(listener.next_ignoring_missed().await, Some(2));
 
         let sender = || node.reliable_sender::<u8>("jobs", SenderOptions::in_order());
         let receiver = || node.reliable_receiver::<u8>("jobs", ReceiverOptions::one_at_a_time());
