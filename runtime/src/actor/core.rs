@@ -26,6 +26,7 @@ use super::mailbox::ask_table::{AskEvent, NewAsk};
 use super::mailbox::item::{LocalItem, MailboxItem};
 use super::mailbox::queue::Mailbox;
 use super::mailbox::window_accounts::WindowUpdate;
+use super::open_tells::OpenTells;
 use super::registry::{ActorWatcher, Registry};
 use super::settings::Settings;
 use super::shutdown_state::ShutdownState;
@@ -69,6 +70,9 @@ pub(crate) struct Core {
     pub(crate) entity_router: EntityRouterSlot,
     /// The same for transient entities.
     pub(crate) transient_router: EntityRouterSlot,
+    /// The tells that each of the two routers has not finished.
+    pub(crate) entity_tells: OpenTells,
+    pub(crate) transient_tells: OpenTells,
     /// Set if this node exports traces.
     pub(crate) trace_sampler: OnceLock<TraceSampler>,
     /// What the embedding program wants its actors to find. Not kept alive by them: it holds this system in its turn.
@@ -101,6 +105,8 @@ impl Core {
             turn: AtomicUsize::new(0),
             entity_router: EntityRouterSlot::new(),
             transient_router: EntityRouterSlot::new(),
+            entity_tells: OpenTells::default(),
+            transient_tells: OpenTells::default(),
             trace_sampler: OnceLock::new(),
             attached: OnceLock::new(),
         }

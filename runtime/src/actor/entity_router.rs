@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::actor::call_rules::CallRules;
+use crate::actor::open_tells::OpenTell;
 use crate::address::stable_hash;
 use crate::error::AskError;
 use crate::overload::PossibleEffect;
@@ -48,6 +49,8 @@ pub(crate) struct EntityEnvelope {
     pub(crate) is_foreign: bool,
     /// `None` when nobody waits for an answer.
     pub(crate) answer: Option<EntityReplySender>,
+    /// Set for a tell of the program.
+    pub(crate) tell: Option<OpenTell>,
     /// The sampled span from which it was sent.
     pub(crate) trace: Option<Box<TraceContext>>,
     /// `None` until a router accepts it. A sender that counts the effect itself sets [`PossibleEffect::NONE`].
@@ -61,6 +64,7 @@ impl EntityEnvelope {
             entity: self.entity.clone(),
             body: self.body.clone(),
             answer: None,
+            tell: None,
             trace: self.trace.clone(),
             effect: self.effect.as_ref().map(|_| PossibleEffect::NONE),
             ..*self

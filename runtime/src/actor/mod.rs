@@ -82,6 +82,7 @@ mod lookup;
 mod mailbox;
 mod named;
 mod offer;
+mod open_tells;
 #[cfg(test)]
 mod parked;
 mod policy;
@@ -105,6 +106,7 @@ pub(crate) use call_rules::{RuledCall, RuledMessage};
 pub(crate) use entity_router::{EntityEnvelope, EntityRouter, TRANSIENT, number_of};
 pub(crate) use failures::DeclaredActor;
 pub(crate) use lifecycle::declared::declared;
+pub(crate) use lifecycle::grace::Grace;
 pub(crate) use lifecycle::watch::{enter_watch, leave_watch};
 pub(crate) use lookup::answer_lookup;
 pub(crate) use mailbox::item::PushedFrames;

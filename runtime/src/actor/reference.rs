@@ -98,10 +98,11 @@ impl<I: Interface> ActorRef<I> {
     }
 
     /// Sends a message that wants no answer; waits for a link and for room on it.
+    /// If this node's open tells to entities exceed about two seconds of work, it waits until this one is handled.
     ///
     /// # Errors
-    /// Whatever is known on this node, always with the outcome `NotExecuted`, but for a large message whose stream broke. What
-    /// goes wrong later comes back as a dead letter.
+    /// Whatever is known on this node, with the outcome `NotExecuted`. It is unknown if the stream of a large message broke, or if the
+    /// wait for an entity ended without a result. What goes wrong later comes back as a dead letter.
     pub async fn tell<M>(&self, message: M) -> Result<(), AskError>
     where
         M: RemoteMessage,

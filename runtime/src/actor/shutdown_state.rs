@@ -8,7 +8,7 @@ use super::offer::Offer;
 
 #[derive(Default)]
 pub(crate) struct ShutdownState {
-    /// A shutdown has begun, and actors of the program may still need other nodes.
+    /// A shutdown has begun, and actors or tells of the program may still need other nodes.
     pub(crate) needs_peers: AtomicBool,
     /// The same for the last segment of a continuous backup.
     pub(crate) backup_needs_peers: AtomicBool,

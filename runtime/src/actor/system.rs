@@ -162,6 +162,10 @@ impl ActorSystem {
         if let (Some(effect), Err(error)) = (envelope.effect, &answer) {
             effect.fail(error.outcome);
         }
+        let answer = match envelope.tell {
+            Some(tell) => tell.finish(answer),
+            None => answer,
+        };
         match (envelope.answer, answer) {
             // The sender may have given up.
             (Some(waiting), answer) => drop(waiting.send(answer)),

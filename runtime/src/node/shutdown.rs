@@ -6,16 +6,19 @@ use std::time::Duration;
 use synod_macros::boxed;
 use tokio::time::timeout;
 
+use crate::actor::Grace;
 use crate::boxed_join::join_all;
 use crate::node::handle::Node;
 use crate::node::service::Service;
 
 impl Node {
-    /// Ends the node in phases. Each step takes at most `grace`, except [`Service::stop_serving`].
+    /// Ends the node in phases. Each step gets `grace`, except [`Service::stop_serving`], which has no limit.
+    /// While accepted messages make progress, the phases 2 and 3 go on for up to four times `grace`.
     ///
     /// 1. Services close their ports. The program's actors refuse messages of other nodes, as not executed.
     /// 2. These actors finish their queued messages and open answers.
     /// 3. They stop, children first. Maps, entities and links still work, so `stopping` can save.
+    ///    Then the node refuses further tells to entities, and delivers the open ones.
     /// 4. The node hands leadership over, makes the log durable, gives the directory back and closes the links.
     ///    A node with a directory first waits for peers that are in an earlier phase.
     ///
@@ -45,15 +48,17 @@ impl Node {
     #[boxed]
     async fn stop_work(&self, actor_grace: Duration, grace: Duration) {
         self.announce_shutdown();
+        let work_grace = Grace::begin(actor_grace);
         join_all(self.services().iter().map(|service| service.stop_serving())).await;
         tracing::info!(node = %self.name(), "shutting down: stopping the actors");
         hand_over(self.services(), |service| !service.outlasts_actors(), actor_grace).await;
-        self.system().stop_program_actors(actor_grace).await;
+        self.system().finish_accepted_work(work_grace).await;
         let services = self.services();
         let _late = timeout(actor_grace, join_all(services.iter().map(|it| it.deliver_accepted()))).await;
         if self.drivers().is_some() {
-            // Their actors may need this node's vote to save.
-            let _late = timeout(actor_grace, self.system().wait_for_stopping_peers()).await;
+            // Their actors and tells may need this node's vote.
+            let limit = work_grace.left().max(actor_grace);
+            let _late = timeout(limit, self.system().wait_for_stopping_peers()).await;
         }
         tracing::info!(node = %self.name(), "shutting down: handing over to other nodes");
         hand_over(self.services(), |service| service.outlasts_actors(), grace).await;

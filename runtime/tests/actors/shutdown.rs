@@ -159,6 +159,56 @@ fn a_busy_transient_entity_outlasts_its_idle_time_and_a_shutdown() {
 }
 
 #[test]
+fn a_shutdown_waits_for_a_mailbox_that_advances_and_still_lets_it_call_others() {
+    SimCluster::run(1, &["a"], founder, async |cluster| {
+        let (node, worker) = (cluster.node("a").await, Worker::default());
+        let (first, second) =
+            (worker.spawn(node.system(), "first").await, worker.spawn(node.system(), "second").await);
+        // Twelve seconds of work for the first, whose handler asks the second.
+        for id in 0..550 {
+            first.pass_on(second.clone(), id).tell().await.unwrap();
+        }
+        // Eighteen seconds.
+        let slow = worker.spawn(node.system(), "slow").await;
+        for id in 0..180 {
+            Style::Async.tell(&slow, id, 100).await.unwrap();
+        }
+        node.shutdown(GRACE).await;
+        assert_eq!((worker.done.lock().len(), worker.stops.lock().len()), (730, 3));
+    });
+}
+
+#[test]
+fn an_actor_with_more_work_than_a_shutdown_allows_still_stops_in_order() {
+    SimCluster::run(1, &["a"], founder, async |cluster| {
+        let (node, worker) = (cluster.node("a").await, Worker::default());
+        let slow = worker.spawn(node.system(), "slow").await;
+        for id in 0..100 {
+            Style::Async.tell(&slow, id, 900).await.unwrap();
+        }
+        timeout(5 * GRACE, node.shutdown(GRACE)).await.unwrap();
+        assert_eq!(worker.stops.lock().len(), 1);
+    });
+}
+
+#[test]
+fn tells_to_a_transient_entity_outlast_a_shutdown_that_follows_at_once() {
+    SimCluster::run(1, &["a"], founder, async |cluster| {
+        let (node, worker) = (cluster.node("a").await, Worker::default());
+        let made = worker.clone();
+        let options = TransientOptions::default();
+        node.host_transient::<WorkerApi, _>("job", options, move |_| made.clone()).await.unwrap();
+        let entity = WorkerRef::from(node.transient("job", "one").unwrap());
+        for id in 0..2_200 {
+            Style::Async.tell(&entity, id, 5).await.unwrap();
+        }
+        node.shutdown(GRACE).await;
+        assert_eq!(*worker.done.lock(), Vec::from_iter(0..2_200));
+        assert_eq!(Style::Async.tell(&entity, 0, 0).await, Err(STOPPED));
+    });
+}
+
+#[test]
 fn the_end_of_an_actor_comes_after_its_messages() {
     let start = |boot: Boot| boot.builder().start();
     SimCluster::run(1, &["a", "b"], start, async |cluster| {

@@ -15,12 +15,14 @@ use synod_transport::CloseReason;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::factory::Scope;
+use super::grace::Grace;
 use super::spawn::Spawned;
 use super::watch::end_here;
 use crate::actor::core::Core;
 use crate::actor::discovery::messages::{CLOSING, LookupReply, LookupRequest, STOPPING};
 use crate::actor::interface::{Interface, Remote};
 use crate::actor::mailbox::queue::Mailbox;
+use crate::actor::open_tells::OpenTells;
 use crate::actor::reference::ActorRef;
 use crate::actor::sending::route::request;
 use crate::actor::system::ActorSystem;
@@ -74,14 +76,15 @@ impl ActorSystem {
         self.mailbox_of(reference).map(|mailbox| begin_drain(&self.core, mailbox)).is_some()
     }
 
-    /// Lets the actors finish what they accepted, stops them, sends what is left and closes the links. Each step takes at most `grace`.
+    /// Lets the actors finish what they accepted, stops them, sends what is left and closes the links. Each step gets `grace`.
+    /// Accepted work that makes progress gets up to four times as long.
     ///
     /// If this future is dropped after its first poll, the shutdown goes on in the background.
     #[boxed]
     pub async fn shutdown(&self, grace: Duration) {
         let stop = |system: Self| {
             Box::pin(async move {
-                system.stop_program_actors(grace).await;
+                system.finish_accepted_work(Grace::begin(grace)).await;
                 system.close(grace).await;
             })
         };
@@ -90,37 +93,54 @@ impl ActorSystem {
         guard.disarm();
     }
 
-    /// Asks the peers that stop at the same time to wait for the program's actors on this node.
+    /// Asks the peers that stop at the same time to wait for the program's actors and tells on this node.
     pub(crate) fn announce_shutdown(&self) {
-        self.core.shutdown.needs_peers.store(!program_actors(&self.core).is_empty(), Relaxed);
+        let core = &*self.core;
+        let may_have_work = core.entity_router.get().is_some() || !program_actors(core).is_empty();
+        core.shutdown.needs_peers.store(may_have_work, Relaxed);
     }
 
-    /// Gives the program's actors `grace` to finish their work, and `grace` to stop.
+    /// Stops the program's actors after their messages, and then delivers the open tells to entities.
     #[boxed]
-    pub(crate) async fn stop_program_actors(&self, grace: Duration) {
+    pub(crate) async fn finish_accepted_work(&self, grace: Grace) {
+        let core = &*self.core;
+        // This node may be the only host of their entities, which are actors of the program.
+        let _late = timeout(grace.period, until_finished(&[&core.transient_tells])).await;
+        self.stop_program_actors(grace).await;
+        deliver_tells(core, grace).await;
+        core.shutdown.needs_peers.store(false, Relaxed);
+    }
+
+    /// Gives the program's actors time to finish their work, and then to stop.
+    #[boxed]
+    async fn stop_program_actors(&self, grace: Grace) {
         let core = &*self.core;
         let _again = core.shutdown.closed.set(());
         core.shutdown.unfinished.store(0, Relaxed);
         // Local messages still pass, because accepted work may need other actors.
-        let _late = timeout(grace, until_quiet(core)).await;
+        // An actor that keeps telling itself always has one message, which is no backlog.
+        let mut has_progress = || longest_moving_backlog(core) > 1;
+        grace.without_last_period().wait(Box::pin(until_quiet(core)), &mut has_progress).await;
         let began = Instant::now();
-        let trees =
-            roots(program_actors(core)).into_iter().map(|root| drain_tree(core, root, Reason::Shutdown));
-        let _late = timeout(grace / 2, join_all(trees)).await;
+        let trees: Vec<_> = roots(program_actors(core))
+            .into_iter()
+            .map(|root| drain_tree(core, root, Reason::Shutdown))
+            .collect();
+        let drained = Box::pin(async { drop(join_all(trees).await) });
+        grace.with_half_periods().wait(drained, &mut || longest_moving_backlog(core) > 0).await;
         // An actor with too much work still has time to save its state.
-        let left = grace.saturating_sub(began.elapsed());
+        let left = grace.period.saturating_sub(began.elapsed()).max(grace.period / 2);
         end_all(core, program_actors(core), left, |it| stop_once(it, Reason::Shutdown)).await;
         let stubborn = program_actors(core);
         let killed_actors = stubborn.len();
-        end_all(core, stubborn, grace.min(KILL_TIMEOUT), |it| it.kill(Reason::Shutdown)).await;
+        end_all(core, stubborn, grace.period.min(KILL_TIMEOUT), |it| it.kill(Reason::Shutdown)).await;
         let messages = core.shutdown.unfinished.load(Relaxed) + core.shutdown.detached_answers.load(Relaxed);
         if messages + killed_actors > 0 {
             tracing::warn!(node = %core.name(), messages, killed_actors, "shutting down: actors left work unfinished");
         }
-        core.shutdown.needs_peers.store(false, Relaxed);
     }
 
-    /// Completes when no linked member is stopping its program's actors.
+    /// Completes when no linked member is finishing its accepted work.
     #[boxed]
     pub(crate) async fn wait_for_stopping_peers(&self) {
         let wait = |peer| async move {
@@ -161,6 +181,33 @@ fn begin_drain(core: &Arc<Core>, mailbox: Arc<Mailbox>) {
         until_idle(&shared, &mailbox).await;
         drain_tree(&shared, mailbox, Reason::Stopped).await;
     });
+}
+
+/// Refuses further tells to entities, and waits for the open ones while they become fewer.
+async fn deliver_tells(core: &Core, grace: Grace) {
+    let all = [&core.entity_tells, &core.transient_tells];
+    all.iter().for_each(|tells| tells.close());
+    let count = || core.entity_tells.count() + core.transient_tells.count();
+    let mut before = 0;
+    let mut has_progress = || {
+        let now = count();
+        now < std::mem::replace(&mut before, now)
+    };
+    grace.wait(Box::pin(until_finished(&all)), &mut has_progress).await;
+    if let tells @ 1.. = count() {
+        tracing::error!(node = %core.name(), tells, "shutting down: tells that still wait for their entities may be lost");
+    }
+}
+
+async fn until_finished(all: &[&OpenTells]) {
+    while all.iter().any(|tells| tells.count() > 0) {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// The most messages that wait for an actor that has taken one since the last call.
+fn longest_moving_backlog(core: &Core) -> u32 {
+    program_actors(core).iter().map(|it| it.take_moving_backlog()).max().unwrap_or(0)
 }
 
 fn program_actors(core: &Core) -> Vec<Arc<Mailbox>> {

@@ -6,6 +6,7 @@ pub(crate) mod children;
 pub(crate) mod declared;
 mod drain;
 pub(crate) mod factory;
+pub(crate) mod grace;
 mod phase;
 pub(crate) mod pump;
 pub(crate) mod spawn;

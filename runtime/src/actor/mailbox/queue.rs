@@ -45,6 +45,8 @@ struct State {
     waker: Option<Waker>,
     /// Whether the actor had work at the last [`Mailbox::take_activity`], or got a local message since.
     was_active: bool,
+    /// Whether the actor has taken a message since the last [`Mailbox::take_moving_backlog`].
+    has_advanced: bool,
     closed: Option<Cause>,
     /// Not there before there was one.
     known: Option<Box<MailboxSenders>>,
@@ -280,6 +282,12 @@ impl Mailbox {
         mem::replace(&mut self.state.lock().was_active, is_active) || is_active
     }
 
+    /// How many messages wait, if the actor has taken one since the last call. Otherwise 0.
+    pub(crate) fn take_moving_backlog(&self) -> u32 {
+        let mut state = self.state.lock();
+        if mem::take(&mut state.has_advanced) { state.messages } else { 0 }
+    }
+
     /// The actor waits for its restart, and is idle unless it has messages.
     pub(crate) fn park(&self, task: &Waker) {
         self.state.lock().waker = Some(task.clone());
@@ -366,6 +374,7 @@ impl State {
             return None;
         }
         let Spent { messages, bytes, from } = spent;
+        self.has_advanced = true;
         self.messages -= messages as u32;
         self.bytes -= bytes;
         if let Some(line) = self.line() {

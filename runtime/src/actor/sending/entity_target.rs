@@ -7,11 +7,12 @@ use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 use synod_transport::PeerName;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::actor::call_rules::{CallEffect, CallRefusal, CallRules, RuledCall};
 use crate::actor::core::Core;
 use crate::actor::entity_router::{EntityEnvelope, EntityReplySender, EntityRouter, TRANSIENT, number_of};
+use crate::actor::open_tells::TellCompletion;
 use crate::actor::remote_message::{ErasedMessage, RemoteMessage, RemoteValue};
 use crate::error::{AskError, Cause};
 use crate::overload::PossibleEffect;
@@ -115,18 +116,34 @@ impl EntityTarget {
         decoded.map_err(|_| AskError::unknown(Cause::Decode))
     }
 
-    /// Sends a message that wants no answer, as soon as there is room.
+    /// Sends a message that wants no answer, as soon as there is room. If too much work is open, it waits until the message is finished.
     pub(crate) async fn tell<M: RemoteMessage>(&self, message: M, limit: Duration) -> Result<(), AskError> {
-        let envelope = self.envelope(&message, Instant::now() + limit, None)?;
+        let (envelope, completion) = self.open_tell(&message, limit)?;
         drop(message);
-        self.submit(envelope).await
+        self.submit(envelope).await?;
+        let Some(completion) = completion else { return Ok(()) };
+        let finished =
+            timeout(ROOM_TIMEOUT, completion).await.map_err(|_late| AskError::unknown(Cause::Timeout))?;
+        finished.unwrap_or(Err(AskError::unknown(Cause::Cancelled)))
     }
 
     /// The same without waiting.
     pub(crate) fn tell_now(&self, message: &dyn ErasedMessage) -> Result<(), AskError> {
         let limit = self.core()?.settings.limits.ask_timeout;
-        let envelope = self.envelope(message, Instant::now() + limit, None)?;
+        let (envelope, _) = self.open_tell(message, limit)?;
         self.router()?.accept(envelope).map_err(|_| AskError::not_executed(Cause::MailboxFull))
+    }
+
+    fn open_tell(
+        &self,
+        message: &dyn ErasedMessage,
+        limit: Duration,
+    ) -> Result<(EntityEnvelope, Option<TellCompletion>), AskError> {
+        let (core, now) = (self.core()?, Instant::now());
+        let envelope = self.envelope(message, now + limit, None)?;
+        let tells = if self.name.starts_with(TRANSIENT) { &core.transient_tells } else { &core.entity_tells };
+        let (tell, completion) = tells.open(envelope.message, now)?;
+        Ok((EntityEnvelope { tell: Some(tell), ..envelope }, completion))
     }
 
     async fn submit(&self, mut envelope: EntityEnvelope) -> Result<(), AskError> {
@@ -171,6 +188,6 @@ impl EntityTarget {
         let (entity, id) = (Arc::clone(&self.name), message.message_id());
         let (message, body) = (number_of(id), body.freeze());
         let (is_foreign, trace) = (self.is_foreign, TraceContext::current().map(Box::new));
-        Ok(EntityEnvelope { entity, message, id, body, until, is_foreign, answer, trace, effect })
+        Ok(EntityEnvelope { entity, message, id, body, until, is_foreign, answer, tell: None, trace, effect })
     }
 }

@@ -25,9 +25,8 @@ const ASKS_PER_SAMPLE: u64 = 7;
 
 pub(crate) struct QueueLoad {
     pool: String,
-    /// Each unfinished call holds a reference to one of these.
+    /// Each unfinished ask holds a reference.
     open_asks: Arc<()>,
-    open_tells: Arc<()>,
     answers: AtomicU64,
     state: Mutex<State>,
     wait_seconds: Histogram,
@@ -35,7 +34,7 @@ pub(crate) struct QueueLoad {
     refusals: Counter,
 }
 
-/// Counts a call as open until it is dropped.
+/// Counts an ask as open until it is dropped.
 pub(crate) struct OpenCallToken {
     _counted: Arc<()>,
 }
@@ -104,7 +103,6 @@ impl QueueLoad {
         Arc::new(Self {
             pool: pool.to_owned(),
             open_asks: Arc::default(),
-            open_tells: Arc::default(),
             answers: AtomicU64::new(0),
             state: Mutex::default(),
             wait_seconds: counters.entity_waits.get_or_create_owned(&labels),
@@ -115,14 +113,6 @@ impl QueueLoad {
 
     pub(crate) fn open_ask(&self) -> OpenCallToken {
         OpenCallToken { _counted: self.open_asks.clone() }
-    }
-
-    pub(crate) fn open_tell(&self) -> OpenCallToken {
-        OpenCallToken { _counted: self.open_tells.clone() }
-    }
-
-    pub(crate) fn open_tells(&self) -> usize {
-        Arc::strong_count(&self.open_tells) - 1
     }
 
     pub(crate) fn open_asks(&self) -> usize {

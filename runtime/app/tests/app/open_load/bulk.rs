@@ -1,8 +1,10 @@
 //! Much work at once is slowed down and never dropped, and it starves neither cheap calls nor Raft.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use actix_rt::time::Instant;
+use futures_util::FutureExt;
 use futures_util::future::{join, join_all};
 use synod::sim::{SimCluster, spend};
 use synod_app::SimClient;
@@ -43,7 +45,63 @@ fn tells_outlast_their_deadline_while_the_shard_works() {
     });
 }
 
-/// With twelve shards, they do not all fit into the queue.
+/// Stops all nodes at the same moment, and starts them again.
+async fn restart_all(cluster: &SimCluster) {
+    join_all(NODES.map(async |name| cluster.node(name).await.shutdown(5 * SECOND).await)).await;
+    for name in NODES {
+        cluster.restart(name);
+    }
+}
+
+/// The 26 seconds of work are more than a stop waits for.
+#[test]
+fn tells_are_slowed_down_so_that_a_stop_of_all_nodes_loses_none() {
+    run(
+        1,
+        || app(1),
+        async |cluster| {
+            tell(cluster, "n1", 650, 1, 40_000).await;
+            restart_all(cluster).await;
+            expect_entries(cluster, "n2", "0", 650).await;
+        },
+    );
+}
+
+#[test]
+fn a_stop_waits_for_tells_while_they_make_progress() {
+    run(
+        1,
+        || app(1),
+        async |cluster| {
+            tell(cluster, "n1", 250, 1, 40_000).await;
+            restart_all(cluster).await;
+            expect_entries(cluster, "n2", "0", 250).await;
+        },
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_sender_of_quick_tells_waits_only_for_a_few_round_trips() {
+    run(
+        1,
+        || app(1),
+        async |cluster| {
+            let ledger = ledger(cluster, "n1", "0").await;
+            let mut waits = 0;
+            for id in 0..5_000 {
+                let mut telling = pin!(ledger.add(Entry { cost_us: 0, ..Entry::numbered(id) }).tell());
+                if telling.as_mut().now_or_never().is_none() {
+                    waits += 1;
+                    telling.await.unwrap();
+                }
+            }
+            assert!((1..=5).contains(&waits), "{waits}");
+            expect_entries(cluster, "n2", "0", 5_000).await;
+        },
+    );
+}
+
 #[test]
 #[ignore = "slow"]
 fn ten_thousand_tells_are_all_handled() {

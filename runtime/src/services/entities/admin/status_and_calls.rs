@@ -95,6 +95,7 @@ impl Entities {
             until,
             is_foreign: access.is_outsider(),
             answer: Some(sender),
+            tell: None,
             trace: TraceContext::current().map(Box::new),
             effect: None,
         };

@@ -168,6 +168,7 @@ async fn ask(
         until,
         is_foreign,
         answer: Some(sender),
+        tell: None,
         trace: None,
         effect: Some(PossibleEffect::NONE),
     };

@@ -36,7 +36,7 @@ pub(crate) struct Queued {
     pub(crate) sent: Option<Instant>,
     /// The HTTP request whose first call it is.
     pub(crate) request: Option<Arc<RequestMark>>,
-    /// The messages of an outbox have none.
+    /// Tells and the messages of an outbox have none.
     pub(crate) token: Option<OpenCallToken>,
 }
 

@@ -101,6 +101,7 @@ impl OutboxSender {
             body: posted.body,
             until: now + NO_TIMEOUT,
             answer: Some(answered),
+            tell: None,
             trace: trace.map(Box::new),
             effect: None,
         };

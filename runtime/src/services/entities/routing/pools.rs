@@ -334,10 +334,6 @@ impl Pools {
         result
     }
 
-    fn open_tells(&self) -> usize {
-        self.known().iter().map(|pool| pool.queue_load().open_tells()).sum()
-    }
-
     fn stop(&self) {
         let tasks = self.tasks.lock().take();
         tasks.iter().flatten().for_each(AbortHandle::abort);
@@ -371,14 +367,6 @@ impl EntityRouter for Pools {
 }
 
 impl Service for Pools {
-    fn deliver_accepted(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async {
-            while self.open_tells() > 0 {
-                sleep(POLL_INTERVALS.0).await;
-            }
-        })
-    }
-
     fn outlasts_actors(&self) -> bool {
         true
     }
@@ -388,9 +376,6 @@ impl Service for Pools {
     }
 
     fn hand_over(&self) -> BoxFuture<'_, ()> {
-        if let tells @ 1.. = self.open_tells() {
-            tracing::error!(node = %self.system.name(), tells, "shutting down: tells that still wait for their shards may be lost");
-        }
         self.stop();
         Box::pin(ready(()))
     }

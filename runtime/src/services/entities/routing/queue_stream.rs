@@ -138,6 +138,7 @@ mod tests {
             until: Instant::now(),
             is_foreign: false,
             answer: Some(oneshot::channel().0),
+            tell: None,
             trace: None,
             effect: None,
         }

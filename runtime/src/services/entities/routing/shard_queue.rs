@@ -154,8 +154,6 @@ impl ShardQueue {
         if queued.is_ask() {
             queued.request = RequestMark::count_call();
             queued.token = self.load.as_ref().map(|load| load.open_ask());
-        } else {
-            queued.token = self.load.as_ref().map(|load| load.open_tell());
         }
         let mut has_excess = false;
         if let Some(left) = state.backlog.shed_after.as_mut().filter(|_| queued.request.is_some()) {

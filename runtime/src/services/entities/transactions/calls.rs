@@ -207,6 +207,7 @@ async fn send(
         until,
         is_foreign,
         answer: Some(answered),
+        tell: None,
         trace,
         effect,
     };
@@ -246,6 +247,7 @@ async fn check_reads(
             until,
             is_foreign: false,
             answer: None,
+            tell: None,
             trace: None,
             effect: Some(PossibleEffect::NONE),
         };
