@@ -113,7 +113,7 @@ spec:
       terminationGracePeriodSeconds: 30
       containers:
         - name: synod
-          image: "synod:0.4.0"
+          image: "synod:0.5.0"
           resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"250m","memory":"1Gi"}}
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:

@@ -5,7 +5,7 @@ cluster: shop
 https: shared
 networkPolicy: false
 node:
-  image: synod:0.4.0
+  image: synod:0.5.0
   args: [node]
   app: false
   expose: [operator]
