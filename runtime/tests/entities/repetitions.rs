@@ -1,5 +1,6 @@
 //! Equal requests get the first answer however they are encoded, and different ones are conflicts.
 
+use std::cell::Cell;
 use std::collections::HashSet;
 use std::error::Error;
 
@@ -58,6 +59,29 @@ impl Till {
     }
 }
 
+#[derive(Serialize, Deserialize, Wire)]
+pub(crate) struct EarlierSale {
+    renamed_cents: u64,
+    padding: String,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct EarlierTill;
+
+#[entity("till")]
+impl EarlierTill {
+    fn apply(&mut self, (): ()) {}
+
+    pub(crate) fn sell(till: &mut Live<Self>, _sale: EarlierSale) -> u64 {
+        till.persist(());
+        till.event_number()
+    }
+
+    pub(crate) async fn settle(_flow: Workflow<Self>, _sale: EarlierSale) -> Result<(), StepError> {
+        Ok(())
+    }
+}
+
 pub(super) async fn host(boot: Boot, kinds: Kinds) -> Result<Node, Box<dyn Error>> {
     let node = boot.builder().start().await?;
     node.host_entities(boot.names(), kinds, EntityOptions { shards: 1, ..EntityOptions::default() }).await?;
@@ -66,13 +90,20 @@ pub(super) async fn host(boot: Boot, kinds: Kinds) -> Result<Node, Box<dyn Error
 
 /// Sends the first of each pair, restarts the host, and sends the second. Gives which were taken for repetitions.
 fn repeated(pairs: &Value, padding: usize) -> Vec<bool> {
+    repeated_after(Kinds::default().entity::<Till>(), pairs, padding)
+}
+
+/// The same, with another program before the restart.
+fn repeated_after(earlier: Kinds, pairs: &Value, padding: usize) -> Vec<bool> {
     let body = |sale: &Value| {
         let (mut message, mut bytes) = (json!({ "sale": sale }), BytesMut::new());
         message["sale"]["padding"] = "x".repeat(padding).into();
         encode(&message, Form::Named, &mut bytes).unwrap();
         bytes.freeze()
     };
-    let start = |boot| host(boot, Kinds::default().entity::<Till>().open_to_clients("till"));
+    let next = Cell::new(earlier);
+    let start =
+        move |boot| host(boot, next.replace(Kinds::default().entity::<Till>()).open_to_clients("till"));
     let outcome = SimCluster::run(1, &["a"], start, async |cluster| {
         let send = async |id: usize, sale: &Value| {
             let (entities, id) = (cluster.node("a").await.entities().unwrap(), id.to_string());
@@ -142,9 +173,10 @@ fn different_requests_are_conflicts() {
         [{"lines": [{"item": 1}, {"item": 2}]}, {"lines": [{"item": 2}, {"item": 1}]}],
         [complete_with("of_a_later_version", true.into()), complete_with("of_a_later_version", false.into())],
         [gift(true), gift(false)],
-        [complete_with("later_cents", 5.into()), {}],
     ]);
     for padding in [0, 600] {
-        assert_eq!(repeated(&pairs, padding), [false; 8], "{padding}");
+        assert_eq!(repeated(&pairs, padding), [false; 7], "{padding}");
+        let renamed = json!([[{"renamed_cents": 5}, {}]]);
+        assert_eq!(repeated_after(Kinds::default().entity::<EarlierTill>(), &renamed, padding), [false]);
     }
 }

@@ -123,7 +123,7 @@ impl Clients {
         }
         let total: i64 = steps.iter().map(|step| step.coins).sum();
         steps.iter_mut().filter(|step| step.appends.is_some()).take(1).for_each(|step| step.coins -= total);
-        // A plain message keeps its changes after an `Err`, and a workflow repeats a step that panics.
+        // The client of a plain message expects no `Err`, and a workflow repeats a step that panics.
         let is_panic = manner == Manner::Message || (manner != Manner::Workflow && rng.chance(0.4));
         let failure = if is_panic { StepFailure::Panic } else { StepFailure::Refusal };
         steps[rng.below(count) as usize].failure = rng.chance(0.15).then_some(failure);
