@@ -1,4 +1,4 @@
-//! What a host's directory says about the default pool. A host without a cluster has no other record of it.
+//! The default pool as a host's directory records it. A host without a cluster has no other record of it.
 //!
 //! Such a host keeps the number of shards in a file. Releases up to 0.4.0 wrote none, so the file also marks all kinds as checked.
 
