@@ -14,7 +14,7 @@ const SECOND: Duration = Duration::from_secs(1);
 #[derive(Default, Serialize, Deserialize)]
 struct Till(u32);
 
-#[entity("till", strict)]
+#[entity("till")]
 impl Till {
     fn apply(&mut self, cents: u32) {
         self.0 += cents;

@@ -35,7 +35,9 @@ use crate::services::entities::shard_turn::{
 };
 use crate::services::entities::starting_state::StartingState;
 use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
+use crate::services::entities::workflow_steps::error::shortened;
 use crate::telemetry::{TraceContext, TraceSpan};
+use crate::wire::json::untyped::json_of;
 
 /// Where a message goes. The first variant that applies counts.
 enum CallDispatch {
@@ -303,6 +305,16 @@ impl Region {
             self.complain(name, "an entity's state is not saved, and its events grow", reason);
         }
         Ok((answer, changed))
+    }
+
+    /// Logs and lists the `Err` of a send or reminder.
+    #[cold]
+    fn report_unread_error(&mut self, entity: &str, message: u32, answer: &[u8]) {
+        let node = self.host.system.name();
+        let method = self.message_id(entity, message).unwrap_or_default();
+        let answer = shortened(json_of(answer).unwrap_or_default());
+        tracing::warn!(%node, entity, method, answer, "a send or reminder has returned an error, and is not repeated");
+        self.unread_errors.add(self.settings.shard, entity);
     }
 
     /// The span of an entity's handler. A step of a workflow has one already.

@@ -1,4 +1,4 @@
-//! Logs and lists the sends and reminders whose handlers have returned `Err`.
+//! Lists the sends and reminders whose handlers have returned `Err`.
 //!
 //! They are not repeated, because their handlers have decided. Only this node's memory has the list.
 
@@ -7,10 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::services::entities::hosting::region::Region;
 use crate::services::entities::messages::admin::FailedSend;
-use crate::services::entities::workflow_steps::error::shortened;
-use crate::wire::json::untyped::json_of;
 
 /// Maximum number of receivers that a shard lists.
 const RECEIVERS_MAX: usize = 32;
@@ -20,17 +17,6 @@ const LISTED_PERIOD: Duration = Duration::from_secs(24 * 3_600);
 /// One entry for each receiver, with the time of its last `Err`. The oldest comes first.
 #[derive(Default)]
 pub(super) struct UnreadErrors(VecDeque<(FailedSend, Instant)>);
-
-impl Region {
-    #[cold]
-    pub(super) fn report_unread_error(&mut self, entity: &str, message: u32, answer: &[u8]) {
-        let node = self.host.system.name();
-        let method = self.message_id(entity, message).unwrap_or_default();
-        let answer = shortened(json_of(answer).unwrap_or_default());
-        tracing::warn!(%node, entity, method, answer, "a send or reminder has returned an error, and is not repeated");
-        self.unread_errors.add(self.settings.shard, entity);
-    }
-}
 
 impl UnreadErrors {
     pub(super) fn listed(&self) -> impl Iterator<Item = FailedSend> {
@@ -42,7 +28,7 @@ impl UnreadErrors {
         self.0.remove(position).map(|(send, _)| send)
     }
 
-    fn add(&mut self, shard: u32, entity: &str) {
+    pub(super) fn add(&mut self, shard: u32, entity: &str) {
         let attempts = self.remove(entity).map_or(1, |earlier| earlier.attempts.saturating_add(1));
         if self.0.len() == RECEIVERS_MAX {
             self.0.pop_front();
