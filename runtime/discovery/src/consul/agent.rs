@@ -15,12 +15,12 @@ use crate::registry::{Health, Registry, RegistryError};
 
 pub(super) async fn register(request: RouteRequest) -> HttpResult<HttpResponse> {
     Parameters::of(&request)?;
-    let instance = registration::instance(request.body(), default_address(&request))?;
+    let (instance, id) = registration::instance(request.body(), default_address(&request))?;
     let registry = writable(&request, &instance.service)?;
     if instance.has_active_checks() {
         request.check_administer()?;
     }
-    registry.register(instance).await?;
+    registry.register_with(instance, id).await?;
     Ok(HttpResponse::Ok().finish())
 }
 

@@ -4,17 +4,20 @@ use serde_json::Value;
 use synod_gateway::HttpResult;
 
 use crate::consul::fields::Fields;
-use crate::registry::{Check, CheckKind, CheckTls, Instance};
+use crate::registry::{Check, CheckKind, CheckTls, IdSource, Instance};
 
 /// The fields that select a kind of check which the registry does not run.
 const OTHER_CHECKS: [&str; 8] =
     ["Args", "Script", "ScriptArgs", "DockerContainerID", "H2PING", "UDP", "OSService", "AliasService"];
 
-/// The instance that `body` describes.
-pub(super) fn instance(body: &[u8], default_address: Option<String>) -> HttpResult<Instance> {
+/// The instance that `body` describes, and who chose its id.
+pub(super) fn instance(body: &[u8], default_address: Option<String>) -> HttpResult<(Instance, IdSource)> {
     let mut fields = Fields::of_body(body)?;
     let service: String = fields.take("Name")?.ok_or_else(|| fields.refusal("Name", "it is missing"))?;
-    let id = fields.take("ID")?.unwrap_or_else(|| service.clone());
+    let (id, source) = match fields.take::<String>("ID")? {
+        Some(id) => (id, IdSource::Client),
+        None => (service.clone(), IdSource::ServiceName),
+    };
     let address = fields.take("Address")?.or(default_address);
     let port = fields.take("Port")?.unwrap_or(0);
     let mut instance = Instance::new(service, id).at(address.unwrap_or_default(), port);
@@ -34,7 +37,7 @@ pub(super) fn instance(body: &[u8], default_address: Option<String>) -> HttpResu
     fields.expect("Partition", "default")?;
     // Only `catalog/register` could override tags.
     fields.finish(&["EnableTagOverride"])?;
-    Ok(instance)
+    Ok((instance, source))
 }
 
 fn check(mut fields: Fields) -> HttpResult<Check> {

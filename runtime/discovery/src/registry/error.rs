@@ -10,7 +10,7 @@ pub enum RegistryError {
     /// The request breaks a rule or a limit. The text names the field.
     #[error("{0}")]
     Invalid(String),
-    /// The id of the instance belongs to another service, or that of a check to another instance.
+    /// The id of the instance belongs to another service or client, or that of a check to another instance.
     #[error("{0}")]
     Conflict(String),
     /// No instance has this id.

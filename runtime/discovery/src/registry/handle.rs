@@ -17,6 +17,7 @@ use crate::registry::instance::Instance;
 use crate::registry::list::{CatalogFollower, InstanceList, RegisteredInstance, ServiceFollower};
 use crate::registry::local::LocalRegistry;
 use crate::registry::mirror::Mirror;
+use crate::registry::registration::IdSource;
 use crate::registry::{heartbeats, monitor, presence, registration, saved, validation};
 use crate::upgrade;
 
@@ -106,6 +107,10 @@ impl Registry {
     /// [`RegistryError`]. Repeating the call is safe.
     #[boxed]
     pub async fn register(&self, instance: Instance) -> Result<(), RegistryError> {
+        self.register_with(instance, IdSource::Client).await
+    }
+
+    pub(crate) async fn register_with(&self, instance: Instance, id: IdSource) -> Result<(), RegistryError> {
         CallRules::check_write().or(Err(RegistryError::ReadOnly))?;
         let instance = validation::checked(instance, self.local.system.name().as_str())?;
         if !self.may_change(&instance.service) {
@@ -121,7 +126,7 @@ impl Registry {
         if instance.binding.is_some() && instance.port != 0 && self.only.is_none() {
             presence::displace(&self.local, &instance).await?;
         }
-        registration::register(&self.local, &instance).await
+        registration::register(&self.local, &instance, id).await
     }
 
     /// Removes an instance, at any node. Returns whether there was one.

@@ -34,3 +34,4 @@ pub use error::RegistryError;
 pub use handle::Registry;
 pub use instance::Instance;
 pub use list::{CatalogFollower, InstanceList, RegisteredInstance, ServiceFollower};
+pub(crate) use registration::IdSource;

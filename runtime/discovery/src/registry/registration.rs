@@ -10,16 +10,34 @@ use crate::registry::mirror::Mirror;
 use crate::registry::row::InstanceRow;
 use crate::registry::validation::INSTANCES_MAX;
 
+/// Who chose the id of an instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IdSource {
+    /// The client, so an instance with that id is its own.
+    Client,
+    /// Nobody: the id is the service's name, which other clients of the service may use too.
+    ServiceName,
+}
+
 /// Registers a valid instance.
-pub(super) async fn register(local: &LocalRegistry, instance: &Instance) -> Result<(), RegistryError> {
+pub(super) async fn register(
+    local: &LocalRegistry,
+    instance: &Instance,
+    id: IdSource,
+) -> Result<(), RegistryError> {
     let bound = instance.binding.is_some().then_some(instance);
     // Before the write, because the caller may drop the future.
     let before = set_owned(local, &instance.id, bound.cloned());
     let mut is_first = true;
     loop {
         let process = MemberProcess::of(&local.system);
-        let written =
-            local.update(&instance.id, |row, _| replace(local, row, instance, &process).map(Some)).await;
+        let change = |row: Option<InstanceRow>| {
+            if id == IdSource::ServiceName {
+                check_same_client(row.as_ref(), instance)?;
+            }
+            replace(local, row, instance, &process).map(Some)
+        };
+        let written = local.update(&instance.id, |row, _| change(row)).await;
         if is_first && has_no_effect(&written) {
             set_owned(local, &instance.id, before);
             return written;
@@ -91,6 +109,19 @@ fn set_owned(local: &LocalRegistry, id: &str, instance: Option<Instance>) -> Opt
 
 fn has_no_effect<T>(result: &Result<T, RegistryError>) -> bool {
     result.as_ref().is_err_and(|error| error.outcome() == Outcome::NotExecuted)
+}
+
+/// A client that has restarted at a new address replaces its old instance once a check of that instance has failed.
+fn check_same_client(before: Option<&InstanceRow>, instance: &Instance) -> Result<(), RegistryError> {
+    let Some(before) = before.filter(|it| it.instance.service == instance.service) else { return Ok(()) };
+    let is_same = before.instance.address == instance.address && before.instance.port == instance.port;
+    if is_same || before.has_failed_check() {
+        return Ok(());
+    }
+    Err(RegistryError::Conflict(format!(
+        "an instance at another address has the id {:?}, and no check of it has failed: give each instance its own ID, or deregister that one",
+        instance.id
+    )))
 }
 
 fn replace(

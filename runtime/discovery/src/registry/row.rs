@@ -60,6 +60,15 @@ impl InstanceRow {
         self.process.is_none().then(|| (self.instance.clone(), self.maintenance.clone()))
     }
 
+    /// Whether a check is critical by a result. Most checks begin as critical, before their first result.
+    pub(super) fn has_failed_check(&self) -> bool {
+        self.instance.checks.iter().zip(&self.states).any(|(check, state)| {
+            let has_result =
+                state.health != check.initial || !state.output.is_empty() || state.heartbeats > 0;
+            state.health == Health::Critical && has_result
+        })
+    }
+
     /// The row after `process` has registered `instance`. `index` is a recent log index, which tells it from a deleted row with the same id.
     pub(super) fn registered(
         before: Option<Self>,

@@ -38,6 +38,33 @@ async fn fields_are_read_in_any_case_and_zero_values_are_not_set() {
 }
 
 #[actix_web::test]
+async fn a_client_without_an_id_replaces_only_itself_or_an_instance_that_has_failed() {
+    let served = Served::start().await;
+    let register = |address: &str, port: u16| {
+        let body = json!({ "Name": "web", "Address": address, "Port": port, "Check": { "TTL": "1h" } });
+        format!("PUT agent/service/register {body}")
+    };
+    let address = || served.registry.instance("web").unwrap().instance.address.clone();
+    served.ok(&register("10.0.0.1", 80)).await;
+    // The check is critical before its first heartbeat, and passes after it.
+    for _ in 0..2 {
+        for other in [register("10.0.0.2", 80), register("10.0.0.1", 81)] {
+            served.ask(&other).await.assert_refused(409, "its own ID");
+        }
+        served.ok(&register("10.0.0.1", 80)).await;
+        served.ok("PUT agent/check/pass/service:web").await;
+    }
+    assert_eq!(address(), "10.0.0.1");
+    served.ok("PUT agent/check/fail/service:web").await;
+    served.ok(&register("10.0.0.2", 80)).await;
+    assert_eq!(address(), "10.0.0.2");
+    served.ok("PUT agent/check/pass/service:web").await;
+    served.ok(r#"PUT agent/service/register {"Name": "web", "ID": "web", "Address": "10.0.0.3"}"#).await;
+    assert_eq!(address(), "10.0.0.3");
+    served.stop().await;
+}
+
+#[actix_web::test]
 async fn the_catalog_has_each_instance_with_an_address_until_it_is_deregistered() {
     let served = Served::start().await;
     served.add(Instance::new("web", "web-1").at("10.0.0.1", 80).tag("a").tag("b")).await;
