@@ -22,7 +22,6 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json};
 use crate::cli::processes::{
     Children, Place, Root, choose_http, consecutive_http, last_words, prepare, quic_ports, quoted,
-    restrict_hosts,
 };
 use crate::microservice::Microservice;
 use crate::process::NodeOptions;
@@ -158,7 +157,6 @@ impl DevelopmentOptions {
         }
         prepare(root, &places)?;
         let gateways = self.add_gateways(&app, &places)?;
-        restrict_hosts(&places)?;
         check_settings(&mut app, &places[0], set)?;
         let options = places.iter().map(|place| (place.name.clone(), set_options(&app, set))).collect();
         Ok(ProcessPlan { places, options, gateways, ..ProcessPlan::default() })

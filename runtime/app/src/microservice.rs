@@ -6,7 +6,7 @@ use toml::{Table, Value};
 
 use crate::app::App;
 use crate::cli::failure::Failure;
-use crate::cli::processes::{LOCAL_HOSTS, Place};
+use crate::cli::processes::Place;
 
 pub(crate) const APP_LISTEN_KEY: &str = "listen.app";
 pub(crate) const GATEWAY_LISTEN_KEY: &str = "proxy.listen";
@@ -79,7 +79,7 @@ impl Microservice {
             added += &format!("{key} = \"{port}\"\n");
         }
         let mut file = Table::new();
-        for text in [&*place.text(&[], |peer| peer.quic), &*added, LOCAL_HOSTS, self.settings] {
+        for text in [&*place.text(&[], |peer| peer.quic), &*added, self.settings] {
             let table = text.parse::<Table>().map_err(|error| {
                 Failure::new(format!("the settings of the service {}: {}", self.app.name, error.message()))
             })?;

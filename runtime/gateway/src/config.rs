@@ -51,6 +51,7 @@ pub(crate) struct Credential {
 
 /// Why HTTP cannot be served as configured.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum ConfigError {
     /// Everybody on the network could read and write.
     #[error(
@@ -58,6 +59,18 @@ pub enum ConfigError {
          http.allow_clear_text = true to serve it unprotected"
     )]
     Unprotected(SocketAddr),
+    /// Everybody on the network could read and write without a token.
+    #[error(
+        "listen.http: {0} is reachable from other machines, and would admit everybody to all data: set http.tokens, \
+         or write http.allow_everybody = true and http.hosts if the network protects the port"
+    )]
+    NoTokens(SocketAddr),
+    /// Any web page in a browser on the network could read and write.
+    #[error(
+        "listen.http: {0} admits everybody, and so also web pages of other sites: list the names by which clients \
+         call this node in http.hosts, or write http.hosts = [] if they use only addresses"
+    )]
+    NoHosts(SocketAddr),
     /// No value could be written.
     #[error("http.max_body_bytes: it must not be zero")]
     NoBody,
@@ -79,7 +92,7 @@ impl Config {
             bind: (Ipv4Addr::LOCALHOST, port).into(),
             credential: None,
             names: Vec::new(),
-            checks_every_host: false,
+            checks_every_host: true,
             body_limit: VALUE_LIMIT,
             backup: BackupAccess::default(),
             members: BackupAccess::default(),
@@ -93,20 +106,14 @@ impl Config {
         }
     }
 
-    /// Refuses each request whose `Host` is neither an address, nor a name of the node, nor one of these.
-    #[doc(hidden)]
-    pub fn restrict_hosts(&mut self, hosts: Vec<String>) {
-        self.names.extend(hosts);
-        self.checks_every_host = true;
-    }
-
     /// The settings that a node's configuration gives.
     ///
     /// # Errors
     /// [`ConfigError`] names the key at fault.
     pub fn new(http: &HttpConfig) -> Result<Self, ConfigError> {
-        if !http.address.ip().is_loopback() && http.tls.is_none() && !http.allow_clear_text {
-            return Err(ConfigError::Unprotected(http.address));
+        let is_loopback = http.address.ip().to_canonical().is_loopback();
+        if !is_loopback {
+            check_exposure(http)?;
         }
         if http.max_body == 0 {
             return Err(ConfigError::NoBody);
@@ -121,13 +128,14 @@ impl Config {
         let credential =
             http.tls.clone().map(|(certificate, key)| Credential { certificate, key, client_authority });
         // Several nodes may share a machine, and the table may name this very node.
-        let hosts = http.peers.values().filter_map(|endpoint| endpoint.rsplit_once(':'));
-        let names = hosts.map(|(host, _)| host.to_owned()).collect();
+        let of_peers = http.peers.values().filter_map(|endpoint| host_of(endpoint)).map(str::to_owned);
+        let names = of_peers.chain(http.hosts.iter().flatten().cloned()).collect();
         let defaults = Self::loopback(0);
         Ok(Self {
             bind: http.address,
             credential,
             names,
+            checks_every_host: is_loopback || http.hosts.is_some(),
             body_limit: http.max_body,
             backup: http.backup,
             members: http.members,
@@ -156,9 +164,34 @@ impl Config {
     }
 }
 
+/// Checks the protection of a port that other machines reach.
+fn check_exposure(http: &HttpConfig) -> Result<(), ConfigError> {
+    if http.tls.is_none() && !http.allow_clear_text {
+        return Err(ConfigError::Unprotected(http.address));
+    }
+    if http.tokens.is_some() {
+        return Ok(());
+    }
+    if !http.allow_everybody {
+        return Err(ConfigError::NoTokens(http.address));
+    }
+    if http.hosts.is_none() {
+        return Err(ConfigError::NoHosts(http.address));
+    }
+    Ok(())
+}
+
+/// `endpoint` is `HOST:PORT`, perhaps after a scheme.
+fn host_of(endpoint: &str) -> Option<&str> {
+    let bare = endpoint.split_once("://").map_or(endpoint, |(_, bare)| bare);
+    bare.rsplit_once(':').map(|(host, _)| host)
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
+
+    use synod::transport::PeerName;
 
     use super::*;
 
@@ -167,6 +200,8 @@ mod tests {
         HttpConfig {
             address,
             allow_clear_text: false,
+            allow_everybody: true,
+            hosts: Some(Vec::new()),
             tls: None,
             max_body: 10,
             connections_max: Some(400),
@@ -176,6 +211,32 @@ mod tests {
             tokens: None,
             client_authority: None,
         }
+    }
+
+    #[test]
+    fn beyond_loopback_a_port_needs_tokens_or_a_setting_and_its_hosts() {
+        for address in ["0.0.0.0:8080", "[::]:8080", "192.0.2.1:443"] {
+            let tls = Some(("a.pem".into(), "b.pem".into()));
+            let plain = HttpConfig { tls, allow_everybody: false, hosts: None, ..http(address) };
+            let checks_host = |http: HttpConfig| Config::new(&http).map(|it| it.checks_every_host);
+            assert_eq!(checks_host(plain.clone()), Err(ConfigError::NoTokens(plain.address)));
+            let named = HttpConfig { hosts: Some(Vec::new()), ..plain.clone() };
+            assert_eq!(checks_host(named.clone()), Err(ConfigError::NoTokens(plain.address)));
+            let open = HttpConfig { allow_everybody: true, ..plain.clone() };
+            assert_eq!(checks_host(open), Err(ConfigError::NoHosts(plain.address)));
+            assert_eq!(checks_host(HttpConfig { allow_everybody: true, ..named }), Ok(true));
+            assert_eq!(checks_host(HttpConfig { tokens: Some("a.toml".into()), ..plain }), Ok(false));
+        }
+    }
+
+    #[test]
+    fn on_loopback_the_host_is_checked_without_a_setting() {
+        let peers = [("a", "a.example:1"), ("b", "https://b.example:1")];
+        let peers = peers.map(|(name, at)| (PeerName::new(name).unwrap(), at.to_owned())).into();
+        let plain = HttpConfig { peers, allow_everybody: false, hosts: None, ..http("127.0.0.1:1") };
+        let config = Config::new(&plain).unwrap();
+        assert!(config.checks_every_host);
+        assert_eq!(config.names, ["a.example", "b.example"]);
     }
 
     #[test]

@@ -41,6 +41,8 @@ pub use auth::authenticator::is_other_scheme;
 #[doc(hidden)]
 pub use auth::clients::{Client, Clients, Rights, TOKEN_PREFIX, token_hash};
 #[doc(hidden)]
+pub use auth::origin::is_proxy_header;
+#[doc(hidden)]
 pub use auth::token_file::TokenFile;
 pub use backend::member::Member;
 #[doc(hidden)]

@@ -103,6 +103,10 @@ pub struct HttpConfig {
     pub address: SocketAddr,
     /// Serve clear text beyond the loopback interface.
     pub allow_clear_text: bool,
+    /// Serve beyond the loopback interface without `tokens`.
+    pub allow_everybody: bool,
+    /// Further names that a request's `Host` may have. If set, the `Host` is also checked beyond the loopback interface.
+    pub hosts: Option<Vec<String>>,
     /// The server's certificate chain and key in PEM; `None` for clear text.
     pub tls: Option<(PathBuf, PathBuf)>,
     /// The largest request body, in bytes.

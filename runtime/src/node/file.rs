@@ -233,15 +233,13 @@ struct Listen {
 #[serde(deny_unknown_fields, default)]
 struct Http {
     allow_clear_text: bool,
-    #[serde(rename = "allow_everybody")]
-    _allow_everybody: bool,
+    allow_everybody: bool,
     certificate: Option<PathBuf>,
     key: Option<PathBuf>,
     max_body_bytes: usize,
     connections_max: Option<usize>,
     peers: BTreeMap<String, String>,
-    #[serde(rename = "hosts")]
-    _hosts: OneOrMany,
+    hosts: Option<OneOrMany>,
     backup: String,
     members: String,
     tokens: Option<PathBuf>,
@@ -252,13 +250,13 @@ impl Default for Http {
     fn default() -> Self {
         Self {
             allow_clear_text: false,
-            _allow_everybody: false,
+            allow_everybody: false,
             certificate: None,
             key: None,
             max_body_bytes: 1 << 20,
             connections_max: None,
             peers: BTreeMap::new(),
-            _hosts: OneOrMany::default(),
+            hosts: None,
             backup: "loopback".into(),
             members: "loopback".into(),
             tokens: None,
@@ -358,6 +356,8 @@ impl Http {
         Ok(HttpConfig {
             address,
             allow_clear_text: self.allow_clear_text,
+            allow_everybody: self.allow_everybody,
+            hosts: self.hosts.map(|hosts| check_hosts(hosts, errors)).transpose()?,
             tls,
             max_body: self.max_body_bytes,
             connections_max: self.connections_max,
@@ -368,6 +368,20 @@ impl Http {
             client_authority: self.client_authority.map(|file| base.join(file)),
         })
     }
+}
+
+fn check_hosts(hosts: OneOrMany, errors: &ValueErrors<'_>) -> Result<Vec<String>, ConfigError> {
+    let mut names = Vec::new();
+    // An override may have the form `a,b`.
+    for name in hosts.texts().join(",").split([',', ' ']).filter(|name| !name.is_empty()) {
+        let host = name.strip_prefix("*.").unwrap_or(name);
+        if check_endpoint(&format!("{host}:1")).is_err() {
+            return Err(errors
+                .about("http.hosts", format!("{name:?} is no host name: write it without scheme and port")));
+        }
+        names.push(name.to_owned());
+    }
+    Ok(names)
 }
 
 fn access(key: &str, text: &str, errors: &ValueErrors<'_>) -> Result<BackupAccess, ConfigError> {

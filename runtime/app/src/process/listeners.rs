@@ -15,8 +15,6 @@ use tokio::time::Instant;
 
 use crate::cli::failure::Failure;
 use crate::process::file_limit;
-use crate::process::http_hosts;
-use crate::process::open_port::{HttpAdmission, OpenPort};
 use crate::process::options::NodeFile;
 use crate::self_registration::{ProgramName, SelfRegistration};
 use crate::server::{Server, Serving};
@@ -34,7 +32,6 @@ const WRITE_TIMEOUT_MAX_MS: u64 = 86_400_000;
 #[derive(Default)]
 pub(crate) struct Listeners {
     http: Option<Config>,
-    open_port: Option<OpenPort>,
     /// The routes of features, for the gateway.
     routes: Vec<Route>,
     /// Bound before the node starts. Connections wait there until the program is ready.
@@ -80,9 +77,6 @@ impl Listeners {
         }
         let files = file_limit::raise_limit();
         if let Some(http) = &mut http {
-            if let Some(hosts) = http_hosts::read(file)? {
-                http.restrict_hosts(hosts);
-            }
             Gateway::check(http).map_err(Failure::of)?;
             limit_connections(http, config.http.as_ref().and_then(|http| http.connections_max), files);
         }
@@ -100,10 +94,8 @@ impl Listeners {
         };
         let redis_connections_max = files / 4;
         let redis_options = file.section("redis")?;
-        let admission: HttpAdmission = file.section("http")?;
         Ok(Self {
             http,
-            open_port: config.http.as_ref().and_then(|it| admission.open_port(it)),
             routes,
             bound,
             tls,
@@ -135,9 +127,6 @@ impl Listeners {
             let (map, groups) = (services.cluster.map().clone(), services.groups.clone());
             let started = RedisListener::start_with(redis, &self.redis_options, node, map, groups).await;
             self.redis = Some(started.map_err(Failure::of)?);
-        }
-        if let Some(port) = self.open_port.take() {
-            node.add_service(Arc::new(port));
         }
         if let (Some(http), Some(given)) = (self.http.take(), &config.http) {
             let member = Arc::new(member(node, config, given, services));

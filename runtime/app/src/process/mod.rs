@@ -2,13 +2,11 @@
 
 mod file_limit;
 mod guest;
-mod http_hosts;
 mod identity_reload;
 mod listeners;
 mod log_queue;
 mod logging;
 mod node_plan;
-mod open_port;
 mod options;
 mod restart;
 mod run;

@@ -181,6 +181,33 @@ fn the_http_api_takes_only_the_hosts_of_its_setting() {
 }
 
 #[test]
+fn without_a_setting_the_http_api_refuses_a_foreign_host_and_a_forwarded_backup() {
+    for (head, status) in [
+        ("GET /healthz HTTP/1.1\r\nHost: localhost:1", 200),
+        ("GET /healthz HTTP/1.1\r\nHost: site.example", 403),
+        ("GET /healthz HTTP/1.1\r\nHost: localhost\r\nX-Forwarded-For: 192.0.2.1", 200),
+        ("GET /backup HTTP/1.1\r\nHost: localhost\r\nX-Forwarded-For: 192.0.2.1", 403),
+    ] {
+        let mut process = Program::start("routes", "greeting = 'hi'", &[]);
+        let answer =
+            process.exchange_with("serving HTTP address=", &format!("{head}\r\nConnection: close\r\n\r\n"));
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{head}: {answer}");
+    }
+}
+
+/// The settings are refused before the port is bound.
+#[test]
+fn beyond_loopback_an_http_api_without_tokens_does_not_start() {
+    for (setting, cause) in
+        [("http.hosts=a.example", "set http.tokens"), ("http.allow_everybody=true", "in http.hosts")]
+    {
+        let settings = ["listen.http=0.0.0.0:0", "http.allow_clear_text=true", setting];
+        let arguments = settings.map(|it| ["--set", it]);
+        Program::start("routes", "greeting = 'hi'", arguments.as_flattened()).child.stderr.line_with(cause);
+    }
+}
+
+#[test]
 fn a_host_or_a_probe_that_could_never_match_is_refused() {
     for (program, setting, cause) in [
         ("routes", "http.hosts=a.example:80", "is no host name"),
@@ -203,7 +230,7 @@ fn head_gets_the_length_of_a_get_without_its_body() {
 fn the_requests_to_a_programs_routes_are_counted() {
     let mut process = Program::start("routes", "greeting = 'hi'", &[]);
     process.exchange("GET /nothing HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
-    let request = "GET /metrics HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
+    let request = "GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     let answer = process.exchange_with("serving HTTP address=", request);
     assert!(answer.contains("synod_app_requests_total{status=\"4xx\"} 1\n"), "{answer}");
     assert!(answer.contains("synod_app_request_seconds_count 1\n"), "{answer}");
@@ -216,7 +243,7 @@ fn a_program_has_the_dashboard_unless_it_uses_its_path() {
         [("routes", "", "</html>"), ("own page", "[ui]\ntitle = 'mine'", "mine")]
     {
         let mut process = Program::start(program, &format!("greeting = ''\n{section}"), &[]);
-        let request = "GET /ui HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
+        let request = "GET /ui HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
         let answer = process.exchange_with("serving HTTP address=", request);
         assert!(answer.starts_with("HTTP/1.1 200") && answer.trim_end().ends_with(wanted), "{answer}");
         assert!(process.succeeds());
@@ -235,7 +262,7 @@ fn a_route_gets_the_live_value_of_a_document() {
 fn a_feature_reads_its_section_and_serves_its_route_on_the_operators_port() {
     let sections = "greeting = ''\n[greeter]\nword = 'hi'\nname = 'me'";
     let mut process = Program::start("feature", sections, &["--set", "greeter.mark=!"]);
-    let request = "GET /greeter HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
+    let request = "GET /greeter HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     let answer = process.exchange_with("serving HTTP address=", request);
     assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("hi you!"), "{answer}");
     assert!(process.succeeds());
@@ -245,7 +272,7 @@ fn a_feature_reads_its_section_and_serves_its_route_on_the_operators_port() {
 fn the_metrics_of_backups_that_the_alerts_read_are_served() {
     let settings = "greeting = ''\n[backup]\ndirectory = 'backups'\nlog_interval_ms = 1000";
     let mut process = Program::start("routes", settings, &[]);
-    let request = "GET /metrics HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
+    let request = "GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     let served = process.exchange_with("serving HTTP address=", request);
     let deploy = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy");
     let read = ["prometheus/synod.rules.yml", "grafana/synod.json"]

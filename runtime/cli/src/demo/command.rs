@@ -15,9 +15,7 @@ use crate::duration::seconds;
 use crate::ends::stop_requests;
 use crate::failure::Failure;
 use crate::output::Form;
-use crate::processes::{
-    CLUSTER, Children, Place, Root, consecutive_http, last_words, prepare, quic_ports, restrict_hosts,
-};
+use crate::processes::{CLUSTER, Children, Place, Root, consecutive_http, last_words, prepare, quic_ports};
 
 const TICK: Duration = Duration::from_secs(1);
 /// Until the cluster is ready there is more to see.
@@ -57,7 +55,6 @@ impl DemoCommand {
         let quic = quic_ports(root.path(), self.nodes)?;
         let places = Place::all(root.path(), &http, &quic);
         prepare(root.path(), &places)?;
-        restrict_hosts(&places)?;
         let binary = std::env::current_exe()
             .map_err(|error| Failure::new(format!("cannot find the path of this program: {error}")))?;
         let children = Children::start(&places, GRACE, |place| {

@@ -49,6 +49,9 @@ pub(crate) fn admit(
     let near = request.peer_addr().is_some_and(|peer| is_local(peer.ip(), reached));
     match access {
         BackupAccess::Anybody => Ok(()),
+        BackupAccess::Loopback if origin::is_forwarded(request) => Err(Fault::Forbidden(format!(
+            "this node {does} from its own machine only, and a proxy has passed this request on ({key})"
+        ))),
         BackupAccess::Loopback if near => origin::check_host(request, &config.names),
         BackupAccess::Loopback => {
             Err(Fault::Forbidden(format!("this node {does} from its own machine only ({key})")))

@@ -6,6 +6,7 @@
 use std::net::IpAddr;
 
 use actix_web::HttpRequest;
+use actix_web::http::Version;
 use actix_web::http::header::{HOST, ORIGIN};
 use actix_web::http::uri::Authority;
 
@@ -39,6 +40,19 @@ pub(crate) fn check_host(request: &HttpRequest, names: &[String]) -> Result<(), 
     }
     let words = "this node does not know itself as {host}: ask its address or localhost, or name it in http.hosts or http.peers";
     Err(Fault::Forbidden(words.replace("{host}", host)))
+}
+
+/// Whether a proxy has passed the request on. By default nginx adds no header, but it sends a `Host` with HTTP/1.0.
+pub(crate) fn is_forwarded(request: &HttpRequest) -> bool {
+    let headers = request.headers();
+    let is_of_nginx = request.version() < Version::HTTP_11 && headers.contains_key(HOST);
+    is_of_nginx || headers.keys().any(|name| is_proxy_header(name.as_str()))
+}
+
+/// Whether a header with this name in lower case shows that a proxy has passed the request on.
+#[must_use]
+pub fn is_proxy_header(name: &str) -> bool {
+    matches!(name, "forwarded" | "via" | "x-real-ip") || name.starts_with("x-forwarded-")
 }
 
 /// The host that is asked, with its port where one was written. Not what a proxy, or a page, says of it in other headers.

@@ -125,7 +125,6 @@ impl Gateway {
             Some(tokens) => Authenticator::start(tokens, authenticator::POLL_INTERVAL)?,
             None => Authenticator::default(),
         };
-        let is_open = config.tokens.is_none();
         if let Some(node) = service.node() {
             authenticator.report_to(&node);
         }
@@ -148,9 +147,6 @@ impl Gateway {
         let handle = server.handle();
         begin(&mut server).await.map_err(|reason| GatewayError::Serve { address, reason })?;
         tracing::info!(%address, "serving HTTP");
-        if is_open && !address.ip().is_loopback() {
-            tracing::warn!(%address, "whoever reaches this address reads and writes every map: http.tokens says who may");
-        }
         Ok(Self { address, stop, handle, server: Some(rt::spawn(server)) })
     }
 

@@ -784,7 +784,7 @@ async fn no_web_page_of_another_site_writes_or_uses_what_is_for_the_nodes_own_ma
         assert_eq!(refused.status, StatusCode::FORBIDDEN, "{method} {path}");
         assert!(refused.json()["error"].as_str().unwrap().contains("evil.example"));
     }
-    for (method, path) in &private {
+    for (method, path) in private.iter().chain(&data) {
         for head in [&rebound[..], &rebound[..1]] {
             assert_eq!(node.ask(asked(method, path, head)).await.status, StatusCode::FORBIDDEN, "{path}");
         }
@@ -792,7 +792,20 @@ async fn no_web_page_of_another_site_writes_or_uses_what_is_for_the_nodes_own_ma
     for (method, path) in private[..3].iter().chain(&data) {
         assert!(node.ask(asked(method, path, &own)).await.status.is_success(), "{method} {path}");
     }
-    // Proxies and clients call a node as they like, and whatever may be read by all may be read.
-    assert!(node.ask(asked(&Method::PUT, "/kv/a", &rebound[..1])).await.status.is_success());
+    for header in
+        [("X-Forwarded-For", "192.0.2.1"), ("Forwarded", "for=a"), ("Via", "1.1 a"), ("X-Real-IP", "a")]
+    {
+        for (method, path) in &private {
+            assert_eq!(
+                node.ask(asked(method, path, &[header])).await.status,
+                StatusCode::FORBIDDEN,
+                "{path}"
+            );
+        }
+        assert!(node.ask(asked(&Method::PUT, "/kv/a", &[header])).await.status.is_success());
+    }
+    let of_nginx = asked(&Method::GET, "/backup", &own[..1]).version(actix_web::http::Version::HTTP_10);
+    assert_eq!(node.ask(of_nginx).await.status, StatusCode::FORBIDDEN);
+    // A browser keeps the answer from a page of another origin.
     assert!(node.ask(asked(&Method::GET, "/kv/a", &foreign)).await.status.is_success());
 }

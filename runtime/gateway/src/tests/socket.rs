@@ -25,7 +25,7 @@ struct Reader {
 impl Reader {
     async fn ask(gateway: &Gateway, head: &str) -> Self {
         let mut stream = TcpStream::connect(gateway.address()).await.unwrap();
-        stream.write_all(format!("{head}\r\nHost: node\r\n\r\n").as_bytes()).await.unwrap();
+        stream.write_all(format!("{head}\r\nHost: localhost\r\n\r\n").as_bytes()).await.unwrap();
         Self { stream: BufReader::new(stream) }
     }
 
@@ -153,7 +153,7 @@ async fn idle_connections_make_room_for_a_probe_and_a_watch_stays() {
     let mut idle = Vec::new();
     // Without evictions, these hold their places for longer than the probe waits.
     for (count, sent) in
-        [(60, ""), (8, "GET /hea"), (8, "GET /healthz HTTP/1.1\r\nHost: node\r\n\r\nGET /hea")]
+        [(60, ""), (8, "GET /hea"), (8, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\nGET /hea")]
     {
         for _ in 0..count {
             let mut stream = TcpStream::connect(gateway.address()).await.unwrap();
@@ -387,7 +387,7 @@ async fn a_client_that_sends_too_much_hears_so() {
         let stream = TcpStream::connect(gateway.address()).await.unwrap();
         let (read, mut write) = stream.into_split();
         let send = async {
-            let request = format!("PUT /kv/a HTTP/1.1\r\nHost: node\r\n{head}\r\n\r\n");
+            let request = format!("PUT /kv/a HTTP/1.1\r\nHost: localhost\r\n{head}\r\n\r\n");
             write.write_all(request.as_bytes()).await.unwrap();
             let chunk = [b"100000\r\n".to_vec(), vec![b'x'; 0x10_0000], b"\r\n".to_vec()].concat();
             for _ in 0..8 {

@@ -6,6 +6,7 @@ use hyper::header::HOST;
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
 use hyper::{HeaderMap, Version};
+use synod_gateway::is_proxy_header;
 
 /// An extension of a request that came over loopback and through no proxy.
 #[derive(Clone, Copy, Debug)]
@@ -14,13 +15,10 @@ pub(crate) struct DirectRequest;
 impl DirectRequest {
     /// Give it the headers as they arrived. By default nginx adds none, but it speaks HTTP/1.0.
     pub(crate) fn of(listener: IpAddr, peer: IpAddr, version: Version, headers: &HeaderMap) -> Option<Self> {
-        let is_of_proxy = |name: &str| {
-            matches!(name, "forwarded" | "via" | "x-real-ip") || name.starts_with("x-forwarded-")
-        };
         let is_direct = is_loopback(listener)
             && is_loopback(peer)
             && version >= Version::HTTP_11
-            && !headers.keys().any(|name| is_of_proxy(name.as_str()));
+            && !headers.keys().any(|name| is_proxy_header(name.as_str()));
         is_direct.then_some(Self)
     }
 }

@@ -66,8 +66,7 @@ pub(crate) async fn connect(
 }
 
 async fn operate(address: SocketAddr, request: &str, body: &str) -> String {
-    let request =
-        format!("{request} HTTP/1.0\r\nhost: {address}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    let request = format!("{request} HTTP/1.0\r\ncontent-length: {}\r\n\r\n{body}", body.len());
     Wire::connect(address, &request).await.rest().await
 }
 

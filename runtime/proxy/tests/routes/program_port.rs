@@ -145,21 +145,6 @@ async fn a_trial_cookie_and_the_files_are_the_same_at_both_ports_of_all_nodes() 
     }
 }
 
-#[tokio::test]
-async fn an_http_api_that_admits_everybody_is_a_problem_of_a_ready_node() {
-    for is_meant in [false, true] {
-        let (root, ports) = (tempfile::tempdir().unwrap(), Ports::reserve());
-        let word = format!("http.allow_everybody={is_meant}");
-        let settings = ["listen.http=0.0.0.0:0", "http.allow_clear_text=true", &word];
-        let node = start(&places(root.path(), &ports)[0], &settings).await;
-        for probe in ["GET /readyz", "GET /servingz"] {
-            eventually(probe, async || request(node.operator, probe, &[LOCAL], "").await.status == 200).await;
-        }
-        let status = request(node.operator, "GET /status", &[LOCAL], "").await.json;
-        assert_eq!(status["problems"].to_string().contains("admits everybody"), !is_meant, "{status}");
-    }
-}
-
 async fn serves_the_files(port: SocketAddr) {
     let get =
         async |name: &str, headers: &[&str]| request(port, &format!("GET /page/{name}"), headers, "").await;

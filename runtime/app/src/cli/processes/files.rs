@@ -19,7 +19,6 @@ struct SavedPorts {
 }
 
 const PORTS_FILE: &str = "demo.toml";
-pub(crate) const LOCAL_HOSTS: &str = "[http]\nhosts = [\"localhost\"]\n";
 const DAYS: u32 = 3650;
 
 /// The QUIC ports of the demo in `root`: those of the last start, or fresh ones.
@@ -78,18 +77,6 @@ pub fn prepare_by(
         write(&place.config(), &place.text(places, |peer| way(place, peer)))?;
     }
     issue(&authority, CLIENT, Role::Client, &root.join(CLIENT))
-}
-
-/// Adds `http.hosts` to prepared files. Their nodes need no token, so a web page on this machine could otherwise use them.
-///
-/// # Errors
-/// Names the file.
-pub fn restrict_hosts(places: &[Place]) -> Result<(), Failure> {
-    for path in places.iter().map(Place::config) {
-        let text = fs::read_to_string(&path).map_err(|error| Failure::at(&path, "read it", error))?;
-        write(&path, &format!("{text}\n{LOCAL_HOSTS}"))?;
-    }
-    Ok(())
 }
 
 /// Issues a credential unless the directory holds it.

@@ -7,8 +7,7 @@ mod ports;
 mod root;
 
 pub use child::Children;
-pub(crate) use files::LOCAL_HOSTS;
-pub use files::{client_identity, last_words, prepare, prepare_by, quic_ports, restrict_hosts};
+pub use files::{client_identity, last_words, prepare, prepare_by, quic_ports};
 pub(crate) use layout::quoted;
 pub use layout::{CLIENT, CLUSTER, Place};
 pub use ports::{choose_http, choose_quic, consecutive_http};
