@@ -19,7 +19,7 @@ use synod::services::registers::{RegisterCause, RegisterError};
 use synod::services::replicated::ReplicaCause;
 
 use crate::backend::service::Unchanged;
-use crate::routing::request_outcome::error_response;
+use crate::request_outcome::error_response;
 
 /// Why a request has no ordinary answer.
 #[derive(Debug, thiserror::Error)]

@@ -25,6 +25,7 @@ mod fault;
 mod overload;
 mod redis;
 mod request;
+mod request_outcome;
 mod routes;
 mod routing;
 mod server;
@@ -81,7 +82,7 @@ pub use routes::shards::{Shard, Shards};
 #[doc(hidden)]
 pub use routes::workflows::shown as workflow_status_json;
 #[doc(hidden)]
-pub use routing::request_outcome::with_true_outcome;
+pub use request_outcome::with_true_outcome;
 pub use routing::{HttpError, HttpResult, Right, Route, RouteRequest};
 #[doc(hidden)]
 pub use server::connection_limit::ConnectionLimit;

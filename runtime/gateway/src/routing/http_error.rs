@@ -11,7 +11,7 @@ use synod::services::kv::KvError;
 use synod::services::rows::RowsError;
 
 use crate::fault::Fault;
-use crate::routing::request_outcome::{add_retry_after, error_response};
+use crate::request_outcome::{add_retry_after, error_response};
 
 /// The result of a handler.
 pub type HttpResult<T> = Result<T, HttpError>;

@@ -2,7 +2,6 @@
 
 mod http_error;
 mod long_poll;
-pub(crate) mod request_outcome;
 mod right;
 mod route;
 mod route_request;

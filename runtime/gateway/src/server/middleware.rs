@@ -18,7 +18,7 @@ use synod::telemetry::TraceSpan;
 use crate::auth::authenticator::Caller;
 use crate::auth::origin::check_host;
 use crate::fault::Fault;
-use crate::routing::request_outcome::with_true_outcome;
+use crate::request_outcome::with_true_outcome;
 use crate::server::connections::OpenRequest;
 use crate::server::request_span::{end_request_span, request_span};
 use crate::state::gateway_state::GatewayState;
