@@ -23,6 +23,9 @@ def synod(box: Sandbox, program: str, origin: int, threads: int) -> Server:
         [[route]]
         name = "all"
         path = "/{{*rest}}"
+        methods = ["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE"]
+        auth = "none"
+        rate_limit = false
         to = {{ addresses = ["{HOST}:{origin}"] }}
     """)
     box.start_node("node", program, "node")

@@ -38,6 +38,8 @@ class Cluster:
         settings = [tomllib.loads(file.read_text()) for file in files]
         self.quic = [port_of(it["listen"]["quic"]) for it in settings]
         self.http = [port_of(it["listen"]["http"]) for it in settings]
+        # Says whether the node at this HTTP port has started.
+        self.has_started: Callable[[int], bool] = is_ready
         # The program's own routes, or the gateway.
         self.public = [port_of(it["listen"].get("app") or it["proxy"]["listen"]) for it in settings]
 
@@ -49,7 +51,7 @@ class Cluster:
         for name in self.names:
             self.box.start_node(name, self.program, *arguments, **env)
         for port in self.http:
-            self.box.until(f"a ready node at port {port}", lambda: request(port, "GET", "/readyz")[0] == 200)
+            self.box.until(f"a ready node at port {port}", lambda: self.has_started(port))
         yield
         self.box.kill(*self.names)
 
@@ -57,6 +59,10 @@ class Cluster:
         for directory in self.box.folder.glob(f"{self.folder}/data-*"):
             shutil.rmtree(directory)
         self.box.run([self.program, "restore", self.backup, *options, *(f"--config={name}.toml" for name in self.names)])
+
+
+def is_ready(port: int) -> bool:
+    return request(port, "GET", "/readyz")[0] == 200
 
 
 def port_of(address: str) -> int:

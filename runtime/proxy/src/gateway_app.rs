@@ -3,7 +3,7 @@
 use synod_app::App;
 
 use crate::feature::Proxy;
-use crate::routing::service::set_default_routes;
+use crate::routing::service::start_default_routes;
 
 /// Gives [`App`] the method [`gateway`](GatewayApp::gateway).
 pub trait GatewayApp {
@@ -20,7 +20,7 @@ impl GatewayApp for App {
             if node.service::<Proxy>().is_none() {
                 tracing::warn!("proxy.listen is not set, so this node does not serve the gateway's routes");
             }
-            Ok(set_default_routes(&node, routes)?)
+            start_default_routes(&node, routes).await
         })
     }
 }

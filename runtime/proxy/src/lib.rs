@@ -10,8 +10,6 @@
 //!
 //! /// In force until `synod proxy apply` stores other routes.
 //! const ROUTES: &str = r#"
-//!     strict = true
-//!
 //!     [[route]]
 //!     name = "stock"
 //!     methods = ["GET"]

@@ -16,7 +16,6 @@ use synod_proxy::GatewayApp;
 use synod_testkit::{Ports, TIMEOUT, http, until};
 
 const ROUTES: &str = r#"
-    strict = true
 
     [[route]]
     name = "weigh"

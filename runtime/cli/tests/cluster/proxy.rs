@@ -14,8 +14,8 @@ fn routes_are_checked_applied_explained_and_rolled_back() {
     let routes = |path| {
         format!(
             "[[route]]\r\nname = 'carts'\r\npath = '/carts/{{id}}'\r\nmethods = ['POST']\r\nto.service = 'carts'\r\n\
-             [[route]]\r\nname = 'ops'\r\npath = '{path}'\r\nrewrite = '/{{x}}'\r\naccess_log = true\r\n\
-             to.addresses = ['{}']\r\n[defaults]\r\nmax_body_bytes = 9\r\naccess_log = true\r\n",
+             [[route]]\r\nname = 'ops'\r\npath = '{path}'\r\nrewrite = '/{{x}}'\r\nmethods = ['GET']\r\naccess_log = true\r\n\
+             to.addresses = ['{}']\r\n[defaults]\r\nauth = 'none'\r\nrate_limit = false\r\nmax_body_bytes = 9\r\naccess_log = true\r\n",
             cluster.address(1)
         )
     };

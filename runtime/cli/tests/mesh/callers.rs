@@ -83,7 +83,7 @@ fn no_spelling_reaches_a_forbidden_path_or_forges_the_caller() {
 
     site.write(
         "routes.toml",
-        "[[route]]\nname = 'all'\npath = '/{*rest}'\nto = { service = 'stock', mesh = true }",
+        "[[route]]\nname = 'all'\npath = '/{*rest}'\nmethods = ['GET', 'POST']\nauth = 'none'\nto = { service = 'stock', mesh = true }",
     );
     site.check("upgrade finish", true, "");
     site.check("proxy apply routes.toml", true, "released");

@@ -33,7 +33,9 @@ use crate::config::store::DocumentStore;
 /// How long a call waits until this node has read the documents.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(super) type WriteCheck = Arc<dyn Fn(&Document) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
+/// Gives the document to store, or the reason of a refusal.
+pub(super) type WriteCheck =
+    Arc<dyn Fn(&Document) -> BoxFuture<'static, Result<Document, String>> + Send + Sync>;
 
 /// The configuration centre as one node sees it. Clones are the same.
 ///
@@ -125,10 +127,11 @@ impl ConfigCentre {
         name: &str,
         check: impl Fn(&Document) -> Result<(), String> + Send + Sync + 'static,
     ) {
-        self.await_check_of_writes(name, Arc::new(move |document| Box::pin(ready(check(document)))));
+        let unchanged = move |document: &Document| check(document).map(|()| document.clone());
+        self.await_check_of_writes(name, Arc::new(move |document| Box::pin(ready(unchanged(document)))));
     }
 
-    /// The same for a check that asks other nodes.
+    /// As [`ConfigCentre::check_writes`], for a check that asks other nodes, or completes the text that is stored.
     #[doc(hidden)]
     pub fn await_check_of_writes(&self, name: &str, check: WriteCheck) {
         self.checks.lock().insert(name.to_owned(), check);

@@ -90,11 +90,7 @@ impl ConfigCentre {
         options: WriteOptions,
     ) -> Result<WriteReceipt, DocumentError> {
         let WriteOptions { author, comment, if_version, rule } = options;
-        if name.starts_with("synod-") {
-            // The check of such a document may ask for it.
-            upgrade::learn(&self.cluster).await;
-        }
-        self.check(name, &document, &comment).await?;
+        let document = self.check(name, document, &comment).await?;
         let rule = match rule {
             Some(rule) => Some(self.resolve(name, rule).await?),
             None => None,
@@ -129,6 +125,12 @@ impl ConfigCentre {
         let none = || DocumentError::NotFound(format!("the history of {name} has no earlier release"));
         let to = to.or(state.previous_release().map(|info| info.number)).ok_or_else(none)?;
         let document = self.version(name, Some(to)).await?.document;
+        // Each text of this release has passed the check, so one that the check changes could change its meaning too.
+        if self.check(name, document.clone(), &options.comment).await? != document {
+            return Err(DocumentError::Invalid(format!(
+                "version {to} was written for the rules of an earlier release: review its text, and store it as a new version"
+            )));
+        }
         if options.comment.is_empty() {
             options.comment = format!("rollback to version {to}");
         }
@@ -231,7 +233,12 @@ impl ConfigCentre {
         Ok(())
     }
 
-    async fn check(&self, name: &str, document: &Document, comment: &str) -> Result<(), DocumentError> {
+    /// Gives the document to store.
+    async fn check(&self, name: &str, document: Document, comment: &str) -> Result<Document, DocumentError> {
+        if name.starts_with(RESERVED_PREFIX) {
+            // The check of such a document may ask for it.
+            upgrade::learn(&self.cluster).await;
+        }
         check_name(name)?;
         document.check()?;
         if comment.len() > COMMENT_BYTES_MAX || comment.contains(char::is_control) {
@@ -242,11 +249,11 @@ impl ConfigCentre {
         }
         let check = self.checks.lock().get(name).cloned();
         match check {
-            Some(check) => check(document).await.map_err(|reason| DocumentError::Invalid(one_line(&reason))),
+            Some(check) => check(&document).await.map_err(|reason| DocumentError::Invalid(one_line(&reason))),
             None if name.starts_with(RESERVED_PREFIX) => Err(DocumentError::Invalid(format!(
                 "names that begin with {RESERVED_PREFIX} belong to features, and this node runs none that reads {name}"
             ))),
-            None => Ok(()),
+            None => Ok(document),
         }
     }
 

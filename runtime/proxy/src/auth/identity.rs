@@ -109,9 +109,11 @@ impl ClientIdentity {
                 let principal = self.principal.clone();
                 Cutoff::new(async move {
                     loop {
-                        sleep(POLL_INTERVAL).await;
                         let error = match client_of_token(&token, &method, &route, &tokens) {
-                            Ok(name) if name == principal.subject() => continue,
+                            Ok(name) if name == principal.subject() => {
+                                sleep(POLL_INTERVAL).await;
+                                continue;
+                            }
                             Ok(_) => invalid_token("it now belongs to another client"),
                             Err(error) => error,
                         };
@@ -122,8 +124,11 @@ impl ClientIdentity {
             TokenSource::Issuer(issuer, key) => {
                 let (left, issuer, key) = (issuer.time_left(&self.claims), issuer.clone(), *key);
                 let end = timeout(left, async move { issuer.withdrawn(key).await });
-                Cutoff::new(async {
-                    let reason = end.await.map_or("it has expired", |()| "its issuer has withdrawn its key");
+                Cutoff::new(async move {
+                    // Even a timer of zero waits for the next tick, and a stream that begins late would send data until then.
+                    let is_withdrawn = !left.is_zero() && end.await.is_ok();
+                    let reason =
+                        if is_withdrawn { "its issuer has withdrawn its key" } else { "it has expired" };
                     invalid_token(reason).with_outcome(Outcome::Unknown)
                 })
             }

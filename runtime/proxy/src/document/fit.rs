@@ -113,12 +113,10 @@ impl ProxyRoute {
 
     fn check_entity(&self, target: &EntityTarget, kind: &Value) -> Result<(), String> {
         let (CallSignature { call, body, .. }, id) = (target.signature(kind)?, &target.message.id);
-        let (listed, scope) = (&self.matcher.methods, target.workflow.as_ref().map(|it| it.scope));
-        let methods = if listed.is_empty() { &[Method::POST][..] } else { listed };
+        let (methods, scope) = (&self.matcher.methods, target.workflow.as_ref().map(|it| it.scope));
         let sends =
             methods.iter().any(|it| matches!(target.action(it), EntityAction::Ask | EntityAction::Start));
-        let lacks_body =
-            self.is_strict && sends && methods.iter().all(|it| matches!(*it, Method::GET | Method::HEAD));
+        let lacks_body = sends && methods.iter().all(|it| matches!(*it, Method::GET | Method::HEAD));
         self.check_reads(id, call, "&Live<Self>")?;
         Err(match (scope, body["required"][0].as_str()) {
             _ if sends && call["takes_caller"] == true && matches!(self.authentication, Authentication::None) => {
@@ -138,7 +136,7 @@ impl ProxyRoute {
     }
 
     fn check_reads(&self, id: &str, call: &Value, receiver: &str) -> Result<(), String> {
-        if self.is_strict && call["may_write"] == true && self.matcher.methods.iter().any(Method::is_safe) {
+        if call["may_write"] == true && self.matcher.methods.iter().any(Method::is_safe) {
             let mend = format!("write [\"POST\"], or let the method take {receiver}");
             return Err(format!("methods: {id} may write, and GET only reads: {mend}"));
         }

@@ -19,7 +19,7 @@ const METHODS: &str = "GET HEAD POST PUT DELETE OPTIONS TRACE PATCH QUERY PURGE 
 const UNANNOUNCED: [&str; 6] =
     ["accept", "accept-language", "content-language", "content-type", "cookie", "range"];
 
-/// An empty list sets no condition.
+/// Empty `hosts` and `headers` set no condition.
 #[derive(Debug)]
 pub(crate) struct Matcher {
     pub(crate) path: PathPattern,
@@ -80,7 +80,7 @@ impl Matcher {
                 return Err(Mismatch::Header(name));
             }
         }
-        if !self.methods.is_empty() && !self.methods.contains(request.method) {
+        if !self.methods.contains(request.method) {
             return Err(Mismatch::Method);
         }
         Ok(())
@@ -94,15 +94,14 @@ impl Matcher {
     /// Whether it matches every request that `other` matches.
     pub(super) fn covers(&self, other: &Self) -> bool {
         let has_hosts = !other.hosts.is_empty() && other.hosts.iter().all(|host| self.has_host(host));
-        let has_methods =
-            !other.methods.is_empty() && other.methods.iter().all(|it| self.methods.contains(it));
+        let has_methods = other.methods.iter().all(|it| self.methods.contains(it));
         let is_implied = |(name, value): &(HeaderName, Option<HeaderValue>)| {
             other.headers.iter().any(|theirs| theirs.0 == name && (value.is_none() || theirs.1 == *value))
         };
         self.path.covers(&other.path)
             && (self.scheme.is_none() || self.scheme == other.scheme)
             && (self.hosts.is_empty() || has_hosts)
-            && (self.methods.is_empty() || has_methods)
+            && has_methods
             && self.headers.iter().all(is_implied)
     }
 
@@ -147,10 +146,7 @@ pub(super) fn host_of(headers: &HeaderMap) -> &str {
 fn list<T>(items: &Key<Vec<Text>>, parse: fn(&str) -> Result<T, String>) -> Checked<Vec<T>> {
     let Some(items) = items else { return Ok(Vec::new()) };
     if items.get_ref().is_empty() {
-        return Err(Mistake::at(
-            items,
-            "an empty list matches nothing: leave the key out to match everything",
-        ));
+        return Err(Mistake::at(items, "an empty list matches nothing: name at least one value"));
     }
     items.get_ref().iter().map(|item| read(item, |item| parse(item))).collect()
 }

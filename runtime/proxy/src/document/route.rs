@@ -19,7 +19,6 @@ use crate::document::matcher::Matcher;
 use crate::document::mesh_names::MESH_TAG;
 use crate::document::separators::SeparatedValue;
 use crate::document::sticky::StickyCookie;
-use crate::document::strict;
 use crate::document::syntax::{
     BreakerSyntax, DocumentSyntax, Key, RateLimitSyntax, RouteSyntax, TargetSyntax,
 };
@@ -34,18 +33,18 @@ const TARGETS_MAX: usize = 16;
 const RETRIES_MAX: u32 = 10;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 const DEFAULT_MAX_CONCURRENT: u32 = 10_000;
+const AUTH_ADVICE: &str = "`auth`: write auth = \"login\", or \"none\" to admit everybody";
+const METHODS_ADVICE: &str = "`methods`: write methods = [\"GET\"] to read, or [\"POST\"]";
 
 #[derive(Debug)]
 pub(crate) struct ProxyRoute {
     pub(crate) name: String,
-    /// Its document has `strict = true`.
-    pub(crate) is_strict: bool,
     pub(crate) matcher: Matcher,
     pub(crate) authentication: Authentication,
     pub(crate) access: AccessRules,
     /// The separators that any route to its kinds has beside a value that its own ids use.
     pub(super) separated: Vec<SeparatedValue>,
-    pub(crate) ends_with_token: bool,
+    pub(crate) token_end: TokenEnd,
     pub(crate) body_bytes_max: Option<u64>,
     pub(crate) sticky: Option<StickyCookie>,
     pub(crate) rate_limit: Option<RateLimit>,
@@ -86,6 +85,17 @@ pub(crate) struct RateLimit {
     pub(crate) description: String,
 }
 
+/// Which open requests of a route end with their token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TokenEnd {
+    /// Event streams, WebSockets and gRPC streams. The default.
+    Streams,
+    /// With `end_with_token = true`, and on a route of live reads.
+    AllRequests,
+    /// With `end_with_token = false`.
+    NoRequest,
+}
+
 pub(super) type Issuers = BTreeMap<String, Arc<JwtIssuer>>;
 
 impl ProxyRoute {
@@ -97,12 +107,11 @@ impl ProxyRoute {
         let route = &written.get_ref().clone().or(document.defaults.clone());
         let missing = |key| Mistake::at(written, format_args!("this route lacks the key `{key}`"));
         let name = read(route.name.as_ref().ok_or_else(|| missing("name"))?, |name| route_name(name))?;
-        strict::check_keys(document, route, &name).map_err(|reason| Mistake::at(written, reason))?;
+        let lacks = |key| Mistake::at(written, format_args!("the route {name} lacks the key {key}"));
+        let auth = route.auth.as_ref().ok_or_else(|| lacks(AUTH_ADVICE))?;
+        route.methods.as_ref().ok_or_else(|| lacks(METHODS_ADVICE))?;
         let matcher = Matcher::read(route, route.path.as_ref().ok_or_else(|| missing("path"))?)?;
-        let authentication = match &route.auth {
-            Some(auth) => read(auth, |auth| authentication(auth, issuers))?,
-            None => Authentication::None,
-        };
+        let authentication = read(auth, |auth| authentication(auth, issuers))?;
         let scope = TemplateScope {
             path: &matcher.path,
             has_client: !matches!(authentication, Authentication::None),
@@ -122,18 +131,15 @@ impl ProxyRoute {
         let sticky = route.sticky.as_ref().and_then(|it| it.get_ref().0.as_ref()).filter(|_| has_http);
         let rewrite = route.rewrite.as_ref().map(|it| read(it, |it| Template::parse_path(it, scope)));
         let max_concurrent = route.max_concurrent.as_ref().map_or(DEFAULT_MAX_CONCURRENT, |it| *it.get_ref());
+        let mut access = AccessRules::read(route, scope)?;
+        access.inherit(&document.defaults, scope)?;
         let checked = Self {
-            is_strict: document.is_strict(),
-            access: strict::access(document, route, scope)?,
-            ends_with_token: ends.is_some()
-                || targets
-                    .iter()
-                    .any(|it| it.target.is_live() || matches!(it.target, RouteTarget::LiveReads)),
+            access,
+            token_end: token_end(route, &targets),
             body_bytes_max: route.max_body_bytes.filter(|bytes| *bytes > 0),
             sticky: sticky.map(|it| StickyCookie::read(it, &name, cors.as_ref())).transpose()?,
             rate_limit: limit.map(|limit| rate_limit(limit, scope)).transpose()?,
-            shared_concurrency: strict::has_limits(document, route, targets.iter().map(|it| &it.target))
-                .then_some(max_concurrent as usize),
+            shared_concurrency: has_limits(route, &targets).then_some(max_concurrent as usize),
             cors,
             separated: Vec::new(),
             rewrite: rewrite.transpose()?,
@@ -162,10 +168,6 @@ impl ProxyRoute {
 
     /// `own` is without the defaults.
     fn check_cookies(&self, own: &RouteSyntax) -> Result<(), &'static str> {
-        let is_message =
-            |it: &WeightedTarget| matches!(it.target, RouteTarget::Actor(_) | RouteTarget::Entity(_));
-        let has_login = matches!(self.authentication, Authentication::Login);
-        let has_cookie = self.authentication.cookie().is_some() || has_login;
         match (&self.sticky, self.authentication.cookie()) {
             (None, _) if own.sticky.as_ref().is_some_and(|it| it.get_ref().0.is_some()) => {
                 Err("sticky applies only to an HTTP target")
@@ -174,9 +176,6 @@ impl ProxyRoute {
             (Some(sticky), Some(token)) if sticky.name == token.name => {
                 Err("the sticky cookie would replace the token: give it another name")
             }
-            _ if has_cookie && self.matcher.methods.is_empty() && self.targets.iter().any(is_message) => Err(
-                "a link on another site could send this message with the cookie: set methods, with GET only if it reads",
-            ),
             _ => Ok(()),
         }
     }
@@ -208,6 +207,24 @@ impl ProxyRoute {
         };
         self.targets.iter().position(holds_point).expect("the point is below the total weight")
     }
+}
+
+fn token_end(route: &RouteSyntax, targets: &[WeightedTarget]) -> TokenEnd {
+    let is_live = |it: &WeightedTarget| it.target.is_live() || matches!(it.target, RouteTarget::LiveReads);
+    if targets.iter().any(is_live) {
+        return TokenEnd::AllRequests;
+    }
+    match route.end_with_token.as_ref().map(Spanned::get_ref) {
+        None => TokenEnd::Streams,
+        Some(true) => TokenEnd::AllRequests,
+        Some(false) => TokenEnd::NoRequest,
+    }
+}
+
+/// Whether the default limits apply. A file or a fixed answer costs no more than its refusal.
+fn has_limits(route: &RouteSyntax, targets: &[WeightedTarget]) -> bool {
+    route.rate_limit.as_ref().is_none_or(|it| it.get_ref().0.is_some())
+        && targets.iter().any(|it| !matches!(it.target, RouteTarget::File(_) | RouteTarget::Answer(_)))
 }
 
 fn route_name(name: &str) -> Result<String, String> {

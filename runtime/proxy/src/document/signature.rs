@@ -45,23 +45,9 @@ impl RouteTarget {
         Some(kind)
     }
 
-    /// The methods for which it is meant. None for a target without types.
-    pub(crate) fn usual_methods(&self) -> &'static [Method] {
-        match self {
-            Self::Entity(entity) if entity.action(&Method::PUT) == EntityAction::Start => {
-                &[Method::GET, Method::PUT, Method::DELETE]
-            }
-            Self::Index(_) | Self::LiveReads | Self::Entity(EntityTarget { live: Some(_), .. }) => {
-                &[Method::GET]
-            }
-            Self::Entity(_) => &[Method::POST],
-            Self::Http(_)
-            | Self::Actor(_)
-            | Self::Answer(_)
-            | Self::File(_)
-            | Self::SignIn
-            | Self::OpenApi(_) => &[],
-        }
+    /// Whether the OpenAPI document describes it.
+    pub(crate) const fn has_types(&self) -> bool {
+        matches!(self, Self::Entity(_) | Self::Index(_) | Self::LiveReads)
     }
 
     /// The templates that choose which data a request reaches.

@@ -15,7 +15,8 @@ pub(super) type Key<T> = Option<Spanned<T>>;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct DocumentSyntax {
-    pub(super) strict: Option<bool>,
+    /// Changes no rule. It says that the text was written for the present rules.
+    pub(super) strict: Key<bool>,
     pub(super) defaults: RouteSyntax,
     pub(super) route: Vec<Spanned<RouteSyntax>>,
     pub(super) jwt: BTreeMap<String, Spanned<JwtSyntax>>,
@@ -161,6 +162,12 @@ pub(super) struct JwtSyntax {
     pub(super) leeway: Option<Period>,
     pub(super) cookie: Key<String>,
     pub(super) cookie_origins: Key<Vec<Text>>,
+}
+
+impl DocumentSyntax {
+    pub(super) fn is_marked(&self) -> bool {
+        self.strict.as_ref().is_some_and(|it| *it.get_ref())
+    }
 }
 
 impl RouteSyntax {

@@ -4,18 +4,17 @@ use std::fmt;
 use std::sync::Arc;
 
 use hyper::Method;
-use serde::{Deserialize, Deserializer};
 use synod_discovery::config::{Document, DocumentFormat};
 
 use crate::auth::identity::Authentication;
 use crate::document::error::{Checked, Mistake, RoutesError, absent};
 use crate::document::header_edits::IdentityHeaders;
 use crate::document::issuer::issuer;
+use crate::document::live_keys::LiveMode;
 use crate::document::matcher::{Candidate, Mismatch};
-use crate::document::new_keys::{first_level_4_key, first_new_key, first_newest_key, uses_caller};
 use crate::document::route::{Issuers, ProxyRoute};
 use crate::document::syntax::{DocumentSyntax, RouteSyntax};
-use crate::document::target::RouteTarget;
+use crate::document::target::{EntityTarget, RouteTarget};
 use crate::login::jwt::JwtIssuer;
 
 /// The name of the routes in the configuration centre.
@@ -34,14 +33,6 @@ pub struct RouteTable {
     /// A route needs the node's section `[login]`.
     pub(crate) uses_login: bool,
     pub(crate) issuers: Vec<Arc<JwtIssuer>>,
-    /// A key of the document that version 0.2.0 cannot read.
-    pub(crate) new_key: Option<&'static str>,
-    /// One that version 0.2.1 cannot read.
-    pub(crate) newest_key: Option<&'static str>,
-    /// One that version 0.3.0 cannot read.
-    pub(crate) level_4_key: Option<&'static str>,
-    /// The reasons for which a strict document would be refused, and that need no program.
-    pub(crate) mismatches: Vec<String>,
     pub(super) syntax: Box<DocumentSyntax>,
 }
 
@@ -63,6 +54,21 @@ impl RouteTable {
     /// The names of the routes, in their order.
     pub fn names(&self) -> impl ExactSizeIterator<Item = &str> {
         self.routes.iter().map(|route| route.name.as_str())
+    }
+
+    /// Whether the document has the line `strict = true`.
+    pub(crate) fn is_marked(&self) -> bool {
+        self.syntax.is_marked()
+    }
+
+    /// Whether a route has the key `tail`, which release 0.3.0 cannot read.
+    pub(crate) fn has_tail(&self) -> bool {
+        self.routes.iter().flat_map(|it| &it.targets).any(|it| {
+            matches!(
+                it.target,
+                RouteTarget::Entity(EntityTarget { live: Some(LiveMode::Follow { tail: Some(_) }), .. })
+            )
+        })
     }
 
     pub(crate) fn parse_text(text: &str) -> Result<Self, RoutesError> {
@@ -89,6 +95,11 @@ impl RouteTable {
     }
 
     pub(super) fn read(syntax: &DocumentSyntax) -> Checked<Self> {
+        let lax = syntax.strict.as_ref().filter(|it| !*it.get_ref());
+        absent(
+            lax,
+            "the rules of `strict = false` no longer exist: check the routes, and write `strict = true`",
+        )?;
         check_defaults(&syntax.defaults)?;
         if let Some(route) = syntax.route.get(ROUTES_MAX) {
             return Err(Mistake::at(route, format_args!("a document has at most {ROUTES_MAX} routes")));
@@ -99,7 +110,7 @@ impl RouteTable {
         }
         let issuers = syntax.jwt.iter().map(|(name, jwt)| Ok((name.clone(), Arc::new(issuer(name, jwt)?))));
         let issuers: Issuers = issuers.collect::<Checked<_>>()?;
-        let (mut routes, mut callees, mut mismatches) = (Vec::<ProxyRoute>::new(), Vec::new(), Vec::new());
+        let (mut routes, mut callees) = (Vec::<ProxyRoute>::new(), Vec::new());
         let has_caller =
             syntax.route.iter().any(|it| uses_caller(&it.get_ref().clone().or(syntax.defaults.clone())));
         for written in &syntax.route {
@@ -111,10 +122,7 @@ impl RouteTable {
                 "the path's {caller} would hide the verified caller: rename it",
             )?;
             check_place(&route, &routes).map_err(|reason| Mistake::at(written, reason))?;
-            match route.targets.iter().try_for_each(|to| route.check_users_differ(to, &routes)) {
-                Err(mistake) if route.is_strict => return Err(mistake),
-                checked => mismatches.extend(checked.err().map(|it| it.reason)),
-            }
+            route.targets.iter().try_for_each(|to| route.check_users_differ(to, &routes))?;
             let called = route.targets.iter().filter(|it| {
                 !matches!(
                     it.target,
@@ -139,10 +147,6 @@ impl RouteTable {
         Ok(Self {
             logs_unrouted: syntax.defaults.access_log == Some(true),
             issuers: issuers.into_values().collect(),
-            new_key: first_new_key(syntax),
-            newest_key: first_newest_key(syntax),
-            level_4_key: first_level_4_key(&routes),
-            mismatches,
             syntax: Box::new(syntax.clone()),
             ..Self::of(routes)
         })
@@ -160,10 +164,6 @@ impl RouteTable {
             routes,
             logs_unrouted: false,
             issuers: Vec::new(),
-            new_key: None,
-            newest_key: None,
-            level_4_key: None,
-            mismatches: Vec::new(),
             syntax: Box::default(),
         }
     }
@@ -172,14 +172,6 @@ impl RouteTable {
 impl Default for RouteTable {
     fn default() -> Self {
         Self::of(Vec::new())
-    }
-}
-
-/// For the configuration centre, which reads TOML. [`RouteTable::parse`] also names the line.
-impl<'de> Deserialize<'de> for RouteTable {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::read(&DocumentSyntax::deserialize(deserializer)?)
-            .map_err(|it| serde::de::Error::custom(it.reason))
     }
 }
 
@@ -195,6 +187,13 @@ fn check_defaults(defaults: &RouteSyntax) -> Checked<()> {
     absent(defaults.hosts.as_ref().or(defaults.methods.as_ref()), reason)?;
     absent(defaults.headers.as_ref(), reason)?;
     absent(defaults.to.as_ref(), reason)
+}
+
+/// Templates stand under many keys, so it searches the text of all.
+fn uses_caller(route: &RouteSyntax) -> bool {
+    let is_parameter = |path: &str| path.contains("{caller}") || path.contains("{*caller}");
+    format!("{route:?}").contains("{caller}")
+        && !route.path.as_ref().is_some_and(|it| is_parameter(it.get_ref()))
 }
 
 /// A hidden route is refused, because its rules would seem to protect requests that never reach it.

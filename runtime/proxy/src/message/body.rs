@@ -19,6 +19,7 @@ use crate::message::cutoff::Cutoff;
 use crate::message::error::ProxyError;
 use crate::message::framing::peer_error;
 use crate::message::grpc;
+use crate::message::streams::{BodyCutoff, StreamKind};
 use crate::message::upload::{Upload, UploadState};
 
 /// A body in memory, or a stream from a client or an instance. The default is empty.
@@ -30,7 +31,7 @@ pub struct Body {
     is_complete: bool,
     has_error_trailers: bool,
     on_end: Option<Box<dyn FnOnce(BodyEnd)>>,
-    cutoff: Option<Box<Cutoff>>,
+    cutoff: Option<Box<BodyCutoff>>,
 }
 
 /// How a body ended.
@@ -118,7 +119,20 @@ impl Body {
 
     /// Lets the body fail at `cutoff`. That of a 101 ends its tunnel.
     pub(crate) fn end_at(&mut self, cutoff: Cutoff) {
-        self.cutoff = Some(Box::new(cutoff));
+        self.end_stream_at(cutoff, StreamKind::Stream);
+    }
+
+    /// As [`Body::end_at`], unless the body belongs to a unary call of gRPC.
+    pub(crate) fn end_stream_at(&mut self, cutoff: Cutoff, kind: StreamKind) {
+        self.cutoff = Some(Box::new(BodyCutoff::new(cutoff, kind)));
+    }
+
+    /// The last frame of a body that has reached its cutoff.
+    fn cut(&self, error: ProxyError) -> Poll<Option<FrameResult>> {
+        if let Some(failure) = self.failure() {
+            failure.get_or_init(|| error.clone());
+        }
+        Poll::Ready(Some(Err(error)))
     }
 
     /// Never ready without a cutoff.
@@ -151,6 +165,8 @@ impl Body {
             }
         }
         let all = all.freeze();
+        // A body that has arrived whole is no stream.
+        self.cutoff.take_if(|cutoff| cutoff.is_undecided());
         (self.content, self.bytes, self.is_complete) = (Content::Memory(all.clone(), trailers), 0, false);
         Ok(all)
     }
@@ -201,10 +217,7 @@ impl HttpBody for Body {
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<FrameResult>> {
         let this = self.get_mut();
         if let Poll::Ready(error) = this.poll_cutoff(context) {
-            if let Some(failure) = this.failure() {
-                failure.get_or_init(|| error.clone());
-            }
-            return Poll::Ready(Some(Err(error)));
+            return this.cut(error);
         }
         let frame = match &mut this.content {
             Content::Memory(data, _) if !data.is_empty() => Some(Ok(Frame::data(take(data)))),
@@ -216,6 +229,11 @@ impl HttpBody for Body {
                 ready!(Pin::new(incoming).poll_frame(context)).map(|frame| frame.map_err(broken_response))
             }
         };
+        if let (Some(cutoff), Some(Ok(frame))) = (&mut this.cutoff, &frame)
+            && let Some(Err(error)) = frame.data_ref().map(|data| cutoff.admit(data, context))
+        {
+            return this.cut(error);
+        }
         match &frame {
             Some(Ok(frame)) => match frame.data_ref() {
                 Some(data) => this.bytes += data.len() as u64,

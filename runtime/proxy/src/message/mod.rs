@@ -9,4 +9,5 @@ pub(crate) mod hop_by_hop;
 pub(crate) mod loopback;
 pub(crate) mod path;
 pub(crate) mod scheme;
+pub(crate) mod streams;
 pub(crate) mod upload;

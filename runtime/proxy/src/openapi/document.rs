@@ -9,6 +9,7 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Response, StatusCode};
 use serde_json::{Map, Value, json};
 use synod::address::stable_hash;
+use synod::wire::JsonForm;
 use tokio::time::Instant;
 
 use crate::auth::node_login::NodeLogin;
@@ -55,7 +56,7 @@ pub(crate) async fn serve(
 /// A document without the routes of a kind that is down would look complete, so there is none then.
 async fn schemas_of(call: RouteCall<'_>, route: &ProxyRoute) -> Result<Arc<Value>, ProxyError> {
     let Some(kind) = main_target(route).kind() else { return Ok(Arc::default()) };
-    call.node.reach_pools().json_schemas_in(kind, route.json_form()).await.ok_or_else(|| {
+    call.node.reach_pools().json_schemas_in(kind, JsonForm::Strict).await.ok_or_else(|| {
         let message = format_args!(
             "no host has described the kind {kind}: they are down, or of version 0.2.0 or earlier"
         );
@@ -116,17 +117,16 @@ fn main_target(route: &ProxyRoute) -> &RouteTarget {
     &route.targets.iter().rev().max_by_key(|it| it.weight).expect("a route has a target").target
 }
 
-/// None for a target without types. A route that takes all methods shows the usual ones.
+/// None for a target without types.
 fn methods_of(route: &ProxyRoute) -> Vec<Method> {
-    let (usual, listed) = (main_target(route).usual_methods(), &route.matcher.methods);
-    let shown = if listed.is_empty() || usual.is_empty() { usual } else { listed };
-    METHODS.into_iter().filter(|it| shown.contains(it)).collect()
+    let has_types = main_target(route).has_types();
+    METHODS.into_iter().filter(|it| has_types && route.matcher.methods.contains(it)).collect()
 }
 
 /// Whether no request with this method gets past an earlier route.
 fn takes_all(earlier: &ProxyRoute, route: &ProxyRoute, method: &Method) -> bool {
     let first = &earlier.matcher;
-    let has_method = first.methods.is_empty() || first.methods.contains(method);
+    let has_method = first.methods.contains(method);
     let hosts = &route.matcher.hosts;
     let has_hosts =
         first.hosts.is_empty() || (!hosts.is_empty() && hosts.iter().all(|it| first.hosts.contains(it)));

@@ -12,7 +12,7 @@ use synod_gateway::{HttpError, HttpResult, Right, Route, RouteRequest};
 
 use crate::auth::identity::Authentication;
 use crate::document::matcher::{Candidate, Mismatch};
-use crate::document::route::{ProxyRoute, WeightedTarget};
+use crate::document::route::{ProxyRoute, TokenEnd, WeightedTarget};
 use crate::document::target::RouteTarget;
 use crate::document::template::{Template, Variables};
 use crate::message::path::normalise_path;
@@ -144,11 +144,15 @@ fn summary(route: &ProxyRoute) -> RouteSummary {
 }
 
 fn rules(route: &ProxyRoute) -> Vec<(String, String)> {
+    let token_end = match route.token_end {
+        TokenEnd::Streams => None,
+        TokenEnd::AllRequests => Some("ends each open request with its token"),
+        TokenEnd::NoRequest => Some("lets a stream outlive its token"),
+    };
     let others = [
         route.matcher.scheme.map(|scheme| format!("serves only {}", scheme.as_str())),
         route.authentication.cookie().map(|it| format!("takes the token also from the cookie {}", it.name)),
-        (route.ends_with_token && !matches!(route.authentication, Authentication::None))
-            .then(|| "ends a stream with its token".to_owned()),
+        token_end.filter(|_| !matches!(route.authentication, Authentication::None)).map(str::to_owned),
         route.body_bytes_max.map(|bytes| format!("takes a body of at most {bytes} bytes")),
         route.sticky.as_ref().map(|it| format!("keeps a client on its instance by the cookie {}", it.name)),
     ];

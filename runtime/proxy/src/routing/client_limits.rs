@@ -1,4 +1,4 @@
-//! The limits of one client on a route: the route's own `rate_limit`, and the defaults of a strict document.
+//! The limits of one client on a route: the route's own `rate_limit`, and the default ones.
 
 use std::borrow::Cow;
 use std::time::Duration;

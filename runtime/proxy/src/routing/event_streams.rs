@@ -57,7 +57,7 @@ impl RouteHandler {
         let id = head.headers.get("last-event-id").map(HeaderValue::as_bytes);
         let client = CallerShare::at(routed.facts.client, None);
         let permit = self.routing.streams.enter(client, self.routing.connections_max);
-        if permit.is_none() && routed.route.is_strict {
+        if permit.is_none() {
             reads.iter_mut().for_each(|it| it.read = Err(LiveReadError::AboveShare.into()));
         }
         // With HTTP/2, other requests can use the same connection.

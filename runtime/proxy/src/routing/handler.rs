@@ -24,7 +24,7 @@ use crate::auth::sign_in::{self, SIGN_IN_BYTES_MAX};
 use crate::document::cors::preflight_method;
 use crate::document::header_edits::CLIENT_HEADER;
 use crate::document::matcher::Candidate;
-use crate::document::route::ProxyRoute;
+use crate::document::route::{ProxyRoute, TokenEnd};
 use crate::document::sticky::StickySession;
 use crate::document::table::RouteTable;
 use crate::document::target::RouteTarget;
@@ -33,6 +33,7 @@ use crate::message::body::Body;
 use crate::message::cutoff::Cutoff;
 use crate::message::error::ProxyError;
 use crate::message::scheme::Scheme;
+use crate::message::streams::StreamKind;
 use crate::openapi;
 use crate::routing::access_log::{RequestRecord, log_unrouted};
 use crate::routing::carried_counts::CarriedRead;
@@ -161,6 +162,12 @@ impl RouteHandler {
                 Box::pin(openapi::document::serve(call, title, &self.table().0.table.routes)).await
             }
             RouteTarget::Http(target) => {
+                let streaming = identity.as_ref().filter(|_| route.token_end == TokenEnd::Streams);
+                let method = head.method.clone();
+                let token_end = |identity: &ClientIdentity| identity.end(&method, &route.name);
+                if let Some((identity, kind)) = streaming.zip(StreamKind::of(&head.headers)) {
+                    body.end_stream_at(token_end(identity), kind);
+                }
                 rewrite(route, &mut head, identity.as_ref(), address)?;
                 let instance = routed.record.line.as_mut().map(|line| &mut line.instance);
                 let instance = instance.or(routed.sticky.as_mut().map(|sticky| &mut sticky.instance));
@@ -174,6 +181,9 @@ impl RouteHandler {
                 ));
                 let mut response = Cutoff::around(cutoff.clone(), sent).await?;
                 cutoff.into_iter().for_each(|cutoff| response.body_mut().end_at(cutoff));
+                if let Some((identity, kind)) = streaming.zip(StreamKind::of_response(&response)) {
+                    response.body_mut().end_stream_at(token_end(identity), kind);
+                }
                 permit.into_iter().for_each(|permit| response.body_mut().on_end(move |_| drop(permit)));
                 Ok(response)
             }
@@ -186,7 +196,7 @@ impl RouteHandler {
         routed: &mut RoutedRequest<'_>,
         head: &mut Parts,
     ) -> Result<(Option<ClientIdentity>, Option<Cutoff>), ProxyError> {
-        let (ProxyRoute { name, authentication, access, ends_with_token, .. }, address) =
+        let (ProxyRoute { name, authentication, access, token_end, .. }, address) =
             (routed.route, routed.address);
         let tokens = self.routing.tokens.as_ref();
         let Some(identity) = authentication.check(&self.node, head, name, tokens).await? else {
@@ -199,7 +209,7 @@ impl RouteHandler {
         let variables = Variables { head, identity: Some(&identity), address };
         access.check(&identity.claims, variables)?;
         routed.route.check_separators(variables)?;
-        let cutoff = ends_with_token.then(|| identity.end(&head.method, name));
+        let cutoff = (*token_end == TokenEnd::AllRequests).then(|| identity.end(&head.method, name));
         Ok((Some(identity), cutoff))
     }
 

@@ -9,6 +9,13 @@ use crate::document::table::RouteTable;
 use crate::routing::metrics::{NO_ROUTE, RouteFamilies, RouteMetrics, TargetMetrics};
 use crate::targets::clients::TargetClients;
 
+/// Refuses the routes of a program or a file.
+pub(super) const UNMARKED_TEXT: &str = "this cluster is from synod 0.4.0, so these routes may rely on its lax rules: \
+     check them (\"From 0.4.0\" in the manual's \"Upgrade a cluster\"), and write `strict = true` in their first line";
+pub(super) const UNMARKED_VERSION: &str = "the stored routes may rely on the lax rules of synod 0.4.0: \
+     check them (\"From 0.4.0\" in the manual's \"Upgrade a cluster\"), write `strict = true` in their first line, \
+     and run `synod proxy apply`";
+
 pub(super) struct LiveTable {
     pub(super) source: RouteSource,
     pub(super) table: Arc<RouteTable>,
@@ -37,6 +44,10 @@ pub(super) enum RouteSource {
     Unknown,
     /// The node can read no version of the document. It has no routes.
     Unreadable,
+    /// The version of the document lacks `strict = true`, so an earlier release stored it. The node has no routes.
+    UnmarkedVersion,
+    /// The program's routes lack `strict = true`, and the cluster needs that line. The node has no routes.
+    UnmarkedDefaults,
 }
 
 impl RouteSource {
@@ -49,6 +60,8 @@ impl RouteSource {
         match self {
             Self::Version(_) | Self::Defaults => None,
             Self::Unknown => Some("this node has not read the routes yet, which needs a majority"),
+            Self::UnmarkedVersion => Some(UNMARKED_VERSION),
+            Self::UnmarkedDefaults => Some(UNMARKED_TEXT),
             Self::Unreadable => {
                 Some("this node cannot read the routes: see `synod config status synod-proxy`")
             }

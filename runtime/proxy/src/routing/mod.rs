@@ -12,4 +12,5 @@ mod metrics;
 mod program_check;
 pub(crate) mod reports;
 pub(crate) mod service;
+mod strict_mark;
 pub(crate) mod trace_headers;

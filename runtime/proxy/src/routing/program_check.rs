@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde_json::Value;
 use synod::Node;
+use synod::wire::JsonForm;
 use synod_app::StaticFiles;
 
 use crate::document::error::Checked;
@@ -20,22 +21,19 @@ pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// Maximum number of mismatches that a node reports.
 const PROBLEMS_MAX: usize = 20;
 
-/// Checks strict routes to the kinds that this node hosts. Other hosts may start later.
+/// Checks the routes to the kinds that this node hosts. Other hosts may start later.
 pub(super) fn at_start(node: &Node, table: &RouteTable) -> Checked<()> {
     let renamed = table.with_stored_kinds(node.cluster().ok().and_then(|it| it.pools()).as_deref())?;
     let table = renamed.as_ref().unwrap_or(table);
-    targets(table).filter(|(route, _)| route.is_strict).try_for_each(|(route, to)| {
+    targets(table).try_for_each(|(route, to)| {
         let schemas =
-            to.target.kind().and_then(|kind| node.reach_pools().hosted_schemas(kind, route.json_form()));
+            to.target.kind().and_then(|kind| node.reach_pools().hosted_schemas(kind, JsonForm::Strict));
         schemas.map_or(Ok(()), |it| route.check_program(to, &it))
     })
 }
 
-/// Checks the strict routes of `text`. The error names the mismatch of each.
+/// Checks the routes of `text`. The error names the mismatch of each.
 pub(super) async fn before_storing(node: &Node, table: &RouteTable, text: &str) -> Result<(), String> {
-    if !table.routes.iter().any(|it| it.is_strict) {
-        return Ok(());
-    }
     let mut fetched = schemas(node, table).await;
     // The fetch has read the directory of kinds.
     let renamed = table.with_stored_kinds(node.cluster().ok().and_then(|it| it.pools()).as_deref());
@@ -53,7 +51,7 @@ pub(super) async fn before_storing(node: &Node, table: &RouteTable, text: &str) 
 
 /// The mismatches of the routes in force. Requests get the schemas that it has fetched.
 pub(super) async fn problems(node: &Node, live: &LiveTable) -> Vec<String> {
-    let (schemas, mut found) = (schemas(node, &live.table).await, live.table.mismatches.clone());
+    let (schemas, mut found) = (schemas(node, &live.table).await, Vec::new());
     let clients = live.routes.iter().flat_map(|it| &it.clients);
     for (((route, to), schemas), clients) in targets(&live.table).zip(schemas).zip(clients) {
         let mistake = check(node, route, to, schemas.as_deref()).err();
@@ -97,7 +95,6 @@ fn targets(table: &RouteTable) -> impl Iterator<Item = (&ProxyRoute, &WeightedTa
 
 /// In the order of [`targets`].
 async fn schemas(node: &Node, table: &RouteTable) -> Vec<Option<Arc<Value>>> {
-    let fetches: Vec<_> =
-        targets(table).map(|(route, to)| fetch(node, &to.target, route.json_form())).collect();
+    let fetches: Vec<_> = targets(table).map(|(_, to)| fetch(node, &to.target)).collect();
     join_all(fetches).await
 }

@@ -10,7 +10,6 @@ use actix_web::http::StatusCode;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
-use serde::Deserialize;
 use serde_json::{Value, json};
 use synod::Node;
 use synod::actor::ShareCounter;
@@ -26,15 +25,19 @@ use tokio::time::{sleep, timeout};
 use crate::auth::identity::Authentication;
 use crate::auth::node_login::NodeLogin;
 use crate::document::error::RoutesError;
+use crate::document::stored::{StoredRoutes, with_mark};
 use crate::document::table::{ROUTES_DOCUMENT, RouteTable};
 use crate::login::key_sets::KeySets;
 use crate::rate_limit::limiter::ClientLimiter;
-use crate::routing::live_table::{LiveTable, RouteSource};
+use crate::routing::live_table::{LiveTable, RouteSource, UNMARKED_TEXT, UNMARKED_VERSION};
 use crate::routing::metrics::RouteFamilies;
 use crate::routing::program_check::{self, CHECK_INTERVAL};
+use crate::routing::strict_mark::{StrictMark, UnmarkedRoutes};
 
 /// How often a node without a version looks whether a document exists.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Maximum time that a start waits to learn whether the cluster needs `strict = true`.
+const MARK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The routes of a node that serves the gateway.
 pub(crate) struct Routing {
@@ -59,18 +62,16 @@ struct TableInputs {
     /// The routes of the version in `source`.
     stored: Arc<RouteTable>,
     defaults: Arc<RouteTable>,
+    /// `None` until the node has read it.
+    unmarked: Option<UnmarkedRoutes>,
     families: RouteFamilies,
     key_sets: KeySets,
 }
 
-/// `None` while there is no document.
-#[derive(Default, Deserialize)]
-#[serde(from = "RouteTable")]
-struct StoredRoutes(Option<Arc<RouteTable>>);
-
 /// Gives the gateway routes that hold while the cluster has no document of routes. Call it in `App::on_start`.
 ///
-/// A node without `proxy.listen` only checks them. Strict routes have to fit the kinds that the node hosts.
+/// A node without `proxy.listen` only checks them. They have to fit the kinds that the node hosts.
+/// If a cluster from release 0.4.0 still needs `strict = true` and they lack it, the node serves no route and is not ready.
 ///
 /// # Errors
 /// [`RoutesError`]. The routes stay as they were.
@@ -83,6 +84,19 @@ pub fn set_default_routes(node: &Node, toml: &str) -> Result<(), RoutesError> {
     Ok(())
 }
 
+/// As [`set_default_routes`], but fails at once if the cluster needs `strict = true`. Without a majority, the gateway waits for that answer.
+pub(crate) async fn start_default_routes(node: &Node, toml: &str) -> Result<(), Box<dyn Error>> {
+    set_default_routes(node, toml)?;
+    if RouteTable::parse_text(toml)?.is_marked() {
+        return Ok(());
+    }
+    let mark = StrictMark::of(node)?;
+    match timeout(MARK_TIMEOUT, mark.read()).await {
+        Ok(Ok(UnmarkedRoutes::Refused)) => Err(UNMARKED_TEXT.into()),
+        Ok(Ok(UnmarkedRoutes::Accepted) | Err(_)) | Err(_) => Ok(()),
+    }
+}
+
 /// Lets the routes be written through this node, and refuses a version with a mistake.
 pub(crate) async fn check_writes(node: &Node) -> Result<(), Box<dyn Error>> {
     let cluster = node.cluster()?;
@@ -91,27 +105,37 @@ pub(crate) async fn check_writes(node: &Node) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-async fn check_version(cluster: Cluster, document: Document) -> Result<(), String> {
+/// Gives the text to store.
+async fn check_version(cluster: Cluster, document: Document) -> Result<Document, String> {
     let table = RouteTable::parse(&document).map_err(|error| error.to_string())?;
     let node = cluster.node().ok_or("the node has ended")?;
-    let is_finished = upgrade::is_finished(&cluster);
-    check_readable(table.new_key, "0.2.0", is_finished)?;
-    check_readable(table.newest_key, "0.2.1", is_finished.map(|_| node.format_level() >= 3))?;
-    check_readable(table.level_4_key, "0.3.0", is_finished.map(|_| node.format_level() >= 4))?;
-    program_check::before_storing(&node, &table, document.text()).await
-}
-
-/// `is_past` says whether the cluster has finished its upgrade from `version`.
-fn check_readable(key: Option<&str>, version: &str, is_past: Option<bool>) -> Result<(), String> {
-    match (key, is_past) {
-        (None, _) | (_, Some(true)) => Ok(()),
-        (Some(key), Some(false)) => Err(format!(
-            "a gateway of version {version} cannot read {key}, and would keep its old rules: run `synod upgrade finish` first"
-        )),
-        (Some(key), None) => {
-            Err(format!("this node does not know yet whether all gateways read {key}: try again"))
+    check_readable(&node, &cluster, &table)?;
+    program_check::before_storing(&node, &table, document.text()).await?;
+    if table.is_marked() {
+        return Ok(document);
+    }
+    let mark = StrictMark::of(&node).map_err(|error| error.to_string())?;
+    match mark.read().await {
+        Ok(UnmarkedRoutes::Accepted) => with_mark(&document).map_err(|error| error.to_string()),
+        Ok(UnmarkedRoutes::Refused) => Err(UNMARKED_TEXT.to_owned()),
+        Err(error) => {
+            Err(format!("cannot read whether the routes need `strict = true`, so try again: {error}"))
         }
     }
+}
+
+/// Refuses a key that a gateway of an earlier release cannot read, while such a gateway can be a member. Each stored text has `strict`.
+fn check_readable(node: &Node, cluster: &Cluster, table: &RouteTable) -> Result<(), String> {
+    let (key, version, level) = if table.has_tail() { ("tail", "0.3.0", 4) } else { ("strict", "0.2.1", 3) };
+    if upgrade::is_finished(cluster).is_none() {
+        return Err(format!("this node does not know yet whether all gateways read {key}: try again"));
+    }
+    if node.format_level() < level {
+        return Err(format!(
+            "a gateway of version {version} cannot read {key}, and would keep its old rules: run `synod upgrade finish` first"
+        ));
+    }
+    Ok(())
 }
 
 /// The version in force and its routes. A node that does not serve the gateway reads the released one.
@@ -125,7 +149,12 @@ pub(super) async fn in_force(node: &Node) -> HttpResult<(Option<u64>, Arc<RouteT
     }
     let Some(centre) = ConfigCentre::of(node) else { return Ok(Default::default()) };
     match centre.version(ROUTES_DOCUMENT, None).await {
-        Ok(version) => Ok((Some(version.info.number), Arc::new(version.document.parse()?))),
+        Ok(version) => match version.document.parse()? {
+            StoredRoutes::Marked(table) => Ok((Some(version.info.number), table)),
+            StoredRoutes::Absent | StoredRoutes::Unmarked => {
+                Err(HttpError::new(StatusCode::SERVICE_UNAVAILABLE, UNMARKED_VERSION))
+            }
+        },
         Err(DocumentError::NotFound(_)) => Ok(Default::default()),
         Err(error) => Err(error.into()),
     }
@@ -147,8 +176,14 @@ impl Routing {
         let (source, mut families) = (RouteSource::Unknown, RouteFamilies::register(node));
         let tables = watch::Sender::new(Arc::new(LiveTable::new(source, Arc::default(), &mut families)));
         let key_sets = KeySets::new(node.cluster()?, node.env().clone());
-        let inputs =
-            TableInputs { source, stored: Arc::default(), defaults: Arc::default(), families, key_sets };
+        let inputs = TableInputs {
+            source,
+            stored: Arc::default(),
+            defaults: Arc::default(),
+            unmarked: None,
+            families,
+            key_sets,
+        };
         let routing = Arc::new(Self {
             tables,
             limiter,
@@ -176,6 +211,7 @@ impl Routing {
             }
         });
         node.cluster()?.spawn_task(routing.clone().check_program(node.cluster()?));
+        node.cluster()?.spawn_task(routing.clone().follow_mark(StrictMark::of(node)?));
         node.add_service(routing.clone());
         Self::find_login(node);
         Ok(routing)
@@ -190,9 +226,16 @@ impl Routing {
 
     /// Default routes may lack rules that the document has, so they hold only if it is known that there is none.
     async fn follow(&self, centre: &ConfigCentre, stored: &LiveConfig<StoredRoutes>) {
-        if let Some((version, table)) = stored.version().zip(stored.get().0.clone()) {
-            return self
-                .change(|inputs| (inputs.source, inputs.stored) = (RouteSource::Version(version), table));
+        match (stored.version(), StoredRoutes::clone(&stored.get())) {
+            (Some(version), StoredRoutes::Marked(table)) => {
+                return self.change(|inputs| {
+                    (inputs.source, inputs.stored) = (RouteSource::Version(version), table)
+                });
+            }
+            (_, StoredRoutes::Unmarked) => {
+                return self.change(|inputs| inputs.source = RouteSource::UnmarkedVersion);
+            }
+            (None, StoredRoutes::Marked(_)) | (_, StoredRoutes::Absent) => {}
         }
         let Ok(documents) = centre.list().await else {
             if centre.is_known_absent(ROUTES_DOCUMENT) && self.inputs.lock().source == RouteSource::Unknown {
@@ -202,12 +245,48 @@ impl Routing {
         };
         let source = match documents.get(ROUTES_DOCUMENT).and_then(|state| state.released.as_ref()) {
             None => RouteSource::Defaults,
-            Some(version) if RouteTable::parse(&version.document).is_err() => RouteSource::Unreadable,
+            Some(version) if version.document.parse::<StoredRoutes>().is_err() => RouteSource::Unreadable,
             // It is about to be in force.
             Some(_) => return,
         };
         if self.inputs.lock().source != source {
             self.change(|inputs| inputs.source = source);
+        }
+    }
+
+    /// Follows the cluster's mark until it is set. Sets it once marked routes are in force on this node.
+    async fn follow_mark(self: Arc<Self>, mark: StrictMark) {
+        let mut tables = self.tables.subscribe();
+        loop {
+            let is_marked = tables.borrow_and_update().table.is_marked();
+            let unmarked = match mark.read().await.ok() {
+                Some(UnmarkedRoutes::Refused) if is_marked => {
+                    mark.set().await.ok().map(|()| UnmarkedRoutes::Accepted)
+                }
+                read => read,
+            };
+            let Some(unmarked) = unmarked else {
+                sleep(POLL_INTERVAL).await;
+                continue;
+            };
+            self.learn(unmarked);
+            if unmarked == UnmarkedRoutes::Accepted {
+                return;
+            }
+            let _due = timeout(CHECK_INTERVAL, tables.changed()).await;
+        }
+    }
+
+    /// A new table ends all live reads, so there is one only if the answer changes the routes.
+    fn learn(&self, unmarked: UnmarkedRoutes) {
+        let source = {
+            let mut inputs = self.inputs.lock();
+            inputs.unmarked = Some(unmarked);
+            inputs.source_in_force()
+        };
+        let shown = self.tables.borrow().source;
+        if source != shown {
+            self.change(|_| ());
         }
     }
 
@@ -247,14 +326,19 @@ impl Routing {
     fn change(&self, change: impl FnOnce(&mut TableInputs)) {
         let inputs = &mut *self.inputs.lock();
         change(inputs);
-        let table = match inputs.source {
+        let source = inputs.source_in_force();
+        let table = match source {
             RouteSource::Version(_) => inputs.stored.clone(),
             RouteSource::Defaults => inputs.defaults.clone(),
             RouteSource::Unknown | RouteSource::Unreadable => Arc::default(),
+            RouteSource::UnmarkedVersion | RouteSource::UnmarkedDefaults => {
+                tracing::error!(reason = source.obstacle(), "the gateway serves no route");
+                Arc::default()
+            }
         };
         let table = self.with_stored_kinds(&table).map_or(table, Arc::new);
         inputs.key_sets.follow_only(&table.issuers);
-        self.tables.send_replace(Arc::new(LiveTable::new(inputs.source, table, &mut inputs.families)));
+        self.tables.send_replace(Arc::new(LiveTable::new(source, table, &mut inputs.families)));
     }
 }
 
@@ -292,8 +376,17 @@ impl Service for Routing {
     }
 }
 
-impl From<RouteTable> for StoredRoutes {
-    fn from(table: RouteTable) -> Self {
-        Self(Some(Arc::new(table)))
+impl TableInputs {
+    /// The program's routes hold only if they are marked, or the cluster accepts them without the mark.
+    fn source_in_force(&self) -> RouteSource {
+        let lacks_mark = !self.defaults.is_marked() && !self.defaults.routes.is_empty();
+        if self.source != RouteSource::Defaults || !lacks_mark {
+            return self.source;
+        }
+        match self.unmarked {
+            Some(UnmarkedRoutes::Accepted) => RouteSource::Defaults,
+            Some(UnmarkedRoutes::Refused) => RouteSource::UnmarkedDefaults,
+            None => RouteSource::Unknown,
+        }
     }
 }

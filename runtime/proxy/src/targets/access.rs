@@ -6,7 +6,6 @@ use bytes::Bytes;
 use hyper::{Method, StatusCode};
 use synod::actor::CallEffect;
 use synod::services::entities::{Entities, GatewayAccess};
-use synod::wire::JsonForm;
 use tokio::time::Instant;
 
 use crate::document::route::ProxyRoute;
@@ -79,30 +78,15 @@ impl KindCall<'_> {
 }
 
 impl ProxyRoute {
-    pub(crate) const fn json_form(&self) -> JsonForm {
-        if self.is_strict { JsonForm::Strict } else { JsonForm::Loose }
-    }
-
-    /// What a request may do at its host.
-    pub(super) fn effect(&self, variables: Variables<'_>) -> CallEffect {
-        match variables.head.method.is_safe() {
-            false => CallEffect::Write,
-            true if self.is_strict || self.is_reader(variables) => CallEffect::ReadOnly,
-            true => CallEffect::Read,
-        }
-    }
-
-    /// The same at an actor. Without `strict`, a route that lists only safe methods declares its message as a read.
-    pub(super) fn effect_at_actor(&self, variables: Variables<'_>) -> CallEffect {
-        let (effect, methods) = (self.effect(variables), &self.matcher.methods);
-        let is_for_reads = !self.is_strict && !methods.is_empty() && methods.iter().all(Method::is_safe);
-        if effect == CallEffect::ReadOnly && is_for_reads { CallEffect::LenientRead } else { effect }
-    }
-
     /// Whether the request's token may only read.
     pub(super) fn is_reader(&self, variables: Variables<'_>) -> bool {
         variables.identity.is_some_and(|it| !it.may_write(&self.name))
     }
+}
+
+/// What a request with this method may do at its host.
+pub(super) fn effect_of(method: &Method) -> CallEffect {
+    if method.is_safe() { CallEffect::ReadOnly } else { CallEffect::Write }
 }
 
 /// The encoded message, with the request's caller if it takes one.

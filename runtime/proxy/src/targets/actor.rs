@@ -8,6 +8,7 @@ use synod::Node;
 use synod::actor::{CallRefusal, CallRules, LookupError, UntypedRef};
 use synod::error::{AskError, Cause};
 use synod::retry::AttemptError;
+use synod::wire::JsonForm;
 use synod_discovery::calls::{CallTarget, Failure};
 use synod_discovery::registry::Registry;
 use tokio::time::{Instant, timeout};
@@ -16,6 +17,7 @@ use crate::document::target::ActorTarget;
 use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
+use crate::targets::access::effect_of;
 use crate::targets::clients::RouteCall;
 use crate::targets::{errors, json, schemas};
 
@@ -27,8 +29,8 @@ pub(crate) async fn ask(
 ) -> Result<Response<Body>, ProxyError> {
     let mut message = json::message(&target.message, variables, body).await?;
     schemas::guard(call, &target.message, &mut message).await?;
-    let message = &json::encoded(&message, &target.message, call)?;
-    let rules = CallRules::of_route(call.route.json_form(), call.route.effect_at_actor(variables));
+    let message = &json::encoded(&message, &target.message)?;
+    let rules = CallRules::of_route(JsonForm::Strict, effect_of(&variables.head.method));
     let answer = if registered_actors(call.node, &target.name) {
         let attempt = |to: CallTarget| async move {
             let actor = to.instance().untyped_actor().ok_or(AskError::not_executed(Cause::NoSuchActor));

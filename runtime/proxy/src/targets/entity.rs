@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use actix_web::ResponseError;
 use bytes::Bytes;
-use hyper::{Method, Response, StatusCode};
+use hyper::{Response, StatusCode};
 use serde_json::json;
 use synod::actor::{CallEffect, CallRules, CallerShare};
 use synod::error::Outcome;
@@ -16,6 +16,7 @@ use synod::services::entities::{
     Entities, GatewayAccess, ID_BYTES_MAX, IdempotencyError, RawWorkflow, WorkflowError, WorkflowStatus,
     json_of,
 };
+use synod::wire::JsonForm;
 use synod_discovery::calls::Failure;
 use synod_gateway::{HttpError, LoadShedder, token_hash, workflow_status_json};
 use tokio::time::{Instant, timeout_at};
@@ -27,7 +28,7 @@ use crate::document::target::{EntityTarget, WorkflowRule};
 use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
-use crate::targets::access::{KindCall, with_caller};
+use crate::targets::access::{KindCall, effect_of, with_caller};
 use crate::targets::clients::RouteCall;
 use crate::targets::{errors, json, schemas};
 
@@ -52,15 +53,9 @@ pub(crate) async fn ask(
     variables: Variables<'_>,
     body: Body,
 ) -> Result<Response<Body>, ProxyError> {
-    if target.signal().is_some()
-        && call.route.matcher.methods.is_empty()
-        && variables.head.method == Method::DELETE
-    {
-        return Ok(ProxyError::wrong_method("GET, HEAD, POST, PUT"));
-    }
     let (id, message) = addressed(call, target, variables, body).await?;
     let until = Instant::now() + call.route.timeout;
-    let effect = call.route.effect(variables);
+    let effect = effect_of(&variables.head.method);
     let request = &EntityRequest { call, effect, target, variables, id: &id, message, until };
     // In a box, because each layer of the policy holds a copy of the future.
     let attempt = |_| Box::pin(request.attempt());
@@ -100,7 +95,7 @@ impl EntityRequest<'_> {
         access: GatewayAccess,
     ) -> Result<Response<Body>, ProxyError> {
         let route = self.call.route;
-        let rules = CallRules::of_route(route.json_form(), self.effect);
+        let rules = CallRules::of_route(JsonForm::Strict, self.effect);
         let rules = self.variables.identity.map_or(rules, |it| it.principal.named_in(rules));
         match rules.around(pin!(self.send_with(pool, access))).await {
             (Err(_), Some(refusal)) => {
@@ -125,7 +120,7 @@ impl EntityRequest<'_> {
                 .await
                 .map_err(IdempotencyError::Ask),
             Some(key) => {
-                share_of(self.call.route, self.variables).make_current();
+                share_of(self.variables).make_current();
                 Box::pin(pool.call_once_with(access, entity, &key, &rule.id, body, self.left())).await
             }
         };
@@ -186,7 +181,7 @@ impl EntityRequest<'_> {
         if let EntityAction::Signal(signal) = action {
             return workflow.signal(signal, self.message.clone()).await.map(|()| accepted()).map_err(failed);
         }
-        share_of(self.call.route, self.variables).make_current();
+        share_of(self.variables).make_current();
         workflow.start(start, with_caller(access, &self.message, self.variables)?).await.map_err(failed)?;
         if rule.wait.is_zero() {
             return Ok(accepted());
@@ -212,10 +207,10 @@ impl EntityRequest<'_> {
         let mut value =
             workflow_status_json(status.clone()).map_err(|error| converted(&error, "bad_response"))?;
         if let WorkflowStatus::Done(stored) = status {
-            let (EntityTarget { kind, message, .. }, form) = (self.target, self.call.route.json_form());
+            let EntityTarget { kind, message, .. } = self.target;
             let result = pool_of(self.call, kind, self.until)
                 .await?
-                .json_result(kind, self.id, &message.id, form, stored)
+                .json_result(kind, self.id, &message.id, JsonForm::Strict, stored)
                 .await;
             value["result"] = result.and_then(|it| json_of(&it).ok()).ok_or_else(|| {
                 let message = "the workflow is done, but no host gives the JSON of its result";
@@ -249,7 +244,7 @@ pub(super) async fn addressed<'a>(
     if !matches!(target.action(&variables.head.method), EntityAction::ReadStatus | EntityAction::Cancel) {
         schemas::guard(call, &target.message, &mut value).await?;
     }
-    Ok((id, json::encoded(&value, &target.message, call)?))
+    Ok((id, json::encoded(&value, &target.message)?))
 }
 
 /// How an error counts for the route's breaker.
@@ -287,10 +282,10 @@ fn idempotency_key(route: &ProxyRoute, variables: Variables<'_>) -> Result<Optio
     Ok(Some(token_hash(&format!("{key}\n{client}\n{}", route.authentication.label()))))
 }
 
-fn share_of(route: &ProxyRoute, variables: Variables<'_>) -> CallerShare {
+fn share_of(variables: Variables<'_>) -> CallerShare {
     let mut share =
         CallerShare::at(variables.address, variables.identity.map(|it| it.principal.id()).as_deref());
-    share.is_of_strict_route = route.is_strict;
+    share.is_of_strict_route = true;
     share
 }
 

@@ -66,7 +66,7 @@ pub(super) fn of_ask(error: AskError, message: &str) -> ProxyError {
         .with_outcome(error.outcome)
 }
 
-/// A refusal that the host has explained. A strict route whose safe method writes is no fault of the client.
+/// A refusal that the host has explained. A route whose safe method writes is no fault of the client.
 pub(super) fn of_refusal(
     refusal: CallRefusal,
     message: &str,
@@ -76,9 +76,7 @@ pub(super) fn of_refusal(
     let ProxyError { status, cause, .. } = of_ask(refusal.error(), message);
     let (status, cause) = match refusal.error().cause {
         Cause::Denied if route.is_reader(variables) => (StatusCode::FORBIDDEN, "forbidden"),
-        Cause::Denied if route.is_strict => (StatusCode::BAD_GATEWAY, "not_read_only"),
-        // It lacks a body.
-        Cause::Denied => (StatusCode::BAD_REQUEST, "bad_message"),
+        Cause::Denied => (StatusCode::BAD_GATEWAY, "not_read_only"),
         Cause::Unsupported if refusal.field.is_some() => (status, "bad_route"),
         _ => (status, cause),
     };

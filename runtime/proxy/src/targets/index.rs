@@ -4,6 +4,7 @@ use futures_util::TryFutureExt;
 use hyper::{Response, StatusCode};
 use serde_json::json;
 use synod::services::entities::{GatewayAccess, IndexError, RawIndexQuery};
+use synod::wire::JsonForm;
 use synod_app::live::query_pairs;
 use tokio::time::Instant;
 
@@ -22,9 +23,7 @@ pub(crate) async fn query(
     target: &IndexTarget,
     variables: Variables<'_>,
 ) -> Result<Response<Body>, ProxyError> {
-    if call.route.is_strict {
-        check_parameters(call.route, target, variables)?;
-    }
+    check_parameters(call.route, target, variables)?;
     let attempt = |_| Box::pin(page(call, target, variables)).map_err(failure_of);
     let result = call.single()?.call(attempt).await;
     result.map_err(|mut failed| failed.error.take().unwrap_or_else(|| errors::of_cause(&failed)))
@@ -66,7 +65,7 @@ async fn page(
         let query = if access.is_outsider() { query.for_outsider() } else { query };
         query
             .deadline(until.duration_since(Instant::now()))
-            .json_page_in(call.route.json_form())
+            .json_page_in(JsonForm::Strict)
             .await
             .map_err(refusal)
     };

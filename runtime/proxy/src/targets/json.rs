@@ -6,14 +6,12 @@ use hyper::{Response, StatusCode};
 use serde_json::{Map, Number, Value, json};
 use synod::error::Outcome;
 use synod::services::entities::json_of;
-use synod::wire::{Form, encode, json_integer, normalize_json, parameter, with_argument, with_literal_text};
+use synod::wire::{Form, encode, json_integer, normalize_json, with_argument, with_literal_text};
 
-use crate::document::signature::{REQUEST_TYPES, alternatives, resolved};
-use crate::document::target::{Argument, MessageRule, RouteTarget};
+use crate::document::target::{Argument, MessageRule};
 use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
-use crate::targets::clients::RouteCall;
 
 /// Maximum size of the JSON of a message.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -50,28 +48,18 @@ fn with_arguments(written: Value, rule: &MessageRule, variables: Variables<'_>) 
     Ok(Value::Object(fields))
 }
 
-/// The text of an argument keeps its letters, unless the client chooses it for a type that has no other text.
-///
-/// As hexadecimal bytes, the user `0x61` would be the user `a`.
-pub(super) fn encoded(value: &Value, rule: &MessageRule, call: RouteCall<'_>) -> Result<Bytes, ProxyError> {
+/// The text of an argument keeps its letters. A signal would otherwise take `0x61` for bytes, and so for the user `a`.
+pub(super) fn encoded(value: &Value, rule: &MessageRule) -> Result<Bytes, ProxyError> {
     let mut out = BytesMut::new();
     encode(value, Form::Named, &mut out).map_err(|error| bad_json(&format!("is no message: {error}")))?;
     let mut message = out.freeze();
-    // No check of a route knows the fields of a signal, so a released program would lose early ones without a warning.
-    let target = &call.route.targets[call.position].target;
-    let is_signal = matches!(target, RouteTarget::Entity(it) if it.signal().is_some());
     for (name, argument) in &rule.arguments {
-        if let Argument::Text(template) = argument
-            && value[name].as_str().is_some_and(|text| text.starts_with("0x"))
-            && (template.constant().is_some()
-                || template.variables().any(|it| call.route.access.verifies(it))
-                || !needs_hexadecimal(call, rule, name))
+        if matches!(argument, Argument::Text(_))
+            && value[name].as_str().is_some_and(|it| it.starts_with("0x"))
         {
             message = with_literal_text(&message, name);
         }
-        if call.route.is_strict || !is_signal {
-            message = with_argument(&message, name);
-        }
+        message = with_argument(&message, name);
     }
     Ok(message)
 }
@@ -95,15 +83,6 @@ pub(super) fn response(status: StatusCode, value: &Value) -> Response<Body> {
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response
-}
-
-/// Whether a parameter is a UUID or a number of 128 bits, which answers without `strict` show as `0x…`.
-fn needs_hexadecimal(call: RouteCall<'_>, rule: &MessageRule, name: &str) -> bool {
-    let Some(schemas) = call.clients[call.position].schemas.lock().clone() else { return false };
-    let (request, types) = (&schemas["calls"][&rule.id]["request"], &schemas[REQUEST_TYPES]);
-    let Some((_, field)) = parameter(request, name) else { return false };
-    let mut forms = alternatives(field, types).into_iter().map(|it| resolved(it, types));
-    forms.any(|it| it["type"] == "string" && it["x-checked"] == true)
 }
 
 fn value(name: &str, argument: &Argument, variables: Variables<'_>) -> Result<Value, ProxyError> {

@@ -4,6 +4,7 @@ use hyper::Method;
 use hyper::header::ACCEPT;
 use hyper::http::request::Parts;
 use synod::services::entities::RawLiveRead;
+use synod::wire::JsonForm;
 use synod_app::live::{EventRead, ReadFailure};
 use synod_gateway::accepts_events;
 use tokio::time::Instant;
@@ -41,7 +42,7 @@ async fn raw_read(
     let pool = &*pool_of(call, kind, Instant::now() + call.route.timeout).await?;
     let access = KindCall { call, pool, kind, message: Some(message) }.access().await?;
     let read = pool.live(kind, &id, message, with_caller(access, &body, variables)?);
-    let mut read = read.with_json(call.route.json_form());
+    let mut read = read.with_json(JsonForm::Strict);
     read.count_for(variables.address, variables.identity.map(|it| &it.principal));
     let read = if access.is_outsider() { read.for_outsider() } else { read };
     Ok(match target.live {

@@ -25,12 +25,12 @@ const ACTOR_TIMEOUT: Duration = Duration::from_secs(1);
 const ACTORS_MAX: usize = 3;
 
 /// Null if the target does not exist. `None` if no host answers, and for a target without types.
-pub(crate) async fn fetch(node: &Node, target: &RouteTarget, form: JsonForm) -> Option<Arc<Value>> {
+pub(crate) async fn fetch(node: &Node, target: &RouteTarget) -> Option<Arc<Value>> {
     if let RouteTarget::Actor(actor) = target {
-        return Box::pin(of_actor(node, actor, form)).await.map(Arc::new);
+        return Box::pin(of_actor(node, actor)).await.map(Arc::new);
     }
     let kind = target.kind()?;
-    node.reach_pools().recent_schemas(kind, form, MAX_AGE).await
+    node.reach_pools().recent_schemas(kind, JsonForm::Strict, MAX_AGE).await
 }
 
 /// Checks the arguments of a message, and removes the fields that are no parameters.
@@ -42,14 +42,14 @@ pub(super) async fn guard(
     let Some(fields) = message.as_object_mut().filter(|_| !rule.arguments.is_empty()) else { return Ok(()) };
     let target = &call.route.targets[call.position].target;
     if matches!(target, RouteTarget::Entity(it) if it.signal().is_some()) {
-        return check_unnamed(call, rule, &Value::Null, fields);
+        return check_unnamed(rule, &Value::Null, fields);
     }
     let known = call.clients[call.position].schemas.lock().clone();
     if let Some(request) = known.as_deref().and_then(|it| it["calls"][&rule.id].get("request"))
         && rule.check_names(request).is_ok()
         && fields.keys().all(|name| rule.passes(request, name))
     {
-        return check_unnamed(call, rule, request, fields);
+        return check_unnamed(rule, request, fields);
     }
     let failure = |status, cause, reason: &str| {
         ProxyError::new(status, cause, format_args!("the message {} failed: {reason}", rule.id))
@@ -77,18 +77,13 @@ pub(super) async fn guard(
         return Err(ProxyError { field: Some(name.as_str().into()), ..error });
     }
     fields.retain(|name, _| rule.passes(request, name));
-    check_unnamed(call, rule, request, fields)
+    check_unnamed(rule, request, fields)
 }
 
 /// If the name of an argument from the token cannot be checked, any field of the body may be its real name.
-fn check_unnamed(
-    call: RouteCall<'_>,
-    rule: &MessageRule,
-    request: &Value,
-    fields: &Map<String, Value>,
-) -> Result<(), ProxyError> {
+fn check_unnamed(rule: &MessageRule, request: &Value, fields: &Map<String, Value>) -> Result<(), ProxyError> {
     let is_of_client = |name: &String| rule.arguments.iter().all(|(own, _)| own != name);
-    if call.route.is_strict && rule.has_unchecked_identity(request) && fields.keys().any(is_of_client) {
+    if rule.has_unchecked_identity(request) && fields.keys().any(is_of_client) {
         let message = "the route has an argument from the token that cannot be checked, so it takes no body";
         return Err(ProxyError::bad_request("bad_json", message));
     }
@@ -100,7 +95,7 @@ async fn refreshed(call: RouteCall<'_>, target: &RouteTarget) -> Option<Arc<Valu
     let clients = &call.clients[call.position];
     let mut asked = clients.schemas_asked.lock().await;
     if asked.is_none_or(|at| at.elapsed() >= MAX_AGE) {
-        if let Some(schemas) = fetch(call.node, target, call.route.json_form()).await {
+        if let Some(schemas) = fetch(call.node, target).await {
             *clients.schemas.lock() = Some(schemas);
         }
         *asked = Some(Instant::now());
@@ -108,7 +103,7 @@ async fn refreshed(call: RouteCall<'_>, target: &RouteTarget) -> Option<Arc<Valu
     clients.schemas.lock().clone()
 }
 
-async fn of_actor(node: &Node, target: &ActorTarget, form: JsonForm) -> Option<Value> {
+async fn of_actor(node: &Node, target: &ActorTarget) -> Option<Value> {
     let list = Registry::of(node).map(|registry| registry.instances(&target.name));
     let mut actors: Vec<_> = list
         .iter()
@@ -129,7 +124,9 @@ async fn of_actor(node: &Node, target: &ActorTarget, form: JsonForm) -> Option<V
         }
     }
     for actor in actors {
-        if let Ok(Some(schemas)) = timeout(ACTOR_TIMEOUT, node.system().request_schemas(&actor, form)).await {
+        if let Ok(Some(schemas)) =
+            timeout(ACTOR_TIMEOUT, node.system().request_schemas(&actor, JsonForm::Strict)).await
+        {
             return Some(schemas);
         }
     }

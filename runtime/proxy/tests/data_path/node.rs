@@ -86,7 +86,7 @@ async fn a_request_outlives_a_change_of_the_certificate_and_the_start_of_a_shutd
     let address = node.stderr.after("serving the API gateway address=").parse().unwrap();
     let operator = node.stderr.after("serving HTTP address=").parse().unwrap();
     let routes = format!(
-        "[[route]]\nname = 'a'\npath = '/'\ntimeout = '9m'\nto = {{ addresses = ['{}'] }}",
+        "[[route]]\nname = 'a'\npath = '/'\nmethods = ['GET']\nauth = 'none'\ntimeout = '9m'\nto = {{ addresses = ['{}'] }}",
         instance.local_addr().unwrap()
     );
     assert_has(

@@ -159,7 +159,7 @@ fn with_lots(test: impl AsyncFnOnce(&Gateway, &Node)) {
         let host = gateway.second_node().await;
         let issuer =
             |name| format!("\n[jwt.{name}]\nissuer = '{name}'\naudience = 'shop'\nsecret = '{SECRET}'");
-        gateway.apply(&format!("{ROUTES}{}{}", issuer("a"), issuer("b"))).await;
+        gateway.force(&format!("{ROUTES}{}{}", issuer("a"), issuer("b"))).await;
         let kinds = Kinds::default().entity::<Lot>().entity::<OpenKind>().with_history("lot");
         host.host_pool("lots", ["b"], kinds, options()).await.unwrap();
         host.spawn("relay", || Relay).await.unwrap();

@@ -6,8 +6,33 @@ use synod_proxy::{RouteTable, RoutesError};
 const ROUTE: &str = "[[route]]\nname = 'a'\npath = '/a/{id}'\n";
 const TO: &str = "to = { service = 'api' }\n";
 
-fn parse(text: &str) -> Result<RouteTable, RoutesError> {
+fn parse_as_written(text: &str) -> Result<RouteTable, RoutesError> {
     RouteTable::parse(&Document::new(DocumentFormat::Toml, text).unwrap())
+}
+
+/// Gives each route the required keys that it lacks. The line of a mistake is that of `text`.
+fn parse(text: &str) -> Result<RouteTable, RoutesError> {
+    // Each line with its number in `text`.
+    let mut lines = Vec::new();
+    for (number, line) in (1..).zip(text.lines()) {
+        lines.push((number, line));
+        if line != "[[route]]" {
+            continue;
+        }
+        let keys = || text.lines().skip(number).take_while(|it| !it.starts_with('['));
+        for (key, added) in [("auth =", "auth = 'none'"), ("methods =", "methods = ['GET', 'PUT']")] {
+            let has_default =
+                text.lines().any(|it| it.strip_prefix("defaults.").is_some_and(|it| it.starts_with(key)));
+            if !has_default && !keys().any(|it| it.starts_with(key)) {
+                lines.push((number, added));
+            }
+        }
+    }
+    let completed: Vec<&str> = lines.iter().map(|(_, line)| *line).collect();
+    parse_as_written(&completed.join("\n")).map_err(|mut error| {
+        error.line = lines[error.line - 1].0;
+        error
+    })
 }
 
 #[track_caller]
@@ -66,8 +91,7 @@ fn a_mistake_in_a_rule_is_named_with_its_line() {
         assert_refused(&format!("{ROUTE}{TO}{rule}\n"), 5, words);
     }
     assert_refused(&format!("[defaults]\nretries = 99\n{ROUTE}{TO}"), 2, "the maximum");
-    let login = format!("{ROUTE}auth = 'login'\nto = {{ entity = 'a', id = '{{caller}}', message = 'a.B' }}");
-    assert_refused(&login, 1, "set methods");
+    assert_refused(&format!("\nstrict = false\n{ROUTE}{TO}"), 2, "no longer exist");
     let hiding = ROUTE.replace("{id}", "{caller}") + TO;
     parse(&format!("{hiding}key = '{{caller}}'")).expect("a document of version 0.2.0");
     let other = "[[route]]\nname = 'z'\npath = '/z'\nauth = 'token'\nkey = '{caller}'\nto.service = 'z'";
@@ -177,8 +201,7 @@ fn a_rule_on_tokens_that_would_protect_nothing_is_refused() {
     assert_refused(&format!("{login}{TO}claims.a = '{{header.a}}'"), 7, "cannot be compared");
     assert_refused(&format!("{login}{TO}scopes = ['a b']"), 7, "one word");
     assert_refused(&format!("{login}{TO}sticky.cookie = 'c'"), 2, "would replace the token");
-    assert_refused(&format!("{login}to = {{ actor = 'a', message = 'a.Pay' }}"), 2, "set methods");
-    assert_refused(&format!("defaults.scopes = ['a']\n{ROUTE}{TO}"), 1, "need auth");
+    assert_refused(&format!("defaults.scopes = ['a']\ndefaults.auth = 'none'\n{ROUTE}{TO}"), 1, "need auth");
     parse(&format!("defaults.scopes = ['a']\n{ROUTE}{TO}auth = 'none'")).unwrap();
 }
 
@@ -240,6 +263,11 @@ fn the_examples_of_the_manual_have_no_mistake() {
     let texts: Vec<_> = blocks.map(|block| block.split("```").next().unwrap()).collect();
     assert_eq!(texts.len(), 8);
     for text in texts {
-        parse(&format!("{}{text}", if text.contains("[[route]]") { "" } else { ROUTE })).expect(text);
+        let parsed = if text.contains("[[route]]") {
+            parse_as_written(text)
+        } else {
+            parse(&format!("{ROUTE}{text}"))
+        };
+        parsed.expect(text);
     }
 }

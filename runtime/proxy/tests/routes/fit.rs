@@ -150,7 +150,7 @@ fn with_notes(test: impl AsyncFnOnce(&Gateway, &Node)) {
             (gateway.second_node().await, EntityOptions { shards: 1, ..EntityOptions::default() });
         host.host_pool("notes", ["b"], Kinds::default().entity::<Note>(), options).await.unwrap();
         host.spawn("clerk", || Clerk).await.unwrap();
-        gateway.apply(&route("a", "GET", "message = 'note.Show', arguments.lines = 1")).await;
+        gateway.force(&route("a", "GET", "message = 'note.Show', arguments.lines = 1")).await;
         eventually("the note answers", async || gateway.send("GET /a", &[ANN]).await.status == 200).await;
         test(gateway, &host).await;
         host.shutdown(Duration::from_secs(5)).await;
@@ -158,14 +158,14 @@ fn with_notes(test: impl AsyncFnOnce(&Gateway, &Node)) {
 }
 
 #[test]
-fn a_strict_route_that_does_not_fit_is_neither_stored_nor_started() {
+fn a_route_that_does_not_fit_is_neither_stored_nor_started() {
     with_notes(async |gateway, host| {
-        let strict = |method, to| format!("strict = true\n{}", route("a", method, to));
+        let first = |method, to| route("a", method, to);
         for (case, words) in TARGETS.lines().skip(1).map(|line| line.split_once(" =>").unwrap()) {
-            let text = strict(&case[..3], &case[4..]);
+            let text = first(&case[..3], &case[4..]);
             let stored = gateway.store(&text).await.err().map(|it| it.to_string());
             for error in [stored, set_default_routes(host, &text).err().map(|it| it.to_string())] {
-                let is_right = |it: &String| it.contains("line 7: the route a, at ") && it.contains(words);
+                let is_right = |it: &String| it.contains("line 6: the route a, at ") && it.contains(words);
                 assert_eq!(
                     error.as_ref().map(is_right),
                     (!words.is_empty()).then_some(true),
@@ -174,10 +174,10 @@ fn a_strict_route_that_does_not_fit_is_neither_stored_nor_started() {
             }
         }
         for (text, words) in [
-            (strict("GET", "entity = 'nte', index = 'a'"), "no host offers the kind nte"),
-            (strict("GET", "index = 'a'") + &route("b", "GET", "index = 'b'"), "; line 13: the route b"),
-            (strict("PUT", "message = 'note.Line'").replace("token", "none"), "takes its caller"),
-            (strict("PUT", "actor = 'clerk', message = 'clerk.Sing'"), "write clerk.Sign"),
+            (first("GET", "entity = 'nte', index = 'a'"), "no host offers the kind nte"),
+            (first("GET", "index = 'a'") + &route("b", "GET", "index = 'b'"), "; line 12: the route b"),
+            (first("PUT", "message = 'note.Line'").replace("token", "none"), "takes its caller"),
+            (first("PUT", "actor = 'clerk', message = 'clerk.Sing'"), "write clerk.Sign"),
         ] {
             let error = gateway.store(&text).await.unwrap_err().to_string();
             assert!(error.contains(words), "{error}");
@@ -196,12 +196,13 @@ fn an_argument_without_a_parameter_fails_its_requests_and_is_a_problem() {
         ];
         let routes =
             routes.map(|(name, to)| route(name, "POST", &format!("{to}, arguments.user = '{{client}}'")));
-        gateway.apply(&routes.concat()).await;
+        gateway.force(&routes.concat()).await;
         let post = async |path| gateway.post(path, &[ANN], r#"{"owner": "bob"}"#).await;
         for path in ["/write", "/sign"] {
             assert_eq!(post(path).await.error(), "502 bad_route not_executed", "{path}");
         }
-        assert_eq!([post("/deployed").await.json, post("/opaque").await.json], [json!(null), json!("bob")]);
+        assert_eq!(post("/deployed").await.json, json!(null));
+        assert_eq!(post("/opaque").await.error(), "400 bad_json not_executed");
         let problems = async || {
             gateway.node.problems().await.iter().filter(|it| it.text.contains("to.arguments.user")).count()
         };
@@ -218,7 +219,7 @@ fn a_host_refuses_an_argument_that_its_version_lacks_and_an_alias_replaces_none(
         IS_DEPLOYED.store(true, Ordering::SeqCst);
         let roll = route("roll", "POST", "message = 'note.Roll', arguments.user = '{client}'");
         let write = route("write", "POST", "message = 'note.Write', arguments.author = '{client}'");
-        gateway.apply(&(roll + &write)).await;
+        gateway.force(&(roll + &write)).await;
         let post = async |path| gateway.post(path, &[ANN], r#"{"owner": "bob"}"#).await;
         let refusal = post("/roll").await;
         assert_eq!(refusal.json["field"], "user");
@@ -228,7 +229,7 @@ fn a_host_refuses_an_argument_that_its_version_lacks_and_an_alias_replaces_none(
 }
 
 #[test]
-fn parameters_may_be_optional_but_not_misspelt_and_a_signal_cancels_nothing() {
+fn parameters_may_be_optional_but_not_misspelt() {
     with_notes(async |gateway, _| {
         let routes = [
             route("show", "GET", "message = 'note.Show', arguments.lines = '{query.n?:integer}'"),
@@ -242,7 +243,7 @@ fn parameters_may_be_optional_but_not_misspelt_and_a_signal_cancels_nothing() {
             route("page", "GET", "file = 'none.html'"),
             route("list", "GET", "index = 'by_owner', prefix = ['{query.owner?}']"),
         ];
-        gateway.apply(&format!("strict = true\n{}", routes.concat())).await;
+        gateway.apply(&routes.concat()).await;
         let send = async |line| gateway.send(line, &[ANN]).await;
         assert_eq!(send("GET /show").await.json, json!(["1", null]));
         assert_eq!(send("GET /show?n=2").await.json, json!(["1", 2]));
@@ -260,24 +261,18 @@ fn parameters_may_be_optional_but_not_misspelt_and_a_signal_cancels_nothing() {
             })
             .await;
         }
-        let signal =
-            route("a", "PUT", "workflow = 'note.Review', run = '1', per_caller = true, signal = 'seen'");
-        gateway.apply(&signal.replace("methods = ['PUT']", "")).await;
-        assert_eq!(send("DELETE /a").await.status, 405);
     });
 }
 
 #[test]
-fn only_a_strict_route_needs_a_field_for_each_argument_of_a_signal() {
+fn a_route_needs_a_field_for_each_argument_of_a_signal() {
     with_notes(async |gateway, _| {
         let to = "workflow = 'note.Witness', run = '1', per_caller = true";
         let signal = format!("{to}, signal = 'seen', arguments.user = 'ann'");
         let routes = route("start", "PUT", to) + &route("mark", "POST", &signal);
-        gateway.apply(&format!("strict = true\n{routes}")).await;
+        gateway.apply(&routes).await;
         assert_eq!(gateway.send("PUT /start", &[ANN]).await.status, 202);
         let mark = async || gateway.post("/mark", &[ANN], r#"{"owner": "bob"}"#).await.status;
         eventually("the step refuses it", async || mark().await == 400).await;
-        gateway.apply(&routes).await;
-        assert_eq!(mark().await, 202);
     });
 }

@@ -10,7 +10,7 @@ use synod_app::Feature;
 use synod_discovery::config::{ConfigCentre, Document, DocumentError, WriteOptions};
 use synod_discovery::registry::{Instance, Registry};
 use synod_gateway::token_hash;
-use synod_proxy::{Proxy, ROUTES_DOCUMENT};
+use synod_proxy::{Proxy, ROUTES_DOCUMENT, RouteTable};
 use synod_testkit::{eventually, soon};
 use tempfile::TempDir;
 
@@ -94,9 +94,30 @@ impl Gateway {
         Ok(centre.put(ROUTES_DOCUMENT, document, WriteOptions::new()).await?.version)
     }
 
-    /// Stores routes, and waits until they are in force.
+    /// Stores [`completed`] routes, and waits until they are in force.
     pub(super) async fn apply(&self, text: &str) {
+        let version = self.store(&completed(text)).await.unwrap();
+        self.until_in_force(version).await;
+    }
+
+    /// As `apply` for routes that need not fit the program, as after a deploy.
+    pub(super) async fn force(&self, text: &str) {
+        let text = format!("strict = true\n{}", completed(text));
+        RouteTable::parse(&Document::from_bytes(None, text.as_bytes()).unwrap()).unwrap();
+        let version = self.store_unchecked(&text).await;
+        self.until_in_force(version).await;
+    }
+
+    /// Stores a text as a node of another release would.
+    pub(super) async fn store_unchecked(&self, text: &str) -> u64 {
+        ConfigCentre::of(&self.node).unwrap().check_writes(ROUTES_DOCUMENT, |_| Ok(()));
         let version = self.store(text).await.unwrap();
+        // Without a port, the feature only adds its check again.
+        Proxy::start(self.node.clone(), toml::from_str("").unwrap()).await.unwrap();
+        version
+    }
+
+    async fn until_in_force(&self, version: u64) {
         eventually("the routes are in force", async || {
             self.node.statuses().await["proxy"]["version"] == version
         })
@@ -124,6 +145,18 @@ impl Gateway {
         let text = self.node.metrics().render();
         text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
     }
+}
+
+/// The same routes, open to everybody and to the usual methods where they lack `auth` or `methods`.
+pub(super) fn completed(text: &str) -> String {
+    let mut document: toml::Table = text.parse().unwrap();
+    let defaults = document.entry("defaults").or_insert(toml::Table::new().into());
+    defaults.as_table_mut().unwrap().entry("auth").or_insert("none".into());
+    for route in document.get_mut("route").and_then(toml::Value::as_array_mut).into_iter().flatten() {
+        let methods = vec!["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE"];
+        route.as_table_mut().unwrap().entry("methods").or_insert(methods.into());
+    }
+    document.to_string()
 }
 
 fn builder(authority: &Authority, root: &Path, name: &str) -> NodeBuilder {

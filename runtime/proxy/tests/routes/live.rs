@@ -11,7 +11,7 @@ use synod_app::App;
 use synod_app::live::{EventRead, EventStream, ReadFailure};
 use synod_testkit::eventually;
 
-use super::gateway::{Gateway, run_with};
+use super::gateway::{Gateway, completed, run_with};
 use super::identity::{SECRET, with_secret};
 use crate::data_path::harness::{Wire, assert_has};
 
@@ -66,7 +66,7 @@ route = [
   { name = "lines", path = "/lines/{id}", to = { entity = "chat", id = "{id}", message = "chat.Lines", live = true, follow = true } },
   { name = "closed", path = "/closed", to = { entity = "closed", id = "1", message = "chat.Count", live = true } },
   { name = "own", path = "/own", auth = "token", rate_limit = { requests = 1, per = "1h" }, to = { entity = "chat", id = "{client}", message = "chat.Count", live = true } },
-  { name = "jwt", path = "/jwt", auth = "jwt.a", to = { entity = "chat", id = "{client}", message = "chat.Count", live = true } },
+  { name = "jwt", path = "/jwt", auth = "jwt.a", to = { entity = "chat", id = "{claim.sub}", message = "chat.Count", live = true } },
   { name = "face", path = "/face", auth = "token", to = { entity = "mirror", id = "1", message = "mirror.Face", live = true } },
   { name = "width", path = "/width", auth = "token", to = { entity = "mirror", id = "1", message = "mirror.Width", live = true } },
   { name = "live", path = "/live", cors = { origins = ["*"] }, to.live_reads = true },
@@ -132,7 +132,7 @@ pub(super) fn with_chats(test: impl AsyncFnOnce(&Gateway)) {
             .host_entities(["a"], kinds, EntityOptions { shards: 1, ..EntityOptions::default() })
             .await
             .unwrap();
-        eventually("the routes are taken", async || gateway.store(&routes()).await.is_ok()).await;
+        gateway.force(&routes()).await;
         eventually("rows can be written", async || {
             gateway.post("/say/x", &[], r#"{"text":""}"#).await.status == 200
         })
@@ -234,7 +234,10 @@ fn each_read_of_a_connection_passes_its_own_route() {
             ("follow", "live_reads", "a target of its own"),
             ("follow = true", "tail = 1", "tail needs follow"),
         ] {
-            assert_has(&gateway.store(&routes().replace(old, new)).await.unwrap_err().to_string(), &[reason]);
+            assert_has(
+                &gateway.store(&completed(&routes().replace(old, new))).await.unwrap_err().to_string(),
+                &[reason],
+            );
         }
     });
 }
@@ -242,7 +245,7 @@ fn each_read_of_a_connection_passes_its_own_route() {
 #[test]
 fn a_route_with_a_tail_begins_with_the_last_rows_unless_the_client_has_an_id() {
     with_chats(async |gateway| {
-        gateway.apply(&routes().replace("follow = true", "follow = true, tail = 1")).await;
+        gateway.force(&routes().replace("follow = true", "follow = true, tail = 1")).await;
         // So many names make a packed id.
         let name = |number| format!("lines-of-the-chat-with-the-number-{number}");
         let reads = Vec::from_iter((0..100).map(|it| format!("{}=/lines/1", name(it)))).join("&");
@@ -268,7 +271,7 @@ fn a_route_with_a_tail_begins_with_the_last_rows_unless_the_client_has_an_id() {
 fn a_read_that_is_opened_again_counts_once() {
     with_chats(async |gateway| {
         let limit = "rate_limit = { requests = 6, per = '1h' }";
-        gateway.apply(&routes().replace("max_concurrent = 1", limit)).await;
+        gateway.force(&routes().replace("max_concurrent = 1", limit)).await;
         // They count as 3, 1, 1 and 1 requests.
         for (rows, refused) in [(0..3, 0), (1..4, 0), (2..5, 0), (2..4, 0), (2..4, 2), (5..6, 1)] {
             let reads = Vec::from_iter(rows.clone().map(|it| format!("r{it}=/count/{it}")));
@@ -283,7 +286,7 @@ fn a_read_that_is_opened_again_counts_once() {
 fn a_cache_keeps_the_json_of_a_live_route_apart_from_its_events() {
     with_chats(async |gateway| {
         let rules = "cors.origins = ['https://a.test'], response_headers.set.cache-control = 'max-age=9'";
-        gateway.apply(&routes().replace("max_concurrent = 1", rules)).await;
+        gateway.force(&routes().replace("max_concurrent = 1", rules)).await;
         for (line, vary) in [
             ("GET /count/1", Some("Origin, Accept")),
             ("HEAD /lines/1", Some("Accept")),
@@ -331,7 +334,7 @@ fn a_stream_ends_with_its_token_its_routes_and_its_node() {
         }
         say(gateway, "ann", "hello").await;
         assert_eq!(open.next().await.1, 1);
-        gateway.apply(&routes().replace("409", "410")).await;
+        gateway.force(&routes().replace("409", "410")).await;
         assert!(!open.wire.rest().await.contains("data"));
         let mut open = Source::open(gateway, "/count/ann", "").await;
         open.next().await;
@@ -424,7 +427,7 @@ fn a_stream_says_when_it_is_not_live_and_closes_for_another_node_or_cookie() {
 #[test]
 fn a_gateway_without_files_serves_the_client_for_browsers() {
     super::gateway::run(async |gateway| {
-        gateway.apply("route = [{ name = 'client', path = '/synod.js', to.file = 'synod.js' }]").await;
+        gateway.force("route = [{ name = 'client', path = '/synod.js', to.file = 'synod.js' }]").await;
         let answer = Wire::connect(gateway.address, "GET /synod.js HTTP/1.0\r\n\r\n").await.rest().await;
         assert_has(&answer, &["text/javascript", "export class Client"]);
     });

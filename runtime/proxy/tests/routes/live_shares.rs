@@ -125,9 +125,8 @@ fn hog_beside_a_modest_client(seed: u64) {
         let kinds = Kinds::default().entity::<Sheet>().with_memory_budget(0);
         let options = EntityOptions { shards: 1, ..EntityOptions::default() };
         gateway.node.host_entities(["a"], kinds, options).await.unwrap();
-        eventually("the routes are taken", async || gateway.store(&routes()).await.is_ok()).await;
         resize(gateway, "ann", 0).await;
-        gateway.apply(&routes()).await;
+        gateway.force(&routes()).await;
         let mut open = Source::open(gateway, "/text/ann/open", &headers("ann", 1)).await;
         open.take(1).await;
         let mut hogs = [
@@ -172,10 +171,9 @@ fn the_streams_of_one_address_leave_connections_to_others() {
         let options = EntityOptions { shards: 1, ..EntityOptions::default() };
         gateway.node.host_entities(["a"], Kinds::default().entity::<Sheet>(), options).await.unwrap();
         resize(gateway, "1", 1).await;
-        let routes = "strict = true\n[[route]]\nname = 'a'\npath = '/a'\nauth = 'none'\nmethods = ['GET']\n\
+        let routes = "[[route]]\nname = 'a'\npath = '/a'\nauth = 'none'\nmethods = ['GET']\n\
                       to = { entity = 'sheet', id = '1', message = 'sheet.Text', arguments.tag = 'x', live = true }";
-        eventually("the routes are taken", async || gateway.store(routes).await.is_ok()).await;
-        gateway.apply(routes).await;
+        gateway.force(routes).await;
         let mut sources = Vec::new();
         for (address, event) in [(1, "message"); 4].into_iter().chain([(1, "end"), (2, "message")]) {
             let mut source = Source::open(gateway, "/a", &headers("", address)).await;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use hyper::{Request, Response};
+use hyper::{HeaderMap, Request, Response};
 use serde_json::{Value, json};
 use synod::prelude::NodeBuilder;
 use synod_discovery::registry::{Check, Instance, Registry};
@@ -97,8 +97,8 @@ fn a_cookie_counts_only_for_pages_of_allowed_origins() {
     });
 }
 
-/// Routes to the returned port. All but `lasting` end with their token.
-async fn stream_routes(gateway: &Gateway) -> TcpListener {
+/// Routes to the returned port, with further `defaults`.
+async fn stream_routes(gateway: &Gateway, defaults: &str) -> TcpListener {
     let instance = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut routes = issuer("a", &format!("secret = '{SECRET}'\nleeway = '0s'"));
     for (name, rule) in [
@@ -111,7 +111,7 @@ async fn stream_routes(gateway: &Gateway) -> TcpListener {
         routes +=
             &format!("[[route]]\nname = '{name}'\npath = '/{name}'\nto.addresses = ['{address}']\n{rule}\n");
     }
-    gateway.apply(&(routes + "[defaults]\nauth = 'jwt.a'\nend_with_token = true")).await;
+    gateway.apply(&format!("{routes}[defaults]\nauth = 'jwt.a'\n{defaults}")).await;
     instance
 }
 
@@ -119,20 +119,58 @@ fn short_token() -> String {
     token(&json!({ "exp": UNIX_EPOCH.elapsed().unwrap().as_secs() + 4 }))
 }
 
+const STREAM: &str = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
+const UPGRADE: &str = "upgrade: websocket\r\nconnection: upgrade\r\n";
+
+/// Sends a `GET`, and lets the instance begin its answer. Returns the connections of client and instance.
+async fn open_at(
+    (gateway, listener): (&Gateway, &TcpListener),
+    route: &str,
+    token: &str,
+    headers: &str,
+    answer: &str,
+) -> (Wire, Wire) {
+    let request =
+        format!("GET /{route} HTTP/1.1\r\nhost: a\r\nauthorization: Bearer {token}\r\n{headers}\r\n");
+    let client = Wire::connect(gateway.address, &request).await;
+    let mut instance = Wire(BufReader::new(listener.accept().await.unwrap().0));
+    instance.head().await;
+    instance.send(answer).await;
+    (client, instance)
+}
+
+#[test]
+fn by_default_event_streams_and_tunnels_end_with_their_token_and_no_download_does() {
+    run(async |gateway| {
+        let (listener, token) = (stream_routes(gateway, "").await, short_token());
+        let open = async |route, headers, answer: &str| {
+            open_at((gateway, &listener), route, &token, headers, answer).await
+        };
+        let events = STREAM.replace("OK\r\n", "OK\r\ncontent-type: Text/Event-Stream; charset=utf-8\r\n");
+        let mut slow = open("jwt", "", "").await;
+        let lasting = [open("jwt", "", STREAM).await, open("lasting", "", &events).await];
+        let ending = [
+            open("jwt", "", &events).await,
+            open("jwt", UPGRADE, &format!("HTTP/1.1 101 Go\r\n{UPGRADE}\r\n")).await,
+        ];
+        for (mut client, mut instance) in ending {
+            client.rest().await;
+            instance.rest().await;
+        }
+        slow.1.send(STREAM).await;
+        for (mut client, mut instance) in lasting.into_iter().chain([slow]) {
+            instance.send("4\r\nlate\r\n").await;
+            client.until("late").await;
+        }
+    });
+}
+
 #[test]
 fn streams_tunnels_and_long_polls_end_with_their_token() {
-    const STREAM: &str = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
-    const UPGRADE: &str = "upgrade: websocket\r\nconnection: upgrade\r\n";
     run(async |gateway| {
-        let listener = stream_routes(gateway).await;
+        let listener = stream_routes(gateway, "end_with_token = true").await;
         let open = async |route: &str, token: &str, headers: &str, answer: &str| {
-            let request =
-                format!("GET /{route} HTTP/1.1\r\nhost: a\r\nauthorization: Bearer {token}\r\n{headers}\r\n");
-            let client = Wire::connect(gateway.address, &request).await;
-            let mut instance = Wire(BufReader::new(listener.accept().await.unwrap().0));
-            instance.head().await;
-            instance.send(answer).await;
-            (client, instance)
+            open_at((gateway, &listener), route, token, headers, answer).await
         };
         let lasting = [
             open("lasting", &short_token(), "", STREAM).await,
@@ -166,7 +204,7 @@ fn streams_tunnels_and_long_polls_end_with_their_token() {
 #[test]
 fn a_grpc_stream_ends_with_its_token_as_unauthenticated() {
     run(async |gateway| {
-        let listener = stream_routes(gateway).await;
+        let listener = stream_routes(gateway, "").await;
         let stream = TcpStream::connect(gateway.address).await.unwrap();
         let (mut client, connection) = h2::client::handshake(stream).await.unwrap();
         tokio::spawn(connection);
@@ -185,37 +223,53 @@ fn a_grpc_stream_ends_with_its_token_as_unauthenticated() {
 }
 
 #[test]
+fn the_end_of_a_token_ends_a_grpc_call_only_if_it_has_a_second_message() {
+    const MESSAGE: &[u8] = b"\0\0\0\0\x02hi";
+    run(async |gateway| {
+        let (listener, token) = (stream_routes(gateway, "").await, short_token());
+        let stream = TcpStream::connect(gateway.address).await.unwrap();
+        let (mut client, connection) = h2::client::handshake(stream).await.unwrap();
+        tokio::spawn(connection);
+        let mut call = || {
+            let request = Request::post("http://a/grpc").header("content-type", "application/grpc");
+            let request = request.header("authorization", format!("Bearer {token}"));
+            let (response, mut sending) = client.send_request(request.body(()).unwrap(), false).unwrap();
+            sending.send_data(MESSAGE.into(), true).unwrap();
+            response
+        };
+        let first = call();
+        let mut server = h2::server::handshake(listener.accept().await.unwrap().0).await.unwrap();
+        let first = (first, server.accept().await.unwrap().unwrap());
+        let second = (call(), server.accept().await.unwrap().unwrap());
+        tokio::spawn(async move { server.accept().await });
+        let header = format!("authorization: Bearer {token}");
+        eventually("the token has ended", async || gateway.send("GET /a", &[&header]).await.status == 401)
+            .await;
+        for ((response, (_request, mut respond)), messages, status) in [(first, 1, "0"), (second, 2, "16")] {
+            let head = Response::builder().header("content-type", "application/grpc").body(()).unwrap();
+            let mut answering = respond.send_response(head, false).unwrap();
+            answering.send_data(MESSAGE.repeat(messages).into(), false).unwrap();
+            answering
+                .send_trailers(HeaderMap::from_iter([("grpc-status".parse().unwrap(), 0.into())]))
+                .unwrap();
+            let mut body = response.await.unwrap().into_body();
+            let mut received = Vec::new();
+            while let Some(data) = body.data().await {
+                received.extend_from_slice(&data.unwrap());
+            }
+            assert_eq!(body.trailers().await.unwrap().unwrap()["grpc-status"], status);
+            assert!(received == MESSAGE || (messages == 2 && received.is_empty()), "{received:?}");
+        }
+    });
+}
+
+#[test]
 fn what_an_earlier_version_cannot_read_waits_for_the_end_of_the_upgrade() {
     run_on(NodeBuilder::found_unfinished, "workers = 1", &["a"], async |gateway| {
-        let (origin, secret) = (gateway.origin("api", "one").await.address, format!("secret = '{SECRET}'"));
-        let old = issuer("a", &secret);
-        gateway.apply(&old).await;
-        let rules = [
-            "scopes = ['a']",
-            "claims.a = 1",
-            "end_with_token = true",
-            "sticky = {}",
-            "key = '{caller}'",
-            "scheme = 'https'",
-            "key = '{query.a?}'",
-            "[defaults]\nmax_body_bytes = 1",
-        ];
-        let mut documents = rules.map(|rule| old.clone() + rule).to_vec();
-        documents.push("strict = true".to_owned());
-        documents.push(old.replace("'jwt.a'", "'login'"));
-        documents.extend(
-            ["to.status = 403", "to.file = 'a'", "to.sign_in = true", "to = [{ redirect = '/' }]"]
-                .map(|to| old.replace("to.service = 'api'", to)),
-        );
-        documents.extend(
-            [secret + "\ncookie = 'a'", format!("jwks_url = 'http://{origin}'")].map(|it| issuer("a", &it)),
-        );
+        let origin = gateway.origin("api", "one").await.address;
         let (registry, hour) = (Registry::of(&gateway.node).unwrap(), Duration::from_secs(3600));
         for is_finished in [false, true] {
-            let mut errors = Vec::new();
-            for text in &documents {
-                errors.push(gateway.store(text).await.err().map(|it| it.to_string()));
-            }
+            let mut errors = vec![gateway.store("strict = true").await.err().map(|it| it.to_string())];
             for check in
                 [Check::grpc(origin.to_string(), hour), Check::http(format!("HTTPS://{origin}"), hour)]
             {
@@ -240,11 +294,9 @@ fn what_an_earlier_version_cannot_read_waits_for_the_end_of_the_upgrade() {
 fn a_cluster_at_level_3_refuses_only_the_keys_of_level_4() {
     run_on(NodeBuilder::announce_no_level_4, "workers = 1", &["a"], async |gateway| {
         eventually("the cluster has its level", async || gateway.node.format_level() == 3).await;
-        let follower = "route = [{ name = 'a', path = '/a', \
+        let follower = "route = [{ name = 'a', path = '/a', methods = ['GET'], auth = 'none', \
                         to = { entity = 'a', id = 'a', message = 'a.B', live = true, follow = true } }]";
-        for text in ["strict = true", follower] {
-            gateway.apply(text).await;
-        }
+        gateway.apply("strict = true").await;
         let with_tail = follower.replace("follow = true", "follow = true, tail = 1");
         assert_has(&gateway.store(&with_tail).await.unwrap_err().to_string(), &["0.3.0 cannot read tail"]);
     });

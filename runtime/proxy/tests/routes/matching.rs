@@ -6,7 +6,7 @@ use synod_discovery::config::ConfigCentre;
 use synod_proxy::{ROUTES_DOCUMENT, set_default_routes};
 use synod_testkit::eventually;
 
-use super::gateway::{run, run_with};
+use super::gateway::{completed, run, run_with};
 
 /// A route to `api` that puts its name into the path.
 fn route(name: &str, conditions: &str) -> String {
@@ -63,11 +63,11 @@ fn default_routes_hold_until_a_document_exists_and_a_bad_one_changes_nothing() {
             gateway.send("GET /", &[]).await.error() == "404 no_route not_executed"
         })
         .await;
-        set_default_routes(&gateway.node, &route("default", "path = '/'")).unwrap();
-        assert_eq!(uri().await, "/default");
+        set_default_routes(&gateway.node, &completed(&route("default", "path = '/'"))).unwrap();
+        eventually("the default route applies", async || uri().await == "/default").await;
         gateway.apply(&route("stored", "path = '/'")).await;
-        let refused = gateway.store(&(route("new", "path = '/'") + &route("bad", "path = 'x'"))).await;
-        assert_eq!(refused.unwrap_err().to_string(), "line 10: a path begins with /");
+        let refused = gateway.store(&route("bad", "methods = ['GET']\nauth = 'none'\npath = 'x'")).await;
+        assert_eq!(refused.unwrap_err().to_string(), "line 7: a path begins with /");
         assert!(gateway.store("{}").await.unwrap_err().to_string().contains("TOML"));
         assert_eq!(uri().await, "/stored");
         ConfigCentre::of(&gateway.node).unwrap().delete(ROUTES_DOCUMENT, None).await.unwrap();
@@ -79,16 +79,16 @@ fn default_routes_hold_until_a_document_exists_and_a_bad_one_changes_nothing() {
 fn default_routes_do_not_hold_while_a_document_may_exist_or_cannot_be_read() {
     const REFUSAL: &str = "503 routes_not_loaded not_executed";
     run_with("workers = 1", &["a", "b"], async |gateway| {
-        set_default_routes(&gateway.node, &route("default", "path = '/'")).unwrap();
+        set_default_routes(&gateway.node, &completed(&route("default", "path = '/'"))).unwrap();
         assert_eq!(gateway.send("GET /", &[]).await.error(), REFUSAL);
     });
     run(async |gateway| {
         let _origin = gateway.origin("api", "one").await;
-        set_default_routes(&gateway.node, &route("default", "path = '/'")).unwrap();
+        set_default_routes(&gateway.node, &completed(&route("default", "path = '/'"))).unwrap();
         eventually("the node is ready", async || gateway.node.readiness().await.is_ok()).await;
         // As a node of a later version would store it.
-        ConfigCentre::of(&gateway.node).unwrap().check_writes(ROUTES_DOCUMENT, |_| Ok(()));
-        gateway.store(&route("stored", "path = '/'\nauth = 'passkey'")).await.unwrap();
+        let later = route("stored", "path = '/'\nmethods = ['GET']\nauth = 'passkey'");
+        gateway.store_unchecked(&format!("strict = true\n{later}")).await;
         eventually("the gateway refuses", async || gateway.send("GET /", &[]).await.error() == REFUSAL).await;
         assert!(format!("{:?}", gateway.node.readiness().await).contains("cannot read the routes"));
         gateway.apply(&route("stored", "path = '/'")).await;

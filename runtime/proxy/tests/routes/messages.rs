@@ -89,7 +89,7 @@ route = [
 fn entities_and_workflows_of_another_node_take_json_and_parts_of_the_path() {
     run(async |gateway| {
         let host = gateway.second_node().await;
-        gateway.apply(ROUTES).await;
+        gateway.force(ROUTES).await;
         assert_eq!(gateway.send("GET /carts/1", &[]).await.error(), "503 no_instance not_executed");
         let options = EntityOptions { shards: 1, ..EntityOptions::default() };
         host.host_pool("carts", ["b"], Kinds::default().entity::<Cart>().entity::<Vault>(), options)
@@ -198,7 +198,9 @@ fn actors_are_found_by_name_or_group_on_either_node_and_bad_json_opens_no_breake
         let route = |name| {
             let to =
                 format!("actor = '{name}', message = 'greeter.Greet', arguments.loud = '{{loud:boolean}}'");
-            format!("[[route]]\nname = '{name}'\npath = '/{name}/{{loud}}'\nto = {{ {to} }}\n")
+            format!(
+                "[[route]]\nname = '{name}'\npath = '/{name}/{{loud}}'\nmethods = ['POST']\nto = {{ {to} }}\n"
+            )
         };
         let routes = ["here", "there", "all", "nobody"].map(route).concat();
         gateway.apply(&format!("[defaults]\nbreaker.failures = 1\nbalancer = 'round_robin'\n{routes}")).await;

@@ -1,7 +1,9 @@
 //! The document of routes, and what a gateway does under it.
 
 mod callers;
+mod defaults;
 mod documents;
+mod earlier_release;
 mod entrance;
 mod failures;
 mod fit;
@@ -22,7 +24,6 @@ mod program_port;
 mod refusals;
 mod renamed_kinds;
 mod sign_in;
-mod strict;
 mod sweep;
 mod tls;
 mod traces;

@@ -33,7 +33,7 @@ to = { entity = 'reservation', id = '1', message = 'reservation.Show' }
 #[test]
 fn routes_reach_a_kind_by_both_names() {
     run(async |gateway| {
-        gateway.apply(ROUTES).await;
+        gateway.force(ROUTES).await;
         let (host, options) =
             (gateway.second_node().await, EntityOptions { shards: 1, ..EntityOptions::default() });
         host.host_pool("desk", ["b"], Kinds::default().entity::<Booking>(), options).await.unwrap();

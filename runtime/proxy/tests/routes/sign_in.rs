@@ -18,9 +18,9 @@ const PAGE: &str = "referer: http://localhost/?a=1&trial=secret-of-the-test";
 pub(super) const NAME: &str = r#"{"name": " <b>Zoë "}"#;
 pub(super) const NOT_LOOPBACK: &str = "403 not_loopback not_executed";
 pub(super) const ROUTES: &str = r#"route = [
-  { name = "sign-in", path = "/sign-in", to.sign_in = true },
-  { name = "me", path = "/me", auth = "login", to.status = 200, response_headers.set.x-id = "{client}" },
-  { name = "page", path = "/page/{*rest}", to.file = "{rest}" },
+  { name = "sign-in", path = "/sign-in", methods = ["GET", "POST", "PUT", "DELETE"], auth = "none", to.sign_in = true },
+  { name = "me", path = "/me", methods = ["GET", "POST"], auth = "login", to.status = 200, response_headers.set.x-id = "{client}" },
+  { name = "page", path = "/page/{*rest}", methods = ["GET", "POST"], auth = "none", to.file = "{rest}" },
 ]"#;
 
 /// The header with which a browser returns the cookie of an answer.

@@ -11,10 +11,12 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::actor::ActorSystem;
 use crate::cluster::{ClusterIdentity, FormatLevel};
 use crate::node::Node;
-use crate::services::kv::KvError;
+use crate::services::kv::{Consistency, KvError};
 use crate::services::members::handle::Cluster;
 use crate::services::members::labels::write_level;
-use crate::services::members::tasks::identification::{IDENTITY_KEY, IdentityRow, read_or_propose};
+use crate::services::members::tasks::identification::{
+    FOUNDING_RELEASE_KEY, IDENTITY_KEY, IdentityRow, read_or_propose,
+};
 use crate::services::members::view::MemberState;
 use crate::services::replicated::DEADLINE;
 use crate::services::row_requests::compare_and_set;
@@ -87,6 +89,26 @@ impl Node {
 }
 
 impl Cluster {
+    /// Whether the cluster, or the one whose backup it continues, was founded by release 0.4.0 or an earlier one.
+    ///
+    /// `None` if the cluster has no identity yet. A finished upgrade does not change the answer.
+    ///
+    /// # Errors
+    /// [`KvError`] without a majority.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn is_from_earlier_release(&self) -> Result<Option<bool>, KvError> {
+        let until = Instant::now() + DEADLINE;
+        while matches!(read_or_propose(&self.local).await?, IdentityRow::Missing(_)) {
+            if Instant::now() >= until {
+                return Ok(None);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        let row = self.map().get(FOUNDING_RELEASE_KEY, Consistency::Linearizable).await?;
+        Ok(Some(row.value.is_none()))
+    }
+
     /// Completes when this node has the cluster's format level.
     pub(crate) async fn learn_level(&self) {
         while !self.system().is_upgrade_finished() {

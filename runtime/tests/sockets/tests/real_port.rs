@@ -49,7 +49,9 @@ async fn private(node: Data<Node>, _user: SignedIn, upgrade: Upgrade) -> HttpRes
 fn process() {
     let Some(line) = child_arguments() else { return };
     let Arguments { config, own, options } = Arguments::parse_from(line);
-    let routes = format!("route = [{{ name = 'all', path = '/{{*rest}}', to.addresses = ['{own}'] }}]");
+    let routes = format!(
+        "route = [{{ name = 'all', path = '/{{*rest}}', methods = ['GET'], auth = 'none', to.addresses = ['{own}'] }}]"
+    );
     let app = app().get("/private", private).feature::<Login>().feature::<Proxy>();
     let app = app.on_start(async move |node| Ok(set_default_routes(&node, &routes)?));
     assert!(run_node(app, config, options).is_ok());

@@ -10,11 +10,14 @@ use synod_proxy::{Proxy, set_default_routes};
 
 use crate::failure::Failure;
 
-const ROUTES: &str = r#"route = [
-  { name = "set", path = "/set/{id}", to = { entity = "ticker", id = "{id}", message = "ticker.Set" } },
-  { name = "value", path = "/value/{id}", to = { entity = "ticker", id = "{id}", message = "ticker.Value", live = true } },
-  { name = "long", path = "/long/{id}", to = { entity = "ticker", id = "{id}", message = "ticker.Long", live = true } },
-  { name = "live", path = "/live", to = { live_reads = true } },
+const ROUTES: &str = r#"
+# All readers come from one address.
+defaults = { auth = "none", rate_limit = false }
+route = [
+  { name = "set", path = "/set/{id}", methods = ["POST"], to = { entity = "ticker", id = "{id}", message = "ticker.Set" } },
+  { name = "value", path = "/value/{id}", methods = ["GET"], to = { entity = "ticker", id = "{id}", message = "ticker.Value", live = true } },
+  { name = "long", path = "/long/{id}", methods = ["GET"], to = { entity = "ticker", id = "{id}", message = "ticker.Long", live = true } },
+  { name = "live", path = "/live", methods = ["GET"], to = { live_reads = true } },
 ]"#;
 
 /// Runs a node for `synod bench live`, which starts it.

@@ -125,11 +125,6 @@ impl Clerk {
         compared(seed, &items)
     }
 
-    /// The item makes the host convert by the schema too.
-    pub(crate) fn whose(&self, user: Bytes, fixed: Bytes, chosen: Bytes, _item: Option<Item>) -> Vec<Bytes> {
-        vec![user, fixed, chosen]
-    }
-
     pub(crate) fn echo(&self, item: Item) -> Item {
         item
     }
@@ -137,19 +132,17 @@ impl Clerk {
 
 /// An entity, an actor on the gateway's node, and one on another.
 pub(super) const TARGETS: [&str; 3] = ["shelf", "here", "there"];
-pub(super) const LOOSE: &str = "";
-pub(super) const STRICT: &str = "strict = true";
 
 /// Runs a test with the routes `/TARGET/Method`.
-pub(super) fn serve(head: &str, test: impl AsyncFnOnce(&Gateway)) {
+pub(super) fn serve(test: impl AsyncFnOnce(&Gateway)) {
     run(async |gateway| {
         let host = gateway.second_node().await;
         let options = EntityOptions { shards: 1, ..EntityOptions::default() };
         host.host_pool("shelves", ["b"], Kinds::default().entity::<Shelf>(), options).await.unwrap();
         gateway.node.spawn("here", || Clerk(0)).await.unwrap();
         host.spawn("there", || Clerk(0)).await.unwrap();
-        // A strict `GET` to a method that writes cannot be stored, but a deploy can cause one.
-        synod_proxy::set_default_routes(&gateway.node, &format!("{head}\n{}", routes())).unwrap();
+        // A `GET` to a method that writes cannot be stored, but a deploy can cause one.
+        synod_proxy::set_default_routes(&gateway.node, &routes()).unwrap();
         eventually("the entity answers", async || gateway.send("GET /shelf/Peek", &[]).await.status == 200)
             .await;
         Box::pin(test(gateway)).await;

@@ -13,7 +13,7 @@ use synod_discovery::registry::{Health, Instance, Registry};
 use tokio::task::yield_now;
 
 use super::super::gateway::run;
-use super::program::{ClerkApi, ClerkRef, LOOSE, Shelf, serve};
+use super::program::{ClerkApi, ClerkRef, Shelf, serve};
 
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -100,7 +100,7 @@ async fn as_reader<T, E>(work: impl IntoFuture<Output = Result<T, E>>) -> Option
 
 #[test]
 fn actors_and_transactions_run_only_their_reads() {
-    serve(LOOSE, async |gateway| {
+    serve(async |gateway| {
         let node = &gateway.node;
         for name in ["here", "there"] {
             let clerk = ClerkRef::from(node.lookup::<ClerkApi>(name).await.unwrap());
@@ -142,7 +142,7 @@ fn transient_entities_and_maps_refuse_writes() {
 }
 
 #[test]
-fn a_hand_written_actor_answers_a_handler_and_a_route_for_reads() {
+fn a_hand_written_actor_answers_a_handler_and_no_route_for_reads() {
     run(async |gateway| {
         let manual = gateway.node.spawn("manual", || Manual).await.unwrap().reference::<ManualApi>();
         assert_eq!(as_reader(manual.ask(TellerLook)).await, Some(7));
@@ -150,11 +150,8 @@ fn a_hand_written_actor_answers_a_handler_and_a_route_for_reads() {
         assert_eq!(as_reader(untyped.ask("teller.Look", serde_json::Value::Null, LIMIT)).await, None);
         let route = "[[route]]\nname = 'private'\npath = '/'\nauth = 'token'\n\
                      to = { actor = 'manual', interface = 'manual', message = 'teller.Look' }";
-        for (methods, status) in [("methods = ['GET']", 200), ("methods = ['GET', 'PUT']", 403), ("", 403)] {
-            gateway.apply(&format!("{route}\n{methods}")).await;
-            let answer = gateway.send("GET /", &["authorization: Bearer reader"]).await;
-            assert_eq!(answer.status, status, "{methods}");
-        }
+        gateway.force(&format!("{route}\nmethods = ['GET']")).await;
+        assert_eq!(gateway.send("GET /", &["authorization: Bearer reader"]).await.status, 403);
     });
 }
 
@@ -182,13 +179,13 @@ fn the_restriction_binds_the_handler_of_an_actor_for_one_message() {
             assert_eq!(actor.later().await, Ok(true));
         }
         gateway
-            .apply(
-                "[[route]]\nname = 'private'\npath = '/'\nauth = 'token'\nmethods = ['GET']\n\
-                 to = { actor = 'there', message = 'publisher.Later' }",
+            .force(
+                "[[route]]\nname = 'private'\npath = '/'\nauth = 'token'\nmethods = ['GET', 'POST']\n\
+                 to = { actor = 'there', message = 'publisher.AtOnce' }",
             )
             .await;
         assert_eq!(gateway.send("GET /", &["authorization: Bearer reader"]).await.json, false);
-        assert_eq!(gateway.send("GET /", &["authorization: Bearer ann"]).await.json, true);
+        assert_eq!(gateway.send("POST /", &["authorization: Bearer ann"]).await.json, true);
         host.shutdown(LIMIT).await;
     });
 }

@@ -1,8 +1,8 @@
-//! What a strict route accepts, and how it names a field or a limit.
+//! What a route accepts, and how it names a field or a limit.
 
 use serde_json::{Value, json};
 
-use super::program::{STRICT, TARGETS, serve};
+use super::program::{TARGETS, serve};
 
 /// An item, and its echo or the field of its error.
 const CASES: &str = r#"
@@ -28,7 +28,7 @@ const CASES: &str = r#"
 
 #[test]
 fn a_value_outside_the_schema_gets_400_with_its_field() {
-    serve(STRICT, async |gateway| {
+    serve(async |gateway| {
         for (item, expected) in CASES.lines().skip(1).map(|line| line.split_once(" => ").unwrap()) {
             for target in TARGETS {
                 let answer =
@@ -53,7 +53,7 @@ fn a_value_outside_the_schema_gets_400_with_its_field() {
 
 #[test]
 fn an_error_names_the_limit() {
-    serve(STRICT, async |gateway| {
+    serve(async |gateway| {
         let nested = |value: String| format!(r#"{{"items": [{{"Nested": {{"Err": {value}}}}}]}}"#);
         for (path, body, status, limit) in [
             ("/pass/1", nested("[".repeat(100) + &"]".repeat(100)), 400, "deeper than 64 levels"),

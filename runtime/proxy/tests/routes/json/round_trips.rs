@@ -1,51 +1,72 @@
 //! Each answer is valid input with the same value, and fits the document.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
+use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
+use synod::actor::{CallEffect, CallRules};
 use synod::prelude::*;
-use synod::services::entities::RawLiveRead;
+use synod::services::entities::{GatewayAccess, RawLiveRead, json_of};
+use synod::wire::{Form, JsonForm, encode, with_literal_text};
 use synod_testkit::eventually;
 
 use super::super::gateway::{Gateway, run};
-use super::super::identity::{SECRET, issuer, with_secret};
 use super::super::live::Source;
 use super::super::openapi::document::assert_meets;
-use super::program::{LOOSE, STRICT, TARGETS, serve, target_of};
+use super::program::{TARGETS, serve, target_of};
+
+fn encoded(body: &Value) -> Bytes {
+    let mut message = BytesMut::new();
+    encode(body, Form::Named, &mut message).unwrap();
+    message.freeze()
+}
+
+/// Calls the shelf as a lax route of a gateway of release 0.4.0 does.
+async fn call_loosely(gateway: &Gateway, id: &str, message: Bytes) -> Value {
+    let pool = gateway.node.reach_pools().of_kind("shelf").await.unwrap();
+    let call =
+        pin!(pool.call_with(GatewayAccess::Member, ("shelf", "1"), id, message, Duration::from_secs(60)));
+    let (answer, _) = CallRules::of_route(JsonForm::Loose, CallEffect::Write).around(call).await;
+    json_of(&answer.unwrap()).unwrap()
+}
 
 #[test]
 fn values_come_back_in_the_loose_form() {
-    let key = json!(["0x000000ff", { "V4": [10, 0, 0, 1] }, 0.1, -5, "0x01ff"]);
-    serve(LOOSE, async |gateway| come_back(gateway, &key).await);
+    serve(async |gateway| {
+        for seed in 0..2 {
+            let items = call_loosely(gateway, "shelf.Draw", encoded(&json!({ "seed": seed }))).await;
+            let drawn = encoded(&json!({ "seed": seed, "items": items }));
+            assert_eq!(call_loosely(gateway, "shelf.Compare", drawn).await, json!({ "Ok": null }));
+        }
+    });
 }
 
 #[test]
 #[ignore = "slow"]
 fn values_come_back_in_the_strict_form() {
     let key = json!(["000000ff", "10.0.0.1", 0.1, -5, [1, 255]]);
-    serve(STRICT, async |gateway| come_back(gateway, &key).await);
+    serve(async |gateway| come_back(gateway, &key).await);
 }
 
 #[test]
 #[ignore = "slow"]
 fn values_of_many_seeds_come_back() {
-    for head in [LOOSE, STRICT] {
-        serve(head, async |gateway| {
-            let document = document_of(gateway).await;
-            for seed in 100..200 {
-                by_route_and_live_read(gateway, &document, seed).await;
-            }
-        });
-    }
+    serve(async |gateway| {
+        let document = document_of(gateway).await;
+        for seed in 100..200 {
+            by_route_and_live_read(gateway, &document, seed).await;
+        }
+    });
 }
 
 #[test]
 fn data_is_no_result_and_no_body_is_an_empty_object() {
-    serve(LOOSE, async |gateway| {
-        assert_eq!(gateway.post("/shelf/Maybe", &[], "").await.json, json!({ "error": 1 }));
+    serve(async |gateway| {
+        assert_eq!(gateway.post("/shelf/Maybe", &[], "").await.json, json!({ "Err": 1 }));
         let cases = [
             ("Votes?word=Ok", json!({ "Ok": 1 })),
             ("Votes?word=Err", json!({ "Err": 1 })),
@@ -66,35 +87,36 @@ fn data_is_no_result_and_no_body_is_an_empty_object() {
 
 #[test]
 fn a_retry_is_recognised_after_its_route_has_become_strict() {
-    serve(LOOSE, async |gateway| {
-        let body = json!({ "seed": 0, "items": [{ "Slice": vec![1; 600] }] }).to_string();
-        for _ in 0..2 {
-            assert_eq!(
-                gateway.post("/shelf/Compare", &["idempotency-key: k"], &body).await.error(),
-                "400 - -"
-            );
-            let to = target_of("shelf", "Compare");
-            let route = "name = 'a', path = '/shelf/Compare', methods = ['POST'], auth = 'none'";
-            gateway.apply(&format!("{STRICT}\nroute = [{{ {route}, to = {{ {to} }} }}]")).await;
-        }
+    serve(async |gateway| {
+        let body = json!({ "seed": 0, "items": [{ "Slice": vec![1; 600] }] });
+        // As a lax route of a gateway of release 0.4.0 sends it.
+        let key = synod_gateway::token_hash("k\n\nnone");
+        let pool = gateway.node.reach_pools().of_kind("shelf").await.unwrap();
+        let limit = Duration::from_secs(60);
+        let first = pin!(pool.call_once_with(
+            GatewayAccess::Member,
+            ("shelf", "1"),
+            &key,
+            "shelf.Compare",
+            encoded(&body),
+            limit
+        ));
+        CallRules::of_route(JsonForm::Loose, CallEffect::Write).around(first).await.0.unwrap();
+        let retry = async |body: &str| gateway.post("/shelf/Compare", &["idempotency-key: k"], body).await;
+        assert_eq!(retry(r#"{"seed": 1, "items": []}"#).await.status, 422);
+        assert_eq!(retry(&body.to_string()).await.error(), "400 - -");
     });
 }
 
 #[test]
 fn an_argument_keeps_its_letters_where_its_type_takes_them() {
-    serve(LOOSE, async |gateway| {
-        let token = with_secret(SECRET.as_bytes(), &json!({ "sub": "0x61" }));
-        let routes = issuer("a", &format!("secret = '{SECRET}'"));
-        let arguments = "arguments = { user = '{client}', fixed = '0x62', chosen = '{query.data}' }";
-        for target in TARGETS {
-            let to = format!("to = {{ {}, {arguments} }}", target_of(target, "Whose"));
-            gateway.apply(&routes.replace("to.service = 'api'", &to)).await;
-            let answer = gateway.send("GET /a?data=0x63", &[&format!("authorization: Bearer {token}")]).await;
-            assert_eq!(answer.json, json!(["0x30783631", "0x30783632", "0x30783633"]), "{target}");
-        }
+    serve(async |gateway| {
+        let message = encoded(&json!({ "user": "0x61", "fixed": "0x62", "chosen": "0x63" }));
+        let answer = call_loosely(gateway, "shelf.Whose", with_literal_text(&message, "user")).await;
+        assert_eq!(answer, json!(["0x30783631", "0x62", "0x63"]));
         let to = format!("{}, arguments.n = '{{id}}'", target_of("shelf", "Wide"));
-        gateway.apply(&format!("route = [{{ name = 'b', path = '/{{id}}', to = {{ {to} }} }}]")).await;
-        let number = format!("0x{:032x}", 255);
+        gateway.force(&format!("route = [{{ name = 'b', path = '/{{id}}', to = {{ {to} }} }}]")).await;
+        let number = u128::MAX.to_string();
         assert_eq!(gateway.send(&format!("GET /{number}"), &[]).await.json, number);
     });
 }

@@ -21,14 +21,14 @@ const ECHOES: &str = r#"
 {"Adjacent": [{"t": "Empty"}, {"t": "Pair", "c": [1, "é"]}, true]}
 {"Flat": {"in": -1, "_secret": 1, "Fetched": null, "value": 1, "children": []}} => {"Flat": {"out": -1, "made": false, "Fetched": null, "value": 1, "children": []}}
 {"Email": "a@b"}
-{"Marker": null} => {"Marker": []}
+{"Marker": null}
 {"Cents": 18446744073709551615}
 {"Cents": 9007199254740993}
-{"Wide": 255} => {"Wide": "0x000000000000000000000000000000ff"}
-{"Bytes": [[1, 255], [2]]} => {"Bytes": ["0x01ff", "0x02"]}
+{"Wide": 255}
+{"Bytes": [[1, 255], [2]]}
 {"Keys": [{"-7": 0.5, "0": 1.0}, {"extra-small": null, "XL": null}, {"true": [1, 2]}]}
 {"Times": [{"secs": 1, "nanos": 2}, {"secs_since_epoch": 3, "nanos_since_epoch": 4}]}
-{"Address": [127, 0, 0, 1]}
+{"Address": "127.0.0.1"}
 {"Nested": {"Err": "no"}}"#;
 
 /// A request's `form`, and the end of its error.
@@ -44,10 +44,10 @@ const REFUSALS: &str = r#"
 {"Adjacent": [{"t": "Pair", "c": [1, "ab"]}]} => form.Adjacent[0].c[1] has to be one character
 {"Flat": {"in": 1, "_secret": 1, "Posted": {}, "value": 1, "children": []}} => form.Flat.Posted.days is missing
 {"Lines": [{"item": "a"}, {"title": 1}]} => form.Lines[1].title has to be a string
-{"Bytes": ["text", [256]]} => form.Bytes[1][0] has to be a whole number from 0 to 255
+{"Bytes": [[1], [256]]} => form.Bytes[1][0] has to be a whole number from 0 to 255
 {"WideKeys": {"x": 1}} => form.WideKeys.x has a value that its type refuses
 {"Email": "nobody"} => form.Email has a value that its type refuses
-{"Address": "127.0.0.1"} => form.Address has a value that its type refuses
+{"Address": "nowhere"} => form.Address has a value that its type refuses
 {"Cents": 1.5} => form.Cents has to be a whole number from 0 to 18446744073709551615
 {"Keys": [{"07": 1}, {}, {}]} => form.Keys[0].07 needs a name that is a whole number from -32768 to 32767
 {"Keys": [{}, {"L": null}, {}]} => form.Keys[1].L needs a name that is one of ["extra-small","XL"]
@@ -63,7 +63,7 @@ fn doc_comments_and_defaults_are_no_part_of_a_fingerprint() {
 fn the_document_describes_what_travels_and_an_error_names_the_field() {
     run(async |gateway| {
         let host = gateway.second_node().await;
-        gateway.apply(ROUTES).await;
+        gateway.force(ROUTES).await;
         let options = EntityOptions { shards: 1, ..EntityOptions::default() };
         host.host_pool("desks", ["b"], Kinds::default().entity::<Desk>().entity::<Till>(), options)
             .await
@@ -84,7 +84,7 @@ fn the_document_describes_what_travels_and_an_error_names_the_field() {
 #[test]
 fn there_is_no_document_before_a_host_has_described_each_kind() {
     run(async |gateway| {
-        gateway.apply(ROUTES).await;
+        gateway.force(ROUTES).await;
         assert_eq!(gateway.send("GET /openapi.json", &[]).await.error(), "503 no_schema not_executed");
     });
 }
@@ -154,7 +154,7 @@ fn types_have_their_names_and_comments(document: &Value) {
     assert_eq!(
         types.join(" "),
         "Adjacent Cents Duration Email Flat FlatInput Form FormInput GatewayError Line Line2 LineInput Marker \
-         MarkerInput Payment Size SystemTime Tree_u8 WorkflowFailure"
+         Payment Size SystemTime Tree_u8 WorkflowFailure"
     );
     let bill = &document["paths"]["/bill"]["get"]["responses"]["200"]["content"][JSON]["schema"];
     assert_eq!(bill["prefixItems"], json!([reference("Line"), reference("Line2")]));

@@ -9,7 +9,6 @@ use synod_testkit::eventually;
 use super::super::gateway::run;
 
 const ROUTES: &str = r#"
-strict = true
 defaults.auth = "none"
 route = [
   { name = "openapi", path = "/openapi.json", methods = ["GET"], to.openapi = "Enums" },

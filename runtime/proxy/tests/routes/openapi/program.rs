@@ -11,17 +11,17 @@ use synod::services::entities::Principal;
 pub(super) const ROUTES: &str = r#"
 jwt.users = { issuer = "test", secret = "0123456789abcdef0123456789abcdef", cookie = "session" }
 route = [
-  { name = "openapi", path = "/openapi.json", to.openapi = "Desks" },
+  { name = "openapi", path = "/openapi.json", methods = ["GET"], to.openapi = "Desks" },
   { name = "echo", path = "/echo", methods = ["POST"], to = { entity = "desk", id = "echo", message = "desk.Echo" } },
   { name = "count", path = "/desks/{id}", methods = ["GET"], to = { entity = "desk", id = "{id}", message = "desk.Count", live = true } },
   { name = "add", path = "/desks/{desk}", methods = ["POST"], auth = "token", to = { entity = "desk", id = "{desk}", message = "desk.Add", arguments = { user = "{client}", size = "{query.size}", n = "{header.x-n:integer}" }, error_status = 409 } },
-  { name = "sizes", path = "/sizes/{size}", to = { entity = "desk", index = "by_size", prefix = ["{size}"] } },
-  { name = "plain", path = "/plain", auth = "jwt.users", scopes = ["read"], to = { entity = "desk", index = "by_plain" } },
-  { name = "ship", path = "/ship/{run}", to = { entity = "desk", id = "1", workflow = "desk.Ship", run = "{run}", wait = "60s" } },
+  { name = "sizes", path = "/sizes/{size}", methods = ["GET"], to = { entity = "desk", index = "by_size", prefix = ["{size}"] } },
+  { name = "plain", path = "/plain", methods = ["GET"], auth = "jwt.users", scopes = ["read"], to = { entity = "desk", index = "by_plain" } },
+  { name = "ship", path = "/ship/{run}", methods = ["GET", "PUT", "POST", "DELETE"], to = { entity = "desk", id = "1", workflow = "desk.Ship", run = "{run}", wait = "60s" } },
   { name = "pairs", path = "/pairs", methods = ["GET"], to = { entity = "desk", id = "1", message = "desk.Pairs" } },
   { name = "bill", path = "/bill", methods = ["GET"], auth = "token", to = { entity = "till", id = "1", message = "till.Bill" } },
-  { name = "typo", path = "/typo", to = { entity = "desk", id = "1", message = "desk.Cuont" } },
-  { name = "inner", path = "/inner", hosts = ["inner.example"], to = { entity = "desk", id = "1", message = "desk.Audit" } },
+  { name = "typo", path = "/typo", methods = ["POST"], to = { entity = "desk", id = "1", message = "desk.Cuont" } },
+  { name = "inner", path = "/inner", methods = ["POST"], hosts = ["inner.example"], to = { entity = "desk", id = "1", message = "desk.Audit" } },
 ]"#;
 
 /// One "line" of an order.

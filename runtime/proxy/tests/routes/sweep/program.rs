@@ -86,14 +86,15 @@ pub(super) struct Visitor<'a> {
 }
 
 pub(super) async fn deploy(gateway: &Gateway) -> Arc<Provider> {
-    let mut routes = String::new();
+    // The shares of the hosts are under test, and the default limits would refuse a hog first.
+    let mut routes = "defaults.rate_limit = false\n".to_owned();
     for ((name, target), auth) in TARGETS.into_iter().flat_map(|it| [(it, "token"), (it, "none")]) {
         routes += &format!(
             "[[route]]\nname = '{auth}-{name}'\npath = '/{auth}/{{id}}/{name}'\nauth = '{auth}'\n\
              to = {{ entity = 'wallet', id = '{{id}}', {target} }}\n"
         );
     }
-    gateway.apply(&routes).await;
+    gateway.force(&routes).await;
     let (provider, mut options) = (Arc::<Provider>::default(), WorkflowOptions::default());
     (options.results_kept, options.calls_max) = (Duration::from_secs(1), 128);
     let kinds = Kinds::default().entity::<Wallet>().with_workflow_options("wallet", options);

@@ -18,11 +18,13 @@ use crate::services::members::founding::new_identity;
 use crate::services::members::labels::{self, STOPPED};
 use crate::services::members::local_view::LocalView;
 use crate::services::replicated::DEADLINE;
-use crate::services::row_requests::compare_and_set;
+use crate::services::row_requests::{ConditionalWrite, compare_and_set, write_together};
 use crate::wire::decode;
 
 /// The key of the identity in the first map.
 pub(crate) const IDENTITY_KEY: &str = "synod/names/cluster/identity";
+/// The key of the release that founded the cluster. Restores and recoveries keep it, and releases up to 0.4.0 never write it.
+pub(crate) const FOUNDING_RELEASE_KEY: &str = "synod/names/cluster/founding-release";
 
 /// The first and the longest pause between two reads of the row, or of the replica's status.
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(2));
@@ -118,9 +120,18 @@ pub(crate) async fn read_or_propose(local: &LocalView) -> Result<IdentityRow, Kv
     if local.map.status().await.is_ok_and(|status| status.role == Role::Leader) {
         let own = core.greetings.with(|admission| admission.origin().identity.clone());
         let identity = ClusterIdentity { level, ..own.unwrap_or_else(|| new_identity(&local.system, index)) };
-        compare_and_set(&local.map, IDENTITY_KEY, written, Some(identity.encoded()), DEADLINE).await?;
+        if written.is_none() && level == FormatLevel::LATEST {
+            write_together(&local.map, founding_rows(&identity)).await?;
+        } else {
+            compare_and_set(&local.map, IDENTITY_KEY, written, Some(identity.encoded()), DEADLINE).await?;
+        }
     }
     Ok(IdentityRow::Missing(level))
+}
+
+fn founding_rows(identity: &ClusterIdentity) -> Vec<ConditionalWrite> {
+    let row = |key: &str, value| ConditionalWrite { key: key.to_owned(), before: None, value };
+    vec![row(IDENTITY_KEY, identity.encoded()), row(FOUNDING_RELEASE_KEY, env!("CARGO_PKG_VERSION").into())]
 }
 
 /// Notes when this node's replica is no longer empty.

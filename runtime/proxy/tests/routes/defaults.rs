@@ -1,4 +1,4 @@
-//! The defaults of a strict document, and the rules that keep users apart in any document.
+//! The defaults of a document, and the rules that keep users apart.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ fn token(claims: &Value) -> String {
 }
 
 #[test]
-fn only_a_strict_document_is_refused_for_what_it_leaves_open() {
+fn a_document_is_refused_for_what_it_leaves_open() {
     let (plain, own) = (
         document("", &[("a", "to.status = 200")]),
         "to = { entity = 'a', index = 'a', prefix = ['{client}'] }",
@@ -42,28 +42,21 @@ fn only_a_strict_document_is_refused_for_what_it_leaves_open() {
         (document("", &[("a", "to.file = '{claim.org}{id}'")]), "put a colon"),
         (document("", &[("a", own), ("b", &format!("{own}\nauth = 'token'"))]), "another issuer"),
     ] {
-        let parse = |head| {
-            RouteTable::parse(&Document::from_bytes(None, format!("{head}{text}").as_bytes()).unwrap())
-        };
-        parse("strict = false").unwrap();
-        assert!(parse("strict = true").unwrap_err().reason.contains(words), "{words}");
+        let parsed = RouteTable::parse(&Document::from_bytes(None, text.as_bytes()).unwrap());
+        assert!(parsed.unwrap_err().reason.contains(words), "{words}");
     }
 }
 
 #[test]
-fn the_claims_of_a_strict_route_add_to_the_defaults() {
+fn the_claims_of_a_route_add_to_the_defaults() {
     run(async |gateway| {
         let routes = [("a", "to.status = 200\nclaims.role = 'admin'"), ("b", "to.status = 200\nclaims = {}")];
-        for (is_strict, unverified) in [(false, 200), (true, 403)] {
-            let head =
-                format!("strict = {is_strict}\ndefaults.claims = {{ verified = true, role = 'user' }}");
-            gateway.apply(&document(&head, &routes)).await;
-            for (line, verified, status) in
-                [("GET /a/", true, 200), ("GET /a/", false, unverified), ("GET /b/", false, 200)]
-            {
-                let token = token(&json!({ "role": "admin", "verified": verified }));
-                assert_eq!(gateway.send(line, &[&token]).await.status, status, "{is_strict} {line}");
-            }
+        gateway.apply(&document("defaults.claims = { verified = true, role = 'user' }", &routes)).await;
+        for (line, verified, status) in
+            [("GET /a/", true, 200), ("GET /a/", false, 403), ("GET /b/", false, 200)]
+        {
+            let token = token(&json!({ "role": "admin", "verified": verified }));
+            assert_eq!(gateway.send(line, &[&token]).await.status, status, "{line}");
         }
     });
 }
@@ -84,7 +77,7 @@ fn no_two_tenants_get_the_same_key() {
             ("header", "to.service = 'a'\nrequest_headers.set.a = '{claim.org}:{id}'"),
             ("alone", "to.file = '{claim.org}:{caller}'"),
         ];
-        gateway.apply(&document("", &routes)).await;
+        gateway.force(&document("", &routes)).await;
         for (org, path, is_refused) in [
             ("acme", "colon/2026:17", false),
             ("acme:labs", "colon/plan", true),
@@ -139,7 +132,7 @@ fn a_hog_meets_the_default_limits_and_a_user_at_the_same_address_does_not() {
     run(async |gateway| {
         let origin = gateway.origin("api", "one").await;
         let routes = [("quick", "to.openapi = 'a'"), ("slow", "to.service = 'api'\nmax_concurrent = 4")];
-        gateway.apply(&document("strict = true", &routes)).await;
+        gateway.apply(&document("", &routes)).await;
         let [hog, modest] = ["hog", "modest"].map(|name| token(&json!({ "sub": name })));
         let mut admitted = 0;
         while gateway.send("PUT /quick/", &[&hog]).await.status != 429 {
