@@ -26,6 +26,7 @@ mod import;
 mod indexes;
 mod inspection;
 mod jobs;
+mod key_order;
 mod large_shards;
 mod lax_kinds;
 pub(crate) mod ledger;

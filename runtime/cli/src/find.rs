@@ -39,6 +39,12 @@ pub(crate) struct FindArguments {
     /// Begin with the greatest key.
     #[arg(long)]
     descending: bool,
+    /// Accept any order, as for a key with an enum whose variants are not declared alphabetically.
+    #[arg(long, conflicts_with = "descending")]
+    any_order: bool,
+    /// List the entries even if the index leaves out an entity.
+    #[arg(long)]
+    allow_partial: bool,
     /// Stop after this many entries. Default: list all.
     #[arg(long, value_name = "N")]
     limit: Option<NonZeroUsize>,
@@ -79,7 +85,8 @@ impl FindArguments {
             ("from", self.from.as_deref()),
             ("to", self.to.as_deref()),
             ("below", self.below.as_deref()),
-            ("order", self.descending.then_some("desc")),
+            ("order", self.descending.then_some("desc").or(self.any_order.then_some("any"))),
+            ("allow_partial", self.allow_partial.then_some("true")),
             ("after", after.as_deref()),
         ];
         let given = parameters.into_iter().filter_map(|(name, text)| Some((name, text?)));

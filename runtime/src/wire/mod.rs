@@ -50,7 +50,7 @@ pub(crate) use fingerprint::part_probe::{TraceFn, probe_type};
 pub use fingerprint::schema::{Schema, Shape, Wire, WireId};
 #[doc(hidden)]
 pub use fingerprint::schema::{WireProbe, WithoutWire, is_first};
-pub(crate) use fingerprint::schema_node::{FieldPresence, SchemaNode, UNCHECKED};
+pub(crate) use fingerprint::schema_node::{DERIVED_VISITOR, FieldPresence, SchemaNode, UNCHECKED};
 #[doc(hidden)]
 pub use fingerprint::trace::traced;
 pub(crate) use fingerprint::type_trace::{trace_key, trace_value};

@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::cmp::Reverse;
-use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use synod::prelude::*;
@@ -56,10 +55,6 @@ impl Meter {
         Err(())
     }
 
-    pub(crate) fn rank(meter: &mut Live<Self>) {
-        RANKS.put(meter, Rank { points: None }, 1);
-    }
-
     pub(crate) async fn attempt(flow: Workflow<Self>) -> Result<Vec<Result<(), u64>>, StepError> {
         let changed = flow.change("change", |meter| Self::refuse(meter, false)).await?;
         Ok(vec![changed, flow.ask("ask", Self::at(flow.entity_id()).refuse(false)).await?])
@@ -110,10 +105,18 @@ impl Door {
     fn by_rank(&self) -> Option<Rank> {
         (self.0 == 2).then_some(Rank { points: None })
     }
+}
 
-    #[index]
-    fn by_address(&self) -> Option<(u8, Ipv4Addr)> {
-        None
+/// No host starts with it.
+#[derive(Default, Serialize, Deserialize)]
+struct Ladder;
+
+#[entity("ladder")]
+impl Ladder {
+    fn apply(&mut self, (): ()) {}
+
+    pub(crate) fn rank(ladder: &mut Live<Self>) {
+        RANKS.put(ladder, Rank { points: None }, 1);
     }
 }
 
@@ -190,8 +193,8 @@ fn the_test_kit_has_the_same_rules() {
 
 #[test]
 fn a_key_that_would_sort_wrongly_is_refused() {
-    let (mut meter, refused) = (TestEntity::<Meter>::new("1"), AskError::not_executed(Cause::Encode));
-    assert_eq!(meter.call(|it| it.rank()), Err(refused));
+    let refused = AskError::not_executed(Cause::Encode);
+    assert_eq!(TestEntity::<Ladder>::new("1").call(|it| it.rank()), Err(refused));
     assert_eq!(TestEntity::<Door>::new("1").call(|it| it.set(2)), Err(refused));
     SimCluster::run(
         1,
@@ -201,7 +204,7 @@ fn a_key_that_would_sort_wrongly_is_refused() {
             let (node, kinds) = (cluster.node("a").await, Kinds::default().entity::<Door>());
             let error =
                 node.host_entities(["a"], kinds, EntityOptions::default()).await.err().unwrap().to_string();
-            assert!(error.contains("by_address") && error.contains("use its octets"), "{error}");
+            assert!(error.contains("by_rank") && error.contains("descending order"), "{error}");
         },
     );
 }

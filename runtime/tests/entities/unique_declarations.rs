@@ -6,7 +6,9 @@ use synod::error::Cause;
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::{TransactionError, Unique, UniqueError};
+use synod::services::entities::{
+    ImportMode, PatchMode, TransactionError, Unique, UniqueError, WorkflowStatus,
+};
 use tokio::time::sleep;
 
 use crate::entities::backup::back_up;
@@ -34,6 +36,12 @@ impl Player {
 
     pub(super) fn erase(player: &mut Live<Self>) {
         player.erase_entity();
+    }
+
+    pub(super) async fn adopt(flow: Workflow<Self>, nick: String) -> Result<bool, StepError> {
+        let id = flow.entity_id();
+        let messages = (Self::at(id).set(&nick), PLAYER_NICK.change(id, Some(&nick)));
+        Ok(flow.transact("take", messages).await?.is_ok())
     }
 
     #[unique("nick")]
@@ -183,6 +191,51 @@ fn stored_values_get_claims_and_a_duplicate_keeps_its_value_taken() {
         player(&node, "d").leave().await.unwrap();
         assert_eq!(claims(&world).await, 0);
         assert_eq!(problems(&world).await, "");
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_value_is_taken_or_called_free_until_all_shards_have_claimed_theirs() {
+    run(0, Kinds::default().entity::<Earlier>().with_unique(&UNDECLARED), async |world, node| {
+        // The backfill of ann's shard stops at her earlier claim, which is set aside.
+        UNDECLARED.claim(&node, "old", Earlier::at("ann").set("old")).await.unwrap();
+        player(&node, "ann").set("held").await.unwrap();
+        let pool = world.entities();
+        let ids = pool.ids("nick", None, 10, TIMEOUT).await.unwrap().ids;
+        let obstacle = ids.into_iter().find(|id| id.starts_with("owner-")).unwrap();
+        pool.quarantine("nick", &obstacle).await.unwrap();
+        world.restart(Some(declared())).await;
+        world.rest().await;
+
+        let late = AskError::not_executed(Cause::Timeout);
+        let error = PLAYER_NICK.claim(&node, "held", Player::at("eve").set("held")).await.unwrap_err();
+        assert!(matches!(
+            error,
+            UniqueError::Transaction(TransactionError::Failed { cause: Cause::Timeout, .. })
+        ));
+        // Their claims are in several shards.
+        for nick in ["held", "a", "b", "c", "d"] {
+            assert_eq!(PLAYER_NICK.owner_of(&node, nick).await, Err(late), "{nick}");
+        }
+        let messages = (Player::at("x").set("held"), Player::at("y").set("free"));
+        let swapped = node.transact((messages, PLAYER_NICK.swap(("x", "held"), ("y", "free")))).await;
+        assert!(matches!(swapped, Err(TransactionError::Failed { cause: Cause::Timeout, .. })));
+        let line = r#"{"kind":"player","id":"eve","state":"held"}"#;
+        assert!(pool.import_lines(line, ImportMode::Keep, TIMEOUT).await.is_err());
+        let patch =
+            async |version| pool.patch("player/eve", line, PatchMode::Replace, version, TIMEOUT).await;
+        let version = patch(None).await.unwrap().unwrap()["version"].as_str().map(str::to_owned);
+        assert_eq!(patch(version).await, Err(late));
+        let run = player(&node, "eve").adopt("held").start("run").await.unwrap();
+        assert!(problems(&world).await.contains("new claims wait"));
+
+        pool.release("nick", &obstacle, None).await.unwrap();
+        let messages = (Player::at("bob").set("free"), PLAYER_NICK.change("bob", Some("free")));
+        node.transact(messages).deadline(TIMEOUT).await.unwrap();
+        assert!(matches!(run.status(3 * TIMEOUT).await, Ok(WorkflowStatus::Done(false))));
+        assert!(!claim(&node, "eve", "held").await);
+        assert_eq!(PLAYER_NICK.owner_of(&node, "held").await, Ok(Some("ann".to_owned())));
     });
 }
 

@@ -1,7 +1,6 @@
-//! Keys of jiff, time and rust_decimal: each spelling finds them, and a range up to a limit of their type is whole.
+//! Keys of jiff and time: each spelling finds them, and a range up to a limit of their type is whole.
 
 use jiff::civil::Date;
-use rust_decimal::Decimal;
 use synod_app::prelude::*;
 use synod_testkit::{TIMEOUT, eventually};
 use uuid::Uuid;
@@ -9,13 +8,11 @@ use uuid::Uuid;
 use crate::guest::usual_types::parsed;
 
 const OWNER: &str = "6f9619ff-8b86-4d11-b42d-00c04fc964ff";
-const DECIMAL_MIN: &str = "-79228162514264337593543950335";
-const DECIMAL_MAX: &str = "79228162514264337593543950335";
 
 /// An index, the parameters of a query, and the number of its entries.
 type Query = (&'static str, &'static [(&'static str, &'static str)], usize);
 
-const QUERIES: [Query; 20] = [
+const QUERIES: [Query; 12] = [
     ("by_day", &[("prefix", "20270315")], 1),
     ("by_day", &[("prefix", "+002027-03-15")], 1),
     ("by_day", &[("prefix", "2027-03-15T10:00:00")], 1),
@@ -23,26 +20,17 @@ const QUERIES: [Query; 20] = [
     ("by_day", &[("from", "-000044-03-15")], 3),
     ("by_day", &[("below", "-000044-03-15")], 1),
     ("by_day", &[("from", "20270315"), ("to", "99991231")], 2),
-    ("by_instant", &[("prefix", "2027-03-15T12:00:00.000+02:00")], 1),
-    ("by_instant", &[("from", "2027-03-15T10:00Z"), ("to", "9999-01-01T00:00Z")], 1),
     // The crate `time` writes a year and its day.
     ("by_ordinal", &[("prefix", "2027"), ("prefix", "74")], 1),
     ("by_ordinal", &[("prefix", "[2027, 74]")], 1),
     ("by_ordinal", &[("from", "[-9999, 1]"), ("to", "[9999, 365]")], 3),
-    ("by_price", &[("prefix", "+1.50")], 1),
-    ("by_price", &[("prefix", "01.50")], 1),
-    ("by_price", &[("prefix", "[9]")], 1),
-    ("by_price", &[("from", DECIMAL_MIN), ("to", DECIMAL_MAX)], 6),
-    ("by_price", &[("from", "0"), ("below", DECIMAL_MAX)], 2),
-    ("by_price", &[("to", DECIMAL_MIN)], 1),
-    ("by_owner", &[("prefix", "6F9619FF8B864D11B42D00C04FC964FF")], 1),
+    ("by_owner", &[("prefix", "6F9619FF8B864D11B42D00C04FC964FF"), ("order", "any")], 1),
     ("by_owner", &[("prefix", OWNER), ("prefix", "PT90M")], 1),
 ];
 
 #[derive(Default, Serialize, Deserialize)]
 struct Shelf(u8);
 
-// A kind refuses decimals and timestamps in a key.
 #[entity("shelf")]
 impl Shelf {
     fn apply(&mut self, count: u8) {
@@ -59,23 +47,13 @@ impl Shelf {
     }
 
     #[index]
-    pub(crate) fn by_instant(&self) -> Vec<jiff::Timestamp> {
-        vec![jiff::Timestamp::MIN, parsed("2027-03-15T10:00:00Z"), jiff::Timestamp::MAX]
-    }
-
-    #[index]
     pub(crate) fn by_ordinal(&self) -> Vec<time::Date> {
         vec![time::Date::MIN, time::Date::from_ordinal_date(2027, 74).unwrap(), time::Date::MAX]
     }
 
     #[index]
-    pub(crate) fn by_price(&self) -> Vec<Decimal> {
-        vec![Decimal::MIN, parsed("-8"), parsed("-1"), parsed("1.50"), parsed("9"), Decimal::MAX]
-    }
-
-    #[index]
-    pub(crate) fn by_owner(&self) -> (Uuid, jiff::SignedDuration, jiff::ZonedDateTime) {
-        (parsed(OWNER), parsed("PT1H30M"), parsed("2027-03-15T12:00:00+02:00[+02:00]"))
+    pub(crate) fn by_owner(&self) -> (Uuid, jiff::SignedDuration, Date) {
+        (parsed(OWNER), parsed("PT1H30M"), parsed("2027-03-15"))
     }
 }
 
@@ -86,18 +64,18 @@ async fn an_index_finds_foreign_keys_in_each_spelling_and_up_to_their_limits() {
     shelves.get("one").fill().deadline(TIMEOUT).await.unwrap();
     let pool = node.entities().unwrap();
     for (index, parameters, count) in QUERIES {
-        eventually("the index is built", async || pool.raw_index("shelf", index).json_page().await.is_ok())
-            .await;
+        eventually("the index is built", async || {
+            pool.raw_index("shelf", index).parameter("order", "any").json_page().await.is_ok()
+        })
+        .await;
         let all = pool.raw_index("shelf", index);
         let query = parameters.iter().fold(all, |query, (name, text)| query.parameter(name, text));
         assert_eq!(query.json_page().await.unwrap().entries.len(), count, "{index} {parameters:?}");
     }
     let counts = [
         shelves.index(ShelfByDay).range(Date::MIN..=Date::MAX).count().await,
-        shelves.index(ShelfByInstant).range(jiff::Timestamp::MIN..=jiff::Timestamp::MAX).count().await,
         shelves.index(ShelfByOrdinal).range(time::Date::MIN..=time::Date::MAX).count().await,
-        shelves.index(ShelfByPrice).range(Decimal::MIN..=Decimal::MAX).count().await,
     ];
-    assert_eq!(counts.map(|it| it.unwrap().entries), [4, 3, 3, 6]);
+    assert_eq!(counts.map(|it| it.unwrap().entries), [4, 3]);
     node.shutdown(TIMEOUT).await;
 }

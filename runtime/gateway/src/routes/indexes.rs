@@ -47,19 +47,24 @@ async fn prepare(
     Ok(prepared.deadline(deadline.left()))
 }
 
+/// The callers of these routes may list the whole index, so an error may name any entity.
 async fn page(query: RawIndexQuery) -> Result<HttpResponse> {
-    Ok(HttpResponse::Ok().json(query.json_page().await.map_err(HttpError::from)?))
+    let page = query.json_page().await.map_err(|error| HttpError::new(status_of(&error), error))?;
+    Ok(HttpResponse::Ok().json(page))
 }
 
-/// Status 503 where a later attempt may succeed.
+/// Status 503 where a later attempt may succeed. The text names no entity, which might belong to another user of the route.
 impl From<IndexError> for HttpError {
     fn from(error: IndexError) -> Self {
-        let status = match error {
-            IndexError::Invalid(_) => StatusCode::BAD_REQUEST,
-            IndexError::Denied => StatusCode::FORBIDDEN,
-            IndexError::NoIndex(_) => StatusCode::NOT_FOUND,
-            _ => StatusCode::SERVICE_UNAVAILABLE,
-        };
-        Self::new(status, error)
+        Self::new(status_of(&error), error.without_id())
+    }
+}
+
+const fn status_of(error: &IndexError) -> StatusCode {
+    match error {
+        IndexError::Invalid(_) => StatusCode::BAD_REQUEST,
+        IndexError::Denied => StatusCode::FORBIDDEN,
+        IndexError::NoIndex(_) => StatusCode::NOT_FOUND,
+        _ => StatusCode::SERVICE_UNAVAILABLE,
     }
 }

@@ -71,6 +71,7 @@ impl From<JobError> for HttpError {
     fn from(error: JobError) -> Self {
         match error {
             JobError::Ask(error) => error.into(),
+            JobError::Index(error) => error.into(),
             JobError::Invalid(_) => Self::bad_request(error),
             JobError::Conflict => Self::new(StatusCode::CONFLICT, error),
             JobError::NotFound => Self::new(StatusCode::NOT_FOUND, error),

@@ -97,6 +97,6 @@ fn refusal(error: IndexError) -> ProxyError {
         IndexError::NoIndex(_) => {
             ProxyError::new(StatusCode::BAD_GATEWAY, "unknown_index", "a host lacks the index of this route")
         }
-        _ => ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", error),
+        _ => ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", error.without_id()),
     }
 }

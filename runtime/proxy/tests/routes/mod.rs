@@ -10,6 +10,7 @@ mod fit;
 mod gateway;
 mod health;
 mod identity;
+mod indexes;
 mod json;
 mod key_sets;
 mod limits;

@@ -7,7 +7,7 @@ use std::fmt;
 /// The form of a part that cannot be traced.
 pub(crate) const UNCHECKED: &str = "unchecked";
 /// A part of the type name of each visitor that serde derives.
-pub(super) const DERIVED_VISITOR: &str = "::__Visitor";
+pub(crate) const DERIVED_VISITOR: &str = "::__Visitor";
 const DEPTH_MAX: usize = 64;
 
 /// A type, or a part of one. Two are equal if their texts are.

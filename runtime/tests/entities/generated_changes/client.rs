@@ -162,7 +162,7 @@ impl<'a> Client<'a> {
         } else {
             self.node.entities_of::<other_index::HallApi>().unwrap().index(other_index::HallByCents)
         };
-        let answer = query.limit(100).deadline(TIMEOUT).await;
+        let answer = query.allow_partial().limit(100).deadline(TIMEOUT).await;
         let is_rollout = progress.any_since(began, |it| it.is_rollout);
         let has_two_indexes = progress.any_since(0, |it| it.index_factor != factor);
         match answer {

@@ -201,8 +201,10 @@ fn a_loaded_page_has_the_answers_in_order_and_names_an_entity_that_fails() {
         world.entities().quarantine("item", "2").await.unwrap();
         world.rest().await;
         let items = items(&world);
-        let page =
-            items.index(ItemByOwner).descending().limit(3).load(&items, |it| it.offers()).await.unwrap();
+        let query = items.index(ItemByOwner).descending().limit(3);
+        let error = query.clone().load(&items, |it| it.offers()).await.unwrap_err();
+        assert!(matches!(&error, IndexError::Incomplete { id: Some(id), .. } if id == "2"), "{error}");
+        let page = query.allow_partial().load(&items, |it| it.offers()).await.unwrap();
         assert_eq!(Vec::from_iter(page.entries.iter().map(|it| it.answer[0].1)), [3, 1]);
         assert!(page.failed == ["2"] && page.is_partial && page.next.is_some());
     });

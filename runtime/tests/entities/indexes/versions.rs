@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use synod::error::Cause;
 use synod::prelude::*;
-use synod::services::entities::{IndexError, SetAsideWork};
+use synod::services::entities::{IndexError, JobError, SetAsideWork};
 use tokio::time::sleep;
 
 use crate::entities::indexes::builds::{fill_one_shard, remaining};
@@ -33,8 +33,9 @@ pub(super) fn with_one_host(kinds: Kinds, test: impl AsyncFnOnce(World)) {
 /// The ids that `by_owner` has, whether its page is partial, and what the host reports.
 async fn listed(world: &World) -> (String, bool, String) {
     world.rest().await;
-    let page = items(world).index(ItemByOwner).deadline(TIMEOUT).await.unwrap();
-    assert_eq!(items(world).index(ItemByOwner).count().await.unwrap().is_partial, page.is_partial);
+    let query = items(world).index(ItemByOwner).allow_partial();
+    let page = query.clone().deadline(TIMEOUT).await.unwrap();
+    assert_eq!(query.count().await.unwrap().is_partial, page.is_partial);
     let problems = world.node("d").problems().await.into_iter().filter(|it| it.service == "indexes");
     let ids = page.entries.into_iter().map(|it| it.id).collect();
     (ids, page.is_partial, problems.map(|it| it.text).collect())
@@ -60,6 +61,32 @@ fn an_entity_without_keys_is_left_out_and_named_and_takes_messages_until_it_is_m
 }
 
 #[test]
+fn a_query_or_job_that_would_leave_out_an_entity_fails_and_names_it() {
+    with_one_host(kinds::<Unindexed>(), async |world| {
+        set(&world, "short", &[offer("ann", 1)]).await;
+        set(&world, "long", &[offer(&"x".repeat(1_100), 1)]).await;
+        world.restart(Some(kinds::<Item>().with_jobs::<Item>())).await;
+        world.rest().await;
+        let items = items(&world);
+        let query = || items.index(ItemByOwner).prefix("ann");
+        let error = query().await.unwrap_err();
+        assert!(matches!(&error, IndexError::Incomplete { id: Some(id), .. } if id == "long"), "{error}");
+        assert_eq!(query().count().await, Err(error.clone()));
+        assert_eq!(query().load(&items, |it| it.offers()).await, Err(error.clone()));
+
+        let (whole, partial) =
+            (items.job("read").over(query()), items.job("read").over(query().allow_partial()));
+        assert_eq!(whole.start(|it| it.offers()).await, Err(JobError::Index(error.clone())));
+        assert_eq!(whole.progress().await, Err(JobError::NotFound));
+        partial.start(|it| it.offers()).await.unwrap();
+        let end = partial.wait().await.unwrap();
+        assert!(end.is_partial && end.visited == 1, "{end:?}");
+        assert_eq!(whole.start(|it| it.offers()).await, Ok(end));
+        assert_eq!(whole.wait().await, Err(JobError::Index(error)));
+    });
+}
+
+#[test]
 fn an_entity_that_does_not_wake_loses_the_keys_of_another_version_until_it_is_released() {
     with_one_host(kinds::<Edited>(), async |world| {
         set(&world, "a", &[offer("ann", 1)]).await;
@@ -74,7 +101,10 @@ fn an_entity_that_does_not_wake_loses_the_keys_of_another_version_until_it_is_re
         world.restart(Some(kinds::<Item>())).await;
         let (ids, _, problems) = listed(&world).await;
         assert!(ids == "abb" && problems.contains("by_count of item leaves out"), "{ids} {problems}");
-        assert_eq!(pages(items(&world).index(ItemByCount)).await, Ok(vec![(1, "a".to_owned())]));
+        assert_eq!(
+            pages(items(&world).index(ItemByCount).allow_partial()).await,
+            Ok(vec![(1, "a".to_owned())])
+        );
         world.entities().release("item", "b", None).await.unwrap();
         world.rest().await;
         assert_eq!(listed(&world).await.2, "");

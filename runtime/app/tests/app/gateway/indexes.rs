@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use synod::services::entities::{EntityOptions, Kinds, Live};
+use synod::services::entities::{EntityOptions, IndexError, Kinds, Live};
+use synod_gateway::HttpError;
 
 use super::node::Served;
 
@@ -24,6 +25,21 @@ impl Probe {
     #[index]
     fn by_room(&self) -> (String, i32) {
         self.0.clone()
+    }
+}
+
+/// The program before the index.
+#[derive(Default, Serialize, Deserialize)]
+struct EarlierProbe((String, i32));
+
+#[synod::entity("probe")]
+impl EarlierProbe {
+    fn apply(&mut self, reading: (String, i32)) {
+        self.0 = reading;
+    }
+
+    pub(crate) fn set(probe: &mut Live<Self>, room: String, degrees: i32) {
+        probe.persist((room, degrees));
     }
 }
 
@@ -99,4 +115,40 @@ async fn only_an_operator_queries_a_closed_kind() {
         assert_eq!(report["indexes"], json!({ "by_room": [["7", -5]] }));
     })
     .await;
+}
+
+#[actix_web::test]
+async fn only_a_caller_who_may_list_the_index_learns_which_entity_it_leaves_out() {
+    let directory = tempfile::tempdir().unwrap();
+    let deploy = async |kinds: Kinds| {
+        let served = Served::start(directory.path()).await;
+        served.node.finish_upgrade().await.unwrap();
+        let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+        served.node.host_entities(["only"], kinds.open_to_clients("probe"), options).await.unwrap();
+        served
+    };
+    let served = deploy(Kinds::default().entity::<EarlierProbe>()).await;
+    let probes = served.node.entities_of::<EarlierProbe>().unwrap();
+    for (id, room) in [("a", "7".to_owned()), ("secret", "7".repeat(2_000))] {
+        probes.get(id).set(room, 3).deadline(Duration::from_secs(20)).await.unwrap();
+    }
+    served.stop().await;
+
+    let served = deploy(Kinds::default().entity::<Probe>()).await;
+    let query = served.node.entities_of::<Probe>().unwrap().index(ProbeByRoom);
+    synod_testkit::eventually("the index is built", async || query.clone().allow_partial().await.is_ok())
+        .await;
+    for path in ["/indexes/probe/by_room?prefix=7", "/admin/entities/index?kind=probe&index=by_room"] {
+        let (status, body) = get(&served, path).await;
+        assert!(status == 503 && body["error"].as_str().unwrap().contains("secret"), "{body}");
+        let page = json!({ "entries": [{ "key": ["7", 3], "id": "a" }], "next": null, "is_partial": true });
+        assert_eq!(get(&served, &format!("{path}&allow_partial=true")).await, (200, page));
+    }
+    let error: IndexError = query.await.unwrap_err();
+    let of_own_route = HttpError::from(error).to_string();
+    assert!(
+        of_own_route.contains("leave out an entity") && !of_own_route.contains("secret"),
+        "{of_own_route}"
+    );
+    served.stop().await;
 }

@@ -19,7 +19,6 @@ use crate::services::entities::collections::conversion::converted_row;
 use crate::services::entities::collections::stored_form::{row_key, split_row_key};
 use crate::services::entities::entity::{EVENT_BYTES_MAX, EntityTurn};
 use crate::services::entities::history::layout::StoredEvent;
-use crate::services::entities::keys::encoding::KeyOrder;
 use crate::services::entities::keys::json::key_to_json;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
@@ -368,7 +367,7 @@ impl JsonExport<'_> {
         let imported = kind.definitions_of(collection).nth(1).and_then(|_| {
             let written = StoredJson::write(&*value)?.0;
             kind.definitions_of(collection).find(|it| {
-                (it.normal_key)(stored_key, KeyOrder::Unchecked).is_ok()
+                (it.normal_key)(stored_key).is_ok()
                     && it.json.read("", &written, kind.removed_names()).is_ok()
             })
         });

@@ -16,8 +16,9 @@ use crate::services::entities::collections::stored_form::{
 use crate::services::entities::entity::{Entity, EntityTurn, Live};
 use crate::services::entities::key_range::KeyRange;
 use crate::services::entities::keys::dates::DatedKey;
-use crate::services::entities::keys::decoding::{convert_prefix, decode_key, rewrite_key};
-use crate::services::entities::keys::encoding::{KeyOrder, encode_dated, encode_key, encode_key_in};
+use crate::services::entities::keys::decoding::{convert_prefix, decode_key, flaws_of, rewrite_key};
+use crate::services::entities::keys::encoding::{encode_dated, encode_key};
+use crate::services::entities::keys::order::{OrderCheck, check_key_type};
 use crate::services::entities::keys::parts::{KeyError, text_prefix};
 use crate::services::entities::keys::spelling::respelled;
 use crate::services::entities::keys::typed::{KeyLike, KeyTuple};
@@ -62,6 +63,7 @@ use crate::wire::{Rewriter, StoredJson, TraceFn, probe_type};
 pub struct Collection<K, V> {
     form: StoredForm<V>,
     normal_key: NormalKeyFn,
+    check_key_type: fn() -> Result<(), KeyError>,
     key_rewriter: fn() -> Rewriter,
     key: PhantomData<fn() -> K>,
 }
@@ -76,6 +78,7 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
         Self {
             form: StoredForm::new(name),
             normal_key: normal_key::<K>,
+            check_key_type: check_key_type::<K>,
             key_rewriter: Rewriter::of::<K>,
             key: PhantomData,
         }
@@ -182,7 +185,8 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
     /// The rows with keys in a range, in ascending order. `..` selects all.
     pub fn range(&self, keys: impl RangeBounds<K>) -> RowRange<K, V> {
         let (start, end) = (keys.start_bound().map(encode_dated), keys.end_bound().map(encode_dated));
-        RowRange::new(self.form, keys_between(start, end, &dated_prefix::<K>(Vec::new())))
+        let order_check = OrderCheck::of_prefix(flaws_of::<K>, 0);
+        RowRange::new(self.form, keys_between(start, end, &dated_prefix::<K>(Vec::new()), order_check))
     }
 
     /// The rows whose keys are tuples with this first element, in ascending order.
@@ -190,14 +194,14 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
     where
         K: KeyTuple,
     {
-        RowRange::new(self.form, encode_key(&first).map(|it| KeyRange::with_prefix(&dated_prefix::<K>(it))))
+        RowRange::new(self.form, encode_key(&first).map(|it| keys_with_prefix::<K>(&dated_prefix::<K>(it))))
     }
 }
 
 impl<V: Serialize + DeserializeOwned> Collection<String, V> {
     /// The rows whose keys start with this text, in ascending order.
     pub fn starts_with(&self, text: &str) -> RowRange<String, V> {
-        RowRange::new(self.form, Ok(KeyRange::with_prefix(&DatedKey::without_dates(text_prefix(text)))))
+        RowRange::new(self.form, Ok(keys_with_prefix::<String>(&DatedKey::without_dates(text_prefix(text)))))
     }
 }
 
@@ -225,6 +229,7 @@ impl<K: DeserializeOwned + 'static, V: Serialize + DeserializeOwned + 'static>
             key_rewriter: (self.0.key_rewriter)(),
             read: self.0.form.reader::<K>(),
             normal_key: self.0.normal_key,
+            check_key_type: self.0.check_key_type,
             json: StoredJson::of::<V>(),
             rows: self.0.form.types(),
             conversion: self.0.form.conversion,
@@ -262,8 +267,12 @@ where
     StoredForm::<V>::for_writing(&step.target).row(turn, &key, &value, step.removed)
 }
 
-fn normal_key<K: Serialize + DeserializeOwned>(key: &[u8], order: KeyOrder) -> Result<Vec<u8>, KeyError> {
-    encode_key_in(order, &decode_key::<K>(&convert_prefix::<K>(key)?)?)
+fn normal_key<K: Serialize + DeserializeOwned>(key: &[u8]) -> Result<Vec<u8>, KeyError> {
+    encode_key(&decode_key::<K>(&convert_prefix::<K>(key)?)?)
+}
+
+fn keys_with_prefix<K: DeserializeOwned>(prefix: &DatedKey) -> (KeyRange, OrderCheck) {
+    (KeyRange::with_prefix(prefix), OrderCheck::of_prefix(flaws_of::<K>, prefix.bytes.len()))
 }
 
 /// Notes whether a date follows the prefix. That takes several reads of a key, and only chrono's dates go beyond the year 9999.

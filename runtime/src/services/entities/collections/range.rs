@@ -12,12 +12,13 @@ use crate::services::entities::collections::compatibility::check_key;
 use crate::services::entities::collections::key_log::FollowedKeys;
 use crate::services::entities::collections::page::{CURSOR_TAG_BYTES, RowCursor, RowPage};
 use crate::services::entities::collections::stored_form::{
-    StoredForm, abandon, checked_key, fault, require_conversion, row_key, split_row_key, unreadable,
+    StoredForm, abandon, fault, require_conversion, row_key, split_row_key, unreadable,
 };
 use crate::services::entities::entity::{Entity, EntityTurn, Live};
 use crate::services::entities::key_range::KeyRange;
 use crate::services::entities::keys::dates::DatedKey;
 use crate::services::entities::keys::decoding::decode_key;
+use crate::services::entities::keys::order::OrderCheck;
 use crate::services::entities::keys::parts::KeyError;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
@@ -44,6 +45,8 @@ struct RawRowRange {
     is_converted: bool,
     selection: Result<KeyRange, KeyError>,
     order: RowOrder,
+    /// `None` if the order does not matter.
+    order_check: Option<OrderCheck>,
     /// `None` at the end.
     next: Option<RowCursor>,
 }
@@ -52,6 +55,14 @@ impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> RowRange<K, V> {
     /// From the largest key to the smallest.
     pub const fn descending(mut self) -> Self {
         self.rows.order = RowOrder::Descending;
+        self
+    }
+
+    /// Accepts the rows in any order that stays the same from page to page.
+    ///
+    /// A read needs it if its order depends on an enum whose variants are not declared alphabetically. It permits no bounds in such an enum.
+    pub const fn any_order(mut self) -> Self {
+        self.rows.order_check = None;
         self
     }
 
@@ -92,13 +103,14 @@ impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> RowRange<K, V> {
         self.one_by_one(entity).next()
     }
 
-    pub(super) fn new(form: StoredForm<V>, selection: Result<KeyRange, KeyError>) -> Self {
+    pub(super) fn new(form: StoredForm<V>, selection: Result<(KeyRange, OrderCheck), KeyError>) -> Self {
         let (order, next) = (RowOrder::Ascending, Some(RowCursor::START));
         let rows = RawRowRange {
             collection: form.name,
             key_type: probe_type::<K>,
             is_converted: form.conversion.is_some(),
-            selection,
+            order_check: selection.as_ref().ok().map(|(_, check)| *check),
+            selection: selection.map(|(range, _)| range),
             order,
             next,
         };
@@ -129,13 +141,16 @@ pub(super) fn keys_between(
     start: Bound<Result<DatedKey, KeyError>>,
     end: Bound<Result<DatedKey, KeyError>>,
     prefix: &DatedKey,
-) -> Result<KeyRange, KeyError> {
+    order_check: OrderCheck,
+) -> Result<(KeyRange, OrderCheck), KeyError> {
     let [start, end] = [start, end].map(|bound| match bound {
         Bound::Included(key) => key.map(Bound::Included),
         Bound::Excluded(key) => key.map(Bound::Excluded),
         Bound::Unbounded => Ok(Bound::Unbounded),
     });
-    Ok(KeyRange::new(prefix, start?.as_ref(), end?.as_ref()))
+    let (start, end) = (start?, end?);
+    let order_check = order_check.within(start.as_ref(), end.as_ref())?;
+    Ok((KeyRange::new(prefix, start.as_ref(), end.as_ref()), order_check))
 }
 
 impl RawRowRange {
@@ -194,10 +209,7 @@ impl RawRowRange {
             require_conversion(turn, self.collection);
         }
         check_key(turn, self.collection, self.key_type)?;
-        let mut range = match &self.selection {
-            Ok(range) => range.clone(),
-            Err(error) => return checked_key(self.collection, Err(error.clone())).map(|_| Vec::new()),
-        };
+        let mut range = self.selection.clone().map_err(|error| self.refusal(&error))?;
         if let Some(key) = self.key_at(cursor.last.as_deref())? {
             range.continue_after(key, self.order);
         }
@@ -206,6 +218,10 @@ impl RawRowRange {
         let rows_max = limit.saturating_add(1);
         let mut found = turn.rows.read_by(&mut || self.scan(turn, std::mem::take(&mut spans), rows_max))?;
         found.rows.truncate(limit);
+        if let Some(order) = self.order_check {
+            let checked = found.rows.iter().try_for_each(|row| order.check(key_in(row)));
+            checked.map_err(|error| self.refusal(&error))?;
+        }
         let after = |row| RowCursor { last: Some(self.place_of(key_in(row))), ..RowCursor::START };
         self.next = found.is_full.then(|| found.rows.last().map_or(cursor, after));
         Ok(found.rows)
@@ -230,6 +246,10 @@ impl RawRowRange {
             }
         }
         Ok(found)
+    }
+
+    fn refusal(&self, error: &KeyError) -> RowFault {
+        fault(self.collection, Cause::Encode, &format!("a range cannot be read: {error}"))
     }
 
     /// The later one of two keys.

@@ -40,6 +40,7 @@ pub(super) struct StoredForm<V> {
     pub(super) label: &'static str,
     pub(super) name: &'static str,
     version: u8,
+    key_order: KeyOrder,
     /// From version 1 on.
     earlier: [Option<ReadVersion<V>>; EARLIER_VERSIONS_MAX],
     earlier_types: [Option<DescribeVersion>; EARLIER_VERSIONS_MAX],
@@ -64,15 +65,20 @@ impl<V: Serialize + DeserializeOwned> StoredForm<V> {
             label: name,
             name,
             version: 1,
+            key_order: KeyOrder::Checked,
             earlier: [None; EARLIER_VERSIONS_MAX],
             earlier_types: [None; EARLIER_VERSIONS_MAX],
             conversion: None,
         }
     }
 
-    /// It cannot read earlier versions.
+    /// For a conversion. It cannot read earlier versions. Its keys may sort wrongly, because it may be the source of the next one.
     pub(super) fn for_writing(collection: &CollectionDefinition) -> Self {
-        Self { version: collection.rows.len() as u8, ..Self::new(collection.name) }
+        Self {
+            version: collection.rows.len() as u8,
+            key_order: KeyOrder::Unchecked,
+            ..Self::new(collection.name)
+        }
     }
 
     /// Call it before each access.
@@ -113,7 +119,7 @@ impl<V: Serialize + DeserializeOwned> StoredForm<V> {
         value: &V,
         removed: &[&str],
     ) -> Result<SortedRow, RowFault> {
-        let key = encode_key_in(KeyOrder::Checked, key).and_then(|key| decode_key::<K>(&key).map(|_| key));
+        let key = encode_key_in(self.key_order, key).and_then(|key| decode_key::<K>(&key).map(|_| key));
         let key = checked_key(self.name, key)?;
         if key.len() > KEY_BYTES_MAX {
             return Err(fault(self.name, Cause::TooLarge, "a key has more than 1,024 bytes"));

@@ -3,17 +3,18 @@
 use std::future::ready;
 use std::rc::Rc;
 
-use actix::ResponseFuture;
+use actix::{MessageResult, ResponseFuture};
 
 use crate::services::entities::hosting::delivery::CallSource;
-use crate::services::entities::hosting::region::Region;
+use crate::services::entities::hosting::region::{Region, RegionHandler};
 use crate::services::entities::indexes::backfill::IndexedShard;
 use crate::services::entities::indexes::owned::OwnedIndexes;
 use crate::services::entities::indexes::reading::{IndexRead, QueriedShard};
 use crate::services::entities::messages::index_error::IndexError;
 use crate::services::entities::messages::indexes::{AskIndex, IndexReply};
+use crate::services::entities::messages::unique_values::AskClaimed;
 use crate::services::entities::shard_turn::{ShardTurn, TurnAccess};
-use crate::services::entities::unique_values::backfill::ClaimBackfills;
+use crate::services::entities::unique_values::backfill::{ClaimBackfills, has_claimed};
 
 impl Region {
     /// Opens the indexes for this tenure, unless they are open. Their tasks send what this stages to the log.
@@ -71,5 +72,13 @@ impl Region {
             }
         }
         Box::pin(ready(reply))
+    }
+}
+
+impl RegionHandler<AskClaimed> for Region {
+    type Result = MessageResult<AskClaimed>;
+
+    fn handle(&mut self, ask: AskClaimed) -> Self::Result {
+        MessageResult(self.owner.tenure().map(|_| self.journal.inspect(|it| has_claimed(it, &ask))))
     }
 }

@@ -17,10 +17,11 @@ use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::table::lookup::RecordLookup;
 use crate::services::entities::routing::packing::CallResult;
 use crate::services::entities::routing::shard_queue::ShardQueue;
-use crate::services::entities::shard_turn::{CallOrigin, Changed, SideMessage};
+use crate::services::entities::shard_turn::{CallOrigin, Changed, ShardTurn, SideMessage};
 use crate::services::entities::transactions::link_turn::{EntityLocks, LinkTurn, TentativeTurn};
 use crate::services::entities::turn_failure::{Failed, Unhandled};
 use crate::services::entities::unique_upkeep::{is_for_owner, missing_claim, owner_work};
+use crate::services::entities::unique_values::backfill::awaits_backfill;
 
 impl LinkTurn for Region {
     fn pool(&self) -> &str {
@@ -104,6 +105,10 @@ impl LinkTurn for Region {
     fn discard(&mut self, mut turns: Vec<TentativeTurn>) {
         turns.dedup_by(|one, other| one.entity == other.entity);
         turns.iter().for_each(|turn| self.roll_back(&turn.entity));
+    }
+
+    fn awaits_backfill(&self, call: &TransactionCall) -> bool {
+        awaits_backfill(self.shard(), call)
     }
 
     fn admit_sends(&self, sender: u64, changes: &[ShardChange]) -> Result<(), Unhandled> {

@@ -11,7 +11,6 @@ use crate::services::entities::import::exact_value::{read_exactly, written_for};
 use crate::services::entities::import::json_text::{literal_of, without_literals};
 use crate::services::entities::import::postgres::iso_time;
 use crate::services::entities::import::spelling::converted;
-use crate::services::entities::keys::encoding::KeyOrder;
 use crate::services::entities::keys::json::key_from_json;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::name::{checked_name, kind_of};
@@ -162,8 +161,7 @@ pub(super) fn key_of_line(
     entity: &str,
     line: &Value,
 ) -> Result<Bytes, String> {
-    let read =
-        |key: &Value| key_from_json(key).and_then(|key| (collection.normal_key)(&key, KeyOrder::Checked));
+    let read = |key: &Value| key_from_json(key).and_then(|key| (collection.normal_key)(&key));
     // A key of any type can be given as a text, which keeps its digits.
     let given = converted(&line["key"], |it| literal_of(it).map(Value::from));
     let given = given.as_ref().unwrap_or(&line["key"]);

@@ -59,6 +59,9 @@ impl Entities {
             Ok(Some(LineOutcome::Unchanged)) => Ok(json!({ "differs": false })),
             Ok(Some(LineOutcome::Refused(reason))) => Err(reason),
             Ok(Some(LineOutcome::Unclaimed(_)) | None) => return Err(AskError::unknown(Cause::Decode)),
+            Err(TransactionError::Failed { cause, .. }) if cause.is_passing() => {
+                return Err(AskError::not_executed(cause));
+            }
             Err(error) => Err(lasting_reason(error)?),
         };
         // The warning stays unless a replay shows in time that the state is right.

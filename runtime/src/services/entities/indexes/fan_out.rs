@@ -27,6 +27,7 @@ pub(super) struct FanOut<'a> {
     pub(super) pool: &'a Entities,
     pub(super) selection: &'a IndexSelection,
     pub(super) is_foreign: bool,
+    pub(super) allows_any_order: bool,
     /// That of the caller's version of the index, if it has one.
     pub(super) source: Option<u64>,
     pub(super) until: Instant,
@@ -43,8 +44,7 @@ impl FanOut<'_> {
         let mut found = self.ask_when_built(0..self.pool.placements().shards()).await?;
         while let Some((shard, last)) = found.uncounted.pop() {
             let selection = IndexSelection { after: Some(last), ..self.selection.clone() };
-            let Self { pool, is_foreign, until, .. } = *self;
-            let rest = FanOut { pool, selection: &selection, is_foreign, source: found.source, until };
+            let rest = FanOut { selection: &selection, source: found.source, ..*self };
             let more = rest.ask_when_built(shard..shard.saturating_add(1)).await?;
             found.merge(more, self.selection);
         }
@@ -138,6 +138,7 @@ impl FanOut<'_> {
             shards,
             shard_count: self.pool.placements().shards(),
             selection: self.selection.clone(),
+            allows_any_order: self.allows_any_order,
         };
         let reply = match region {
             RegionRef::Member(region) if !self.is_foreign => region.ask(ask).deadline(TIMEOUT).await,

@@ -44,6 +44,9 @@ pub(crate) struct IndexHead {
     /// Whether entities may be left out. Release 0.2.1 cannot read such a head, so it builds the index anew.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_gaps: bool,
+    /// For a unique value: whether other shards may still have values without claims. Release 0.4.0 cannot read such a head, so it claims anew.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) awaits_shards: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

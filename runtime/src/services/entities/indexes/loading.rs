@@ -18,7 +18,7 @@ use crate::services::entities::typed::{EntitiesOf, EntityKind};
 pub struct LoadedPage<K, T> {
     /// In the order of the query.
     pub entries: Vec<LoadedEntry<K, T>>,
-    /// The ids of further entries, whose entities cannot wake, are set aside, panic, or have no readable answer.
+    /// The ids of further entries, whose entities cannot wake, are set aside, panic, or have no readable answer. Empty without `allow_partial`.
     pub failed: Vec<String>,
     /// As [`IndexPage::next`].
     pub next: Option<IndexCursor>,
@@ -43,12 +43,14 @@ impl<K: DeserializeOwned + 'static, Rest> IndexQuery<K, Rest> {
     ///
     /// # Errors
     /// [`IndexError`], also if an entity does not answer within the query's deadline.
+    /// An entity that fails gives [`IndexError::Incomplete`], unless the query has [`IndexQuery::allow_partial`].
     pub async fn load<E: EntityKind, I: Accepts<M>, M: RemoteMessage>(
         self,
         entities: &EntitiesOf<E>,
         method: impl Fn(E::Ref) -> Invocation<I, M>,
     ) -> Result<LoadedPage<K, M::Result>, IndexError> {
         let until = Instant::now() + self.raw.deadline;
+        let allows_partial = self.raw.allows_partial;
         let IndexPage { entries, next, is_partial } = self.await?;
         let (left, mut asks) = (until.duration_since(Instant::now()), Vec::new());
         for entry in &entries {
@@ -59,7 +61,10 @@ impl<K: DeserializeOwned + 'static, Rest> IndexQuery<K, Rest> {
         for (IndexEntry { key, id }, answer) in entries.into_iter().zip(answers) {
             match answer {
                 Ok(answer) => page.entries.push(LoadedEntry { key, id, answer }),
-                Err(error) if is_of_one_entity(error.cause) => page.failed.push(id),
+                Err(error) if is_of_one_entity(error.cause) && allows_partial => page.failed.push(id),
+                Err(error) if is_of_one_entity(error.cause) => {
+                    return Err(IndexError::Incomplete { id: Some(id) });
+                }
                 Err(error) => {
                     return Err(IndexError::Unavailable(format!("the call of an entity failed: {error}")));
                 }

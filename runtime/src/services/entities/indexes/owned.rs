@@ -91,5 +91,5 @@ fn continued(stored: &IndexHead, index: &HostedIndex) -> IndexHead {
         IndexPhase::Building => IndexPhase::Building,
         IndexPhase::Checking | IndexPhase::Ready => IndexPhase::Checking,
     };
-    IndexHead { phase, source, program, last: None, compared: 0, has_gaps: stored.has_gaps }
+    IndexHead { phase, source, program, last: None, compared: 0, ..*stored }
 }

@@ -21,7 +21,7 @@ pub struct IndexPage<K> {
     pub entries: Vec<IndexEntry<K>>,
     /// Where the next page begins. `None` on the last page.
     pub next: Option<IndexCursor>,
-    /// Whether the index leaves out an entity that gives no keys, in any range. `synod status` names it.
+    /// Whether the index leaves out an entity that gives no keys, in any range. Only a query with `allow_partial` gets such a page.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_partial: bool,
 }

@@ -56,6 +56,20 @@ impl<K, Rest> IndexQuery<K, Rest> {
         self
     }
 
+    /// Accepts the entries in any order that stays the same from page to page.
+    ///
+    /// A query needs it if its order depends on an enum whose variants are not declared alphabetically. It permits no `range` over such an enum.
+    pub const fn any_order(mut self) -> Self {
+        self.raw.allows_any_order = true;
+        self
+    }
+
+    /// Accepts a result that leaves entities out, and then has `is_partial`. Without it, such a query fails with [`IndexError::Incomplete`].
+    pub const fn allow_partial(mut self) -> Self {
+        self.raw.allows_partial = true;
+        self
+    }
+
     /// Maximum number of entries in the page, from 1 to 1,000. Default 100.
     pub fn limit(mut self, entries: usize) -> Self {
         self.raw.selection.limit = entries.try_into().unwrap_or(u32::MAX);

@@ -34,6 +34,8 @@ pub struct RawIndexQuery {
     pub(super) source: Option<u64>,
     cursor_source: Option<u64>,
     is_foreign: bool,
+    pub(crate) allows_partial: bool,
+    pub(crate) allows_any_order: bool,
     pub(super) deadline: Duration,
     /// The first argument that was refused.
     mistake: Option<IndexError>,
@@ -49,8 +51,8 @@ impl Entities {
 
 impl RawIndexQuery {
     /// The names that [`RawIndexQuery::parameter`] takes.
-    pub const PARAMETERS: [&str; 8] =
-        ["prefix", "starts_with", "from", "to", "below", "order", "limit", "after"];
+    pub const PARAMETERS: [&str; 9] =
+        ["prefix", "starts_with", "from", "to", "below", "order", "limit", "after", "allow_partial"];
 
     /// Reaches only a kind that is open to clients.
     pub fn for_outsider(self) -> Self {
@@ -89,7 +91,10 @@ impl RawIndexQuery {
                 self.selection.end = Some(KeyBound { parts: self.checked(key()), is_included: name == "to" })
             }
             ("order", "asc" | "desc") => self.selection.is_descending = text == "desc",
-            ("order", _) => self.refuse("the order is asc or desc"),
+            ("order", "any") => self.allows_any_order = true,
+            ("order", _) => self.refuse("the order is any, asc or desc"),
+            ("allow_partial", "true" | "false") => self.allows_partial = text == "true",
+            ("allow_partial", _) => self.refuse("allow_partial is true or false"),
             ("limit", _) => self.selection.limit = text.parse().unwrap_or_default(),
             ("after", _) => match text.parse() {
                 Ok(cursor) => self.continue_at(Some(cursor)),
@@ -143,6 +148,8 @@ impl RawIndexQuery {
             source: None,
             cursor_source: None,
             is_foreign: false,
+            allows_partial: false,
+            allows_any_order: false,
             deadline: DEADLINE,
             mistake: None,
         }
@@ -155,6 +162,13 @@ impl RawIndexQuery {
     pub(crate) fn into_selection(self) -> Result<IndexSelection, IndexError> {
         self.selection.check_limits()?;
         self.mistake.map_or(Ok(self.selection), Err)
+    }
+
+    /// Fails as a listing of all its entries would at the first page, in any order.
+    pub(crate) fn probe(mut self) -> BoxFuture<'static, Result<FoundEntries, IndexError>> {
+        self.selection.limit = 1;
+        self.allows_any_order = true;
+        self.entries()
     }
 
     pub(super) fn continue_at(&mut self, cursor: Option<IndexCursor>) {
@@ -200,7 +214,8 @@ impl RawIndexQuery {
     }
 
     fn entries(self) -> BoxFuture<'static, Result<FoundEntries, IndexError>> {
-        let Self { system, selection, mut source, cursor_source, is_foreign, deadline, mistake } = self;
+        let Self { system, selection, mut source, cursor_source, is_foreign, deadline, mistake, .. } = self;
+        let Self { allows_partial, allows_any_order, .. } = self;
         Box::pin(async move {
             mistake.map_or_else(|| selection.check_limits(), Err)?;
             let until = Instant::now() + deadline;
@@ -212,11 +227,15 @@ impl RawIndexQuery {
             if source.is_none() && selection.version.is_some() {
                 source = HostedDeclarations::index_source(&system, &selection.kind, &selection.index);
             }
-            let found =
-                FanOut { pool: &pool, selection: &selection, is_foreign, source, until }.run().await?;
+            let fan_out =
+                FanOut { pool: &pool, selection: &selection, is_foreign, allows_any_order, source, until };
+            let found = fan_out.run().await?;
             if cursor_source.is_some() && cursor_source != found.source {
                 let reason = "the cursor is from another version of the index: begin at the first page";
                 return Err(IndexError::invalid(reason));
+            }
+            if found.is_partial && !allows_partial {
+                return Err(IndexError::Incomplete { id: found.left_out });
             }
             Ok(found)
         })

@@ -17,7 +17,8 @@ use crate::services::entities::indexes::host::{HostedIndex, IndexHost};
 use crate::services::entities::indexes::layout::{IndexRows, touches};
 use crate::services::entities::key_range::KeyRange;
 use crate::services::entities::keys::dates::DatedKey;
-use crate::services::entities::keys::parts::text_prefix;
+use crate::services::entities::keys::order::OrderCheck;
+use crate::services::entities::keys::parts::{split_key, text_prefix};
 use crate::services::entities::messages::index_error::IndexError;
 use crate::services::entities::messages::indexes::{
     AskIndex, FoundEntries, IndexReply, IndexSelection, KeyBound,
@@ -28,7 +29,7 @@ use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
 use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
 use crate::services::entities::persistence::rows::table::UnreadRows;
-use crate::services::entities::row_access::read_rows;
+use crate::services::entities::row_access::{read_committed, read_rows};
 use crate::services::entities::shard_turn::ShardContext;
 use crate::services::entities::transactions::intent::{has_intent, intents_where};
 use crate::services::replicated::Replicated;
@@ -55,6 +56,8 @@ pub(crate) struct IndexRead {
     pages: Arc<Pages>,
     selection: IndexSelection,
     range: KeyRange,
+    /// `None` if the order does not matter.
+    order_check: Option<OrderCheck>,
     has_level_3: bool,
 }
 
@@ -69,7 +72,7 @@ enum ShardReadiness {
 
 impl IndexRead {
     pub(crate) fn new(host: &IndexHost, shard: ShardContext<'_>, ask: AskIndex) -> Result<Self, IndexError> {
-        let AskIndex { shard_count, selection, .. } = ask;
+        let AskIndex { shard_count, selection, allows_any_order, .. } = ask;
         selection.check_limits()?;
         if shard_count != shard.shards {
             return Err(IndexError::Invalid(format!(
@@ -93,7 +96,9 @@ impl IndexRead {
             return Err(IndexError::MixedVersions);
         }
         let (pages, has_level_3) = (shard.pages.clone(), shard.system.may_write_level_3());
-        Ok(Self { range: range_of(&index, &selection)?, index, pages, selection, has_level_3 })
+        let (range, order_check) = range_of(&index, &selection)?;
+        let order_check = (!allows_any_order && !selection.is_count).then_some(order_check);
+        Ok(Self { range, order_check, index, pages, selection, has_level_3 })
     }
 
     pub(crate) async fn answer(mut self, mut shards: Vec<QueriedShard>, mut reply: IndexReply) -> IndexReply {
@@ -121,7 +126,29 @@ impl IndexRead {
                 self.add(&mut reply, shard, found);
             }
         }
+        if let Err(error) = self.check_order(&reply.found) {
+            reply.found.merge(error.into(), &self.selection);
+        }
+        if reply.found.is_partial {
+            reply.found.left_out = self.first_left_out(&shards).await;
+        }
         reply
+    }
+
+    fn check_order(&self, found: &FoundEntries) -> Result<(), IndexError> {
+        let Some(order) = self.order_check else { return Ok(()) };
+        let mut keys = found.entries.iter().filter_map(|entry| split_key(entry));
+        keys.try_for_each(|(key, _)| order.check(key)).map_err(IndexError::invalid)
+    }
+
+    /// The id of an entity that one of the shards leaves out. `None` if it has just been mended, or the disk fails.
+    async fn first_left_out(&self, shards: &[QueriedShard]) -> Option<String> {
+        let rows = self.index.rows();
+        let shard = shards.iter().find(|shard| shard.journal.inspect(|it| rows.head(it).has_gaps))?;
+        let prefix = rows.gap("");
+        let scan = RowScan { rows_max: 1, ..RowScan::all(RowSpan::of_prefix(&prefix)) };
+        let (key, _) = read_committed(&shard.journal, &self.pages, &scan).await.ok()?.rows.pop()?;
+        Some(String::from_utf8_lossy(&key[prefix.len()..]).into_owned())
     }
 
     /// A transaction may be acknowledged while this shard has only its intent.
@@ -234,7 +261,7 @@ async fn read_spans(
 }
 
 /// Each condition only narrows the range, so no bound or cursor leads out of the prefix.
-fn range_of(index: &HostedIndex, selection: &IndexSelection) -> Result<KeyRange, IndexError> {
+fn range_of(index: &HostedIndex, selection: &IndexSelection) -> Result<(KeyRange, OrderCheck), IndexError> {
     let key_of = |parts: &[u8]| {
         let key = index.definition.converted(&[&selection.prefix[..], parts].concat());
         let key =
@@ -250,13 +277,15 @@ fn range_of(index: &HostedIndex, selection: &IndexSelection) -> Result<KeyRange,
         None => Ok(Bound::Unbounded),
     };
     let mut prefix = key_of(&[])?;
+    let order_check = OrderCheck::of_prefix(index.definition.flaws_of, prefix.bytes.len());
     prefix.bytes.extend(selection.starts_with.as_deref().map(text_prefix).unwrap_or_default());
     let (start, end) = (bound_of(&selection.start)?, bound_of(&selection.end)?);
+    let order_check = order_check.within(start.as_ref(), end.as_ref()).map_err(IndexError::invalid)?;
     let mut range = KeyRange::new(&prefix, start.as_ref(), end.as_ref());
     if let Some(last) = &selection.after {
         range.continue_after(last, order_of(selection));
     }
-    Ok(range)
+    Ok((range, order_check))
 }
 
 const fn order_of(selection: &IndexSelection) -> RowOrder {

@@ -9,10 +9,10 @@ use crate::address::stable_hash;
 use crate::error::{AskError, Cause};
 use crate::services::entities::entity::stored;
 use crate::services::entities::indexes::query::IndexQuery;
+use crate::services::entities::indexes::raw_query::RawIndexQuery;
 use crate::services::entities::jobs::progress::{JobProgress, JobState};
 use crate::services::entities::jobs::stored_job::{CancelJob, JobPlan, ReadJob, StartJob, kind_of_jobs};
 use crate::services::entities::messages::index_error::IndexError;
-use crate::services::entities::messages::indexes::IndexSelection;
 use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
 use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::services::entities::typed::{EntitiesOf, EntityKind};
@@ -30,7 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub struct EntityJob<K> {
     entities: EntitiesOf<K>,
     name: String,
-    range: Option<Result<IndexSelection, IndexError>>,
+    range: Option<RawIndexQuery>,
     per_second: u32,
 }
 
@@ -53,6 +53,9 @@ pub enum JobError {
     /// The job's shard did not answer.
     #[error("{0}")]
     Ask(AskError),
+    /// The index leaves out an entity, or refuses the range. After `start`, nothing changed. After `wait`, the job has visited the others.
+    #[error("{0}")]
+    Index(IndexError),
 }
 
 impl<K: EntityKind> EntitiesOf<K> {
@@ -65,7 +68,7 @@ impl<K: EntityKind> EntitiesOf<K> {
 impl<K: EntityKind> EntityJob<K> {
     /// Lets [`EntityJob::start`] visit only the entities on the pages of this query.
     pub fn over<Key, Rest>(self, query: IndexQuery<Key, Rest>) -> Self {
-        Self { range: Some(query.raw.into_selection()), ..self }
+        Self { range: Some(query.raw), ..self }
     }
 
     /// Maximum number of visits a second, for [`EntityJob::start`]. Minimum 1, default 1,000.
@@ -85,15 +88,22 @@ impl<K: EntityKind> EntityJob<K> {
         K::Api: Accepts<M>,
     {
         let body = stored(&method(K::at("")).message).map(|(body, _)| body);
+        let range = self.range.clone().map(RawIndexQuery::into_selection);
         let start = checked_start(JobPlan {
             kind: K::KIND.to_owned(),
-            range: self.range.clone().transpose().map_err(|it| JobError::Invalid(it.to_string()))?,
+            range: range.transpose().map_err(|it| JobError::Invalid(it.to_string()))?,
             message: number_of(M::ID),
             body: body
                 .map_err(|cause| JobError::Invalid(format!("its message cannot be stored ({cause})")))?,
             is_fallible: <M::Result as Wire>::IS_STD_RESULT,
             per_second: self.per_second,
         })?;
+        // A job that exists keeps its answer to a repeated start.
+        if let Some(refusal) = self.refusal_of_range().await
+            && self.ask(ReadJob).await?.is_none()
+        {
+            return Err(JobError::Index(refusal));
+        }
         self.ask(start).await?.ok_or(JobError::Conflict)
     }
 
@@ -109,11 +119,15 @@ impl<K: EntityKind> EntityJob<K> {
     ///
     /// # Errors
     /// [`JobError`]. A failover is none, nor is a rollout once the job has answered.
+    /// If the index has left out an entity, it fails unless the query of this handle has `allow_partial`.
     pub async fn wait(&self) -> Result<JobProgress, JobError> {
         let mut has_answered = false;
         loop {
             match self.progress().await {
                 Ok(progress) if progress.state == JobState::Running => has_answered = true,
+                Ok(progress) if progress.state == JobState::Finished && progress.is_partial => {
+                    return self.accept_partial(progress).await;
+                }
                 Err(JobError::Ask(error)) if error.cause.is_passing() => {}
                 Err(JobError::Unsupported) if has_answered => {}
                 result => return result,
@@ -130,6 +144,20 @@ impl<K: EntityKind> EntityJob<K> {
     /// [`JobError`].
     pub async fn cancel(&self) -> Result<JobProgress, JobError> {
         self.ask(CancelJob).await?.ok_or(JobError::NotFound)
+    }
+
+    /// Why the range cannot be listed whole. `None` also while that is unknown, as during a build.
+    async fn refusal_of_range(&self) -> Option<IndexError> {
+        let error = self.range.clone()?.probe().await.err()?;
+        matches!(error, IndexError::Incomplete { .. } | IndexError::Invalid(_)).then_some(error)
+    }
+
+    async fn accept_partial(&self, progress: JobProgress) -> Result<JobProgress, JobError> {
+        if self.range.as_ref().is_some_and(|range| range.allows_partial) {
+            return Ok(progress);
+        }
+        let named = self.refusal_of_range().await;
+        Err(JobError::Index(named.unwrap_or(IndexError::Incomplete { id: None })))
     }
 
     async fn ask<M: RemoteMessage>(&self, message: M) -> Result<M::Result, JobError> {

@@ -19,7 +19,7 @@ pub struct JobProgress {
     pub failed: u64,
     /// The id and the reason of the first 10 failures.
     pub failures: Vec<(String, String)>,
-    /// Whether its index has [left out an entity](crate::services::entities::IndexPage::is_partial).
+    /// Whether its index has [left out an entity](crate::services::entities::IndexPage::is_partial). `wait` then fails, unless the query has `allow_partial`.
     pub is_partial: bool,
     /// Why some of its work has to be tried again.
     pub delay: Option<String>,

@@ -134,6 +134,9 @@ impl JobRunner {
             &self.system,
             IndexSelection { limit: count as u32, ..range.clone() },
         );
+        // The handle of the job refuses a partial result.
+        query.allows_partial = true;
+        query.allows_any_order = true;
         match &position.cursor {
             Some(cursor) => query = query.parameter("after", cursor),
             None => position.progress.total = 0,

@@ -1,7 +1,7 @@
 //! Dates in keys. chrono, jiff and time write them as texts, which sort by value only in the years 0 to 9999.
 //!
 //! Other years have a sign, as in `NaiveDate::MIN` and `NaiveDate::MAX`. By its bytes, "+" comes before "-", and both before all digits.
-//! Stored keys keep their bytes, so readers correct the order. They do the same for the smallest and the largest decimal of rust_decimal.
+//! Stored keys keep their bytes, so readers correct the order.
 
 use std::cmp::Ordering;
 
@@ -10,11 +10,9 @@ use bytes::Bytes;
 use crate::services::entities::keys::parts::text_prefix;
 
 /// The beginnings of the names of the types that write such texts.
-const DATE_CRATES: [&str; 4] = ["chrono::", "jiff::", "time::", "rust_decimal::"];
+const DATE_CRATES: [&str; 3] = ["chrono::", "jiff::", "time::"];
 /// The last year of chrono. A year of at least this magnitude counts as the first or last of its type.
 const LIMIT_YEAR: u32 = 262_142;
-/// The digits of `Decimal::MIN` and `Decimal::MAX`, which count as such years.
-const LIMIT_DECIMAL: &[u8] = b"79228162514264337593543950335";
 
 /// An encoded key or its first parts, with the places of its dates.
 #[derive(Clone, Default)]
@@ -40,7 +38,7 @@ impl DatedKey {
         for prefix in self.date_prefixes() {
             let Some(year) = self.bytes.get(prefix.len()..).and_then(year_of) else { continue };
             let magnitude: Option<u32> = str::from_utf8(&year[1..]).ok().and_then(|it| it.parse().ok());
-            let is_limit = magnitude >= Some(LIMIT_YEAR) || year.ends_with(LIMIT_DECIMAL);
+            let is_limit = magnitude >= Some(LIMIT_YEAR);
             let signed = |sign: u8| Bytes::from([&prefix[..], &[sign]].concat());
             let year_start = Bytes::from([&prefix[..], year].concat());
             let year_end = Bytes::from([&prefix[..], year, b"."].concat());
@@ -87,5 +85,5 @@ fn year_of(text: &[u8]) -> Option<&[u8]> {
     let digits = text[sign..].iter().take_while(|byte| byte.is_ascii_digit()).count();
     let year = &text[..sign + digits];
     let is_year = digits >= 4 && text.get(year.len()) == Some(&b'-');
-    (is_year || year[sign..] == *LIMIT_DECIMAL).then_some(year)
+    is_year.then_some(year)
 }

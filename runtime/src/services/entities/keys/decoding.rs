@@ -1,12 +1,27 @@
 //! Reads a key as a value, and checks the keys of callers without Rust types against a type.
 
+use std::any::type_name;
+
 use serde::Serialize;
 use serde::de::{DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, SeqAccess, Visitor};
 
 use crate::services::entities::keys::dates::DatedKey;
-use crate::services::entities::keys::encoding::encode_dated;
+use crate::services::entities::keys::encoding::{KeyOrder, encode_dated};
 use crate::services::entities::keys::parts::{DEPTH_MAX, END, KeyError, KeyPart, NONE};
-use crate::wire::{whole_number, widened};
+use crate::wire::{DERIVED_VISITOR, whole_number, widened};
+
+/// The beginnings of the names of types whose equal values have equal texts, which sort otherwise than the values.
+const UNSORTED_TEXTS: [&str; 4] =
+    ["chrono::month::", "chrono::weekday::", "jiff::signed_duration::", "jiff::span::"];
+
+/// The parts of one key that sort otherwise than their values.
+#[derive(Default)]
+pub(crate) struct KeyFlaws {
+    /// About a type that no key may have.
+    pub(super) refused_type: Option<KeyError>,
+    /// The type of the last part that only serves to find equal keys, and the offset of its end.
+    pub(super) last_unsorted: Option<(&'static str, usize)>,
+}
 
 /// What a type makes of the first parts of a key.
 pub(crate) enum KeyReading {
@@ -51,6 +66,15 @@ pub(crate) fn shown_key<K: DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {
     reader.finish().ok().and(reader.converted)
 }
 
+/// Those of a key of type `K`, or of its first parts.
+pub(crate) fn flaws_of<K: DeserializeOwned>(bytes: &[u8]) -> KeyFlaws {
+    let flaws = Some(KeyFlaws::default());
+    let mut reader = KeyReader { rest: bytes, length: bytes.len(), flaws, ..KeyReader::default() };
+    // The first parts of a key end in an error.
+    _ = K::deserialize(&mut reader);
+    reader.flaws.unwrap_or_default()
+}
+
 #[derive(Default)]
 struct KeyReader<'a> {
     rest: &'a [u8],
@@ -63,6 +87,9 @@ struct KeyReader<'a> {
     missing_variant: Option<&'static str>,
     /// Whether the parts are converted for JSON, and not from it.
     is_shown: bool,
+    /// The flaws so far, if they are wanted, and the length of the key for their offsets.
+    flaws: Option<KeyFlaws>,
+    length: usize,
 }
 
 /// Gives the part of the wanted type that another part stands for.
@@ -83,7 +110,12 @@ impl KeyReader<'_> {
     }
 
     fn visit<'de, V: Visitor<'de>>(&mut self, convert: Conversion, visitor: V) -> Result<V::Value, KeyError> {
-        match self.part(convert)? {
+        let part = self.part(convert)?;
+        // The visitor shows the type inside a transparent wrapper. As a number, such a type sorts rightly.
+        if matches!(part, KeyPart::Text(_) | KeyPart::ListStart) {
+            self.note_type(type_name::<V::Value>());
+        }
+        match part {
             KeyPart::None => visitor.visit_unit(),
             KeyPart::Bool(value) => visitor.visit_bool(value),
             KeyPart::Unsigned(wide) => match u64::try_from(wide) {
@@ -99,6 +131,23 @@ impl KeyReader<'_> {
             KeyPart::Bytes(bytes) => visitor.visit_byte_buf(bytes),
             KeyPart::ListStart => self.nested(|reader| visitor.visit_seq(KeyMembers { reader, left: None })),
             KeyPart::ListEnd => Err(KeyError("a list in the key ends too early".to_owned())),
+        }
+    }
+
+    fn note_type(&mut self, name: &'static str) {
+        let Some(flaws) = &mut self.flaws else { return };
+        if let Err(error) = KeyOrder::Checked.check(name) {
+            flaws.refused_type = Some(error);
+        }
+        if UNSORTED_TEXTS.iter().any(|it| name.starts_with(it)) {
+            self.note_unsorted(name);
+        }
+    }
+
+    /// Call it after the part is read.
+    fn note_unsorted(&mut self, name: &'static str) {
+        if let Some(flaws) = &mut self.flaws {
+            flaws.last_unsorted = Some((name, self.length - self.rest.len()));
         }
     }
 
@@ -171,6 +220,10 @@ impl<'de> Deserializer<'de> for &mut KeyReader<'_> {
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, KeyError> {
+        // A derived visitor also reads its field as a member, which shows a `Reverse`.
+        if self.flaws.is_some() && type_name::<V>().contains(DERIVED_VISITOR) {
+            return self.deserialize_tuple(1, visitor);
+        }
         visitor.visit_newtype_struct(self)
     }
 
@@ -198,13 +251,16 @@ impl<'de> Deserializer<'de> for &mut KeyReader<'_> {
 
     fn deserialize_enum<V: Visitor<'de>>(
         self,
-        name: &str,
+        name: &'static str,
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, KeyError> {
         self.missing_variant = variants.first().copied().filter(|_| self.rest.is_empty());
         let part = self.part(|_| None)?;
         let variant = text_of(&part).ok_or_else(|| KeyError(format!("expected a variant of {name}")))?;
+        if self.flaws.is_some() && !variants.is_sorted() {
+            self.note_unsorted(name);
+        }
         visitor.visit_enum(variant.into_deserializer())
     }
 }
@@ -229,6 +285,7 @@ impl<'de> SeqAccess<'de> for KeyMembers<'_, '_> {
             None => {}
         }
         let member = seed.deserialize(&mut *self.reader)?;
+        self.reader.note_type(type_name::<T::Value>());
         if self.left.is_none() && self.reader.rest.len() == before {
             return Err(KeyError("a list in a key cannot have empty members".to_owned()));
         }

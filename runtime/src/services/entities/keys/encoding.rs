@@ -26,7 +26,7 @@ const MISORDERED: [(&str, &str); 11] = [
     ("jiff::zoned::", "use a `SystemTime`"),
 ];
 
-/// Whether a key may have a type that sorts wrongly. Such a key is read and removed, but never stored.
+/// Whether a key may have a type that sorts wrongly. No handler stores such a key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum KeyOrder {
     Unchecked,

@@ -6,6 +6,7 @@ pub(crate) mod dates;
 pub(crate) mod decoding;
 pub(crate) mod encoding;
 pub(crate) mod json;
+pub(crate) mod order;
 pub(crate) mod parts;
 pub(crate) mod spelling;
 #[cfg(test)]

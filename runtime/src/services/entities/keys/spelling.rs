@@ -31,6 +31,11 @@ pub(crate) fn respelled(rewrite: RewriteKeyFn, prefix: &[u8]) -> Option<DatedKey
     catch_unwind(|| respell(rewrite, prefix)).ok()?
 }
 
+/// Some key of the type, as the type writes it. `None` if it refuses all made-up parts.
+pub(super) fn made_up_key(rewrite: RewriteKeyFn) -> Option<Vec<u8>> {
+    completed(rewrite, &[]).map(|(key, _)| key.bytes)
+}
+
 fn respell(rewrite: RewriteKeyFn, prefix: &[u8]) -> Option<DatedKey> {
     let (whole, made_up) = completed(rewrite, prefix)?;
     if made_up == 0 {

@@ -11,9 +11,10 @@ use crate::address::stable_hash;
 use crate::error::Cause;
 use crate::services::entities::keys::dates::DatedKey;
 use crate::services::entities::keys::decoding::{
-    RewriteKeyFn, convert_prefix, decode_key, rewrite_key, shown_key,
+    RewriteKeyFn, convert_prefix, decode_key, flaws_of, rewrite_key, shown_key,
 };
 use crate::services::entities::keys::encoding::{KeyOrder, encode_key_in};
+use crate::services::entities::keys::order::{FlawsFn, check_key_type};
 use crate::services::entities::keys::parts::KeyError;
 use crate::services::entities::keys::spelling::respelled;
 use crate::wire::JsonTypeFn;
@@ -50,7 +51,8 @@ pub struct IndexDefinition {
     /// The hash of the name of the entity's type. It tells the programs of one simulation apart.
     pub(crate) entity_type: u64,
     pub(crate) key_type: JsonTypeFn,
-    key_name: &'static str,
+    check_key_type: fn() -> Result<(), KeyError>,
+    pub(crate) flaws_of: FlawsFn,
     keys: Arc<KeyFn>,
     convert: fn(&[u8]) -> Result<Vec<u8>, KeyError>,
     rewrite: RewriteKeyFn,
@@ -82,7 +84,8 @@ impl IndexDefinition {
             source: source_hash(X::VERSION, source),
             entity_type: stable_hash(type_name::<E>().as_bytes()),
             key_type,
-            key_name: type_name::<X::Key>(),
+            check_key_type: check_key_type::<X::Key>,
+            flaws_of: flaws_of::<X::Key>,
             keys: Arc::new(keys),
             convert: convert_prefix::<X::Key>,
             rewrite: rewrite_key::<X::Key>,
@@ -90,9 +93,9 @@ impl IndexDefinition {
         }
     }
 
-    /// Fails if the name of the key's type shows that it would sort wrongly.
+    /// Fails if the key's type shows that it would sort wrongly.
     pub(super) fn check_order(&self) -> Result<(), KeyError> {
-        KeyOrder::Checked.check(self.key_name)
+        (self.check_key_type)()
     }
 
     /// Runs the method. An error has the reason for the log.

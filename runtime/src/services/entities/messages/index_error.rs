@@ -39,9 +39,26 @@ pub enum IndexError {
     /// A shard did not answer before the deadline, or a transaction in the range was not decided.
     #[error("the index is unavailable: {0}")]
     Unavailable(String),
+    /// The index has no keys for an entity, or `load` has no answer from one. [`allow_partial`](crate::services::entities::IndexQuery::allow_partial) accepts that.
+    #[error(
+        "the result would leave out {}: mend or erase it (see `synod status`), or query with `allow_partial`",
+        .id.as_ref().map_or_else(|| "an entity".to_owned(), |id| format!("the entity {id:?}"))
+    )]
+    #[non_exhaustive]
+    Incomplete {
+        /// The id of one such entity, if a host has named it. It may lie outside the range, and so belong to another user.
+        id: Option<String>,
+    },
 }
 
 impl IndexError {
+    /// The error without the id of an entity, for a caller who may see only part of the index.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_id(self) -> Self {
+        if matches!(self, Self::Incomplete { .. }) { Self::Incomplete { id: None } } else { self }
+    }
+
     pub(crate) fn invalid(reason: impl ToString) -> Self {
         Self::Invalid(reason.to_string())
     }

@@ -21,6 +21,9 @@ pub(crate) struct AskIndex {
     /// How many shards the caller takes the pool to have.
     pub(crate) shard_count: u32,
     pub(crate) selection: IndexSelection,
+    /// Whether the caller accepts entries in another order than that of their values.
+    #[serde(default)]
+    pub(crate) allows_any_order: bool,
 }
 
 /// The same from outside the cluster.
@@ -91,6 +94,9 @@ pub(crate) struct FoundEntries {
     /// The beginnings of keys that a date follows, which the order of the entries needs.
     #[serde(default)]
     pub(crate) date_prefixes: Vec<Bytes>,
+    /// The id of one entity that a shard leaves out.
+    #[serde(default)]
+    pub(crate) left_out: Option<String>,
 }
 
 impl IndexSelection {
@@ -122,6 +128,7 @@ impl FoundEntries {
         self.count = self.count.saturating_add(other.count);
         self.uncounted.extend(other.uncounted);
         self.is_partial |= other.is_partial;
+        self.left_out = self.left_out.take().or(other.left_out);
         self.has_level_3 |= other.has_level_3;
         self.entries.extend(other.entries);
         if self.date_prefixes.is_empty() {

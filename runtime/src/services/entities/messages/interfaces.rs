@@ -19,6 +19,7 @@ use crate::services::entities::messages::placement::{
 };
 use crate::services::entities::messages::recovery::{AskReplica, AskStoredReplica, VerifySnapshot};
 use crate::services::entities::messages::transactions::AskIntents;
+use crate::services::entities::messages::unique_values::AskClaimed;
 use crate::services::entities::messages::workflow_inspection::{AskHistory, AskWorkflow, AskWorkflows};
 use crate::services::entities::messages::workflows::{AwaitForClient, AwaitWorkflow};
 
@@ -49,7 +50,8 @@ interface!(
         Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica, AskGatewayAccess,
         AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient, AskFeed, AskIntents,
         AskIndex, AskIndexForClient, PollWatches,
-        AskWorkflows, AskWorkflow, BundleRequest, AskErasures, AskHistory, VerifySnapshot, AskJson, MarkCut
+        AskWorkflows, AskWorkflow, BundleRequest, AskErasures, AskHistory, VerifySnapshot, AskJson, MarkCut,
+        AskClaimed
     }
 );
 

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::services::entities::keys::encoding::KeyOrder;
 use crate::services::entities::keys::parts::KeyError;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::settings::EntitySettings;
@@ -26,7 +25,7 @@ const SIGNAL_PROBED_BYTES_MAX: usize = 32 << 20;
 /// Reads an encoded key and a stored value that may have these removed fields.
 pub(crate) type ReadRowFn = dyn Fn(&[u8], &[u8], &[&str]) -> Rebuilt<Box<dyn ProgramValue>> + Send + Sync;
 /// Gives the bytes that a key's type writes for a key from JSON.
-pub(crate) type NormalKeyFn = fn(&[u8], KeyOrder) -> Result<Vec<u8>, KeyError>;
+pub(crate) type NormalKeyFn = fn(&[u8]) -> Result<Vec<u8>, KeyError>;
 
 /// A collection without its types.
 #[derive(Clone)]
@@ -38,6 +37,7 @@ pub struct CollectionDefinition {
     pub(crate) key_rewriter: Rewriter,
     pub(crate) read: Arc<ReadRowFn>,
     pub(crate) normal_key: NormalKeyFn,
+    pub(crate) check_key_type: fn() -> Result<(), KeyError>,
     pub(crate) json: StoredJson,
     /// The oldest type first.
     pub(crate) rows: Vec<ExaminedType>,
@@ -86,7 +86,7 @@ impl DeclaredKind {
         settings.insert(Arc::new(all));
     }
 
-    /// Gives a mistake in their conversions.
+    /// Gives a mistake in their conversions or their keys.
     pub(crate) fn set_collections(
         settings: &mut EntitySettings,
         kind: &str,
@@ -97,6 +97,7 @@ impl DeclaredKind {
         if let Some(declared) = all.iter_mut().find(|it| it.name == kind) {
             declared.collections.clone_from(&collections);
             mistake = collections.iter().flatten().try_for_each(|it| declared.add_conversions(it, &[])).err();
+            mistake = mistake.or_else(|| declared.check_key_types().err());
         }
         settings.insert(Arc::new(all));
         mistake
@@ -201,6 +202,18 @@ impl DeclaredKind {
             }
         }
         parts
+    }
+
+    /// Only the source of a conversion may have keys that sort wrongly, so that stored rows can leave it.
+    fn check_key_types(&self) -> Result<(), String> {
+        let is_source = |name: &str| self.conversions.iter().any(|it| it.source.name == name);
+        for collection in self.collections.iter().flatten().filter(|it| !is_source(it.name)) {
+            (collection.check_key_type)().map_err(|error| {
+                let cure = "To keep stored rows, declare a new collection with `converted_from` this one";
+                format!("the collection {:?} of the kind {:?}: {error}. {cure}", collection.label, self.name)
+            })?;
+        }
+        Ok(())
     }
 
     /// Declares the collections from which this one is converted, the oldest first. Its rows go on to those in `later`.

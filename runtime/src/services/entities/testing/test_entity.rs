@@ -207,7 +207,11 @@ impl<E: Entity> TestEntity<E> {
     {
         let (mut rows, mut cursor) = (Vec::new(), None);
         loop {
-            let page = collection.range(..).after(cursor).read_page(&self.preview()?, usize::MAX, E::REMOVED);
+            let page = collection.range(..).any_order().after(cursor).read_page(
+                &self.preview()?,
+                usize::MAX,
+                E::REMOVED,
+            );
             let page = page.map_err(|(_, reason)| StoredStateError(reason.unwrap_or_default()))?;
             rows.extend(page.rows);
             let Some(next) = page.next else { return Ok(rows) };

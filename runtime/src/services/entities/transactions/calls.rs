@@ -18,7 +18,7 @@ use crate::services::entities::entity::millis;
 use crate::services::entities::messages::transactions::{
     LIMIT_MAX_MS, REQUEST_MARK, TRANSACT, TransactionCall, TransactionReply,
 };
-use crate::services::entities::messages::unique_values::READ_DECLARED;
+use crate::services::entities::messages::unique_values::{READ_CLAIM, READ_DECLARED, needs_all_claims};
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::side_records::is_label;
 use crate::services::entities::placement_key::shard_of;
@@ -32,6 +32,8 @@ use crate::wire::decode;
 
 /// How long a caller waits before it looks for room in a queue again, and for the list of pools.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(50));
+/// The first pause before a claim that waits for a backfill is sent again, and the longest.
+const CLAIM_PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
 
 /// Messages to entities that take effect together or not at all. Await it for their answers.
 ///
@@ -143,7 +145,7 @@ impl TransactionOptions {
             }
             let may_write = list.reads < list.calls.len();
             let effect = if may_write { PossibleEffect::begin() } else { PossibleEffect::NONE };
-            let reply = send(&system, list, self.key, limit).await;
+            let reply = send_after_backfill(&system, list, self.key, limit).await;
             let answers = reply.and_then(|reply| verified(reply, &sent).into_answers());
             system.core.outcomes.transactions.count_call(match &answers {
                 Err(
@@ -168,6 +170,35 @@ impl TransactionOptions {
             };
             result.inspect_err(|error| effect.fail(error.outcome()))
         })
+    }
+}
+
+/// Repeats a transaction whose claim is stopped by the backfill of a unique value. The last fifth of the time is for the last answer.
+async fn send_after_backfill(
+    system: &ActorSystem,
+    list: TransactionCalls,
+    key: Option<String>,
+    limit: Duration,
+) -> Result<TransactionReply, TransactionError> {
+    let claims = list.calls.iter().filter(|call| needs_all_claims(call.message, &call.body));
+    let claims = Vec::from_iter(claims.map(|call| call.position));
+    if claims.is_empty() {
+        return send(system, list, key, limit).await;
+    }
+    let (began, mut pause) = (Instant::now(), CLAIM_PAUSES.0);
+    loop {
+        let TransactionCalls { is_foreign, share, .. } = list;
+        let copy = TransactionCalls { calls: list.calls.clone(), is_foreign, share, ..Default::default() };
+        let reply = send(system, copy, key.clone(), limit.saturating_sub(began.elapsed())).await?;
+        let is_stopped = matches!(
+            &reply,
+            TransactionReply::Failed(position, code) if claims.contains(position) && *code == Cause::Timeout.code()
+        );
+        if !is_stopped || began.elapsed() + pause >= limit / 5 * 4 {
+            return Ok(reply);
+        }
+        sleep(pause).await;
+        pause = CLAIM_PAUSES.1.min(2 * pause);
     }
 }
 
@@ -237,7 +268,7 @@ async fn check_reads(
     until: Instant,
 ) -> Result<(), AskError> {
     let rules = CallRules { effect: CallEffect::DeclaredRead, ..CallRules::default() };
-    for call in calls.iter().filter(|call| call.message != READ_DECLARED) {
+    for call in calls.iter().filter(|call| !matches!(call.message, READ_CLAIM | READ_DECLARED)) {
         let (entity, message, body) = (call.entity.as_str().into(), call.message, call.body.clone());
         let call = EntityEnvelope {
             entity,

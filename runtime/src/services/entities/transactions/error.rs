@@ -21,7 +21,7 @@ pub enum TransactionError {
     /// A handler returned an `Err`. [`TransactionError::refusal`] gives it.
     #[error("the transaction is aborted: {0}")]
     Refused(RefusedMessage),
-    /// A message could not be handled, as after a panic. `Timeout` means that its entity stayed locked, and `Unreachable` that its shard is down.
+    /// A message could not be handled, as after a panic. `Timeout` means that its entity stayed locked or its claim waited for a backfill, and `Unreachable` that its shard is down.
     #[error("the transaction is aborted: message {position} failed: {cause}")]
     Failed {
         /// The place of the message, from 0 on.

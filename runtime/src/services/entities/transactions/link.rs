@@ -170,6 +170,10 @@ impl ChainLink {
         for call in chain.calls.iter().filter(|_| chain.holders.is_empty()) {
             check_known(turn, &call.entity).map_err(|it| obstacle(LinkVote::Stopped, call, it))?;
         }
+        // Its caller repeats it. Here it would hold locks that the backfill needs.
+        if let Some(call) = calls.iter().find(|call| turn.awaits_backfill(call)) {
+            return stop(call, Cause::Timeout);
+        }
         let is_blocked = turn.locks().blocks(claim);
         let is_late = (is_blocked && chain.left_ms == Some(0))
             || is_expired(chain.deadline_ms, now_ms(turn), || is_blocked && chain.left_ms.is_none());

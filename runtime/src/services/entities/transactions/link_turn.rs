@@ -42,6 +42,9 @@ pub(crate) trait LinkTurn: ShardTurn {
     /// Whether the shard of a call has been down for seconds. A transaction would lock its other entities until that returns.
     fn is_unreachable(&self, call: &TransactionCall) -> bool;
 
+    /// Whether a call takes or looks up a unique value that a stored entity may have without a claim.
+    fn awaits_backfill(&self, call: &TransactionCall) -> bool;
+
     /// Undoes turns.
     fn discard(&mut self, turns: Vec<TentativeTurn>);
 

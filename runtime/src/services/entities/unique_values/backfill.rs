@@ -2,6 +2,8 @@
 //!
 //! It keeps its progress in the head and the gaps of an index. A program without the declaration removes those, so it runs again after a roll-back.
 //! `Checking` visits the entities that hold a claim, `Building` all stored ones, and `Ready` the gaps until none is left.
+//!
+//! Any shard may store the holder of a value. So a shard lets no value be taken until it has seen all shards `Ready`, which its head records.
 
 use std::future::ready;
 use std::sync::{Arc, Weak};
@@ -16,29 +18,36 @@ use crate::actor::ActorSystem;
 use crate::error::Cause;
 use crate::node::{Node, Problem, Service};
 use crate::services::entities::indexes::backfill::{IndexedShard, wait_until};
-use crate::services::entities::indexes::layout::{IndexHead, IndexPhase, IndexRows, count_of};
+use crate::services::entities::indexes::layout::{CLAIMS, IndexHead, IndexPhase, IndexRows, count_of};
 use crate::services::entities::indexes::owned::OwnedIndexes;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::messages::admin::AskIds;
+use crate::services::entities::messages::transactions::TransactionCall;
+use crate::services::entities::messages::unique_values::{AskClaimed, needs_all_claims};
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::{RowUpdate, ShardChange};
+use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
 use crate::services::entities::persistence::rows::scan::RowScan;
+use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::pools::Pools;
 use crate::services::entities::row_access::read_committed;
-use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::entities::shard_turn::{ShardContext, ShardTurn};
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::transactions::intent::{has_intent, intents_where};
 use crate::services::entities::unique_upkeep::claim_row;
 use crate::services::entities::unique_values::claim::{PAGE_MAX, claim_all};
 use crate::services::replicated::DEADLINE;
 
-/// The pause after a failure, and after a page of gaps.
+/// The longest pause after a failure, and the pause after a page of gaps.
 const RETRY_DELAY: Duration = Duration::from_secs(3);
+/// The first pause after a failure, and the pause between two questions to an unfinished shard.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum number of shards that a node reports.
 const PROBLEMS_MAX: usize = 5;
-const UNFINISHED: &str = "is being claimed for stored entities, whose values others can still take";
+const UNFINISHED: &str = "is being claimed for stored entities, so new claims wait";
 
 /// Those of one pool on a host, among its settings.
 #[derive(Default)]
@@ -46,6 +55,8 @@ pub(crate) struct ClaimBackfills {
     /// Shards take turns, which bounds the open transactions.
     pace: tokio::sync::Mutex<()>,
     reports: Mutex<Vec<Weak<ClaimReport>>>,
+    /// For each value, the start of the last survey that found all shards ready. The shards of a host share it.
+    surveys: tokio::sync::Mutex<Vec<(&'static str, Instant)>>,
 }
 
 type ClaimReport = Mutex<Option<String>>;
@@ -57,6 +68,28 @@ struct ClaimBackfill {
     unique: UniqueDefinition,
     host: Arc<ClaimBackfills>,
     report: Arc<ClaimReport>,
+    shard_count: u32,
+    began: Instant,
+}
+
+/// Whether a call of a transaction has to wait, because stored entities may have values without claims.
+pub(crate) fn awaits_backfill(shard: ShardContext<'_>, call: &TransactionCall) -> bool {
+    let is_its_value = |it: &&UniqueDefinition| it.method.is_some() && it.name == kind_of(&call.entity);
+    let Some(unique) = UniqueDefinition::all(&shard.kinds.settings).iter().find(is_its_value) else {
+        return false;
+    };
+    let head = shard.journal.inspect(|it| IndexRows::of_unique(unique).head(it));
+    let is_finished = is_claimed(&head, unique.source) && !head.awaits_shards;
+    !is_finished && needs_all_claims(call.message, &call.body)
+}
+
+/// The answer of one shard.
+pub(crate) fn has_claimed(journal: &mut Journal, ask: &AskClaimed) -> bool {
+    is_claimed(&IndexRows { kind: &ask.kind, name: CLAIMS }.head(journal), ask.source)
+}
+
+fn is_claimed(head: &IndexHead, source: u64) -> bool {
+    head.source == source && head.phase == IndexPhase::Ready
 }
 
 impl ClaimBackfills {
@@ -86,9 +119,16 @@ impl ClaimBackfills {
             let (host, report) = (settings.expect::<Self>(), Arc::<ClaimReport>::default());
             host.reports.lock().retain(|it| it.strong_count() > 0);
             host.reports.lock().push(Arc::downgrade(&report));
-            let (system, pages) = (turn.shard().system.clone(), turn.shard().pages.clone());
-            let backfill =
-                ClaimBackfill { shard: shard.clone(), system, pages, unique: unique.clone(), host, report };
+            let backfill = ClaimBackfill {
+                shard: shard.clone(),
+                system: turn.shard().system.clone(),
+                pages: turn.shard().pages.clone(),
+                unique: unique.clone(),
+                host,
+                report,
+                shard_count: turn.shard().shards,
+                began: Instant::now(),
+            };
             owned.spawn(Box::pin(async move { backfill.run(head).await }));
         }
     }
@@ -116,6 +156,7 @@ impl ClaimBackfill {
         self.shard.settle().await?;
         let earlier = self.shard.journal.inspect(|it| intents_where(it, &|_| true));
         wait_until(&self.shard.journal, &|it| !earlier.iter().any(|intent| has_intent(it, intent))).await;
+        let mut pause = POLL_INTERVAL;
         while head.has_gaps {
             match self.step(&mut head).await {
                 Ok(changes) => {
@@ -126,7 +167,8 @@ impl ClaimBackfill {
                     self.report(&format!(
                         "{UNFINISHED}. That waits for the end of a rollout or a fault: {reason}"
                     ));
-                    sleep(RETRY_DELAY).await;
+                    sleep(pause).await;
+                    pause = RETRY_DELAY.min(2 * pause);
                 }
             }
         }
@@ -135,6 +177,11 @@ impl ClaimBackfill {
 
     /// Handles a page of entities, and gives the changes that record it. After an error, `head` is unchanged.
     async fn step(&self, head: &mut IndexHead) -> Result<Vec<ShardChange>, String> {
+        if head.awaits_shards {
+            self.survey_shards().await?;
+            head.awaits_shards = false;
+            return Ok(vec![IndexRows::of_unique(&self.unique).set_head(Some(&*head))]);
+        }
         let UniqueDefinition { name, owner_kind, .. } = self.unique;
         let (rows, mut ids) = (IndexRows::of_unique(&self.unique), self.next_ids(head).await?);
         let permit = self.host.pace.lock().await;
@@ -169,7 +216,10 @@ impl ClaimBackfill {
         match head.phase {
             _ if !ids.is_empty() => {}
             IndexPhase::Removed | IndexPhase::Checking => head.phase = IndexPhase::Building,
-            IndexPhase::Building => head.phase = IndexPhase::Ready,
+            IndexPhase::Building => {
+                head.phase = IndexPhase::Ready;
+                head.awaits_shards = true;
+            }
             IndexPhase::Ready => head.has_gaps = head.last.is_some(),
         }
         head.last = ids.pop();
@@ -177,6 +227,30 @@ impl ClaimBackfill {
             changes.push(rows.set_head(Some(&*head)));
         }
         Ok(changes)
+    }
+
+    /// Waits a while for all shards to claim the values of their entities.
+    async fn survey_shards(&self) -> Result<(), String> {
+        let UniqueDefinition { name, source, .. } = self.unique;
+        let mut surveys = self.host.surveys.lock().await;
+        // Since an earlier survey, a program without the declaration may have hosted shards.
+        if surveys.iter().any(|(surveyed, began)| *surveyed == name && *began >= self.began) {
+            return Ok(());
+        }
+        let (pool, began) = (self.pool().await?, Instant::now());
+        let ask = AskClaimed { kind: name.to_owned(), source };
+        for shard in 0..self.shard_count {
+            let until = Instant::now() + DEADLINE;
+            while !pool.ask_host(shard, ask.clone(), until).await.map_err(|it| it.to_string())? {
+                if Instant::now() + 2 * POLL_INTERVAL >= until {
+                    return Err(format!("shard {shard} has not finished"));
+                }
+                sleep(POLL_INTERVAL).await;
+            }
+        }
+        surveys.retain(|(surveyed, _)| *surveyed != name);
+        surveys.push((name, began));
+        Ok(())
     }
 
     async fn next_ids(&self, head: &IndexHead) -> Result<Vec<String>, String> {
@@ -200,11 +274,15 @@ impl ClaimBackfill {
     }
 
     async fn stored_ids(&self, after: Option<String>) -> Result<Vec<String>, String> {
-        let (kind, unknown) = (self.unique.owner_kind, "its pool is not known");
-        let pool = Pools::of(&self.system).ok_or(unknown)?.route(kind).await.ok_or(unknown)?;
-        let ask = AskIds { kind: kind.to_owned(), after, limit: PAGE_MAX as u32 };
+        let pool = self.pool().await?;
+        let ask = AskIds { kind: self.unique.owner_kind.to_owned(), after, limit: PAGE_MAX as u32 };
         let listed = pool.ask_host(self.shard.number, ask, Instant::now() + DEADLINE).await;
         Ok(listed.map_err(|it| it.to_string())?.ids)
+    }
+
+    async fn pool(&self) -> Result<Arc<Entities>, &'static str> {
+        let unknown = "its pool is not known";
+        Pools::of(&self.system).ok_or(unknown)?.route(self.unique.owner_kind).await.ok_or(unknown)
     }
 
     fn report(&self, what: &str) {

@@ -115,7 +115,11 @@ pub(super) async fn find_owner(
     value: &str,
 ) -> Result<Option<String>, AskError> {
     let id = claim_of_value(value);
-    let Some(owner) = read_claim(system, name, &id).await? else { return Ok(None) };
+    let named = match declared_by {
+        Some(_) => read_claim_after_backfill(system, name, &id).await?,
+        None => read_claim(system, name, &id).await?,
+    };
+    let Some(owner) = named else { return Ok(None) };
     // The claim of a value still names its last owner while the free is under way.
     let owned = match declared_by {
         Some(kind) => read_declared(system, name, kind, &owner).await.map_err(ask_error)?.0,
@@ -130,6 +134,16 @@ pub(super) async fn read_claim(
     id: &str,
 ) -> Result<Option<String>, AskError> {
     reference::<ValueClaimApi>(Some(system), name, id).ask(ReadClaim).await
+}
+
+/// Unlike an ask, a transaction waits until all stored values have their claims.
+async fn read_claim_after_backfill(
+    system: &ActorSystem,
+    name: &str,
+    id: &str,
+) -> Result<Option<String>, AskError> {
+    let read = reference::<ValueClaimApi>(Some(system), name, id).invoke(ReadClaim);
+    Transaction::new(read).await.map_err(ask_error)
 }
 
 /// Brings the claims of stored entities in line with their states. For each, it gives the owner of its value, if it has one.

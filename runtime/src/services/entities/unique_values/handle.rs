@@ -98,6 +98,8 @@ impl<K: EntityKind<Api: EntityKind>> Unique<K> {
 
     /// Gives the value to the receiver of the message, and frees its earlier one. All of it takes effect with the message, or nothing does.
     ///
+    /// After a deploy that adds `#[unique]` or changes its method, it waits until the stored values are claimed.
+    ///
     /// # Errors
     /// [`UniqueError`]. An owner may claim its own value again.
     pub async fn claim<M: RemoteMessage>(
@@ -145,7 +147,7 @@ impl<K: EntityKind<Api: EntityKind>> Unique<K> {
         Ok(node.transact((message, change)).await?.0)
     }
 
-    /// The id of the entity that has the value.
+    /// The id of the entity that has the value. It waits for the claims of stored values, as [`Unique::claim`] does.
     ///
     /// # Errors
     /// As any ask.
