@@ -188,7 +188,7 @@ assert_send! {
     [S: StateMachine] { NodeConfig::back_up::<S>(any(), any(), any(), any()) }
     [R: Read + Send + 'static] { NodeConfig::restore::<R>(any(), any(), any()) }
     [F: Future + Unpin + Send] { TraceSpan::around::<F>(any(), any()) }
-    [M: Send] { Subscription::<M>::next(any()) }
+    [M: Send] { Subscription::<M>::next_ignoring_missed(any()), Subscription::<M>::next_or_missed(any()) }
     [I: Interface, T, F: Future<Output = Result<T, AskError>> + Send, A1: FnMut(ActorRef<I>) -> F + Send] {
         Retry::run(any(), any::<&NamedRef<I>>(), any::<A1>()),
     }
