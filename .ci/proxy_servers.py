@@ -23,7 +23,7 @@ def synod(box: Sandbox, program: str, origin: int, threads: int) -> Server:
         [[route]]
         name = "all"
         path = "/{{*rest}}"
-        methods = ["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE"]
+        methods = ["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE", "PROPFIND"]
         auth = "none"
         rate_limit = false
         to = {{ addresses = ["{HOST}:{origin}"] }}

@@ -26,7 +26,7 @@ x-node: &node
     - data:/var/lib/synod
     - keys:/etc/synod/keys:ro
   restart: unless-stopped
-  stop_grace_period: 30s
+  stop_grace_period: 60s
 
 x-orders: &orders
   <<: *node

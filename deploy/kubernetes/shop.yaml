@@ -143,7 +143,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {"app":"shop","service":"gateway"}
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 60
       containers:
         - name: shop
           image: "shop:0.1.0"
@@ -263,7 +263,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {"app":"shop","service":"orders"}
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 60
       containers:
         - name: shop
           image: "shop:0.1.0"
@@ -393,7 +393,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {"app":"shop","service":"payment"}
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 60
       containers:
         - name: shop
           image: "shop:0.1.0"
@@ -514,7 +514,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {"app":"shop","service":"provider"}
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 60
       containers:
         - name: shop
           image: "shop:0.1.0"
@@ -635,7 +635,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {"app":"shop","service":"stock"}
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 60
       containers:
         - name: shop
           image: "shop:0.1.0"

@@ -54,7 +54,7 @@ spec:
       annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: {{ lower $scheme }}, synod/checksum: {{ $checksum }} }
     spec:
       {{- include "synod.pod" (dict "root" $ "it" . "labels" .labels) | nindent 6 }}
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 60
       containers:
         - name: {{ $name }}
           {{- include "synod.container" . | nindent 10 }}

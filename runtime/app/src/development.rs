@@ -34,7 +34,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 const RESTART_AFTER_KILL: Duration = Duration::from_secs(1);
 const RESTART_AFTER_ERROR: Duration = Duration::from_secs(5);
 /// How long a node may take to finish its requests, hand over, flush and close.
-const GRACE: Duration = Duration::from_secs(15);
+const GRACE: Duration = Duration::from_secs(60);
 /// Distance from the program's ports to the operator's. With the default port, `synod status` needs no `--addr`.
 const OPERATOR_OFFSET: u16 = 80;
 /// Distance from the program's ports to the gateway's, if it has both.

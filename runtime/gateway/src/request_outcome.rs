@@ -63,7 +63,8 @@ fn unknown_error(error: Error) -> Error {
 fn unknown_response(mut response: HttpResponse) -> HttpResponse {
     let body = response.extensions_mut().remove::<ErrorBody>();
     // A middleware may have put a page in the place of the error.
-    let is_json = response.headers().get(CONTENT_TYPE).is_some_and(|it| it == "application/json");
+    let is_json =
+        response.headers().get(CONTENT_TYPE).is_some_and(|it| it.as_bytes().starts_with(b"application/json"));
     let Some(ErrorBody(mut body)) = body.filter(|_| is_json) else { return response };
     body["outcome"] = outcome_text(Outcome::Unknown).into();
     response.headers_mut().remove(CONTENT_ENCODING);

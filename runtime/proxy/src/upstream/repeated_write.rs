@@ -2,7 +2,7 @@
 
 use hyper::Response;
 use hyper::body::Body as _;
-use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE};
+use hyper::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE};
 use serde_json::Value;
 use synod::error::{Outcome, outcome_text};
 
@@ -13,14 +13,36 @@ use crate::upstream::outbound::Outbound;
 /// Maximum size of an error whose outcome is read.
 const ERROR_BYTES_MAX: usize = 16 << 10;
 
-/// Checks an instance's answer. `earlier` is the outcome of all attempts before this one.
+/// Whether the request is a write that may be repeated, and its answer may be an error with an outcome.
+pub(super) fn needs_check(response: &Response<Body>, request: &Outbound) -> bool {
+    (response.status().is_client_error() || response.status().is_server_error())
+        && request.is_repeatable
+        && !request.head().method.is_safe()
+        && response
+            .headers()
+            .get(CONTENT_TYPE)
+            .is_some_and(|it| it.as_bytes().starts_with(b"application/json"))
+}
+
+/// Checks an instance's error. `earlier` is the outcome of all attempts before this one.
 pub(super) async fn with_true_outcome(
     mut response: Response<Body>,
     request: &Outbound,
     earlier: Outcome,
 ) -> Result<Response<Body>, ProxyError> {
+    if !is_readable(&response) {
+        return Ok(match earlier {
+            Outcome::NotExecuted => response,
+            Outcome::Unknown => {
+                let message =
+                    "the instance has answered with an error, and an earlier attempt may have been executed";
+                ProxyError::new(response.status(), "repeated", message).with_outcome(earlier).into_response()
+            }
+        });
+    }
     let bytes = response.body_mut().read_all(ERROR_BYTES_MAX).await;
-    let mut error: Value = serde_json::from_slice(&bytes.map_err(unreadable)?).unwrap_or_default();
+    let bytes = bytes.map_err(|error| error.with_outcome(Outcome::Unknown))?;
+    let mut error: Value = serde_json::from_slice(&bytes).unwrap_or_default();
     if error["outcome"] != outcome_text(Outcome::NotExecuted) {
         return Ok(response);
     }
@@ -34,15 +56,7 @@ pub(super) async fn with_true_outcome(
     Ok(response)
 }
 
-/// Whether the request is a write that may be repeated, and its answer may be an error with an outcome.
-pub(super) fn needs_check(response: &Response<Body>, request: &Outbound) -> bool {
-    (response.status().is_client_error() || response.status().is_server_error())
-        && request.is_repeatable
-        && !request.head().method.is_safe()
-        && response.headers().get(CONTENT_TYPE).is_some_and(|it| it == "application/json")
+fn is_readable(response: &Response<Body>) -> bool {
+    !response.headers().contains_key(CONTENT_ENCODING)
         && response.body().size_hint().exact().is_some_and(|size| size <= ERROR_BYTES_MAX as u64)
-}
-
-fn unreadable(error: ProxyError) -> ProxyError {
-    error.with_outcome(Outcome::Unknown)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout};
 
-/// Work that makes progress gets so many grace periods in all. Under `App` that is 20 of the 30 seconds that systemd and the chart allow.
+/// Work that makes progress gets so many grace periods in all. Under `App` that is 20 of the 60 seconds that systemd and the chart allow.
 const PERIODS_MAX: u32 = 4;
 
 /// The time limits of one shutdown.

@@ -41,13 +41,15 @@ impl LocalPool {
         let page = node.env().on_disk(FILE, |disk| read_page(disk, Path::new(FILE), size_of::<u32>())).await;
         let page =
             page.map_err(|error| ServiceError::Settings(format!("cannot read the file `{FILE}`: {error}")))?;
-        if let Some(bytes) = page.flatten().and_then(|page| page.try_into().ok()) {
-            return Ok(Self::Recorded { shards: u32::from_le_bytes(bytes) });
-        }
         let (machines, pool) = (store.machines(), PoolName::default());
         let is_stored = |shard: &u32| machines.contains(&MachineId::of(Raft::NAME, &pool.group(*shard)));
         let highest = (0..SHARDS_MAX).rev().find(is_stored);
-        Ok(highest.map_or(Self::Empty, |highest_shard| Self::Unrecorded { highest_shard }))
+        Ok(match (highest, page.flatten().and_then(|page| page.try_into().ok())) {
+            // Without a shard, nothing has confirmed the number in the file.
+            (None, _) => Self::Empty,
+            (Some(_), Some(bytes)) => Self::Recorded { shards: u32::from_le_bytes(bytes) },
+            (Some(highest_shard), None) => Self::Unrecorded { highest_shard },
+        })
     }
 
     /// The pool's number of shards. `founding` is the placement with the program's number.

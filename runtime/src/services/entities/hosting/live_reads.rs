@@ -72,7 +72,8 @@ impl Region {
     }
 
     fn followed_page(&mut self, ask: &LiveAsk) -> FollowedPage {
-        let may_create_log = self.host.system.may_write_level_5() && !self.host.gate.is_blocked();
+        let is_writable = !self.host.gate.is_blocked() && !self.host.system.is_closed_for_writes();
+        let may_create_log = self.host.system.may_write_level_5() && is_writable;
         FollowedPage {
             after: ask.after.clone(),
             tail: ask.tail,
