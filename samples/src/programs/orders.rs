@@ -35,8 +35,6 @@ async fn trade(mode: Mode) -> Result<(), Box<dyn Error>> {
     cluster.end("shop").await?;
     println!("the shop is gone");
     let shop = cluster.start("shop").await?;
-    let sold = shop.topic::<Purchase>("sold")?;
-    let mut listening = sold.listen(NonZeroUsize::MIN);
     let orders = shop.reliable_sender::<Purchase>("orders", SenderOptions::in_order()).await?;
 
     let office = cluster.start("office").await?;
@@ -47,6 +45,8 @@ async fn trade(mode: Mode) -> Result<(), Box<dyn Error>> {
     println!("nothing is left to be done");
 
     // Whoever listens hears of it; nobody has to.
+    let sold = shop.topic::<Purchase>("sold")?;
+    let mut listening = sold.listen(NonZeroUsize::MIN);
     sold.publish(Purchase { item: "everything".to_owned() })?;
     let heard = actix::clock::timeout(TIMEOUT, listening.next_or_missed()).await?;
     println!("sold: {}", heard.ok_or("the node is gone")??.item);

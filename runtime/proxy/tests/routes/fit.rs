@@ -201,8 +201,7 @@ fn an_argument_without_a_parameter_fails_its_requests_and_is_a_problem() {
         for path in ["/write", "/sign"] {
             assert_eq!(post(path).await.error(), "502 bad_route not_executed", "{path}");
         }
-        assert_eq!(post("/deployed").await.json, json!(null));
-        assert_eq!(post("/opaque").await.error(), "400 bad_json not_executed");
+        assert_eq!([post("/deployed").await.json, post("/opaque").await.json], [json!(null), json!("bob")]);
         let problems = async || {
             gateway.node.problems().await.iter().filter(|it| it.text.contains("to.arguments.user")).count()
         };

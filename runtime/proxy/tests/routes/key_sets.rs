@@ -155,7 +155,7 @@ fn a_live_read_outlasts_a_failing_issuer_and_ends_with_its_key() {
     with_chats(async |gateway| {
         let server = KeyServer::start(set_with(1)).await;
         let keys = format!("{}\n{}\njwks_refresh = '100ms'", server.url, server.authority);
-        gateway.apply(&routes().replace(&format!("secret = '{SECRET}'"), &keys)).await;
+        gateway.force(&routes().replace(&format!("secret = '{SECRET}'"), &keys)).await;
         let mut source = Source::open(gateway, "/live?a=/jwt", &bearer(1)).await;
         assert_eq!(source.take(1).await, json!({ "a": 0 }));
         server.answer(String::new()).await;

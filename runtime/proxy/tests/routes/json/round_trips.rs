@@ -40,7 +40,7 @@ fn values_come_back_in_the_loose_form() {
         for seed in 0..2 {
             let items = call_loosely(gateway, "shelf.Draw", encoded(&json!({ "seed": seed }))).await;
             let drawn = encoded(&json!({ "seed": seed, "items": items }));
-            assert_eq!(call_loosely(gateway, "shelf.Compare", drawn).await, json!({ "Ok": null }));
+            assert_eq!(call_loosely(gateway, "shelf.Compare", drawn).await, json!({ "Ok": seed + 1 }));
         }
     });
 }
