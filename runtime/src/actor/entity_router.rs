@@ -21,6 +21,7 @@ pub(crate) const TRANSIENT: char = '~';
 /// Takes messages to the entities of a cluster.
 pub(crate) trait EntityRouter: Any + Send + Sync {
     /// Accepts an envelope, or gives it back because too many wait.
+    #[expect(clippy::result_large_err, reason = "a refused envelope goes back to its sender")]
     fn accept(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope>;
 
     /// Asks under the rules of a request. `None` if its entities take no rules.

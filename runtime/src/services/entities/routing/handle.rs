@@ -83,6 +83,7 @@ impl Entities {
     }
 
     /// As [`Entities::enqueue`], for a transaction across shards.
+    #[expect(clippy::result_large_err, reason = "a refused envelope goes back to its sender")]
     pub(crate) fn enqueue_chain(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
         self.chains
             .get_or_init(|| PoolSender::new(&self.system, &self.placements, &self.load, 1))
@@ -97,6 +98,7 @@ impl Entities {
     }
 
     /// Queues an envelope for a shard of this pool, or gives it back because too many wait.
+    #[expect(clippy::result_large_err, reason = "a refused envelope goes back to its sender")]
     pub(crate) fn enqueue(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
         self.sender.enqueue(envelope)
     }

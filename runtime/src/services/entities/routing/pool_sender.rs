@@ -58,6 +58,7 @@ impl PoolSender {
     }
 
     /// Queues an envelope, or gives it back because too many wait.
+    #[expect(clippy::result_large_err, reason = "a refused envelope goes back to its sender")]
     pub(crate) fn enqueue(&self, mut envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
         let now = Instant::now();
         // Later nobody could tell whether it took effect.

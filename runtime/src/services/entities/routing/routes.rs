@@ -93,6 +93,7 @@ impl KindRoutes {
     }
 
     /// Keeps a message until [`KindRoutes::flush`] finds its pool, or gives it back because too many wait.
+    #[expect(clippy::result_large_err, reason = "a refused envelope goes back to its sender")]
     pub(crate) fn hold(&mut self, mut envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
         if self.waiting.len() >= WAITING_MAX.0 || self.bytes >= WAITING_MAX.1 {
             return Err(envelope);

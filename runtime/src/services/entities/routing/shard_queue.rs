@@ -135,6 +135,7 @@ impl ShardQueue {
     /// Takes a message; says whether the caller has to start the sending.
     ///
     /// A tell that finds no room comes back with a later deadline while the shard makes progress, so its sender keeps waiting.
+    #[expect(clippy::result_large_err, reason = "a refused envelope goes back to its sender")]
     pub(crate) fn push(
         &self,
         system: &ActorSystem,
