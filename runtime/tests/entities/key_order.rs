@@ -259,7 +259,7 @@ fn an_index_refuses_a_range_and_an_order_that_depend_on_an_unsorted_enum() {
             tickets.get(id).set(priority).await.unwrap();
         }
         let (range, order) = ("the range depends on `Priority`", "the order depends on `Priority`");
-        let queries: [(&str, &[(&str, &str)], &str); 11] = [
+        let queries: [(_, &[(&str, &str)], _); 11] = [
             ("by_priority", &[], order),
             ("by_priority", &[("order", "desc"), ("limit", "1")], order),
             ("by_priority", &[("from", "Medium"), ("order", "any")], range),

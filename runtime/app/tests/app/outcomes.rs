@@ -147,7 +147,7 @@ impl Clerk {
 
 async fn take(step: Step, node: &Node, id: &str) -> HttpResult<()> {
     let pages = node.entities_of::<Page>()?;
-    let (page, copy) = (pages.get(id), pages.get(&format!("{id}-copy")));
+    let (page, copy) = (pages.get(id), pages.get(format!("{id}-copy")));
     let (map, registers) = (node.cluster()?.map().clone(), node.registers_of("marks")?);
     let clerk = async || node.lookup("clerk").await.map(ClerkRef::from);
     let key = format!("{step:?}");
