@@ -60,6 +60,8 @@ pub use config::{Config, ConfigError};
 pub use overload::{AdmissionTicket, LoadShedder};
 pub use redis::{RedisError, RedisListener, RedisOptions};
 #[doc(hidden)]
+pub use request_outcome::with_true_outcome;
+#[doc(hidden)]
 pub use routes::backup_frames::BackupFrameReader;
 #[doc(hidden)]
 pub use routes::groups::{Founding, Group};
@@ -81,8 +83,6 @@ pub use routes::registers::RegisterStore;
 pub use routes::shards::{Shard, Shards};
 #[doc(hidden)]
 pub use routes::workflows::shown as workflow_status_json;
-#[doc(hidden)]
-pub use request_outcome::with_true_outcome;
 pub use routing::{HttpError, HttpResult, Right, Route, RouteRequest};
 #[doc(hidden)]
 pub use server::connection_limit::ConnectionLimit;
