@@ -225,7 +225,8 @@ fn key_logs_wait_for_the_finish_of_an_upgrade() {
         let mut read = board(&node, "one").all().follow().after(cursor);
         assert_eq!(next_times(&mut read).await, Some(vec![]));
         node.finish_upgrade().await.unwrap();
-        // No log has seen this key.
+        make(&node, "one", Put(&[10])).await;
+        assert_silent(&mut read).await;
         make(&node, "one", Put(&[15])).await;
         assert_eq!(next_times(&mut read).await, None);
     });

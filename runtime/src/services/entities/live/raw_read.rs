@@ -22,7 +22,6 @@ use crate::services::entities::name::{ID_BYTES_MAX, id_of, name_of};
 use crate::services::entities::principal::Principal;
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::pools::Pools;
-use crate::services::entities::turn_rows::KeyRevisions;
 use crate::wire::JsonForm;
 
 /// Maximum size of the encoded message.
@@ -188,12 +187,7 @@ impl RawLiveRead {
     /// Whether the rows up to the cursor may differ from those that the follower has got.
     fn is_cursor_void(&self, answer: &LiveAnswer) -> bool {
         let is_restored = self.era.is_some_and(|era| era != answer.era);
-        let has_missed_row = |now: KeyRevisions| match self.revision {
-            Some(own) => now.has_missed_row(own),
-            // The cursor is older than the log, which therefore may lack a late key.
-            None => self.era.is_some() && now.has_passed_rows && now.current.is_some(),
-        };
-        is_restored || answer.revisions.is_some_and(has_missed_row)
+        is_restored || answer.revisions.zip(self.revision).is_some_and(|(now, own)| now.has_missed_row(own))
     }
 }
 
