@@ -589,7 +589,7 @@ fn a_drain_waits_for_a_queue_under_load_and_leaves_no_message_behind() {
         sleep(Duration::from_secs(3)).await;
         assert!(!is_awaited().await);
 
-        // Each message is confirmed after the next one was sent, so the queue is empty only during a pause.
+        // Each message is confirmed after the next one was sent, so the queue is empty only during a long pause.
         let many = NonZeroU32::new(100).expect("not zero");
         let receiver = members[0].0.reliable_receiver::<u64>(QUEUE, ReceiverOptions::at_once(many));
         let (mut receiver, confirmed) = (receiver.await.expect("opened"), Rc::new(Cell::new(0)));
@@ -598,7 +598,7 @@ fn a_drain_waits_for_a_queue_under_load_and_leaves_no_message_behind() {
             while let Ok(message) = receiver.next().await {
                 let counted = counted.clone();
                 tokio::task::spawn_local(async move {
-                    sleep(Duration::from_millis(300)).await;
+                    sleep(Duration::from_secs(3)).await;
                     counted.set(counted.get() + 1);
                     message.confirm();
                 });

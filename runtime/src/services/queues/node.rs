@@ -23,7 +23,7 @@ use crate::services::queues::catalog;
 use crate::services::queues::catalog::QueueCatalogEntry;
 use crate::services::queues::end::QueueEnd;
 use crate::services::queues::host::QueueHost;
-use crate::services::queues::intake::{Intake, SharedIntake};
+use crate::services::queues::intake::{DrainPause, Intake, SharedIntake};
 use crate::services::queues::meters::QueueFamilies;
 use crate::services::queues::opening::Opening;
 use crate::services::queues::options::{ReceiverOptions, SenderOptions};
@@ -31,8 +31,6 @@ use crate::services::queues::receiver::ReliableReceiver;
 use crate::services::queues::sender::ReliableSender;
 use crate::storage::Log;
 
-/// How long one attempt of a drain pauses the sends, so that a queue under steady load becomes empty.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The queues of a node.
@@ -41,6 +39,7 @@ pub(crate) struct Queues {
     meters: QueueFamilies,
     ends: Mutex<BTreeMap<String, Opening<Arc<QueueEnd>, CreateError>>>,
     intake: SharedIntake,
+    pause: Mutex<DrainPause>,
     /// The queues for which the drain of this node waits, as a sentence calls them.
     awaited: Mutex<Vec<String>>,
 }
@@ -53,8 +52,25 @@ impl Queues {
             meters,
             ends: Mutex::default(),
             intake: SharedIntake::default(),
+            pause: Mutex::default(),
             awaited: Mutex::default(),
         })
+    }
+
+    async fn open_ends(&self) -> Vec<Arc<QueueEnd>> {
+        let openings = Vec::from_iter(self.ends.lock().values().cloned());
+        let mut ends = Vec::new();
+        for opening in openings {
+            ends.extend(opening.opened().await);
+        }
+        ends
+    }
+
+    /// The number of confirmed messages of each durable queue with a backlog.
+    async fn confirmed(&self) -> BTreeMap<String, u64> {
+        let ends = self.open_ends().await;
+        let waiting = ends.iter().filter(|end| end.has_durable_backlog());
+        waiting.map(|end| (end.name.clone(), end.meters.confirmed.get())).collect()
     }
 
     /// Begins this node's end of a queue.
@@ -101,12 +117,9 @@ impl Node {
     /// The durable queues with unconfirmed messages, as a sentence calls them. No other disk has those messages.
     pub(crate) async fn queues_with_backlog(&self) -> Vec<String> {
         let queues = self.service::<Queues>().expect("every node starts with this service");
-        let (openings, mut names) = (Vec::from_iter(queues.ends.lock().values().cloned()), Vec::new());
-        for opening in openings {
-            let end = opening.opened().await.filter(|end| end.has_durable_backlog());
-            names.extend(end.map(|end| format!("the queue {}", end.name)));
-        }
-        names
+        let ends = queues.open_ends().await;
+        let waiting = ends.iter().filter(|end| end.has_durable_backlog());
+        waiting.map(|end| format!("the queue {}", end.name)).collect()
     }
 
     /// The last step of a drain: refuses all further sends, if the durable queues become empty during a pause. Returns whether they did.
@@ -120,7 +133,9 @@ impl Node {
             }
             *intake = Intake::Closed;
         };
-        let is_closed = timeout(PAUSE_MAX, close).await.is_ok();
+        let confirmed = queues.confirmed().await;
+        let pause = queues.pause.lock().next(confirmed);
+        let is_closed = timeout(pause, close).await.is_ok();
         let awaited = self.queues_with_backlog().await;
         *queues.awaited.lock() = awaited;
         is_closed
@@ -131,6 +146,7 @@ impl Node {
     pub(crate) async fn reopen_queues(&self) {
         let queues = self.service::<Queues>().expect("every node starts with this service");
         queues.awaited.lock().clear();
+        *queues.pause.lock() = DrainPause::default();
         let intake = *queues.intake.read().await;
         if intake == Intake::Closed {
             *queues.intake.write().await = Intake::Open;
