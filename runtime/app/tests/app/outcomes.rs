@@ -39,6 +39,10 @@ enum Step {
     KeptDespiteError,
     TellFromHandler,
     TellBeforePanic,
+    TellInRefusedTransaction,
+    /// It has an effect if the shard that tells comes before the one that refuses.
+    TellInChain,
+    TellInReadingTransaction,
     Tell,
     Transaction,
     Workflow,
@@ -68,6 +72,8 @@ const WITH_EFFECT: &[Step] = &[
     Step::KeptDespiteError,
     Step::TellFromHandler,
     Step::TellBeforePanic,
+    Step::TellInRefusedTransaction,
+    Step::TellInReadingTransaction,
     Step::Tell,
     Step::Transaction,
     Step::Workflow,
@@ -173,6 +179,16 @@ async fn take(step: Step, node: &Node, id: &str) -> HttpResult<()> {
         Step::KeptDespiteError => _ = page.keep_and_fail().await?,
         Step::TellFromHandler => _ = page.tell_other(copy).await?,
         Step::TellBeforePanic => page.tell_and_panic(copy).await?,
+        Step::TellInRefusedTransaction => {
+            _ = node.transact((page.tell_other(copy), page.mark_and_fail())).await?;
+        }
+        Step::TellInChain => {
+            let refusing = pages.get(format!("{id}-refusing"));
+            _ = node.transact((page.tell_other(copy), refusing.mark_and_fail())).await?;
+        }
+        Step::TellInReadingTransaction => {
+            _ = node.transact((page.tell_other(copy.clone()), copy.marks())).await?;
+        }
         Step::Tell => page.mark().tell().await?,
         Step::Transaction => _ = node.transact((page.mark(), copy.mark())).await?,
         Step::Workflow => _ = page.mark_later().start("run").await?,
@@ -257,6 +273,17 @@ fn a_failed_request_is_unknown_after_each_call_with_an_effect_and_after_no_other
             let has_trace = has_trace(&node, mails, &format!("{step:?}")).await;
             assert_eq!(has_trace, WITH_EFFECT.contains(step), "{step:?}");
         }
+
+        // The ids decide whether the handler that tells runs before the refusal, and in which shard.
+        let mut told = 0;
+        for id in (0..12).map(|number| format!("order-{number}")) {
+            let outcome = outcome_of(&node, &format!("/steps/{id}"), &[Step::TellInChain]).await;
+            cluster.sleep(SECOND).await;
+            let has_trace = has_trace(&node, mails, &id).await;
+            assert_eq!(outcome.unwrap(), if has_trace { "unknown" } else { "not_executed" }, "{id}");
+            told += usize::from(has_trace);
+        }
+        assert!((1..12).contains(&told), "{told} of 12 have told");
 
         let repeated = outcome_of(&node, "/steps/WriteWithKey", &[Step::WriteWithKey]).await;
         assert_eq!(repeated.unwrap(), "unknown", "a repetition stands for its first attempt");

@@ -12,7 +12,7 @@ use synod_protocols::shard::transaction::{ChainRank, OutboxTraffic};
 use crate::actor::{CallerShare, number_of};
 use crate::error::Cause;
 use crate::services::entities::error_answer::is_error;
-use crate::wire::{Encodable, WireId, encode_named};
+use crate::wire::{Encodable, WireId, decode, encode_body, encode_named};
 
 /// A [`TransactionRequest`] from a caller.
 pub(crate) const TRANSACT: u32 = number_of("synod.transactions.Request");
@@ -83,6 +83,9 @@ pub(crate) struct TransactionChain {
     /// With a key, unless a host of release 0.2.1 has passed the chain on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) search: Option<KeySearch>,
+    /// Whether a handler has told or published something, which no abort undoes. It needs format level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_told: bool,
 }
 
 /// Lets each link look for an earlier attempt, whose first message may have been another.
@@ -147,6 +150,8 @@ pub(crate) enum TransactionReply {
     IfRepeated(Bytes, Vec<(u8, KeptCall)>),
     /// Only for a request with a share.
     OverShare,
+    /// The encoded reply to a chain in which a handler has told or published something. It needs format level 5.
+    AfterTell(Bytes),
 }
 
 /// Asks the host of a shard for its intents: all, or those of one transaction. `None` if the node is not the host.
@@ -219,6 +224,21 @@ impl TransactionReply {
     pub(crate) fn done(mut answers: Vec<(u8, Bytes)>) -> Self {
         answers.sort_by_key(|(position, _)| *position);
         Self::Done(answers.into_iter().map(|(_, answer)| answer).collect())
+    }
+
+    /// The reply inside an [`TransactionReply::AfterTell`], or else this one.
+    pub(crate) fn plain(self) -> Self {
+        match &self {
+            Self::AfterTell(reply) => decode(reply, usize::MAX).unwrap_or(self),
+            _ => self,
+        }
+    }
+}
+
+impl TransactionChain {
+    /// By position, unless it has a field that follows an absent one.
+    pub(crate) fn encode(&self) -> Bytes {
+        if self.search.is_some() || self.has_told { encode_keyed(self) } else { encode_body(self) }
     }
 }
 

@@ -146,7 +146,8 @@ impl TransactionOptions {
             let may_write = list.reads < list.calls.len();
             let effect = if may_write { PossibleEffect::begin() } else { PossibleEffect::NONE };
             let reply = send_after_backfill(&system, list, self.key, limit).await;
-            let answers = reply.and_then(|reply| verified(reply, &sent).into_answers());
+            reply.iter().for_each(count_tell);
+            let answers = reply.and_then(|reply| verified(reply.plain(), &sent).into_answers());
             system.core.outcomes.transactions.count_call(match &answers {
                 Err(
                     TransactionError::Failed { cause, .. } | TransactionError::Ask(AskError { cause, .. }),
@@ -173,6 +174,13 @@ impl TransactionOptions {
     }
 }
 
+/// A handler's tell or publication is an effect of the current request, also if the transaction is aborted or only reads.
+fn count_tell(reply: &TransactionReply) {
+    if matches!(reply, TransactionReply::AfterTell(_)) {
+        drop(PossibleEffect::begin());
+    }
+}
+
 /// Repeats a transaction whose claim is stopped by the backfill of a unique value. The last fifth of the time is for the last answer.
 async fn send_after_backfill(
     system: &ActorSystem,
@@ -191,12 +199,13 @@ async fn send_after_backfill(
         let copy = TransactionCalls { calls: list.calls.clone(), is_foreign, share, ..Default::default() };
         let reply = send(system, copy, key.clone(), limit.saturating_sub(began.elapsed())).await?;
         let is_stopped = matches!(
-            &reply,
-            TransactionReply::Failed(position, code) if claims.contains(position) && *code == Cause::Timeout.code()
+            reply.clone().plain(),
+            TransactionReply::Failed(position, code) if claims.contains(&position) && code == Cause::Timeout.code()
         );
         if !is_stopped || began.elapsed() + pause >= limit / 5 * 4 {
             return Ok(reply);
         }
+        count_tell(&reply);
         sleep(pause).await;
         pause = CLAIM_PAUSES.1.min(2 * pause);
     }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::services::entities::messages::transactions::{
-    DECIDE, IntentDecision, PREPARE, PREPARE_LAST, TransactionChain, encode_keyed,
+    DECIDE, IntentDecision, PREPARE, PREPARE_LAST, TransactionChain,
 };
 use crate::services::entities::persistence::change::{RowUpdate, ShardChange};
 use crate::services::entities::persistence::outbox::OutboxMessage;
@@ -14,7 +14,7 @@ use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::RowSpace;
 use crate::services::entities::persistence::side_records::entity_of;
 use crate::services::entities::transactions::intent::{Intent, IntentId};
-use crate::wire::{decode, encode_body};
+use crate::wire::decode;
 
 /// The undelivered prepares and decisions of all pools. Their order has no meaning.
 #[derive(Default)]
@@ -87,7 +87,7 @@ impl ChainMessages {
             let mut chain: TransactionChain = decode(body, usize::MAX).ok()?;
             id.1 = u8::try_from(chain.holders.len()).ok()?;
             chain.holders.push(holder);
-            *body = if chain.search.is_some() { encode_keyed(&chain) } else { encode_body(&chain) };
+            *body = chain.encode();
         }
         Some(id)
     }

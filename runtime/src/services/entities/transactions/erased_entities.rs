@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::services::entities::messages::transactions::{
-    TransactionCall, TransactionChain, TransactionRequest, encode_keyed,
+    TransactionCall, TransactionChain, TransactionRequest,
 };
 use crate::services::entities::messages::workflows::WITHDRAWN;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
@@ -47,7 +47,7 @@ pub(crate) fn intents_without(
 pub(crate) fn chain_without(body: &[u8], is_erased: &dyn Fn(&str) -> bool) -> Option<Bytes> {
     let mut chain = decode::<TransactionChain>(body, usize::MAX).ok()?;
     let is_changed = withdraw_calls(&mut chain.calls, is_erased);
-    is_changed.then(|| if chain.search.is_some() { encode_keyed(&chain) } else { encode_body(&chain) })
+    is_changed.then(|| chain.encode())
 }
 
 /// The same for the request of a workflow.

@@ -143,6 +143,7 @@ impl TransactionReply {
             Self::Unavailable => TransactionError::Unavailable,
             Self::Resolved => TransactionError::Resolved,
             Self::OverShare => TransactionError::OverShare,
+            Self::AfterTell(_) => AskError::unknown(Cause::Decode).into(),
         })
     }
 

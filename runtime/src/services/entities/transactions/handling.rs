@@ -13,7 +13,7 @@ use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::messages::transactions::{
     ANSWERS_BYTES_MAX, DECIDE, IntentDecision, KeySearch, LIMIT_MAX_MS, MESSAGES_MAX, PREPARE, PREPARE_LAST,
     REQUEST_BYTES_MAX, REQUEST_MARK, TRANSACT, TRANSACT_STEP, TransactionChain, TransactionKey,
-    TransactionReply, TransactionRequest, encode_keyed,
+    TransactionReply, TransactionRequest,
 };
 use crate::services::entities::messages::workflows::{StepAsk, WorkflowOperation, request_to};
 use crate::services::entities::persistence::annotations::trace_of_sends;
@@ -43,8 +43,8 @@ pub(crate) struct Transactions {
     has_unreadable: bool,
     /// The requests that began a chain here, until the journal has their receipts. A further copy must not begin another.
     requests: BTreeMap<MessageId, ChainProgress>,
-    /// The links that wait, here or at their senders, since when, and for which rows.
-    waits: BTreeMap<MessageId, (Timestamp, Option<ColdCall>)>,
+    /// The links that wait, here or at their senders.
+    waits: BTreeMap<MessageId, LinkWait>,
     /// How many this shard has committed and aborted since the metrics took the numbers.
     pub(crate) decided: (u64, u64),
 }
@@ -53,6 +53,14 @@ struct HeldIntent {
     stored: Intent,
     turns: Vec<TentativeTurn>,
     bytes: usize,
+}
+
+struct LinkWait {
+    since: Timestamp,
+    /// The call whose rows are being read.
+    cold: Option<ColdCall>,
+    /// Whether a handler has told or published something in an undone run.
+    has_told: bool,
 }
 
 enum ChainProgress {
@@ -139,7 +147,7 @@ impl Transactions {
     /// Lets the queues of callers go on whose decision is late, and forgets the replies that the journal has.
     pub(crate) fn tick(&mut self, turn: &mut dyn LinkTurn) {
         let now = turn.shard().system.core.now();
-        self.waits.retain(|_, (since, _)| millis(now.since(*since)) < 2 * LIMIT_MAX_MS);
+        self.waits.retain(|_, wait| millis(now.since(wait.since)) < 2 * LIMIT_MAX_MS);
         self.requests.retain(|message, progress| {
             if matches!(progress, ChainProgress::Awaited(since) if now.since(*since) >= LOCK_WAIT) {
                 *progress = ChainProgress::Polled;
@@ -196,8 +204,12 @@ impl Transactions {
         }
         let mut link = ChainLink::take(context.turn, context.message.origin.id, chain);
         let now = context.turn.shard().system.core.now();
-        let (since, cold) = self.waits.remove(&link.claim.message).unwrap_or((now, None));
-        link.cold = cold;
+        let mut since = now;
+        if let Some(wait) = self.waits.remove(&link.claim.message) {
+            since = wait.since;
+            link.cold = wait.cold;
+            link.chain.has_told |= wait.has_told;
+        }
         link.chain.left_ms = link.chain.left_ms.map(|left| left.saturating_sub(millis(now.since(since))));
         let vote = match link.run(context.turn, context.keys, self.bytes) {
             Ok(()) => LinkVote::Accepted,
@@ -208,7 +220,8 @@ impl Transactions {
             Err(LinkObstacle::Wait) => {
                 assert!(link.turns.is_empty(), "a link that waits runs again, so its turns are undone");
                 if caller.is_none() || link.cold.is_some() {
-                    self.waits.insert(link.claim.message, (since, link.cold));
+                    let wait = LinkWait { since, cold: link.cold, has_told: link.chain.has_told };
+                    self.waits.insert(link.claim.message, wait);
                 }
                 context.turn.wait(context.message, link.claim);
                 return Ok(CallOutcome::Waiting);
@@ -260,8 +273,7 @@ impl Transactions {
             is_refused: chain.refusal.is_some(),
         };
         let message = if next.ranks_last { PREPARE_LAST } else { PREPARE };
-        let body = if chain.search.is_some() { encode_keyed(&chain) } else { encode_body(&chain) };
-        let passed = send(entity, OutboxMessage { to: next.entity.clone(), message, body });
+        let passed = send(entity, OutboxMessage { to: next.entity.clone(), message, body: chain.encode() });
         let mut changes = vec![stored.store(id), passed];
         let states = turns.iter().flat_map(|it| &it.changed.state);
         let bytes = INTENT_BYTES + changes.iter().chain(states).map(ShardChange::size).sum::<usize>();
@@ -335,6 +347,7 @@ impl LinkContext<'_> {
         assert!(!is_commit || chain.calls.is_empty(), "only the last link commits");
         assert!(is_commit || turns.is_empty(), "an abort stages no turn");
         let reply = chain.refusal.unwrap_or_else(|| TransactionReply::done(chain.answers));
+        let reply = if chain.has_told { TransactionReply::AfterTell(encode_body(&reply)) } else { reply };
         let (answer, mut changes) = reply_to(caller.as_ref(), message.entity, &reply);
         for (link, (to, needs_reply)) in (0..).zip(chain.holders) {
             let reply = needs_reply.then(|| reply.clone());
@@ -369,8 +382,8 @@ fn reply_to(
         None => (Bytes::new(), Vec::new()),
         Some(TransactionCaller::Ask(..)) => (encode_body(reply), Vec::new()),
         Some(TransactionCaller::Step { entity, id, nonce, step }) => {
-            let operation =
-                WorkflowOperation::Reply { nonce: *nonce, step: step.clone(), answer: reply.for_step() };
+            let answer = reply.clone().plain().for_step();
+            let operation = WorkflowOperation::Reply { nonce: *nonce, step: step.clone(), answer };
             (Bytes::new(), vec![send(from, request_to(entity, id, operation))])
         }
     }

@@ -35,12 +35,14 @@ impl TransactionKey {
 
     /// The key with the value of its record. A failure leaves the key free.
     pub(super) fn keep(self, reply: &TransactionReply) -> Option<(Self, KeptAnswer)> {
+        let reply = &reply.clone().plain();
         match reply {
             TransactionReply::Done(_) | TransactionReply::Refused(..) | TransactionReply::Resolved => {}
             TransactionReply::Failed(..)
             | TransactionReply::Conflict
             | TransactionReply::Unavailable
             | TransactionReply::OverShare
+            | TransactionReply::AfterTell(_)
             | TransactionReply::IfRepeated(..) => {
                 return None;
             }

@@ -7,6 +7,7 @@ use synod_protocols::shard::MessageId;
 use synod_protocols::shard::transaction::{LinkPlace, LinkVote, LockClaim, is_expired, link_length};
 
 use crate::error::Cause;
+use crate::scope::writes_begun;
 use crate::services::entities::caller_shares::{KEPT_ADVICE, KeptShares, OVER_SHARE};
 use crate::services::entities::entity::millis;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
@@ -214,7 +215,9 @@ impl ChainLink {
             debug_assert!(!turn.is_locked(&call.entity), "no handler sees the changes of an intent");
             let refused = |reply| LinkObstacle::Vote(LinkVote::Refused, reply);
             let turns_before = self.turns.len();
+            let writes_before = writes_begun();
             let answer = turn.run_call(call, &mut self.turns);
+            self.chain.has_told |= writes_begun() != writes_before && turn.shard().system.may_write_level_5();
             if answer == Err(Unhandled::Paged) {
                 let own: u64 = calls.clone().filter(|it| it.1.entity == call.entity).map(|it| it.0).sum();
                 let needed = bit | (own & writers);
