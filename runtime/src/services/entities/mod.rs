@@ -232,9 +232,10 @@ pub use stored_schema::declared::CollectionDefinition;
 #[doc(hidden)]
 pub use stored_schema::difference::SchemaDifference;
 pub(crate) use stored_schema::{
-    comparison::{MACHINE_SCHEMA, UNDECLARED, compare_schemas},
+    comparison::compare_schemas,
     difference::DifferenceClass,
     kind_facts::KindFacts,
+    role::MACHINE_SCHEMA,
     schema_rows::{SchemaRows, trees_in},
 };
 pub(crate) use testing::schema_file::{SchemaSection, compare_with_file};

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::node::KV;
 use crate::services::entities::DifferenceClass::{Misreads, Refuses, Unchecked};
 use crate::services::entities::{
-    ExportReport, PoolName, SchemaDifference, SchemaSection, UNDECLARED, compare_schemas, compare_with_file,
+    ExportReport, PoolName, SchemaDifference, SchemaSection, compare_schemas, compare_with_file,
 };
 use crate::services::replicated::{OpenReplay, VOTER_MACHINES, part_of_service};
 use crate::services::state_machine::StateMachine;
@@ -148,7 +148,9 @@ impl ProgramMachines {
     fn compare(&self, stored: &[SchemaNode]) -> Vec<SchemaDifference> {
         let mut found = compare_schemas(stored, &self.trees());
         // Another program of the cluster may declare a machine that this one lacks, and so may a start hook.
-        found.iter_mut().filter(|it| it.text == UNDECLARED).for_each(|it| it.class = Unchecked);
+        for lacking in stored.iter().filter(|old| self.types.iter().all(|own| own.path() != old.name)) {
+            found.iter_mut().filter(|it| it.path == lacking.name).for_each(|it| it.class = Unchecked);
+        }
         found.extend_from_slice(&self.warnings);
         found
     }

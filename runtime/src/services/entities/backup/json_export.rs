@@ -30,6 +30,7 @@ use crate::services::entities::persistence::side_records::{EXPIRE, SideRecord, e
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::state_version::untagged;
 use crate::services::entities::stored_schema::declared::DeclaredKind;
+use crate::services::entities::stored_schema::difference::DifferenceClass;
 use crate::wire::json::untyped::json_of;
 use crate::wire::{ProgramValue, StoredJson, decode};
 
@@ -299,10 +300,7 @@ impl JsonExport<'_> {
     fn compare_schemas(&mut self, text: &[u8]) {
         let differences = str::from_utf8(text).ok().and_then(|text| self.kinds.schema_differences(text));
         for difference in differences.unwrap_or_default() {
-            let json = difference.to_json();
-            if json["class"] == "misreads"
-                && self.has_kind(kind_of(json["path"].as_str().unwrap_or_default()))
-            {
+            if difference.class == DifferenceClass::Misreads && self.has_kind(kind_of(&difference.path)) {
                 self.report.fail(difference.to_string());
             }
         }

@@ -3,21 +3,10 @@
 //! They are a tree of their own, because release 0.3.0 refuses unknown parts of a schema, and recognises a roll-back by an equal one.
 
 use crate::address::stable_hash;
-use crate::services::entities::stored_schema::difference::DifferenceClass;
+use crate::services::entities::stored_schema::change::{FactChange, NewField};
 use crate::wire::{DefaultConflict, FieldFacts, FieldWriting, LEFT_OUT, START, SchemaNode, VISITOR, WRITTEN};
 
 pub(super) const FORM: &str = "facts";
-const NOT_WRITTEN: &str =
-    "this program no longer writes it, and would lose its values: write it, or list it in Entity::REMOVED";
-const WRITTEN_OTHERWISE: &str =
-    "this program writes it otherwise, or leaves it out: test that each program reads what the other writes";
-const OTHER_START: &str = "its value in Default has changed, which changes stored entities that lack their starting state: keep the old Default in an earlier STATE_VERSION";
-const OTHER_DEFAULT: &str = "its default for serde has changed, which changes stored values that lack the field: keep the old default";
-const HIDDEN_DEFAULT: &str =
-    "one program leaves its default out, so the two cannot be compared: make sure that it is the same";
-const NEW_NOT_WRITTEN: &str = "it is new, and is never written, so its value does not last";
-const NEW_DIFFERS: &str = "it is new, and serde gives it another value than Default does, so old entities get either: make both the same";
-const NEW_VARIES: &str = "it is new, and its default varies, so an old value reads differently each time: give it a constant default, such as None";
 
 #[derive(Default)]
 pub(crate) struct KindFacts {
@@ -47,41 +36,38 @@ impl KindFacts {
         SchemaNode::new(&name_of_facts(schema), FORM, vec![fields, answers])
     }
 
-    /// The class, path and text of each changed fact of a field.
+    /// The path of each field with a changed fact, and that change.
     pub(super) fn changes(
         &self,
         stored: &Self,
         is_removed: &dyn Fn(&str) -> bool,
-    ) -> Vec<(DifferenceClass, &str, String)> {
+    ) -> Vec<(&str, FactChange)> {
         let mut all = Vec::new();
         for (path, fact) in self.fields.changed_since(&stored.fields) {
             let name = path.rsplit('/').next().unwrap_or_default();
-            let (class, text) = match fact {
+            let [old, new] = [stored, self].map(|it| it.fields.word(path, fact).unwrap_or_default());
+            let change = match fact {
                 WRITTEN if !self.is_written_otherwise(stored, path) => continue,
-                WRITTEN if self.is_never_written(path) && !is_removed(name) => {
-                    (DifferenceClass::Refuses, NOT_WRITTEN.to_owned())
-                }
-                WRITTEN => (DifferenceClass::Unchecked, WRITTEN_OTHERWISE.to_owned()),
-                VISITOR => (DifferenceClass::Unchecked, self.other_visitor(stored, path)),
+                WRITTEN if self.is_never_written(path) && !is_removed(name) => FactChange::NotWritten,
+                WRITTEN => FactChange::WrittenOtherwise,
+                VISITOR => FactChange::OtherVisitor { old: old.to_owned(), new: new.to_owned() },
                 // The line about its writing covers the values that it writes.
                 _ if self.is_written_otherwise(stored, path) => continue,
-                _ if [self, stored].iter().any(|it| it.fields.word(path, fact) == Some(LEFT_OUT)) => {
-                    (DifferenceClass::Unchecked, HIDDEN_DEFAULT.to_owned())
-                }
-                START => (DifferenceClass::Unchecked, OTHER_START.to_owned()),
-                _ => (DifferenceClass::Unchecked, OTHER_DEFAULT.to_owned()),
+                _ if old == LEFT_OUT || new == LEFT_OUT => FactChange::HiddenDefault,
+                START => FactChange::OtherStart,
+                _ => FactChange::OtherDefault,
             };
-            all.push((class, path, text));
+            all.push((path, change));
         }
         all
     }
 
     /// How a new field with a default can read otherwise than it was written.
-    pub(super) fn risk_of_new(&self, path: &str) -> Option<&'static str> {
+    pub(super) fn risk_of_new(&self, path: &str) -> Option<NewField> {
         match self.fields.default_conflict(path) {
-            Some(DefaultConflict::Varies) => Some(NEW_VARIES),
-            Some(DefaultConflict::Differs) => Some(NEW_DIFFERS),
-            None => self.is_never_written(path).then_some(NEW_NOT_WRITTEN),
+            Some(DefaultConflict::Varies) => Some(NewField::VaryingDefault),
+            Some(DefaultConflict::Differs) => Some(NewField::TwoDefaults),
+            None => self.is_never_written(path).then_some(NewField::NeverWritten),
         }
     }
 
@@ -100,13 +86,6 @@ impl KindFacts {
         };
         let is_now_complete = old.may_leave_out() && old != FieldWriting::Never && !new.may_leave_out();
         old != new && !is_now_complete
-    }
-
-    fn other_visitor(&self, stored: &Self, path: &str) -> String {
-        let [old, new] = [stored, self].map(|it| it.fields.word(path, VISITOR).unwrap_or_default());
-        format!(
-            "{old} has read it, and this program has {new}: make sure that the stored values keep their meaning"
-        )
     }
 }
 

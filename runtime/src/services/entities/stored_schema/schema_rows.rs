@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use synod_protocols::LogIndex;
 
 use crate::services::entities::pool::PoolName;
-use crate::services::entities::stored_schema::comparison::{compare_schemas, compare_with_facts};
+use crate::services::entities::stored_schema::comparison::{compare_schemas, compare_two};
 use crate::services::entities::stored_schema::difference::{DifferenceClass, SchemaDifference};
 use crate::services::entities::stored_schema::kind_facts::{is_facts, name_of_facts};
 use crate::services::kv::{Consistency, Kv, KvCause, KvError, Versioned};
@@ -167,9 +167,7 @@ impl SchemaRows {
     /// The differences from the schema before it.
     fn changes_of(&self, own: &SchemaNode) -> Vec<SchemaDifference> {
         let earlier = self.of(&own.name).into_iter().take_while(|it| *it != own).last();
-        earlier
-            .map(|it| compare_with_facts((&self.facts.trees, it), (&self.facts.trees, own)))
-            .unwrap_or_default()
+        earlier.map(|it| compare_two(&self.facts.trees, it, own)).unwrap_or_default()
     }
 }
 

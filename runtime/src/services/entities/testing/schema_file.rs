@@ -6,9 +6,10 @@ use std::path::Path;
 use crate::services::entities::kinds::lax_rules::refuse_lax;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::stored_schema::checked_kinds::{is_mark, mark_of};
-use crate::services::entities::stored_schema::comparison::{compare_schemas, is_machine};
+use crate::services::entities::stored_schema::comparison::compare_schemas;
 use crate::services::entities::stored_schema::difference::DifferenceClass;
 use crate::services::entities::stored_schema::kind_facts::is_facts;
+use crate::services::entities::stored_schema::role::is_machine;
 use crate::services::entities::stored_schema::schema_rows::text_of;
 use crate::wire::SchemaNode;
 

@@ -1,0 +1,251 @@
+//! What can differ between two programs, and the class of each change. `wording` has their sentences.
+
+use crate::services::entities::stored_schema::difference::DifferenceClass::{
+    self, Misreads, OneWay, Refuses, Safe, Unchecked,
+};
+use crate::services::entities::stored_schema::role::Place;
+
+/// One change of a kind or a state machine.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Difference {
+    /// It begins inside the kind or the state machine, and is empty for a change of the whole.
+    pub(super) path: String,
+    pub(super) place: Place,
+    pub(super) change: Change,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum Change {
+    NewKind,
+    LackingKind {
+        name: String,
+    },
+    LackingJobs,
+    NewMachine,
+    LackingMachine,
+    /// Only one of the programs implements `SerdeStateMachine`.
+    OtherTrait,
+
+    /// A variant, a version or a collection, or a field of a struct with `deny_unknown_fields`.
+    NewPart,
+    /// A variant or a version.
+    LackingPart,
+    NewMessage,
+    LackingMessage,
+    NewIndex,
+    RemovedIndex,
+    ChangedIndex,
+    NewUnique,
+    RemovedUnique,
+    ChangedUnique,
+
+    ConvertedCollection,
+    /// It is new in a kind that could use any collection.
+    DeclaredCollection,
+    RemovedCollection,
+    LackingCollection {
+        name: String,
+    },
+    /// The program lacks a converted collection, and uses its source.
+    LackingTarget,
+    /// `REMOVED` lists a converted collection, and the program uses its source.
+    RemovedTarget,
+    PartlyConverted,
+    /// As `compare_keys` gives it.
+    Key {
+        class: DifferenceClass,
+        text: String,
+    },
+
+    Untraceable,
+    Retyped {
+        old: String,
+        new: String,
+        reading: Reading,
+    },
+    /// From `f32` to `f64`.
+    WiderFloat,
+    /// Fields that are encoded by position have other places.
+    MovedFields {
+        old: String,
+        new: String,
+    },
+    /// Such fields were added or removed at the end.
+    OtherFieldCount {
+        old: String,
+        new: String,
+    },
+    LackingAlias {
+        names: String,
+    },
+    NewAlias,
+    LostDefault,
+
+    NewField(NewField),
+    LackingField(LackingField),
+    Fact(FactChange),
+}
+
+/// How a type reads the values that another type has written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reading {
+    All,
+    Some,
+    Unknown,
+    Wrong,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum NewField {
+    WithDefault,
+    WithoutDefault,
+    WithUnknownDefault,
+    /// It can read the values of this stored field, which the program lacks.
+    Renamed {
+        stored: String,
+    },
+    /// A host of either program may take it for another name of a field that it lacks.
+    MaybeRenamed,
+    /// The earlier program takes it for this field, which may be left out.
+    BesideLeftOut {
+        other: String,
+    },
+    InMessage,
+    ReusedName,
+    InStateAndEvent,
+    InListOfRow,
+    NeverWritten,
+    /// Serde and `Default` give it different values.
+    TwoDefaults,
+    VaryingDefault,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum LackingField {
+    /// The struct has `deny_unknown_fields`.
+    Denied,
+    InConvertedRow,
+    /// The earlier program needs it.
+    WithoutDefault,
+    /// This program takes it for this other field, which may be left out.
+    BesideLeftOut {
+        other: String,
+    },
+    Unlisted,
+    /// `REMOVED` lists it.
+    Listed,
+    /// After a roll-back, hosts keep it for the later program.
+    Kept,
+    Ignored,
+}
+
+/// A change in the facts of a field.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum FactChange {
+    NotWritten,
+    WrittenOtherwise,
+    OtherVisitor {
+        old: String,
+        new: String,
+    },
+    OtherStart,
+    OtherDefault,
+    /// One program does not write its default, so the two cannot be compared.
+    HiddenDefault,
+}
+
+impl Difference {
+    /// `None` for a change that does not matter in its place.
+    pub(super) fn class(&self) -> Option<DifferenceClass> {
+        let class = self.change.class();
+        match (self.place, &self.change) {
+            (Place::Answer, _) => (class != Safe).then_some(Unchecked),
+            (Place::Message, _) if class >= Refuses => Some(Unchecked),
+            (Place::Call, Change::MovedFields { .. }) => Some(class),
+            // A value of another type fails to decode, which costs only a call.
+            (Place::Call, _) => Some(class.min(Refuses)),
+            (Place::Entity | Place::Row | Place::Message | Place::Command, _) => Some(class),
+        }
+    }
+}
+
+impl Change {
+    /// Its class if it is in stored data.
+    pub(super) const fn class(&self) -> DifferenceClass {
+        match self {
+            Self::NewIndex | Self::RemovedIndex | Self::ChangedIndex | Self::ChangedUnique => Safe,
+            Self::OtherTrait
+            | Self::RemovedUnique
+            | Self::DeclaredCollection
+            | Self::Untraceable
+            | Self::WiderFloat
+            | Self::LostDefault => Unchecked,
+            Self::NewKind
+            | Self::NewMachine
+            | Self::NewPart
+            | Self::NewMessage
+            | Self::NewUnique
+            | Self::ConvertedCollection
+            | Self::RemovedCollection
+            | Self::NewAlias => OneWay,
+            Self::LackingKind { .. }
+            | Self::LackingJobs
+            | Self::LackingMachine
+            | Self::LackingPart
+            | Self::LackingMessage
+            | Self::LackingCollection { .. }
+            | Self::LackingTarget
+            | Self::LackingAlias { .. } => Refuses,
+            // A replica stops at a command that it cannot read, so one of the two programs would lose all its replicas.
+            Self::OtherFieldCount { .. } => Misreads,
+            Self::RemovedTarget | Self::PartlyConverted | Self::MovedFields { .. } => Misreads,
+            Self::Key { class, .. } => *class,
+            Self::Retyped { reading, .. } => match reading {
+                Reading::All => OneWay,
+                Reading::Some => Refuses,
+                Reading::Unknown => Unchecked,
+                Reading::Wrong => Misreads,
+            },
+            Self::NewField(field) => field.class(),
+            Self::LackingField(field) => field.class(),
+            Self::Fact(FactChange::NotWritten) => Refuses,
+            Self::Fact(_) => Unchecked,
+        }
+    }
+
+    /// Whether the new type surely decodes each stored value. The value may still not last.
+    pub(super) const fn decodes(&self) -> bool {
+        matches!(self.class(), Safe | OneWay)
+            || matches!(self, Self::WiderFloat | Self::LackingField(LackingField::Unlisted))
+    }
+}
+
+impl NewField {
+    const fn class(&self) -> DifferenceClass {
+        match self {
+            Self::WithDefault => Safe,
+            Self::BesideLeftOut { .. } => OneWay,
+            Self::WithoutDefault | Self::Renamed { .. } => Misreads,
+            Self::WithUnknownDefault
+            | Self::MaybeRenamed
+            | Self::InMessage
+            | Self::ReusedName
+            | Self::InStateAndEvent
+            | Self::InListOfRow
+            | Self::NeverWritten
+            | Self::TwoDefaults
+            | Self::VaryingDefault => Unchecked,
+        }
+    }
+}
+
+impl LackingField {
+    const fn class(&self) -> DifferenceClass {
+        match self {
+            Self::Listed | Self::Kept | Self::Ignored => Safe,
+            Self::Unlisted => Unchecked,
+            Self::WithoutDefault => OneWay,
+            Self::Denied | Self::InConvertedRow | Self::BesideLeftOut { .. } => Refuses,
+        }
+    }
+}

@@ -1,0 +1,253 @@
+//! The sentence that `check` prints for each change. Nothing reads these sentences.
+
+use crate::services::entities::stored_schema::change::{
+    Change, Difference, FactChange, LackingField, NewField, Reading,
+};
+use crate::services::entities::stored_schema::difference::DifferenceClass;
+use crate::services::entities::stored_schema::role::{Owner, Place};
+
+const LACKS: &str = "this program lacks it";
+const OLD_MESSAGES: &str = "no caller, send, reminder or workflow may still have the old message";
+const MIXED_ANSWERS: &str =
+    "add a new method instead, unless each program reads the other's answers during the deploy";
+
+struct Sentence {
+    finding: String,
+    /// What follows for stored data. It continues the finding, and begins with a comma.
+    consequence: String,
+    advice: String,
+}
+
+/// The words in which kinds and state machines differ.
+struct Terms {
+    /// What a program refuses.
+    values: &'static str,
+    removed: &'static str,
+    /// Another way out than to restore a type.
+    conversion: &'static str,
+}
+
+/// What has changed, and what to do about it.
+pub(super) fn text_of(difference: &Difference, owner: Owner) -> String {
+    let Sentence { finding, consequence, advice } = Terms::of(owner).sentence(difference);
+    let is_breaking = difference.change.class() >= DifferenceClass::Refuses;
+    match difference.place {
+        Place::Answer => format!("{finding}: {MIXED_ANSWERS}"),
+        Place::Message if is_breaking => format!("{finding}: {OLD_MESSAGES}"),
+        _ if advice.is_empty() => format!("{finding}{consequence}"),
+        Place::Entity | Place::Row | Place::Message | Place::Command | Place::Call => {
+            format!("{finding}{consequence}: {advice}")
+        }
+    }
+}
+
+impl Terms {
+    const fn of(owner: Owner) -> Self {
+        match owner {
+            Owner::Kind => Self {
+                values: "entities",
+                removed: "Entity::REMOVED",
+                conversion: ", or convert it by STATE_VERSION or Collection::with_earlier",
+            },
+            Owner::Machine => Self { values: "values", removed: "REMOVED", conversion: "" },
+        }
+    }
+
+    fn sentence(&self, difference: &Difference) -> Sentence {
+        let Self { values, removed, .. } = self;
+        let refused_after_roll_back = format!("the earlier program refuses the {values} that use it");
+        match &difference.change {
+            Change::NewKind | Change::NewPart => say("it is new", &refused_after_roll_back),
+            Change::LackingKind { name } => {
+                self.lacking(&format!("keep it, or write `was = {name:?}` in #[entity] if you renamed it"))
+            }
+            Change::LackingJobs => self.lacking("add Kinds::with_jobs"),
+            Change::NewMachine => say("it has no stored schema, so nothing is compared", ""),
+            Change::LackingMachine => say(
+                "this program does not declare it with App::state_machine, and a voter without it cannot run its data",
+                "keep its name",
+            ),
+            Change::OtherTrait => say(
+                "only one program implements SerdeStateMachine",
+                "test that each reads the other's snapshots, queries and answers",
+            ),
+            Change::LackingPart => self.lacking("keep it"),
+            Change::NewMessage => say("it is new", "the earlier program does not handle it"),
+            Change::LackingMessage => say(LACKS, ""),
+            Change::NewIndex => say("it is new", "it answers once the hosts have built it"),
+            Change::RemovedIndex => say("it is removed", "hosts delete its entries, and its queries fail"),
+            Change::ChangedIndex => {
+                say("it has changed", "its queries fail until all hosts have built it again")
+            }
+            Change::NewUnique => say("it is new", "hosts claim the stored values, and report duplicates"),
+            Change::RemovedUnique => say("it is removed", "its claims no longer follow the states"),
+            Change::ChangedUnique => {
+                say("it has changed", "hosts claim the stored values again, and report duplicates")
+            }
+            Change::ConvertedCollection => say("it is converted", &refused_after_roll_back),
+            Change::DeclaredCollection => say(
+                "the earlier program does not declare it, and may refuse the entities that have rows in it",
+                "",
+            ),
+            Change::RemovedCollection => say("it is removed", "the earlier program would read outdated rows"),
+            Change::LackingCollection { name } => self.lacking(&format!(
+                "write .was({name:?}) if you renamed it, or name it in `collections(…)` or in {removed}"
+            )),
+            Change::LackingTarget | Change::RemovedTarget => say(
+                "rows have moved into it from a collection that this program still uses",
+                &format!("keep it with its converted_from, and do not list it in {removed}"),
+            ),
+            Change::PartlyConverted => say(
+                "only one program converts it, and the other uses its source too",
+                "keep converted_from, and add it only under a new name",
+            ),
+            Change::Key { text, .. } => say(text, ""),
+            Change::Untraceable => say("its type cannot be traced", ""),
+            Change::Retyped { old, new, reading } => self.retyped(old, new, *reading),
+            Change::WiderFloat => say(
+                "it is stored as f32, and this program has f64",
+                "the earlier program rounds the new values",
+            ),
+            Change::MovedFields { old, new } | Change::OtherFieldCount { old, new } => say(
+                &format!("its fields are encoded by position as ({old}), and this program has ({new})"),
+                "write them as they were, and put the change into a new variant",
+            ),
+            Change::LackingAlias { names } => {
+                say(&format!("it may be stored as any of {names}"), "keep the alias")
+            }
+            Change::NewAlias => say("it has a new name, which the earlier program refuses", ""),
+            Change::LostDefault => say("it had a default", "all stored values need to have it"),
+            Change::NewField(field) => self.new_field(field, difference.place),
+            Change::LackingField(field) => self.lacking_field(field),
+            Change::Fact(fact) => self.fact(fact),
+        }
+    }
+
+    fn lacking(&self, advice: &str) -> Sentence {
+        Sentence {
+            consequence: format!(", and refuses the {} that have it", self.values),
+            ..say(LACKS, advice)
+        }
+    }
+
+    fn retyped(&self, old: &str, new: &str, reading: Reading) -> Sentence {
+        let article = if old == new { "another " } else { "" };
+        let finding = format!("it is stored as {old}, and this program has {article}{new}");
+        match reading {
+            Reading::All => say(&finding, "the earlier program refuses a value that does not fit"),
+            Reading::Some => say(&finding, "it refuses a stored value that does not fit, so keep the type"),
+            Reading::Unknown => say(&finding, "test that it reads the stored values"),
+            Reading::Wrong => say(&finding, &format!("restore the type{}", self.conversion)),
+        }
+    }
+
+    fn new_field(&self, field: &NewField, place: Place) -> Sentence {
+        let Self { values, removed, .. } = self;
+        let new = |finding: &str, advice: &str| say(&format!("it is new, and {finding}"), advice);
+        match field {
+            NewField::WithDefault => new("has a default", ""),
+            NewField::WithoutDefault => new("has no default", "write #[serde(default)]"),
+            NewField::WithUnknownDefault => say("it is new", "make sure that it has a default"),
+            NewField::Renamed { stored } => new(
+                &format!("may be the stored field {stored:?}"),
+                &format!("write #[serde(rename = {stored:?})], or list that in {removed}"),
+            ),
+            NewField::MaybeRenamed => new("a host may take it for a renamed field", ""),
+            NewField::BesideLeftOut { other } => {
+                let deploy = if place == Place::Row { "an earlier" } else { "the same" };
+                new(
+                    &format!("the earlier program refuses a value that has it without {other:?}"),
+                    &format!("drop that field's skip_serializing_if in {deploy} deploy"),
+                )
+            }
+            NewField::InMessage => new(
+                "a host with the earlier program ignores its value",
+                "send it only once all hosts have it",
+            ),
+            NewField::ReusedName => new(
+                &format!("{removed} has listed its name, so hosts may drop it or read an old value"),
+                "choose another name",
+            ),
+            NewField::InStateAndEvent => new(
+                "the state has it too, so an event of the earlier program may reset it",
+                "set it by an event of its own",
+            ),
+            NewField::InListOfRow => say(
+                "it is new in an element of a list, and messages of the earlier program fail if they edit that element",
+                "do not roll back once such rows are written",
+            ),
+            NewField::NeverWritten => new("is never written, so its value does not last", ""),
+            NewField::TwoDefaults => new(
+                &format!("serde gives it another value than Default does, so old {values} get either"),
+                "make both the same",
+            ),
+            NewField::VaryingDefault => new(
+                "its default varies, so an old value reads differently each time",
+                "give it a constant default, such as None",
+            ),
+        }
+    }
+
+    fn lacking_field(&self, field: &LackingField) -> Sentence {
+        let removed = self.removed;
+        match field {
+            LackingField::Denied => self.lacking("keep it, or drop deny_unknown_fields"),
+            LackingField::InConvertedRow => {
+                say("the conversion would lose it", &format!("add it to the earlier type, or to {removed}"))
+            }
+            LackingField::WithoutDefault => {
+                say("it is removed", "the earlier program refuses a value without it")
+            }
+            LackingField::BesideLeftOut { other } => {
+                let lacking = self.lacking(&format!("keep it, or list it in {removed}"));
+                Sentence { consequence: format!("{} without {other:?}", lacking.consequence), ..lacking }
+            }
+            LackingField::Unlisted => say(
+                LACKS,
+                &format!("list it in {removed}, or hosts keep it, and cannot save a state that has it"),
+            ),
+            LackingField::Listed => say("it is removed, and its values are dropped", ""),
+            LackingField::Kept => say(
+                "this program lacks it, and saves no state that has it",
+                &format!("list it in {removed} if this program stays"),
+            ),
+            LackingField::Ignored => say("this program lacks it, and ignores its values", ""),
+        }
+    }
+
+    fn fact(&self, fact: &FactChange) -> Sentence {
+        let Self { values, removed, .. } = self;
+        match fact {
+            FactChange::NotWritten => say(
+                "this program no longer writes it, and would lose its values",
+                &format!("write it, or list it in {removed}"),
+            ),
+            FactChange::WrittenOtherwise => say(
+                "this program writes it otherwise, or leaves it out",
+                "test that each program reads what the other writes",
+            ),
+            FactChange::OtherVisitor { old, new } => say(
+                &format!("{old} has read it, and this program has {new}"),
+                "make sure that the stored values keep their meaning",
+            ),
+            FactChange::OtherStart => say(
+                &format!(
+                    "its value in Default has changed, which changes stored {values} that lack their starting state"
+                ),
+                "keep the old Default in an earlier STATE_VERSION",
+            ),
+            FactChange::OtherDefault => say(
+                "its default for serde has changed, which changes stored values that lack the field",
+                "keep the old default",
+            ),
+            FactChange::HiddenDefault => say(
+                "one program leaves its default out, so the two cannot be compared",
+                "make sure that it is the same",
+            ),
+        }
+    }
+}
+
+fn say(finding: &str, advice: &str) -> Sentence {
+    Sentence { finding: finding.to_owned(), consequence: String::new(), advice: advice.to_owned() }
+}
