@@ -1,5 +1,6 @@
 //! Entities on three nodes in virtual time: what they keep, and what becomes of messages while nodes fail.
 
+mod accepted_changes;
 mod backup;
 mod backup_advice;
 mod backup_moment;

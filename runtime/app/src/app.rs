@@ -112,7 +112,8 @@ impl App {
 
     /// Hosts entities with hand-written messages: `|kinds| kinds.with::<Cart, CartApi>("cart")`.
     pub fn kinds(mut self, add: impl FnOnce(Kinds) -> Kinds) -> Self {
-        self.program.kinds = Some(add(self.program.kinds.take().unwrap_or_default()));
+        let first = || Kinds::default().accept_changes(&self.program.accepted);
+        self.program.kinds = Some(add(self.program.kinds.take().unwrap_or_else(first)));
         self
     }
 

@@ -59,7 +59,7 @@ enum Offline {
     Patch(PatchCommand),
     /// Compares this program's stored types with those of a running cluster or a backup, and prints each difference with its class.
     ///
-    /// Exits with 1 if the program would refuse or misread stored data. It changes nothing.
+    /// Exits with 1 if the program would refuse, alter or misread stored data. It changes nothing.
     Check {
         /// The service to compare. Default: the whole program.
         #[arg(long, value_name = "NAME")]

@@ -15,6 +15,7 @@ use synod::node::{NodeConfig, Override};
 use synod::protocols::small_code::SortCold;
 use synod::protocols::vec_map::VecMap;
 use synod::transport::PeerName;
+use ureq::Agent;
 
 use crate::app::App;
 use crate::cli::ends::stop_requests_with;
@@ -30,6 +31,7 @@ use crate::trial_copy::open_copy;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a killed node stays down, so that you see the cluster work without it.
 const RESTART_AFTER_KILL: Duration = Duration::from_secs(1);
 const RESTART_AFTER_ERROR: Duration = Duration::from_secs(5);
@@ -235,7 +237,7 @@ impl DevelopmentOptions {
 impl ProcessPlan {
     fn command(&self, binary: &Path, place: &Place) -> Command {
         let mut command = Command::new(binary);
-        command.args(["--exit-with-stdin", "--config"]).arg(place.config());
+        command.args(["--exit-with-stdin", "--in-development", "--config"]).arg(place.config());
         command.args(self.services.get(&place.name).map(|service| format!("--service={service}")));
         command.args(self.options.get(&place.name).into_iter().flatten());
         command
@@ -293,6 +295,7 @@ impl Supervisor {
         }
         if !self.was_ready && self.states.iter().all(|state| *state == State::Ready) {
             self.was_ready = true;
+            self.report_changes()?;
             let dashboard = format!("http://{}/ui", self.plan.places[0].http);
             let text = "ready. A node that you kill starts again, and Ctrl-C stops all nodes.";
             let query = self.trial.as_ref().map(|secret| format!("?trial={secret}")).unwrap_or_default();
@@ -320,6 +323,15 @@ impl Supervisor {
         };
         self.states[index] = state;
         self.report(&text, json!({ "event": "ended", "node": name, "status": status.to_string() }))
+    }
+
+    /// Prints each changed `apply`. Only the first node that has started with it lists it.
+    fn report_changes(&self) -> Result<(), Failure> {
+        for change in self.plan.places.iter().flat_map(|place| waived_changes(place.http)) {
+            let text = format!("warning: a production cluster would not start with this change:\n{change}");
+            self.report(&text, json!({ "event": "changed", "change": change }))?;
+        }
+        Ok(())
     }
 
     fn report_start(&self, index: usize) -> Result<(), Failure> {
@@ -380,6 +392,18 @@ fn voters(services: &[Microservice], places: &[Place]) -> Vec<Place> {
     let mut ranked: Vec<_> = ranks.zip(places).collect();
     ranked.sort_cold_by_key(|(rank, _)| *rank);
     ranked.into_iter().take(VOTERS).map(|(_, place)| place.clone()).collect()
+}
+
+/// The changes with which only a node for development starts. It has logged them too, so a node that does not answer has none.
+fn waived_changes(address: SocketAddr) -> Vec<String> {
+    let agent = Agent::config_builder().proxy(None).timeout_global(Some(STATUS_TIMEOUT)).build().new_agent();
+    let read = || {
+        let text =
+            agent.get(format!("http://{address}/status")).call().ok()?.body_mut().read_to_string().ok()?;
+        let mut status: Value = serde_json::from_str(&text).ok()?;
+        serde_json::from_value(status.pointer_mut("/services/waived_changes")?.take()).ok()
+    };
+    read().unwrap_or_default()
 }
 
 /// Whether `/readyz` at this address answers 200.

@@ -25,10 +25,21 @@ enum SchemaOwner<'a> {
 }
 
 impl App {
+    /// Says that these changes of stored data are meant, such as a corrected `apply`. Calls add up.
+    ///
+    /// A node does not start with a change that may alter stored data, and `check` and [`assert_schema`](App::assert_schema) fail. Each
+    /// prints the entry to write here. An entry names one change, so it does not hide the next one. Delete it after the deploy.
+    pub fn accept_changes(mut self, entries: &[&'static str]) -> Self {
+        self.program.accepted.extend(entries);
+        self.program.kinds = self.program.kinds.take().map(|kinds| kinds.accept_changes(entries));
+        self.program.machines.accept_changes(entries);
+        self
+    }
+
     /// For a test: compares the stored types with the schema in a file. It creates the file, and updates it after a compatible change.
     ///
     /// # Panics
-    /// If the program would refuse or misread data of that schema, or the file cannot be read or written.
+    /// If the program would refuse, alter or misread data of that schema, or the file cannot be read or written.
     #[track_caller]
     pub fn assert_schema(&self, file: impl AsRef<Path>) {
         self.program.kinds.clone().unwrap_or_default().assert_schema(&file);
@@ -73,6 +84,11 @@ pub(crate) fn refuse_breaking(differences: &[SchemaDifference]) -> Result<(), Fa
     if first.needs_strict() {
         return Err(Failure::new(
             "this program would not start: check each kind as its line says, and then write `strict`",
+        ));
+    }
+    if first.needs_acceptance() {
+        return Err(Failure::new(
+            "this program may alter stored data, and would not start: undo each such change, or accept it as its line says",
         ));
     }
     let first = first.to_json();

@@ -14,6 +14,7 @@ use synod::node::{
     TrialCopy,
 };
 use synod::protocols::small_code::CollectMap;
+use synod::services::entities::WaivedChanges;
 use synod::services::entities::{EntityOptions, Kinds};
 use synod::services::kv::KvLimits;
 use synod::services::members::{Cluster, Entry};
@@ -33,6 +34,9 @@ pub(crate) struct Program {
     pub(crate) kinds: Option<Kinds>,
     /// Their types. Each also has a step.
     pub(crate) machines: ProgramMachines,
+    /// The entries of `App::accept_changes`. The kinds and the machines have them too.
+    pub(crate) accepted: Vec<&'static str>,
+    pub(crate) waived: Option<WaivedChanges>,
     /// Changes of the kinds that depend on the settings.
     pub(crate) late_kinds: Vec<KindsChange>,
     pub(crate) options: EntityOptions,
@@ -124,6 +128,10 @@ impl Program {
         settings: &dyn Settings,
     ) -> Result<(), Failure> {
         settings.add_to_node(node);
+        node.accept_changes(&self.accepted);
+        if let Some(waived) = self.waived {
+            node.waive_changes(waived);
+        }
         node.reach_pools();
         for step in self.first_steps {
             step.perform(node).await?;

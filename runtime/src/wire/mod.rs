@@ -42,7 +42,7 @@ pub use envelope::{Call, Grant, Head, Reserved};
 pub use fields::EnvelopeError;
 pub(crate) use fingerprint::examination::{DefaultFn, ExaminedType};
 pub(crate) use fingerprint::field_facts::{
-    DefaultConflict, FieldFacts, FieldWriting, LEFT_OUT, START, VISITOR, WRITTEN,
+    DefaultConflict, FieldFacts, FieldWriting, LEFT_OUT, START, VARIES, VISITOR, WRITTEN,
 };
 #[doc(hidden)]
 pub use fingerprint::json_type::{JsonType, JsonTypeFn};

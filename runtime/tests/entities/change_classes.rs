@@ -90,7 +90,7 @@ sent!(Answer {});
 type Key = String;
 
 /// The schema file of a program.
-fn file_of(program: &Kinds) -> String {
+pub(super) fn file_of(program: &Kinds) -> String {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("schema.txt");
     program.assert_schema(&file);
@@ -98,7 +98,7 @@ fn file_of(program: &Kinds) -> String {
 }
 
 /// The class and path of each difference.
-fn classes(stored: &str, own: &Kinds) -> Vec<String> {
+pub(super) fn classes(stored: &str, own: &Kinds) -> Vec<String> {
     let all = own.schema_differences(stored).unwrap().into_iter().map(|it| it.to_json());
     all.map(|it| format!("{} {}", it["class"], it["path"]).replace('"', "").replace("club/", "")).collect()
 }
@@ -163,7 +163,7 @@ version!(unwritten_key { counted!(Key { floor: Floor, #[serde(default, skip_seri
 
 #[test]
 fn a_part_of_a_key_that_is_no_longer_written_fails_the_check() {
-    assert_change!(keyed => unwritten_key, ["refuses collection rows/key/seat"]);
+    assert_change!(keyed => unwritten_key, ["alters collection rows/key/seat"]);
 }
 
 #[test]
@@ -198,10 +198,10 @@ version!(row_credit { counted!(Row { #[serde(default)] credit: u32 }); });
 version!(other_row_default { counted!(Row { #[serde(default = "ten")] credit: u32 }); });
 
 #[test]
-fn a_changed_default_is_unchecked() {
+fn a_changed_default_of_serde_alters_and_one_of_the_state_is_unchecked() {
     assert_change!(credit => other_start, ["unchecked state/credit"]);
-    assert_change!(credit => other_default, ["unchecked state/credit"]);
-    assert_change!(row_credit => other_row_default, ["unchecked collection rows/row/credit"]);
+    assert_change!(credit => other_default, ["alters state/credit"]);
+    assert_change!(row_credit => other_row_default, ["alters collection rows/row/credit"]);
 }
 
 version!(nested {
@@ -225,7 +225,7 @@ fn a_new_field_is_safe_only_if_its_defaults_agree() {
     assert_change!(first => other_default, ["unchecked state/credit"]);
     assert_change!(nested => nested_credit, ["safe state/all/item/1/credit", "safe state/inner/credit"]);
     assert_change!(nested => nested_ten, ["unchecked state/inner/credit", "safe state/all/item/1/credit"]);
-    assert_change!(nested_credit => nested_ten, ["unchecked state/all/item/1/credit", "unchecked state/inner/credit"]);
+    assert_change!(nested_credit => nested_ten, ["alters state/all/item/1/credit", "alters state/inner/credit"]);
 }
 
 /// A minute passes with each schema file, and none between the calls of one examination.
@@ -322,14 +322,14 @@ version!(validated_unwritten {
 
 #[test]
 fn a_field_that_is_no_longer_written_fails_the_check() {
-    assert_change!(noted => unwritten, ["refuses state/note"]);
+    assert_change!(noted => unwritten, ["alters state/note"]);
     assert_change!(noted => unwritten_removed, ["unchecked state/note"]);
     assert_change!(first => unwritten, ["unchecked state/note"]);
-    assert_change!(noted => masked_note, ["unchecked state/note"]);
-    assert_change!(noted => sparse, ["unchecked state/note"]);
+    assert_change!(noted => masked_note, ["alters state/note"]);
+    assert_change!(noted => sparse, ["alters state/note"]);
     assert_change!(sparse => noted, []);
     let found = classes(&file_of(&validated::kinds()), &validated_unwritten::kinds());
-    assert!(found.len() == 1 && found[0].starts_with("refuses state/gr"), "{found:?}");
+    assert!(found.len() == 1 && found[0].starts_with("alters state/gr"), "{found:?}");
 }
 
 version!(sparse_city {
@@ -382,11 +382,30 @@ macro_rules! unit {
 unit!(in_micros, MicrosVisitor, from_micros, as_micros);
 unit!(in_millis, MillisVisitor, from_millis, as_millis);
 version!(micros { counted!(State { #[serde(with = "in_micros")] age: Duration } = Duration::ZERO); });
+version!(plain_age { counted!(State { age: u64 }); });
+version!(aliased_millis { counted!(State { #[serde(with = "in_millis", alias = "age")] span: Duration } = Duration::ZERO); });
+version!(optional_micros {
+    #[derive(Serialize, Deserialize)]
+    #[serde(transparent)]
+    struct Age(#[serde(with = "in_micros")] Duration);
+    counted!(State { #[serde(deserialize_with = "Option::deserialize")] age: Option<Age> });
+});
+version!(optional_millis {
+    #[derive(Serialize, Deserialize)]
+    #[serde(transparent)]
+    struct Age(#[serde(with = "in_millis")] Duration);
+    counted!(State { #[serde(deserialize_with = "Option::deserialize")] age: Option<Age> });
+});
 version!(millis { counted!(State { #[serde(with = "in_millis")] age: Duration } = Duration::ZERO); });
 
 #[test]
-fn another_visitor_is_unchecked() {
-    assert_change!(micros => millis, ["unchecked state/age"]);
+fn another_visitor_alters_stored_values() {
+    assert_change!(micros => millis, ["alters state/age"]);
+    assert_change!(plain_age => millis, ["unchecked state/age", "alters state/age"]);
+    assert_change!(millis => plain_age, ["unchecked state/age", "alters state/age"]);
+    assert_change!(micros => aliased_millis, ["one-way state/age|span", "alters state/age|span"]);
+    assert_change!(micros => optional_micros, ["one-way state/age", "unchecked state/age"]);
+    assert_change!(micros => optional_millis, ["one-way state/age", "unchecked state/age", "alters state/age/some"]);
 }
 
 version!(noted_answer { sent!(Answer { #[serde(default)] note: String }); });

@@ -283,6 +283,53 @@ fn after_a_roll_back_the_events_stay_from_which_the_later_program_computes_a_fie
 }
 
 #[test]
+fn a_host_keeps_those_events_as_soon_as_the_later_program_starts_elsewhere() {
+    run_cluster(&NAMES, 1, async |world| {
+        seconds(3).await;
+        world.restart(Some(kinds::<Card>())).await;
+        world.rest().await;
+        let node = world.node("writer");
+        let ids = [0, 1, 2, 3].map(|shard| id_in("card", "ann", shard));
+        for id in &ids {
+            cards(&node).get(id).spend(0, 1).deadline(TIMEOUT).await.unwrap();
+        }
+        world.kill("a");
+        world.deploy(kinds::<CountedCard>());
+        world.start("a").await;
+        world.rest().await;
+        world.kill("a");
+        seconds(15).await;
+        for id in &ids {
+            cards(&node).get(id).spend(0, 150).deadline(TIMEOUT).await.unwrap();
+        }
+        world.restart(None).await;
+        for id in &ids {
+            let counted = node.entities_of::<CountedCard>().unwrap().get(id);
+            assert_eq!(counted.uses().deadline(TIMEOUT).await, Ok(151));
+        }
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn at_the_limit_of_unsaved_events_a_write_fails_and_the_computed_field_stays() {
+    with_one_host(kinds::<Card>(), async |world| {
+        let card = cards(&world.node("writer")).get("ann");
+        for next in [kinds::<CountedCard>(), kinds::<Card>()] {
+            card.spend(0, 1).deadline(TIMEOUT).await.unwrap();
+            world.restart(Some(next)).await;
+        }
+        for _ in 0..100 {
+            card.spend(0, 1_000).deadline(TIMEOUT).await.unwrap();
+        }
+        assert_eq!(card.spend(0, 1).deadline(TIMEOUT).await, Err(AskError::not_executed(Cause::Decode)));
+        world.restart(Some(kinds::<CountedCard>())).await;
+        let counted = world.node("writer").entities_of::<CountedCard>().unwrap().get("ann");
+        assert_eq!(counted.uses().deadline(TIMEOUT).await, Ok(100_002));
+    });
+}
+
+#[test]
 fn the_status_names_a_kind_whose_starting_state_cannot_be_stored() {
     with_one_host(kinds::<Card>().entity::<Unwritable>(), async |world| {
         let node = world.node("writer");

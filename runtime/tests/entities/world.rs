@@ -1,6 +1,6 @@
 //! Nodes that host ledgers, which come and go, and one that only writes to them.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::ops::{Deref, Range};
@@ -13,6 +13,7 @@ use synod::actor::Interface;
 use synod::node::{RaftConfig, RestoreOptions};
 use synod::prelude::*;
 use synod::protocols::shard::shard_of;
+use synod::services::entities::WaivedChanges;
 use synod::services::entities::{Entities, EntityOptions, Kinds};
 use synod::services::members::Cluster;
 use synod::sim::simulate;
@@ -44,6 +45,8 @@ pub(crate) struct World {
     /// What a host has besides ledgers and purses when it starts.
     kinds: Rc<RefCell<Kinds>>,
     on_start: Rc<RefCell<Option<StartHook>>>,
+    /// Most tests replace a program by an unrelated one, so hosts waive the changes that a program has to accept.
+    waived: Rc<Cell<Option<WaivedChanges>>>,
     raft: RaftConfig,
     /// Whether the hosts pause their writes for a backup.
     can_pause: bool,
@@ -171,6 +174,7 @@ impl World {
             shards: SHARDS,
             kinds,
             on_start: Rc::default(),
+            waived: Rc::new(Cell::new(Some(WaivedChanges::All))),
             raft,
             can_pause,
             nodes,
@@ -205,6 +209,11 @@ impl World {
     /// Hosts have these kinds from their next start on.
     pub(crate) fn deploy(&self, kinds: Kinds) {
         self.kinds.replace(kinds);
+    }
+
+    /// From their next start on, hosts waive only these changes.
+    pub(crate) fn waive(&self, waived: Option<WaivedChanges>) {
+        self.waived.set(waived);
     }
 
     /// Each node gets this call from its next start on.
@@ -284,6 +293,9 @@ impl World {
             let kinds =
                 self.kinds.borrow().clone().with::<Ledger, Ledgers>("ledger").with::<Purse, Purses>("purse");
             let kinds = budgeted(kinds, self.simulation.seed());
+            if let Some(waived) = self.waived.get() {
+                node.waive_changes(waived);
+            }
             node.host_entities(self.hosts, kinds.open_to_clients("ledger"), options)
                 .await
                 .expect("entities are hosted");

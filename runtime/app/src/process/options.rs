@@ -18,6 +18,9 @@ pub struct NodeOptions {
     /// Also stop when standard input closes. For programs that start nodes and may be killed.
     #[arg(long)]
     exit_with_stdin: bool,
+    /// Start with a changed `apply`. A cluster for development sets it.
+    #[arg(long, hide = true)]
+    pub(crate) in_development: bool,
 }
 
 impl NodeOptions {

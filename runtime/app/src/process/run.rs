@@ -1,6 +1,7 @@
 //! One node in the foreground, from its file to its end.
 
 use std::path::PathBuf;
+use synod::services::entities::WaivedChanges;
 
 use futures_util::FutureExt;
 
@@ -27,7 +28,8 @@ pub fn sections() -> Vec<&'static str> {
 ///
 /// # Errors
 /// One sentence on what is wrong with the configuration, an address, the directory, or how the node ended.
-pub fn run_node(app: App, config: PathBuf, options: NodeOptions) -> Result<(), Failure> {
+pub fn run_node(mut app: App, config: PathBuf, options: NodeOptions) -> Result<(), Failure> {
+    app.program.waived = options.in_development.then_some(WaivedChanges::OfApply);
     let (name, input, file) = (app.name, options.input(), NodeFile { path: config, set: options.set });
     let mut warnings = Vec::new();
     let log = logging::start(name, TraceExport::start(&app, &file, &mut warnings))?;

@@ -163,8 +163,8 @@ fn replies_queries_and_answers_go_by_position_and_the_state_by_name() {
         (change::<State<Pair>, State<Inserted>>(), "safe /state/fee"),
         (change::<State<Pair>, State<Required>>(), "misreads /state/fee"),
         (change::<State<Pair>, State<Retyped>>(), "misreads /state/from"),
-        (change::<State<Longer>, State<Unwritten>>(), "refuses /state/fee"),
-        (change::<State<Longer>, State<OtherDefault>>(), "unchecked /state/fee"),
+        (change::<State<Longer>, State<Unwritten>>(), "alters /state/fee"),
+        (change::<State<Longer>, State<OtherDefault>>(), "alters /state/fee"),
         (change::<State<Pair>, State<Unwritten>>(), "unchecked /state/fee"),
         (change::<State<Pair>, ByHand<Pair, Pair>>(), "unchecked "),
     ] {

@@ -143,7 +143,9 @@ impl fmt::Display for Role {
 
 /// Removes the statuses that name kinds, documents, stores or callees, for a client that may not read all of them.
 pub fn redact_statuses(services: &mut BTreeMap<String, serde_json::Value>) {
-    for service in ["bft", "calls", "config", "jobs", "projections", "schemas", "set_aside", "stores"] {
+    for service in
+        ["bft", "calls", "config", "jobs", "projections", "schemas", "set_aside", "stores", "waived_changes"]
+    {
         services.remove(service);
     }
 }

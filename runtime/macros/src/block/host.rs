@@ -4,6 +4,7 @@ use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote};
 use syn::{Error, FnArg, Ident, ImplItemFn, Path, parse_quote};
 
+use crate::block::apply_code::hashes_of;
 use crate::block::collections::declared_collections;
 use crate::block::index::IndexMethod;
 use crate::block::method::{Method, Parameter, message_name};
@@ -68,8 +69,17 @@ impl Host<'_> {
             let [FnArg::Receiver(_), FnArg::Typed(event)] = inputs[..] else {
                 return Err(Error::new_spanned(&apply.sig, "write `fn apply(&mut self, event: YourEvent)`"));
             };
+            let arms =
+                hashes_of(&event.pat, &apply.block).into_iter().map(|(arm, hash)| quote!((#arm, #hash)));
             let (event, constants) = (&event.ty, &self.constants);
-            Ok(quote!(impl #entities::Entity for #ty { type Event = #event; #(#constants)* #apply }))
+            Ok(quote! {
+                impl #entities::Entity for #ty {
+                    type Event = #event;
+                    const APPLY_HASHES: &'static [(&'static str, u32)] = &[#(#arms),*];
+                    #(#constants)*
+                    #apply
+                }
+            })
         });
         let state = state.collect::<syn::Result<TokenStream>>()?;
         let workflows = self.methods.iter().filter(|method| method.is_workflow).map(|method| {

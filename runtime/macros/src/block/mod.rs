@@ -3,6 +3,7 @@
 //! `caller` writes the items that callers need, and `host` the handlers. A trait gets the first, its implementation the second, and an
 //! inherent `impl` both.
 
+mod apply_code;
 mod caller;
 mod collections;
 mod expansion;

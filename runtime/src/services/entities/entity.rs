@@ -66,6 +66,10 @@ pub trait Entity: Default + Serialize + DeserializeOwned + Send + 'static {
     /// The version of the state and its events. Declare a new one for a change that earlier versions would misread.
     const STATE_VERSION: StateVersion<Self> = StateVersion::FIRST;
 
+    /// A hash of the code of `apply` outside its arms, and then the name and hash of each arm. `#[entity]` writes them.
+    #[doc(hidden)]
+    const APPLY_HASHES: &'static [(&'static str, u32)] = &[];
+
     /// Changes the state. Runs when the event happens and again whenever the entity wakes up, so it may depend on nothing but the state and the
     /// event.
     fn apply(&mut self, event: Self::Event);

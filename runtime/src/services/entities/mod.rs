@@ -228,10 +228,13 @@ pub use routing::handle::Entities;
 pub use routing::pools::Pools;
 pub use state_version::StateVersion;
 #[doc(hidden)]
+pub use stored_schema::accepted_changes::WaivedChanges;
+#[doc(hidden)]
 pub use stored_schema::declared::CollectionDefinition;
 #[doc(hidden)]
 pub use stored_schema::difference::SchemaDifference;
 pub(crate) use stored_schema::{
+    accepted_changes::AcceptedChanges,
     comparison::compare_schemas,
     difference::DifferenceClass,
     kind_facts::KindFacts,

@@ -184,7 +184,11 @@ impl Node {
                 if claim.run(node).await {
                     // So that the first sends of its shards find their pools, and no shard runs work that is set aside.
                     join(directory.refresh(), replicas.host.quarantine.refresh()).await;
-                    control(&replicas, cluster).await;
+                    tokio::select! {
+                        biased;
+                        () = control(&replicas, cluster) => {}
+                        () = Box::pin(claim.follow_later_programs()) => {}
+                    }
                 } else {
                     follow(node.system(), placements).await;
                 }

@@ -54,6 +54,7 @@ pub(super) fn versions_of<E: Entity>() -> Vec<VersionTypes> {
         default: || encode_named(&E::default(), None),
         event: ExaminedType::of::<E::Event>(),
         removed: E::REMOVED,
+        apply_hashes: E::APPLY_HASHES,
         finder: StructFinder::of::<E>(),
         rewriter: Rewriter::of::<E>(),
         json: StoredJson::of::<E>(),

@@ -70,6 +70,7 @@ pub(crate) struct VersionTypes {
     pub(crate) default: DefaultFn,
     pub(crate) event: ExaminedType,
     pub(crate) removed: &'static [&'static str],
+    pub(crate) apply_hashes: &'static [(&'static str, u32)],
     pub(crate) finder: StructFinder,
     pub(crate) rewriter: Rewriter,
     pub(crate) json: StoredJson,

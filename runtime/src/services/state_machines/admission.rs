@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use synod_protocols::raft::Restoration;
 
-use crate::services::entities::SchemaRows;
+use crate::services::entities::{AcceptedChanges, SchemaRows};
 use crate::services::kv::{Consistency, Kv, KvCause, KvError, Read};
 use crate::services::row_requests::ConditionalWrite;
 use crate::services::state_machines::initial_state::{INITIAL_STATE_KEYS, InitialState};
@@ -20,6 +20,7 @@ const ORDER_TRIALS: usize = 32;
 pub(super) struct MachineAdmission {
     name: String,
     trees: [SchemaNode; 2],
+    accepted: AcceptedChanges,
     rewriter: Option<Rewriter>,
     /// The program's own, until the stored one takes its place.
     pub(super) initial: Box<dyn InitialState>,
@@ -40,10 +41,15 @@ impl From<KvError> for AdmissionObstacle {
 }
 
 impl MachineAdmission {
-    pub(super) fn new(types: &MachineTypes, initial: Box<dyn InitialState>) -> Self {
+    pub(super) fn new(
+        types: &MachineTypes,
+        initial: Box<dyn InitialState>,
+        accepted: AcceptedChanges,
+    ) -> Self {
         Self {
             name: types.name.clone(),
             trees: types.trees(),
+            accepted,
             rewriter: types.state.map(|(_, rewriter)| rewriter),
             initial_row: initial.to_row(),
             initial,
@@ -53,8 +59,8 @@ impl MachineAdmission {
     /// Reads the schemas, and adds the program's own unless it would misread. Stores nothing.
     pub(super) async fn compare(&self, map: &Kv) -> Result<SchemaRows, AdmissionObstacle> {
         let mut rows = SchemaRows::read(map, schema_keys(&self.name)).await?;
-        match rows.admit(&self.trees) {
-            Ok(()) => Ok(rows),
+        match rows.admit(&self.trees, &self.accepted) {
+            Ok(_) => Ok(rows),
             Err(reason) => Err(AdmissionObstacle::Refused(format!(
                 "{reason}. If no such data exists, send `DELETE /admin/machines/schemas?name={}` and restart this node",
                 self.name

@@ -12,6 +12,7 @@ use tokio::time::sleep;
 
 use crate::address::{MachineId, node_id};
 use crate::node::{Node, Service};
+use crate::services::entities::AcceptedChanges;
 use crate::services::error::ServiceError;
 use crate::services::replicated::{Remote, VOTER_MACHINES, part_of_service};
 use crate::services::state_machine::StateMachine;
@@ -104,7 +105,7 @@ impl Node {
         let controller = Arc::new(MachineController::new(name, cluster.clone(), self.replicas(), admission));
         self.add_service(machine.clone());
         self.add_service(controller.clone());
-        cluster.spawn_task(controller.run(MachineAdmission::new(types, initial)));
+        cluster.spawn_task(controller.run(MachineAdmission::new(types, initial, AcceptedChanges::of(self))));
         let local = cluster.local.clone();
         cluster.spawn_task(async move {
             loop {

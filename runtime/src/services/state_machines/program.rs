@@ -6,9 +6,10 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::node::KV;
-use crate::services::entities::DifferenceClass::{Misreads, Refuses, Unchecked};
+use crate::services::entities::DifferenceClass::{Refuses, Unchecked};
 use crate::services::entities::{
-    ExportReport, PoolName, SchemaDifference, SchemaSection, compare_schemas, compare_with_file,
+    AcceptedChanges, ExportReport, PoolName, SchemaDifference, SchemaSection, compare_schemas,
+    compare_with_file,
 };
 use crate::services::replicated::{OpenReplay, VOTER_MACHINES, part_of_service};
 use crate::services::state_machine::StateMachine;
@@ -29,6 +30,7 @@ pub struct ProgramMachines {
     types: Vec<MachineTypes>,
     /// One for each initial state that no cluster stores.
     warnings: Vec<SchemaDifference>,
+    accepted: AcceptedChanges,
 }
 
 impl ProgramMachines {
@@ -41,6 +43,11 @@ impl ProgramMachines {
     pub fn add_with_initial<S: StateMachine + Sync>(&mut self, name: &str, initial: &S) {
         self.add::<S>(name);
         self.check_initial(initial);
+    }
+
+    /// Says that these changes are meant.
+    pub fn accept_changes(&mut self, entries: &[&str]) {
+        self.accepted.add(entries);
     }
 
     /// Whether the program has none.
@@ -60,7 +67,7 @@ impl ProgramMachines {
     /// # Errors
     /// The program would refuse or misread data of those schemas, or the file cannot be read or written.
     pub fn compare_with_file(&self, file: &Path) -> Result<(), String> {
-        compare_with_file(file, SchemaSection::Machines, &self.trees())
+        compare_with_file(file, SchemaSection::Machines, &self.trees(), &self.accepted)
     }
 
     /// The differences from the schemas and the states in a verified backup of a whole cluster. `None` if it has nothing to compare. Blocks.
@@ -97,8 +104,8 @@ impl ProgramMachines {
         let found = MachineBackup::read(&self.types, backup)?;
         for state in &found.states {
             // A type may read a value without an error, and still misread it.
-            for it in compare_schemas(&found.schemas, &state.machine.trees()) {
-                if it.class == Misreads && it.path.split('/').nth(1) == Some("state") {
+            for it in compare_schemas(&found.schemas, &state.machine.trees(), &self.accepted) {
+                if it.may_misread() && it.path.split('/').nth(1) == Some("state") {
                     report.fail(it.to_string());
                 }
             }
@@ -146,7 +153,7 @@ impl ProgramMachines {
     }
 
     fn compare(&self, stored: &[SchemaNode]) -> Vec<SchemaDifference> {
-        let mut found = compare_schemas(stored, &self.trees());
+        let mut found = compare_schemas(stored, &self.trees(), &self.accepted);
         // Another program of the cluster may declare a machine that this one lacks, and so may a start hook.
         for lacking in stored.iter().filter(|old| self.types.iter().all(|own| own.path() != old.name)) {
             found.iter_mut().filter(|it| it.path == lacking.name).for_each(|it| it.class = Unchecked);

@@ -14,7 +14,7 @@ use super::field_facts::{
 use super::part_probe::{TraceFn, probe_type};
 use super::present_time::has_present_time;
 use super::sample_value::{SampleFill, field_of, sample, with_field, with_part};
-use super::schema_node::{FieldPresence, SchemaNode};
+use super::schema_node::{FieldPresence, SchemaNode, UNCHECKED};
 use crate::address::stable_hash;
 use crate::wire::encoding::codec::decode;
 use crate::wire::encoding::map_order::unordered_hash;
@@ -60,6 +60,16 @@ impl FieldFacts {
         }
         for part in &node.parts {
             self.add_visitors(&format!("{path}/{}", part.name), part);
+        }
+    }
+
+    /// Names serde as the visitor of each other part, so that a change from or to a hand-written one shows. These facts are not stored.
+    pub(crate) fn add_visitors_of_serde(&mut self, path: &str, node: &SchemaNode) {
+        if !node.is_custom() && !matches!(node.base(), "option" | UNCHECKED) {
+            self.note(path, VISITOR, "serde");
+        }
+        for part in &node.parts {
+            self.add_visitors_of_serde(&format!("{path}/{}", part.name), part);
         }
     }
 

@@ -15,7 +15,7 @@ pub(crate) const START: &str = "start";
 /// A hash of the value that serde gives when a field is missing. The depth of that field follows: it may be one around this one.
 pub(super) const MISSING: &str = "default@";
 /// Stands for the hash of a value that is not always the same.
-pub(super) const VARIES: &str = "varies";
+pub(crate) const VARIES: &str = "varies";
 /// Stands for the hash of a value that the type does not write.
 pub(crate) const LEFT_OUT: &str = "left-out";
 
@@ -75,6 +75,23 @@ impl FieldFacts {
             }
         }
         changed
+    }
+
+    /// Takes from an earlier program each fact that `wanted` has and this lacks. Its field may have got an alias or an `Option` since.
+    pub(crate) fn adopt(&mut self, earlier: &Self, wanted: &Self) {
+        for (path, facts) in wanted.0.iter() {
+            for fact in facts.keys() {
+                if self.word(path, fact).is_some() {
+                    continue;
+                }
+                let mut alike = earlier.0.keys().filter(|it| is_same_field(it, path));
+                if let Some(word) =
+                    earlier.word(path, fact).or_else(|| alike.find_map(|it| earlier.word(it, fact)))
+                {
+                    self.note(path, fact, word);
+                }
+            }
+        }
     }
 
     pub(crate) fn word(&self, path: &str, fact: &str) -> Option<&str> {
@@ -137,6 +154,17 @@ impl FieldWriting {
             Self::UnlessFilled => "unless-filled",
             Self::UnlessDefault => "unless-default",
             Self::Never => "never",
+        }
+    }
+}
+
+fn is_same_field(one: &str, other: &str) -> bool {
+    let [mut one, mut other] = [one, other].map(|path| path.split('/').filter(|it| *it != "some"));
+    loop {
+        match (one.next(), other.next()) {
+            (Some(names), Some(others))
+                if names.split('|').any(|it| others.split('|').any(|other| other == it)) => {}
+            (names, others) => return names.is_none() && others.is_none(),
         }
     }
 }

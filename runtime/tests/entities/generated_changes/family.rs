@@ -15,11 +15,12 @@ pub(super) struct Program {
 }
 
 /// Each with the worst class of its deploy after [`first`], and that of the roll-back.
-pub(super) const CHANGED: [(Program, &str, Option<&str>); 13] = [
+pub(super) const CHANGED: [(Program, &str, Option<&str>); 16] = [
     (state_and_event_field::PROGRAM, "safe", Some("safe")),
     (event_variant::PROGRAM, "one-way", Some("refuses")),
     (second_collection::PROGRAM, "one-way", Some("refuses")),
     (swapped_key::PROGRAM, "misreads", None),
+    (other_arm::PROGRAM, "alters", None),
     (row_and_message_field::PROGRAM, "safe", Some("safe")),
     (renamed_message::PROGRAM, "one-way", Some("one-way")),
     (renamed_field::PROGRAM, "misreads", None),
@@ -29,6 +30,8 @@ pub(super) const CHANGED: [(Program, &str, Option<&str>); 13] = [
     (other_unique::PROGRAM, "safe", Some("safe")),
     (renamed_kind::PROGRAM, "safe", Some("safe")),
     (converted_key::PROGRAM, "one-way", Some("refuses")),
+    (new_arm::PROGRAM, "one-way", Some("refuses")),
+    (reformatted_apply::PROGRAM, "safe", Some("safe")),
 ];
 
 const SEATS: Collection<Seat, Sales> = Collection::new("seats");
@@ -38,6 +41,10 @@ enum Event<P> {
     Paid(P),
     Named(String),
     Rung(u32),
+}
+
+fn paid<P>(payment: P) -> Event<P> {
+    Event::Paid(payment)
 }
 
 #[derive(Serialize, Deserialize)]
@@ -122,7 +129,19 @@ macro_rules! hall {
     (index_factor: $factor:tt) => { hall!(["hall"], [SEATS], "hall.Ring", $factor, clone, {}); };
     (unique: $unique:tt) => { hall!(["hall"], [SEATS], "hall.Ring", 2, $unique, {}); };
     (constants: $constants:tt) => { hall!(["hall"], [SEATS], "hall.Ring", 2, clone, $constants); };
-    ([$($kind:tt)+], [$($seats:ident),+], $id:tt, $factor:tt, $unique:ident, { $($constants:tt)* }) => {
+    (apply: $apply:tt) => { hall!(["hall"], [SEATS], "hall.Ring", 2, clone, {}, $apply); };
+    ($kind:tt, $seats:tt, $id:tt, $factor:tt, $unique:ident, $constants:tt) => {
+        hall!($kind, $seats, $id, $factor, $unique, $constants, {
+            fn apply(&mut self, event: Event<Payment>) {
+                match event {
+                    Event::Paid(payment) => self.till.raise(payment.amounts()),
+                    Event::Named(nick) => self.nick = nick,
+                    Event::Rung(rings) => self.rings += rings,
+                }
+            }
+        });
+    };
+    ([$($kind:tt)+], [$($seats:ident),+], $id:tt, $factor:tt, $unique:ident, { $($constants:tt)* }, { $($apply:tt)* }) => {
         pub(in crate::entities::generated_changes) const PROGRAM: Program =
             Program { name: module_path!(), kinds: || Kinds::default().entity::<Hall>(), index_factor: $factor };
 
@@ -137,20 +156,14 @@ macro_rules! hall {
         impl Hall {
             $($constants)*
 
-            fn apply(&mut self, event: Event<Payment>) {
-                match event {
-                    Event::Paid(payment) => self.till.raise(payment.amounts()),
-                    Event::Named(nick) => self.nick = nick,
-                    Event::Rung(rings) => self.rings += rings,
-                }
-            }
+            $($apply)*
 
             pub(crate) fn act(hall: &mut Live<Self>, step: Step) -> View {
                 match step {
                     Step::Look => {}
                     Step::Pay(cents) => {
                         for _ in 0..INSTALMENTS {
-                            hall.persist(Event::Paid(Payment::new(cents)));
+                            hall.persist(paid(Payment::new(cents)));
                         }
                     }
                     Step::Sell(seat) => Self::sell(hall, Seat { row: seat / 10, number: seat % 10 }),
@@ -377,4 +390,70 @@ pub(super) mod converted_key {
     }
 
     hall!();
+}
+
+/// Its events count half cents. So it is right alone, and wrong for the events of any other program.
+mod other_arm {
+    use super::*;
+
+    fn paid(payment: Payment) -> Event<Payment> {
+        Event::Paid(Payment::new(2 * payment.amounts().0))
+    }
+
+    hall!(apply: {
+        fn apply(&mut self, event: Event<Payment>) {
+            match event {
+                Event::Paid(payment) => self.till.raise((payment.amounts().0 / 2, 0)),
+                Event::Named(nick) => self.nick = nick,
+                Event::Rung(rings) => self.rings += rings,
+            }
+        }
+    });
+}
+
+/// The same change by a new event.
+mod new_arm {
+    use super::*;
+
+    #[derive(Serialize, Deserialize)]
+    pub(super) enum Event<P> {
+        Paid(P),
+        PaidHalves(P),
+        Named(String),
+        Rung(u32),
+    }
+
+    fn paid(payment: Payment) -> Event<Payment> {
+        Event::PaidHalves(Payment::new(2 * payment.amounts().0))
+    }
+
+    hall!(apply: {
+        fn apply(&mut self, event: Event<Payment>) {
+            match event {
+                Event::Paid(payment) => self.till.raise(payment.amounts()),
+                Event::PaidHalves(payment) => self.till.raise((payment.amounts().0 / 2, 0)),
+                Event::Named(nick) => self.nick = nick,
+                Event::Rung(rings) => self.rings += rings,
+            }
+        }
+    });
+}
+
+mod reformatted_apply {
+    use super::*;
+
+    hall!(apply: {
+        fn apply(&mut self, happened: Event<Payment>) {
+            match happened {
+                Event::Rung(rings) => {
+                    self.rings += rings;
+                }
+                // The nick is unique.
+                Event::Named(nick) => self.nick = nick,
+                Event::Paid(payment) => {
+                    self.till.raise(payment.amounts());
+                }
+            }
+        }
+    });
 }

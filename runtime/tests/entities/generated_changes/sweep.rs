@@ -1,4 +1,6 @@
 //! Draws a pair of programs for each seed, and plays the operator: check, deploy, roll back, and deploy again.
+//!
+//! If every host starts, each value has to read as it was written. The clients judge that, and know no rule of `check`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +18,9 @@ use crate::entities::workflows::job::seconds;
 use crate::entities::world::{NAMES, World, run_cluster};
 
 /// The mildest first.
-const CLASSES: [&str; 5] = ["safe", "unchecked", "one-way", "refuses", "misreads"];
+const CLASSES: [&str; 6] = ["safe", "unchecked", "one-way", "refuses", "alters", "misreads"];
+/// With these, no host starts.
+const STOPPING: [&str; 2] = ["alters", "misreads"];
 /// These differences announce no refusal, so the sweep demands of them all that it demands of safe ones.
 const WARNINGS: [&str; 2] = ["the earlier program ignores its value", "cannot save a state that has it"];
 /// Minimum number of requests between two rollouts.
@@ -29,7 +33,7 @@ const CYCLE: usize = 2 * CHANGED.len();
 #[ignore = "slow"]
 fn each_answer_is_right_or_a_refusal_that_check_has_announced() {
     let (changed, mut seeds, mut totals) = (CHANGED, 0, BTreeMap::<&str, u32>::new());
-    for_each_seed(0..4, |seed| {
+    for_each_seed(0..5, |seed| {
         let (at, count) = ((seed % CYCLE as u64) as usize, changed.len());
         let (new, deploy, roll_back) = &changed[at % count];
         let progress = Progress::default();
@@ -66,6 +70,7 @@ fn run_pair(seed: u64, old: &Program, new: &Program, progress: &Progress) -> Cla
         seconds(3).await;
         world.restart(Some((old.kinds)())).await;
         world.rest().await;
+        world.waive(None);
         let mut clients = [0, 1, 2].map(|number| Client::new(number, world.node("writer"), progress));
         let mut operator = Operator { world, progress, rng: Prng::fork(seed, 81) };
         operator.begin(settled(old, "safe"));
@@ -101,14 +106,14 @@ impl Operator<'_> {
     async fn change(&mut self, old: &Program, new: &Program) -> Classes {
         self.await_requests().await;
         let (deploy, mut roll_back) = (self.check(new).await, None);
-        if deploy == "misreads" {
-            self.stop_at_first_node(old, new).await;
+        if STOPPING.contains(&deploy) {
+            self.stop_at_first_node(old, new, deploy).await;
         } else {
             self.roll_out(old, new, deploy).await;
             self.serve(new, deploy).await;
             let class = self.check(old).await;
             assert!(
-                class != "misreads" && (deploy != "safe" || class == "safe"),
+                !STOPPING.contains(&class) && (deploy != "safe" || class == "safe"),
                 "{deploy}, and back {class}"
             );
             roll_back = Some(class);
@@ -142,11 +147,12 @@ impl Operator<'_> {
     }
 
     /// The other hosts go on without a refusal.
-    async fn stop_at_first_node(&mut self, old: &Program, new: &Program) {
+    async fn stop_at_first_node(&mut self, old: &Program, new: &Program, class: &str) {
         let host = NAMES[self.rng.below(3) as usize];
         self.crash(host, new).await;
         seconds(10).await;
-        assert!(has_problem(&self.world, host, "would misread stored data").await);
+        let reason = if class == "alters" { "may alter stored data" } else { "would misread stored data" };
+        assert!(has_problem(&self.world, host, reason).await);
         assert!(self.world.node(host).readiness().await.is_err());
         self.crash(host, old).await;
         self.await_ready(host).await;

@@ -30,7 +30,6 @@ use crate::services::entities::persistence::side_records::{EXPIRE, SideRecord, e
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::state_version::untagged;
 use crate::services::entities::stored_schema::declared::DeclaredKind;
-use crate::services::entities::stored_schema::difference::DifferenceClass;
 use crate::wire::json::untyped::json_of;
 use crate::wire::{ProgramValue, StoredJson, decode};
 
@@ -300,7 +299,7 @@ impl JsonExport<'_> {
     fn compare_schemas(&mut self, text: &[u8]) {
         let differences = str::from_utf8(text).ok().and_then(|text| self.kinds.schema_differences(text));
         for difference in differences.unwrap_or_default() {
-            if difference.class == DifferenceClass::Misreads && self.has_kind(kind_of(&difference.path)) {
+            if difference.may_misread() && self.has_kind(kind_of(&difference.path)) {
                 self.report.fail(difference.to_string());
             }
         }

@@ -25,6 +25,7 @@ use crate::services::entities::placement_key::changed_placement;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::directory::{self, KindDirectory, stored_placement};
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::stored_schema::accepted_changes::AcceptedChanges;
 use crate::services::entities::stored_schema::checked_kinds::CheckedKinds;
 use crate::services::entities::stored_schema::difference::SchemaDifference;
 use crate::services::entities::stored_schema::later_fields::LaterFields;
@@ -33,9 +34,12 @@ use crate::services::kv::{Consistency, KvCause, KvError, Versioned};
 use crate::services::members::Cluster;
 use crate::services::replicated::DEADLINE;
 use crate::services::row_requests::write_together;
+use crate::services::rows::Changes;
 use crate::wire::SchemaNode;
 
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_millis(500));
+/// The pauses of a host that has no copy of the first map, and so is not told of a new schema.
+const SCHEMA_POLLS: Backoff = Backoff::between(Duration::from_secs(5), Duration::from_secs(10));
 /// Follows a refusal, which compares types and reads no data.
 const WITHOUT_DATA: &str =
     ". If no such data exists, send `DELETE /admin/entities/schemas?kind=KIND` and restart this node";
@@ -49,6 +53,7 @@ pub(crate) struct KindClaim {
     schema: Vec<SchemaNode>,
     /// One for each kind that is refused if an earlier release has stored it.
     lax_differences: Vec<SchemaDifference>,
+    accepted: AcceptedChanges,
     local: LocalPool,
     pub(crate) later_fields: Arc<LaterFields>,
     /// How each kind's schema stands to its earlier ones. A node's first claim has those of all its pools.
@@ -105,6 +110,7 @@ impl KindClaim {
     ) -> Option<Arc<Self>> {
         let (cluster, placements) = (placements.cluster.clone()?, placements.clone());
         let (aliases, lax_differences) = (kinds.aliases().to_vec(), kinds.lax_differences());
+        let accepted = kinds.accepted.clone();
         let (schema, kinds) = (kinds.schema(), kinds.names().map(str::to_owned).collect());
         Some(Arc::new(Self {
             cluster,
@@ -113,6 +119,7 @@ impl KindClaim {
             aliases,
             schema,
             lax_differences,
+            accepted,
             local,
             later_fields: Arc::default(),
             status: Mutex::default(),
@@ -124,10 +131,12 @@ impl KindClaim {
     /// Tries until the kinds belong to the pool, or are refused. Says whether the node may open shards.
     pub(crate) async fn run(&self, node: &Node) -> bool {
         let first = node.service::<Self>();
-        let (mut pauses, node) = (node.system().pauses(BACKOFF), node.name());
+        let accepted = AcceptedChanges::of(node).with(&self.accepted);
+        let (mut pauses, name) = (node.system().pauses(BACKOFF), node.name());
         loop {
-            match self.attempt(first.as_deref().unwrap_or(self)).await {
-                Ok(()) => {
+            match self.attempt(first.as_deref().unwrap_or(self), &accepted).await {
+                Ok(waived) => {
+                    node.report_waived(&waived);
                     self.cluster.learn_level().await;
                     *self.problem.lock() = None;
                     *self.data_check.lock() = DataCheck::Passed;
@@ -139,17 +148,35 @@ impl KindClaim {
                     *self.data_check.lock() = DataCheck::Passed;
                     let text = format!("the pool {} starts on this node when {event}", self.placements.pool);
                     if self.problem.lock().replace(text.clone()).as_ref() != Some(&text) {
-                        tracing::info!(%node, "{text}");
+                        tracing::info!(node = %name, "{text}");
                     }
                 }
                 Err(ClaimObstacle::Refused(error)) => {
-                    tracing::error!(%node, %error, "this node takes no shards");
+                    tracing::error!(node = %name, %error, "this node takes no shards");
                     *self.data_check.lock() = DataCheck::Refused(error.clone());
                     *self.problem.lock() = Some(error);
                     return false;
                 }
             }
             sleep(pauses.take()).await;
+        }
+    }
+
+    /// Learns the fields of each program that starts while this host runs, as in a deploy. It never returns.
+    pub(crate) async fn follow_later_programs(&self) {
+        let (system, map) = (self.cluster.system(), self.cluster.map());
+        let keys = SchemaRows::keys(&self.placements.pool);
+        let mut changes = Changes::of(system, map, &keys[0]).polling(system.pauses(SCHEMA_POLLS));
+        let mut pauses = system.pauses(BACKOFF);
+        loop {
+            match SchemaRows::read(map, keys.clone()).await {
+                Ok(rows) => {
+                    self.later_fields.learn(&rows.trees(), &self.schema);
+                    pauses.reset();
+                    changes.next().await;
+                }
+                Err(_) => sleep(pauses.take()).await,
+            }
         }
     }
 
@@ -216,13 +243,17 @@ impl KindClaim {
         refuse_lax(refused).map_err(|text| ClaimObstacle::Refused(pool.label(&text)))
     }
 
-    /// Reports through `first`, because a node shows only the first status of a name.
-    async fn attempt(&self, first: &Self) -> Result<(), ClaimObstacle> {
+    /// Reports through `first`, because a node shows only the first status of a name. Gives the changes that the node waives.
+    async fn attempt(
+        &self,
+        first: &Self,
+        accepted: &AcceptedChanges,
+    ) -> Result<Vec<SchemaDifference>, ClaimObstacle> {
         let (map, pool) = (self.cluster.map(), &self.placements.pool);
         let ClaimRows { directory, mut schemas, mut checked } = Box::pin(self.check()).await?;
         let before = schemas.trees();
-        schemas
-            .admit(&self.schema)
+        let waived = schemas
+            .admit(&self.schema, accepted)
             .map_err(|text| ClaimObstacle::Refused(pool.label(&text) + WITHOUT_DATA))?;
         let after = schemas.trees();
         for kind in &self.kinds {
@@ -244,7 +275,7 @@ impl KindClaim {
             _ => return Err(ClaimObstacle::Retry),
         }
         self.later_fields.learn(&after, &self.schema);
-        Ok(())
+        Ok(waived)
     }
 
     fn add_status(&self, kinds: Option<Value>) {

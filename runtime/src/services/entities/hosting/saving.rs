@@ -20,6 +20,7 @@ const UNSAVED_MAX: (u32, usize) = (100_000, 16 << 20);
 const UNSAVED_WARNING: (u32, usize) = (UNSAVED_MAX.0 / 10, UNSAVED_MAX.1 / 10);
 /// The state is measured when it would be too large if each byte of an event added so many.
 const GROWTH: usize = 4;
+const LATER_FIELD: &str = "a save may lose a field of a later program: run that program, or list the field that `check` names in Entity::REMOVED";
 
 /// What is stored of an entity that is awake.
 pub(crate) struct Saving {
@@ -35,6 +36,8 @@ pub(crate) struct Saving {
     unmeasured: usize,
     /// A stored field or variant that this version does not know.
     unknown: Option<Box<str>>,
+    /// Whether a later program may compute a field from the unsaved events.
+    keeps_events: bool,
     /// Whether a state is saved.
     has_state: bool,
     /// In a kind with a history: the record until its first change, which may need it as a base.
@@ -68,13 +71,15 @@ impl Saving {
             size,
             unmeasured: 0,
             unknown: entity.unknown().map(Box::from),
+            keeps_events: false,
         }
     }
 
-    /// Keeps the events for as long as the limit allows, because a later program may compute a field from them that this one lacks.
+    /// Never replaces the events, because a later program may compute a field from them that this one lacks.
     pub(crate) const fn keep_events(&mut self) {
         if self.unsaved.0 > 0 && self.unknown.is_none() {
             self.due = UNSAVED_MAX;
+            self.keeps_events = true;
         }
     }
 
@@ -146,7 +151,7 @@ impl Saving {
         if !is_due && self.size + GROWTH * self.unmeasured <= EVENT_BYTES_MAX {
             return Ok(Save::NotDue);
         }
-        let state = (is_due && self.unknown.is_none()).then(|| entity.state());
+        let state = (is_due && self.unknown.is_none() && !self.keeps_events).then(|| entity.state());
         let size = if let Some(Ok(state)) = &state { state.len() } else { entity.size() };
         if size > EVENT_BYTES_MAX && size > self.size && !matches!(state, Some(Ok(_))) {
             let reason = format!("its state would have {size} bytes, and the maximum is {EVENT_BYTES_MAX}");
@@ -161,6 +166,7 @@ impl Saving {
                 return Ok(Save::State(state));
             }
             (_, Some(name)) => (Cause::Decode, unknown_reason(name)),
+            _ if self.keeps_events => (Cause::Decode, LATER_FIELD.to_owned()),
             _ if size > EVENT_BYTES_MAX => {
                 (Cause::TooLarge, format!("its state has {size} bytes: make it smaller"))
             }
@@ -186,14 +192,11 @@ impl Saving {
             return None;
         }
         let (events, mebibytes) = (UNSAVED_MAX.0, UNSAVED_MAX.1 >> 20);
-        if self.due == UNSAVED_MAX {
-            return Some(format!(
-                "it may lose a field of a later program at {events} events or {mebibytes} MiB: run that program, or list the field that \
-                 `check` names in Entity::REMOVED"
-            ));
-        }
-        let other = || "its state is too large or does not read back: see the log".to_owned();
-        let reason = self.unknown().map_or_else(other, unknown_reason);
+        let reason = match self.unknown() {
+            Some(name) => unknown_reason(name),
+            None if self.keeps_events => LATER_FIELD.to_owned(),
+            None => "its state is too large or does not read back: see the log".to_owned(),
+        };
         Some(format!("its writes fail from {events} events or {mebibytes} MiB on, because {reason}"))
     }
 
@@ -227,6 +230,7 @@ impl Saving {
             size,
             unmeasured: 0,
             unknown: None,
+            keeps_events: false,
             has_state: false,
             woken_from: None,
         }

@@ -9,12 +9,21 @@ use crate::services::entities::stored_schema::kind_facts::KindFacts;
 use crate::wire::{SchemaNode, trace_value};
 
 impl Kinds {
+    /// Says that these changes of stored data are meant, as `App::accept_changes` does for a whole program. Calls add up.
+    ///
+    /// A host refuses a change that may alter stored data, and prints its entry. An entry names one change. Delete it after the deploy.
+    #[must_use]
+    pub fn accept_changes(mut self, entries: &[&str]) -> Self {
+        self.accepted.add(entries);
+        self
+    }
+
     /// The differences from the schemas and facts in a text, of which a kind's oldest comes first. `None` if the text is malformed.
     #[doc(hidden)]
     #[must_use]
     pub fn schema_differences(&self, stored: &str) -> Option<Vec<SchemaDifference>> {
         let stored = SchemaNode::parse(stored)?;
-        let mut differences = compare_schemas(&stored, &self.schema());
+        let mut differences = compare_schemas(&stored, &self.schema(), &self.accepted);
         differences.extend(self.lax_differences_from(&stored));
         Some(differences)
     }
@@ -23,8 +32,8 @@ impl Kinds {
     pub(crate) fn schema(&self) -> Vec<SchemaNode> {
         let (mut schemas, mut all_facts) = (Vec::new(), Vec::new());
         for (kind, messages) in &self.message_types {
-            let mut facts = KindFacts::default();
             let declared = DeclaredKind::find(&self.settings, kind).expect("each kind is declared");
+            let mut facts = KindFacts { code: declared.code(), ..KindFacts::default() };
             let mut schema = declared.schema(&mut facts.fields);
             // Any message counts, because a send, a reminder or a workflow may keep it.
             for call in messages.iter().chain(self.workflows(kind).definitions.values().map(|it| &it.types)) {

@@ -21,6 +21,7 @@ use crate::services::entities::name::{KIND_RULE, is_kind};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::rebuild::{rebuilt, versions_of};
 use crate::services::entities::settings::{EntitySettings, LiveSettings};
+use crate::services::entities::stored_schema::accepted_changes::AcceptedChanges;
 use crate::services::entities::stored_schema::declared::DeclaredKind;
 use crate::services::entities::turn_failure::Failed;
 use crate::services::entities::workflow_steps::options::WorkflowOptions;
@@ -107,6 +108,7 @@ pub struct Kinds {
     pub(super) checked: Vec<String>,
     /// The kinds whose `impl` block may give its `Live` to code that uses undeclared collections.
     pub(crate) passing_live: Vec<String>,
+    pub(crate) accepted: AcceptedChanges,
     keys_kept: Option<Duration>,
     /// Names that are none, or are given twice.
     pub(crate) mistake: Option<String>,

@@ -20,6 +20,11 @@ pub(super) enum Change {
     LackingKind {
         name: String,
     },
+    /// The program lacks it, and has these new kinds.
+    ReplacedKind {
+        name: String,
+        new: String,
+    },
     LackingJobs,
     NewMachine,
     LackingMachine,
@@ -84,6 +89,8 @@ pub(super) enum Change {
     NewField(NewField),
     LackingField(LackingField),
     Fact(FactChange),
+    /// Other code of `apply` takes the same events.
+    OtherCode,
 }
 
 /// How a type reads the values that another type has written.
@@ -143,6 +150,8 @@ pub(super) enum LackingField {
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum FactChange {
     NotWritten,
+    /// It is no longer written, and `REMOVED` lists it.
+    Dropped,
     WrittenOtherwise,
     OtherVisitor {
         old: String,
@@ -152,9 +161,30 @@ pub(super) enum FactChange {
     OtherDefault,
     /// One program does not write its default, so the two cannot be compared.
     HiddenDefault,
+    /// One default looks like a reading of the clock, as a constant date does on that day.
+    VaryingDefault,
 }
 
 impl Difference {
+    /// Whether a changed fact may give stored values another meaning.
+    pub(super) const fn may_alter(&self) -> bool {
+        let Change::Fact(fact) = &self.change else { return false };
+        match (self.place, fact) {
+            (Place::Answer | Place::Call, _) => false,
+            // A send, a reminder or a workflow may keep a message.
+            (_, FactChange::OtherVisitor { .. }) => true,
+            (Place::Message, _) => false,
+            (_, FactChange::NotWritten | FactChange::WrittenOtherwise | FactChange::OtherDefault) => true,
+            (
+                _,
+                FactChange::Dropped
+                | FactChange::OtherStart
+                | FactChange::HiddenDefault
+                | FactChange::VaryingDefault,
+            ) => false,
+        }
+    }
+
     /// `None` for a change that does not matter in its place.
     pub(super) fn class(&self) -> Option<DifferenceClass> {
         let class = self.change.class();
@@ -170,7 +200,7 @@ impl Difference {
 }
 
 impl Change {
-    /// Its class if it is in stored data.
+    /// Its class if it is in stored data. One that may alter that data has this class only in a roll-back.
     pub(super) const fn class(&self) -> DifferenceClass {
         match self {
             Self::NewIndex | Self::RemovedIndex | Self::ChangedIndex | Self::ChangedUnique => Safe,
@@ -179,6 +209,7 @@ impl Change {
             | Self::DeclaredCollection
             | Self::Untraceable
             | Self::WiderFloat
+            | Self::OtherCode
             | Self::LostDefault => Unchecked,
             Self::NewKind
             | Self::NewMachine
@@ -189,6 +220,7 @@ impl Change {
             | Self::RemovedCollection
             | Self::NewAlias => OneWay,
             Self::LackingKind { .. }
+            | Self::ReplacedKind { .. }
             | Self::LackingJobs
             | Self::LackingMachine
             | Self::LackingPart

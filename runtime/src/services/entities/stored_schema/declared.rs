@@ -187,6 +187,18 @@ impl DeclaredKind {
         kind
     }
 
+    /// The hashes of each version's `apply` that `#[entity]` has seen. The parts of one are its arms.
+    pub(crate) fn code(&self) -> Vec<SchemaNode> {
+        let node = |name: &str, hash: u32, arms| SchemaNode::new(name, &format!("{hash:08x}"), arms);
+        let mut code = Vec::new();
+        for (at, version) in self.versions.iter().enumerate() {
+            let Some(((_, outside), arms)) = version.apply_hashes.split_first() else { continue };
+            let arms = arms.iter().map(|(name, hash)| node(&SchemaNode::escaped(name), *hash, Vec::new()));
+            code.push(node(&versioned("apply", at), *outside, arms.collect()));
+        }
+        code
+    }
+
     /// The key of a collection, and then its rows. A part is unchecked if two constants of that name disagree on it.
     pub(crate) fn collection_parts(&self, name: &str) -> Vec<SchemaNode> {
         let mut parts = Vec::<SchemaNode>::new();
@@ -280,5 +292,10 @@ pub(crate) fn present_versions(settings: &EntitySettings) -> impl Iterator<Item 
 }
 
 fn trace_version(role: &str, earlier: usize, trace: TraceFn) -> SchemaNode {
-    trace_value(&if earlier == 0 { role.to_owned() } else { format!("{role} v{}", earlier + 1) }, trace)
+    trace_value(&versioned(role, earlier), trace)
+}
+
+/// The name of a part that has so many earlier versions.
+fn versioned(role: &str, earlier: usize) -> String {
+    if earlier == 0 { role.to_owned() } else { format!("{role} v{}", earlier + 1) }
 }

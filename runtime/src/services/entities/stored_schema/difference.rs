@@ -17,18 +17,22 @@ pub struct SchemaDifference {
 pub(crate) enum DifferenceClass {
     Safe,
     Unchecked,
+    /// It would be `Alters`, but the program says that it is meant.
+    Accepted,
     /// The earlier program refuses the entities that use it.
     OneWay,
     /// This program refuses the entities that use it.
     Refuses,
     /// An earlier release stored the kind, which could have relied on the lax rules. It stops a host.
     LaxRules,
+    /// It may give stored values another meaning. It stops a host until the program accepts it.
+    Alters,
     /// It stops a host, so it has to be certain.
     Misreads,
 }
 
 impl SchemaDifference {
-    /// Whether the program would refuse or misread stored data.
+    /// Whether the program would refuse, alter or misread stored data.
     #[must_use]
     pub fn is_breaking(&self) -> bool {
         self.class >= DifferenceClass::Refuses
@@ -38,6 +42,17 @@ impl SchemaDifference {
     #[must_use]
     pub fn needs_strict(&self) -> bool {
         self.class == DifferenceClass::LaxRules
+    }
+
+    /// Whether the program only has to accept it.
+    #[must_use]
+    pub fn needs_acceptance(&self) -> bool {
+        self.class == DifferenceClass::Alters
+    }
+
+    /// Whether the program may read a stored value without an error, and get another than was written.
+    pub(crate) const fn may_misread(&self) -> bool {
+        matches!(self.class, DifferenceClass::Alters | DifferenceClass::Misreads)
     }
 
     /// Its `class`, `path` and `text`.
@@ -58,6 +73,8 @@ impl DifferenceClass {
         match self {
             Self::Safe => "safe",
             Self::Unchecked => "unchecked",
+            Self::Accepted => "accepted",
+            Self::Alters => "alters",
             Self::OneWay => "one-way",
             Self::Refuses => "refuses",
             Self::LaxRules => "lax-rules",

@@ -1,12 +1,16 @@
-//! [`KindFacts`]: what a program knows of a kind beside its schema. One rule compares them: a fact that has changed is unchecked.
+//! [`KindFacts`]: what a program knows of a kind beside its schema.
 //!
 //! They are a tree of their own, because release 0.3.0 refuses unknown parts of a schema, and recognises a roll-back by an equal one.
 
 use crate::address::stable_hash;
-use crate::services::entities::stored_schema::change::{FactChange, NewField};
-use crate::wire::{DefaultConflict, FieldFacts, FieldWriting, LEFT_OUT, START, SchemaNode, VISITOR, WRITTEN};
+use crate::services::entities::stored_schema::change::{Change, Difference, FactChange, NewField};
+use crate::services::entities::stored_schema::role::{Place, Role};
+use crate::wire::{
+    DefaultConflict, FieldFacts, FieldWriting, LEFT_OUT, START, SchemaNode, VARIES, VISITOR, WRITTEN,
+};
 
 pub(super) const FORM: &str = "facts";
+const CODE: &str = "code";
 
 #[derive(Default)]
 pub(crate) struct KindFacts {
@@ -14,16 +18,24 @@ pub(crate) struct KindFacts {
     pub(crate) fields: FieldFacts,
     /// The type of each method's answer. Its name is its path.
     pub(crate) answers: Vec<SchemaNode>,
+    /// The hashes of `apply` for each version of the state. The parts of one are its arms.
+    pub(crate) code: Vec<SchemaNode>,
 }
 
 impl KindFacts {
-    /// Those that belong to a schema. They are empty if its program has recorded none.
+    /// The newest that belong to a schema. They are empty if its programs have recorded none.
     pub(super) fn find(trees: &[SchemaNode], schema: &SchemaNode) -> Self {
         let name = name_of_facts(schema);
-        let tree = trees.iter().rfind(|it| it.name == name);
-        let lines =
-            |part: &str| tree.and_then(|it| it.part(part)).map(|it| &it.parts[..]).unwrap_or_default();
-        Self { fields: FieldFacts::of_lines(lines("fields")), answers: lines("answers").to_vec() }
+        trees.iter().rfind(|it| it.name == name).map(Self::of_tree).unwrap_or_default()
+    }
+
+    pub(super) fn of_tree(tree: &SchemaNode) -> Self {
+        let lines = |part: &str| tree.part(part).map(|it| &it.parts[..]).unwrap_or_default();
+        Self {
+            fields: FieldFacts::of_lines(lines("fields")),
+            answers: lines("answers").to_vec(),
+            code: lines(CODE).to_vec(),
+        }
     }
 
     /// Adds the visitors of a schema that was just traced.
@@ -33,15 +45,16 @@ impl KindFacts {
         }
         let fields = SchemaNode::new("fields", FORM, self.fields.to_lines());
         let answers = SchemaNode::new("answers", "types", self.answers);
-        SchemaNode::new(&name_of_facts(schema), FORM, vec![fields, answers])
+        let mut parts = vec![fields, answers];
+        if !self.code.is_empty() {
+            parts.push(SchemaNode::new(CODE, "hashes", self.code));
+        }
+        SchemaNode::new(&name_of_facts(schema), FORM, parts)
     }
 
-    /// The path of each field with a changed fact, and that change.
-    pub(super) fn changes(
-        &self,
-        stored: &Self,
-        is_removed: &dyn Fn(&str) -> bool,
-    ) -> Vec<(&str, FactChange)> {
+    /// Each changed fact of a field, with its old and new word. `schema` is that of these facts.
+    pub(super) fn changes(&self, stored: &Self, schema: &SchemaNode) -> Vec<(Difference, String)> {
+        let is_removed = |name: &str| schema.part("removed").is_some_and(|it| it.part(name).is_some());
         let mut all = Vec::new();
         for (path, fact) in self.fields.changed_since(&stored.fields) {
             let name = path.rsplit('/').next().unwrap_or_default();
@@ -49,17 +62,26 @@ impl KindFacts {
             let change = match fact {
                 WRITTEN if !self.is_written_otherwise(stored, path) => continue,
                 WRITTEN if self.is_never_written(path) && !is_removed(name) => FactChange::NotWritten,
+                WRITTEN if self.is_never_written(path) => FactChange::Dropped,
                 WRITTEN => FactChange::WrittenOtherwise,
                 VISITOR => FactChange::OtherVisitor { old: old.to_owned(), new: new.to_owned() },
                 // The line about its writing covers the values that it writes.
                 _ if self.is_written_otherwise(stored, path) => continue,
                 _ if old == LEFT_OUT || new == LEFT_OUT => FactChange::HiddenDefault,
                 START => FactChange::OtherStart,
+                _ if old == VARIES || new == VARIES => FactChange::VaryingDefault,
                 _ => FactChange::OtherDefault,
             };
-            all.push((path, change));
+            let difference =
+                Difference { path: path.to_owned(), place: place_of(path), change: Change::Fact(change) };
+            all.push((difference, format!("{fact}={old}>{new} ")));
         }
         all
+    }
+
+    /// Whether no fact of a field has changed in a way that may alter stored values.
+    pub(super) fn keeps_fields_of(&self, stored: &Self, schema: &SchemaNode) -> bool {
+        self.changes(stored, schema).iter().all(|(it, _)| !it.may_alter())
     }
 
     /// How a new field with a default can read otherwise than it was written.
@@ -97,4 +119,18 @@ pub(crate) fn is_facts(tree: &SchemaNode) -> bool {
 /// It has a hash of the schema, because a kind has had several.
 pub(super) fn name_of_facts(schema: &SchemaNode) -> String {
     format!("{} {:016x}", schema.name, stable_hash(schema.to_string().as_bytes()))
+}
+
+/// A tree as release 0.4.0 wrote it.
+pub(crate) fn without_code(mut tree: SchemaNode) -> SchemaNode {
+    tree.parts.retain(|it| it.name != CODE);
+    tree
+}
+
+/// The facts of an answer are below those of its message.
+fn place_of(path: &str) -> Place {
+    match Role::of(path) {
+        Role::Message if path.split('/').nth(1) == Some("answer") => Place::Answer,
+        role => role.place(),
+    }
 }

@@ -1,17 +1,17 @@
-//! The kinds whose state has a field that only a later program knows, as after a roll-back.
+//! The kinds whose state has a field that only a later program knows, as during a deploy and after a roll-back.
 //!
 //! That program may have computed the field from events that this one knows, so no record shows it until that program saves the state.
 
-use std::sync::OnceLock;
+use parking_lot::RwLock;
 
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::stored_schema::comparison::has_later_field;
 use crate::services::entities::stored_schema::kind_facts::name_of_facts;
 use crate::wire::SchemaNode;
 
-/// One is among the settings of a pool. A host sets it at its start.
+/// One is among the settings of a pool. A host sets it at its start, and whenever the pool gets a new schema.
 #[derive(Default)]
-pub(crate) struct LaterFields(OnceLock<Vec<String>>);
+pub(crate) struct LaterFields(RwLock<Vec<String>>);
 
 impl LaterFields {
     /// `stored` has a pool's schemas, the oldest first, and their facts.
@@ -29,10 +29,10 @@ impl LaterFields {
                 kinds.push(own.name.clone());
             }
         }
-        self.0.get_or_init(|| kinds);
+        *self.0.write() = kinds;
     }
 
     pub(crate) fn are_in(settings: &EntitySettings, kind: &str) -> bool {
-        settings.peek::<Self>().and_then(|it| it.0.get()).is_some_and(|all| all.iter().any(|it| it == kind))
+        settings.peek::<Self>().is_some_and(|all| all.0.read().iter().any(|it| it == kind))
     }
 }

@@ -1,5 +1,7 @@
 //! The types that a program stores, and their differences from those of earlier programs. `schemas` has the JSON schemas of routes.
 
+pub(crate) mod accepted_changes;
+mod alterations;
 mod change;
 pub(crate) mod checked_kinds;
 pub(crate) mod collection_marks;

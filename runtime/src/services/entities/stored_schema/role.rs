@@ -18,6 +18,8 @@ pub(super) enum Role<'a> {
     State,
     /// With the end of its name, which the state of the same version has too.
     Event(&'a str),
+    /// The code of one version. Only facts have it.
+    Apply,
     Collection(&'a str),
     Key,
     Row,
@@ -65,6 +67,7 @@ impl<'a> Role<'a> {
         match word {
             "state" => Self::State,
             "event" => Self::Event(&part[word.len()..]),
+            "apply" => Self::Apply,
             "collection" => Self::Collection(name),
             "key" => Self::Key,
             "row" => Self::Row,
@@ -85,9 +88,13 @@ impl<'a> Role<'a> {
             Self::Message => Place::Message,
             Self::Command => Place::Command,
             Self::Call => Place::Call,
-            Self::State | Self::Event(_) | Self::Index | Self::Unique(_) | Self::Removed | Self::Unknown => {
-                Place::Entity
-            }
+            Self::State
+            | Self::Event(_)
+            | Self::Apply
+            | Self::Index
+            | Self::Unique(_)
+            | Self::Removed
+            | Self::Unknown => Place::Entity,
         }
     }
 }

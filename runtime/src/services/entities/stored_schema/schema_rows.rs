@@ -8,6 +8,8 @@ use serde_json::{Value, json};
 use synod_protocols::LogIndex;
 
 use crate::services::entities::pool::PoolName;
+use crate::services::entities::stored_schema::accepted_changes::AcceptedChanges;
+use crate::services::entities::stored_schema::alterations::is_same_version;
 use crate::services::entities::stored_schema::comparison::{compare_schemas, compare_two};
 use crate::services::entities::stored_schema::difference::{DifferenceClass, SchemaDifference};
 use crate::services::entities::stored_schema::kind_facts::{is_facts, name_of_facts};
@@ -22,12 +24,12 @@ const FACT_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of differences that a refusal or a status names.
 const NAMED_MAX: usize = 4;
 const WITHOUT_FACTS: &str =
-    "some facts are too large to store, so only `assert_schema` compares their defaults and answers";
+    "some facts are too large to store, so only `assert_schema` compares their defaults, answers and `apply`";
 
 pub(crate) struct SchemaRows {
     /// Those of all kinds.
     schemas: SchemaRow,
-    /// For each schema, those of the program that has last started with it.
+    /// For each schema, those of each program that has started with it, and that reads stored values differently.
     facts: SchemaRow,
 }
 
@@ -77,22 +79,26 @@ impl SchemaRows {
         write_together(map, writes).await
     }
 
-    /// Adds the schemas and facts of a program, unless it would misread.
-    pub(crate) fn admit(&mut self, program: &[SchemaNode]) -> Result<(), String> {
-        // No fact stops a host.
-        let differences = compare_schemas(&self.schemas.trees, program);
-        let misread = differences.iter().filter(|it| it.class == DifferenceClass::Misreads);
-        let named = Vec::from_iter(misread.take(NAMED_MAX).map(|it| format!("{}: {}", it.path, it.text)));
-        if !named.is_empty() {
-            return Err(format!("this program would misread stored data: {}", named.join("; ")));
+    /// Adds the schemas and facts of a program, unless it would misread or alter stored data. Gives the changes that the node waives.
+    pub(crate) fn admit(
+        &mut self,
+        program: &[SchemaNode],
+        accepted: &AcceptedChanges,
+    ) -> Result<Vec<SchemaDifference>, String> {
+        let mut differences = compare_schemas(&self.trees(), program, accepted);
+        differences.retain(SchemaDifference::may_misread);
+        let (waived, stopping): (Vec<_>, Vec<_>) =
+            differences.into_iter().partition(|it| accepted.waives(it));
+        if !stopping.is_empty() {
+            return Err(refusal_of(&stopping));
         }
-        for own in program {
-            let row = if is_facts(own) { &mut self.facts } else { &mut self.schemas };
-            if !row.trees.contains(own) {
-                row.trees.retain(|it| !is_facts(it) || it.name != own.name);
-                row.trees.push(own.clone());
-                row.is_changed = true;
+        for schema in program.iter().filter(|it| !is_facts(it)) {
+            if !self.schemas.trees.contains(schema) {
+                self.schemas.trees.push(schema.clone());
+                self.schemas.is_changed = true;
             }
+            let name = name_of_facts(schema);
+            program.iter().filter(|it| it.name == name).for_each(|facts| self.add_facts(schema, facts));
         }
         while text_of(&self.schemas.trees).len() > SCHEMA_BYTES_MAX
             && let Some(oldest) = self.schemas.trees.iter().position(|it| self.of(&it.name).len() > 1)
@@ -107,7 +113,7 @@ impl SchemaRows {
             }
             self.facts.trees.remove(earlier.unwrap_or(0));
         }
-        Ok(())
+        Ok(waived)
     }
 
     /// Says whether the kind had a schema.
@@ -128,8 +134,7 @@ impl SchemaRows {
             if all.last() == Some(&schema) {
                 let kind = &mut kinds[schema.name.as_str()];
                 kind["schemas"] = all.iter().map(|it| it.to_string()).collect();
-                kind["facts"] =
-                    all.iter().filter_map(|it| self.facts_of(it)).map(|it| it.to_string()).collect();
+                kind["facts"] = self.facts_of(&all).into();
                 kind["changes"] = self.changes_of(schema).iter().map(SchemaDifference::to_json).collect();
             }
         }
@@ -154,9 +159,23 @@ impl SchemaRows {
         self.schemas.trees.iter().filter(|it| it.name == kind).collect()
     }
 
-    fn facts_of(&self, schema: &SchemaNode) -> Option<&SchemaNode> {
-        let name = name_of_facts(schema);
-        self.facts.trees.iter().find(|it| it.name == name)
+    /// The facts of earlier programs stay, so that a host knows a roll-back.
+    fn add_facts(&mut self, schema: &SchemaNode, own: &SchemaNode) {
+        if self.facts.trees.contains(own) {
+            return;
+        }
+        match self.facts.trees.iter_mut().rfind(|it| it.name == own.name && is_same_version(schema, it, own))
+        {
+            Some(stored) => stored.clone_from(own),
+            None => self.facts.trees.push(own.clone()),
+        }
+        self.facts.is_changed = true;
+    }
+
+    /// Those of all these schemas, the oldest first.
+    fn facts_of(&self, schemas: &[&SchemaNode]) -> Vec<String> {
+        let names = Vec::from_iter(schemas.iter().map(|it| name_of_facts(it)));
+        self.facts.trees.iter().filter(|it| names.contains(&it.name)).map(ToString::to_string).collect()
     }
 
     fn drop_unused_facts(&mut self) {
@@ -181,6 +200,17 @@ impl SchemaRow {
         let (key, before) = (self.key.clone(), self.index);
         self.is_changed.then(|| ConditionalWrite { key, before, value: text_of(&self.trees).into() })
     }
+}
+
+fn refusal_of(differences: &[SchemaDifference]) -> String {
+    let is_certain = differences.iter().any(|it| it.class == DifferenceClass::Misreads);
+    let harm = if is_certain { "would misread" } else { "may alter" };
+    let mut named =
+        Vec::from_iter(differences.iter().take(NAMED_MAX).map(|it| format!("{}: {}", it.path, it.text)));
+    if differences.len() > NAMED_MAX {
+        named.push(format!("`check` lists {} more", differences.len() - NAMED_MAX));
+    }
+    format!("this program {harm} stored data: {}", named.join("; "))
 }
 
 /// A row that cannot be read has none, so that it stops no node.

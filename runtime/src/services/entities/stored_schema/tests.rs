@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
+use crate::services::entities::stored_schema::accepted_changes::AcceptedChanges;
 use crate::services::entities::stored_schema::comparison::compare_schemas;
 use crate::services::entities::stored_schema::difference::DifferenceClass::{
     self, Misreads, OneWay, Refuses, Safe, Unchecked,
@@ -36,7 +37,11 @@ fn kind<T: DeserializeOwned>(role: &str) -> SchemaNode {
 }
 
 fn worst(stored: &[SchemaNode], own: SchemaNode) -> DifferenceClass {
-    compare_schemas(stored, &[own]).iter().map(|it| it.class).max().unwrap_or(Safe)
+    compare_schemas(stored, &[own], &AcceptedChanges::default())
+        .iter()
+        .map(|it| it.class)
+        .max()
+        .unwrap_or(Safe)
 }
 
 fn value<A: DeserializeOwned, B: DeserializeOwned>() -> DifferenceClass {

@@ -27,7 +27,7 @@ pub(super) fn changes_between(
         found: Vec::new(),
     };
     comparison.members(&Position::ROOT, stored, own);
-    comparison.facts();
+    comparison.facts(own);
     comparison.found
 }
 
@@ -95,12 +95,9 @@ impl<'a> SchemaComparison<'a> {
         }
     }
 
-    fn facts(&mut self) {
+    fn facts(&mut self, schema: &SchemaNode) {
         let (stored, own) = (self.stored_facts, self.own_facts);
-        for (path, fact) in own.changes(stored, &|name| self.is_removed(name)) {
-            let at = Position { place: Role::of(path).place(), ..Position::ROOT.child(path) };
-            self.add(&at, Change::Fact(fact));
-        }
+        self.found.extend(own.changes(stored, schema).into_iter().map(|(it, _)| it));
         for new in &own.answers {
             if let Some(old) = stored.answers.iter().find(|old| old.name == new.name && *old != new) {
                 self.value(&Position { place: Place::Answer, ..Position::ROOT.child(&new.name) }, old, new);

@@ -61,6 +61,10 @@ impl Terms {
             Change::LackingKind { name } => {
                 self.lacking(&format!("keep it, or write `was = {name:?}` in #[entity] if you renamed it"))
             }
+            Change::ReplacedKind { name, new } => say(
+                &format!("this program lacks it, and has the new {new}, which would start empty"),
+                &format!("write `was = {name:?}` in #[entity] if you renamed it"),
+            ),
             Change::LackingJobs => self.lacking("add Kinds::with_jobs"),
             Change::NewMachine => say("it has no stored schema, so nothing is compared", ""),
             Change::LackingMachine => say(
@@ -119,6 +123,10 @@ impl Terms {
             Change::LostDefault => say("it had a default", "all stored values need to have it"),
             Change::NewField(field) => self.new_field(field, difference.place),
             Change::LackingField(field) => self.lacking_field(field),
+            Change::OtherCode => say(
+                "its code has changed, and hosts apply stored events again with the new code",
+                "keep it, and add a new event or a new STATE_VERSION",
+            ),
             Change::Fact(fact) => self.fact(fact),
         }
     }
@@ -222,7 +230,7 @@ impl Terms {
                 "this program no longer writes it, and would lose its values",
                 &format!("write it, or list it in {removed}"),
             ),
-            FactChange::WrittenOtherwise => say(
+            FactChange::Dropped | FactChange::WrittenOtherwise => say(
                 "this program writes it otherwise, or leaves it out",
                 "test that each program reads what the other writes",
             ),
@@ -236,7 +244,7 @@ impl Terms {
                 ),
                 "keep the old Default in an earlier STATE_VERSION",
             ),
-            FactChange::OtherDefault => say(
+            FactChange::OtherDefault | FactChange::VaryingDefault => say(
                 "its default for serde has changed, which changes stored values that lack the field",
                 "keep the old default",
             ),

@@ -5,10 +5,11 @@ use std::path::Path;
 
 use crate::services::entities::kinds::lax_rules::refuse_lax;
 use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::stored_schema::accepted_changes::AcceptedChanges;
 use crate::services::entities::stored_schema::checked_kinds::{is_mark, mark_of};
 use crate::services::entities::stored_schema::comparison::compare_schemas;
 use crate::services::entities::stored_schema::difference::DifferenceClass;
-use crate::services::entities::stored_schema::kind_facts::is_facts;
+use crate::services::entities::stored_schema::kind_facts::{is_facts, without_code};
 use crate::services::entities::stored_schema::role::is_machine;
 use crate::services::entities::stored_schema::schema_rows::text_of;
 use crate::wire::SchemaNode;
@@ -25,7 +26,7 @@ impl Kinds {
     /// It prints the changes that are unchecked.
     ///
     /// # Panics
-    /// If the program would refuse or misread data of that schema, or the file cannot be read or written.
+    /// If the program would refuse, alter or misread data of that schema, or the file cannot be read or written.
     #[track_caller]
     pub fn assert_schema(&self, file: impl AsRef<Path>) {
         if let Err(error) = self.check_file(file.as_ref()) {
@@ -37,7 +38,7 @@ impl Kinds {
         refuse_lax(self.lax_differences_from(&read_trees(file)?).iter())?;
         let mut own = self.schema();
         own.extend(self.names().map(mark_of));
-        compare_with_file(file, SchemaSection::Kinds, &own)
+        compare_with_file(file, SchemaSection::Kinds, &own, &self.accepted)
     }
 }
 
@@ -46,6 +47,7 @@ pub(crate) fn compare_with_file(
     file: &Path,
     section: SchemaSection,
     own: &[SchemaNode],
+    accepted: &AcceptedChanges,
 ) -> Result<(), String> {
     let trees = read_trees(file)?;
     let (kinds, machines) = trees.split_at(trees.iter().position(is_machine).unwrap_or(trees.len()));
@@ -53,7 +55,7 @@ pub(crate) fn compare_with_file(
         SchemaSection::Kinds => (kinds, text_of(own) + &text_of(machines)),
         SchemaSection::Machines => (machines, text_of(kinds) + &text_of(own)),
     };
-    let differences = compare_schemas(stored, own);
+    let differences = compare_schemas(stored, own, accepted);
     let breaking = Vec::from_iter(differences.iter().filter(|it| it.is_breaking()).map(ToString::to_string));
     if !breaking.is_empty() {
         let lines = breaking.join("\n");
@@ -67,9 +69,9 @@ pub(crate) fn compare_with_file(
         let _unshown = writeln!(std::io::stderr(), "{}: {difference}", file.display());
     }
     let is_of_earlier_release = stored.iter().eq(own.iter().filter(|it| !is_facts(it) && !is_machine(it)))
-        || stored.iter().eq(own.iter().filter(|it| !is_mark(it)));
+        || stored.iter().cloned().eq(own.iter().filter(|it| !is_mark(it)).cloned().map(without_code));
     match std::fs::write(file, updated) {
-        // Release 0.3.0 wrote neither facts nor machines, and 0.4.0 no marks. Their files may be in a checkout that is read-only.
+        // Release 0.3.0 wrote neither facts nor machines, and 0.4.0 neither marks nor code. Their files may be in a checkout that is read-only.
         Err(_) if is_of_earlier_release && file.exists() => Ok(()),
         written => written.map_err(|error| format!("cannot write the schema: {error}")),
     }
