@@ -164,7 +164,11 @@ fn formatting_new_events_and_new_fields_are_free() {
 fn the_hashes_of_apply_stay_the_same() {
     let file = file_of(&first::kinds());
     let code = &file[file.find("  code: ").unwrap()..file.find("club checked").unwrap()];
-    assert_eq!((code, entry_of(&file, &fee::kinds()).as_str()), ("CODE", "ENTRY"));
+    assert_eq!(
+        code,
+        "  code: hashes\n    apply: 7e202f96\n      Closed: 864b90da\n      Moved: 20f824aa\n      Paid: 26faa903\n"
+    );
+    assert_eq!(entry_of(&file, &fee::kinds()), "club/apply/Paid 3f2f561e");
 }
 
 version!(ignoring {

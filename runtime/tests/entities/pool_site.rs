@@ -8,6 +8,7 @@ use synod::Node;
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::ServiceError;
+use synod::services::entities::WaivedChanges;
 use synod::services::members::Cluster;
 use synod::sim::simulate;
 use tokio::time::sleep;
@@ -148,6 +149,8 @@ impl Site {
             Cluster::join(&node).await.unwrap();
         }
         node.reach_pools();
+        // Tests replace the kinds of a pool by unrelated ones.
+        node.waive_changes(WaivedChanges::All);
         for pool in pools.iter().filter(|pool| pool.founders.contains(&name)) {
             pool.host(&node).await.expect("the pool is hosted");
         }

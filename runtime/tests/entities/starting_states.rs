@@ -302,6 +302,7 @@ fn a_host_keeps_those_events_as_soon_as_the_later_program_starts_elsewhere() {
         for id in &ids {
             cards(&node).get(id).spend(0, 150).deadline(TIMEOUT).await.unwrap();
         }
+        world.start("a").await;
         world.restart(None).await;
         for id in &ids {
             let counted = node.entities_of::<CountedCard>().unwrap().get(id);

@@ -2,7 +2,7 @@
 //!
 //! Each fact is compared with that of the newest program that had it. A fact that no stored program had is adopted.
 
-use crate::services::entities::stored_schema::change::{Change, Difference};
+use crate::services::entities::stored_schema::change::{Difference, SchemaChange};
 use crate::services::entities::stored_schema::kind_facts::{KindFacts, name_of_facts};
 use crate::services::entities::stored_schema::role::{Place, Role};
 use crate::wire::SchemaNode;
@@ -19,7 +19,7 @@ pub(super) struct Alteration {
 }
 
 /// One program's schema of a kind, with its facts.
-struct Version<'a> {
+struct KindVersion<'a> {
     schema: &'a SchemaNode,
     facts: KindFacts,
 }
@@ -44,7 +44,7 @@ pub(super) fn alterations(
     }
     for apply in &present.facts.code {
         for (path, words) in changed_code(&history, own, apply) {
-            let difference = Difference { path, place: Place::Entity, change: Change::OtherCode };
+            let difference = Difference { path, place: Place::Entity, change: SchemaChange::OtherCode };
             found.push(Alteration { difference, words, is_roll_back: had_code });
         }
     }
@@ -58,7 +58,7 @@ pub(super) fn is_same_version(schema: &SchemaNode, stored: &SchemaNode, own: &Sc
 }
 
 /// In the order of their facts.
-fn versions_of<'a>(trees: &'a [SchemaNode], kind: &str) -> Vec<Version<'a>> {
+fn versions_of<'a>(trees: &'a [SchemaNode], kind: &str) -> Vec<KindVersion<'a>> {
     let schemas = Vec::from_iter(trees.iter().filter(|it| it.name == kind).map(|it| (name_of_facts(it), it)));
     let mut versions = Vec::new();
     for tree in trees {
@@ -68,13 +68,13 @@ fn versions_of<'a>(trees: &'a [SchemaNode], kind: &str) -> Vec<Version<'a>> {
         for part in schema.parts.iter().filter(|it| Role::of(&it.name) != Role::Message) {
             facts.fields.add_visitors_of_serde(&part.name, part);
         }
-        versions.push(Version { schema, facts });
+        versions.push(KindVersion { schema, facts });
     }
     versions
 }
 
 /// The changes of one field have the same words, so that one entry accepts them all.
-fn changed_fields(history: &[Version<'_>], present: &Version<'_>) -> Vec<(Difference, String)> {
+fn changed_fields(history: &[KindVersion<'_>], present: &KindVersion<'_>) -> Vec<(Difference, String)> {
     let mut newest = KindFacts::default();
     for earlier in history.iter().rev() {
         newest.fields.adopt(&earlier.facts.fields, &present.facts.fields);
@@ -88,7 +88,7 @@ fn changed_fields(history: &[Version<'_>], present: &Version<'_>) -> Vec<(Differ
 }
 
 /// The path of each part of one `apply` that treats a stored event differently, with its old and new hash.
-fn changed_code(history: &[Version<'_>], schema: &SchemaNode, own: &SchemaNode) -> Vec<(String, String)> {
+fn changed_code(history: &[KindVersion<'_>], schema: &SchemaNode, own: &SchemaNode) -> Vec<(String, String)> {
     let mut earlier = Vec::new();
     for version in history.iter().rev() {
         earlier

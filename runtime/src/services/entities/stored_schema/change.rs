@@ -1,4 +1,4 @@
-//! What can differ between two programs, and the class of each change. `wording` has their sentences.
+//! The changes between two programs, and the class of each. `wording` has their sentences.
 
 use crate::services::entities::stored_schema::difference::DifferenceClass::{
     self, Misreads, OneWay, Refuses, Safe, Unchecked,
@@ -11,11 +11,11 @@ pub(super) struct Difference {
     /// It begins inside the kind or the state machine, and is empty for a change of the whole.
     pub(super) path: String,
     pub(super) place: Place,
-    pub(super) change: Change,
+    pub(super) change: SchemaChange,
 }
 
 #[derive(Clone, PartialEq, Eq)]
-pub(super) enum Change {
+pub(super) enum SchemaChange {
     NewKind,
     LackingKind {
         name: String,
@@ -66,7 +66,7 @@ pub(super) enum Change {
     Retyped {
         old: String,
         new: String,
-        reading: Reading,
+        reading: Readability,
     },
     /// From `f32` to `f64`.
     WiderFloat,
@@ -95,7 +95,7 @@ pub(super) enum Change {
 
 /// How a type reads the values that another type has written.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reading {
+pub(super) enum Readability {
     All,
     Some,
     Unknown,
@@ -168,7 +168,7 @@ pub(super) enum FactChange {
 impl Difference {
     /// Whether a changed fact may give stored values another meaning.
     pub(super) const fn may_alter(&self) -> bool {
-        let Change::Fact(fact) = &self.change else { return false };
+        let SchemaChange::Fact(fact) = &self.change else { return false };
         match (self.place, fact) {
             (Place::Answer | Place::Call, _) => false,
             // A send, a reminder or a workflow may keep a message.
@@ -191,7 +191,7 @@ impl Difference {
         match (self.place, &self.change) {
             (Place::Answer, _) => (class != Safe).then_some(Unchecked),
             (Place::Message, _) if class >= Refuses => Some(Unchecked),
-            (Place::Call, Change::MovedFields { .. }) => Some(class),
+            (Place::Call, SchemaChange::MovedFields { .. }) => Some(class),
             // A value of another type fails to decode, which costs only a call.
             (Place::Call, _) => Some(class.min(Refuses)),
             (Place::Entity | Place::Row | Place::Message | Place::Command, _) => Some(class),
@@ -199,7 +199,7 @@ impl Difference {
     }
 }
 
-impl Change {
+impl SchemaChange {
     /// Its class if it is in stored data. One that may alter that data has this class only in a roll-back.
     pub(super) const fn class(&self) -> DifferenceClass {
         match self {
@@ -233,10 +233,10 @@ impl Change {
             Self::RemovedTarget | Self::PartlyConverted | Self::MovedFields { .. } => Misreads,
             Self::Key { class, .. } => *class,
             Self::Retyped { reading, .. } => match reading {
-                Reading::All => OneWay,
-                Reading::Some => Refuses,
-                Reading::Unknown => Unchecked,
-                Reading::Wrong => Misreads,
+                Readability::All => OneWay,
+                Readability::Some => Refuses,
+                Readability::Unknown => Unchecked,
+                Readability::Wrong => Misreads,
             },
             Self::NewField(field) => field.class(),
             Self::LackingField(field) => field.class(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::services::entities::stored_schema::accepted_changes::{AcceptedChanges, ChangeEntry};
 use crate::services::entities::stored_schema::alterations::{Alteration, alterations};
-use crate::services::entities::stored_schema::change::{Change, Difference, LackingField};
+use crate::services::entities::stored_schema::change::{Difference, LackingField, SchemaChange};
 use crate::services::entities::stored_schema::difference::DifferenceClass::{
     Accepted, Alters, Misreads, Refuses,
 };
@@ -40,7 +40,7 @@ pub(crate) fn compare_schemas(
         Vec::from_iter(BTreeSet::from_iter(new_kinds.map(|it| format!("{:?}", it.name)))).join(", ");
     for old in only_in(stored, program) {
         if is_renamable(old, stored) && !new_kinds.is_empty() {
-            let change = Change::ReplacedKind { name: old.name.clone(), new: new_kinds.clone() };
+            let change = SchemaChange::ReplacedKind { name: old.name.clone(), new: new_kinds.clone() };
             found.push(guarded(of_whole(old, change), &new_kinds, accepted));
         } else {
             found.push(of_whole(old, lacking_schema(old)));
@@ -58,7 +58,8 @@ pub(super) fn compare_two(facts: &[SchemaNode], old: &SchemaNode, new: &SchemaNo
 /// Whether the state of a `later` schema has a field that a program with the stored schema `own` neither knows nor drops on purpose.
 pub(super) fn has_later_field(own: &SchemaNode, later: &SchemaNode) -> bool {
     let differences = changes_between((std::slice::from_ref(own), later), (&[], own));
-    let mut kept = differences.iter().filter(|it| it.change == Change::LackingField(LackingField::Kept));
+    let mut kept =
+        differences.iter().filter(|it| it.change == SchemaChange::LackingField(LackingField::Kept));
     kept.any(|it| Role::of(&it.path) == Role::State)
 }
 
@@ -107,23 +108,23 @@ fn is_of_jobs(schema: &SchemaNode) -> bool {
     schema.name.ends_with(".jobs")
 }
 
-fn new_schema(own: &SchemaNode) -> Change {
+fn new_schema(own: &SchemaNode) -> SchemaChange {
     match Owner::of(own) {
-        Owner::Kind => Change::NewKind,
-        Owner::Machine => Change::NewMachine,
+        Owner::Kind => SchemaChange::NewKind,
+        Owner::Machine => SchemaChange::NewMachine,
     }
 }
 
-fn lacking_schema(old: &SchemaNode) -> Change {
+fn lacking_schema(old: &SchemaNode) -> SchemaChange {
     match Owner::of(old) {
-        Owner::Kind if is_of_jobs(old) => Change::LackingJobs,
-        Owner::Kind => Change::LackingKind { name: old.name.clone() },
-        Owner::Machine => Change::LackingMachine,
+        Owner::Kind if is_of_jobs(old) => SchemaChange::LackingJobs,
+        Owner::Kind => SchemaChange::LackingKind { name: old.name.clone() },
+        Owner::Machine => SchemaChange::LackingMachine,
     }
 }
 
 /// A change of a whole kind or state machine.
-fn of_whole(schema: &SchemaNode, change: Change) -> SchemaDifference {
+fn of_whole(schema: &SchemaNode, change: SchemaChange) -> SchemaDifference {
     let class = change.class();
     described(schema, &Difference { path: String::new(), place: Place::Entity, change }, class)
 }

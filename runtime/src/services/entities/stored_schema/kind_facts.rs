@@ -3,7 +3,7 @@
 //! They are a tree of their own, because release 0.3.0 refuses unknown parts of a schema, and recognises a roll-back by an equal one.
 
 use crate::address::stable_hash;
-use crate::services::entities::stored_schema::change::{Change, Difference, FactChange, NewField};
+use crate::services::entities::stored_schema::change::{Difference, FactChange, NewField, SchemaChange};
 use crate::services::entities::stored_schema::role::{Place, Role};
 use crate::wire::{
     DefaultConflict, FieldFacts, FieldWriting, LEFT_OUT, START, SchemaNode, VARIES, VISITOR, WRITTEN,
@@ -72,8 +72,11 @@ impl KindFacts {
                 _ if old == VARIES || new == VARIES => FactChange::VaryingDefault,
                 _ => FactChange::OtherDefault,
             };
-            let difference =
-                Difference { path: path.to_owned(), place: place_of(path), change: Change::Fact(change) };
+            let difference = Difference {
+                path: path.to_owned(),
+                place: place_of(path),
+                change: SchemaChange::Fact(change),
+            };
             all.push((difference, format!("{fact}={old}>{new} ")));
         }
         all

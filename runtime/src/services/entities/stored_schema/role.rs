@@ -1,4 +1,4 @@
-//! What a part of a schema stands for, read from its stored name.
+//! The role of each part of a schema, read from its stored name.
 
 use crate::wire::SchemaNode;
 

@@ -2,7 +2,9 @@
 //!
 //! State machines have the rules of kinds, and one more: outside their state, fields are encoded by position.
 
-use crate::services::entities::stored_schema::change::{Change, Difference, LackingField, NewField, Reading};
+use crate::services::entities::stored_schema::change::{
+    Difference, LackingField, NewField, Readability, SchemaChange,
+};
 use crate::services::entities::stored_schema::declared::OPEN_KIND;
 use crate::services::entities::stored_schema::difference::DifferenceClass;
 use crate::services::entities::stored_schema::key_comparison::compare_keys;
@@ -88,7 +90,7 @@ impl<'a> Position<'a> {
 }
 
 impl<'a> SchemaComparison<'a> {
-    fn add(&mut self, at: &Position<'_>, change: Change) {
+    fn add(&mut self, at: &Position<'_>, change: SchemaChange) {
         let difference = Difference { path: at.path.clone(), place: at.place, change };
         if !self.found.contains(&difference) {
             self.found.push(difference);
@@ -112,62 +114,63 @@ impl<'a> SchemaComparison<'a> {
             match (Role::of(&part.name), stored.part(&part.name), own.part(&part.name)) {
                 (Role::Removed | Role::Source(_), ..) => {}
                 (_, None, _) | (_, _, None) if self.owner == Owner::Machine => {
-                    self.add(outer, Change::OtherTrait)
+                    self.add(outer, SchemaChange::OtherTrait)
                 }
                 // Hosts compute indexes and unique values from the states, so no change of them misreads.
                 (Role::Index | Role::Unique(_), old, new) if old == new => {}
-                (Role::Index, None, _) => self.add(at, Change::NewIndex),
-                (Role::Index, _, None) => self.add(at, Change::RemovedIndex),
-                (Role::Index, ..) => self.add(at, Change::ChangedIndex),
-                (Role::Unique(_), None, _) => self.add(at, Change::NewUnique),
-                (Role::Unique(_), _, None) => self.add(at, Change::RemovedUnique),
-                (Role::Unique(_), ..) => self.add(at, Change::ChangedUnique),
-                (Role::Message, None, _) => self.add(at, Change::NewMessage),
-                (Role::Message, _, None) => self.add(at, Change::LackingMessage),
+                (Role::Index, None, _) => self.add(at, SchemaChange::NewIndex),
+                (Role::Index, _, None) => self.add(at, SchemaChange::RemovedIndex),
+                (Role::Index, ..) => self.add(at, SchemaChange::ChangedIndex),
+                (Role::Unique(_), None, _) => self.add(at, SchemaChange::NewUnique),
+                (Role::Unique(_), _, None) => self.add(at, SchemaChange::RemovedUnique),
+                (Role::Unique(_), ..) => self.add(at, SchemaChange::ChangedUnique),
+                (Role::Message, None, _) => self.add(at, SchemaChange::NewMessage),
+                (Role::Message, _, None) => self.add(at, SchemaChange::LackingMessage),
                 (Role::Collection(_), None, _) => self.add(at, new_collection(stored, part)),
                 (Role::Collection(name), _, None) => self.add(at, self.lacking_collection(name, part, own)),
                 (Role::Collection(_), Some(old), Some(new))
                     if keeps_apart(stored, old, new) || keeps_apart(own, new, old) =>
                 {
-                    self.add(at, Change::PartlyConverted);
+                    self.add(at, SchemaChange::PartlyConverted);
                 }
                 (Role::Collection(_), Some(old), Some(new)) => self.members(at, old, new),
                 (Role::Key, Some(old), Some(new)) => {
                     if let Some((class, text)) = compare_keys(old, new) {
-                        self.add(at, Change::Key { class, text });
+                        self.add(at, SchemaChange::Key { class, text });
                     }
                 }
-                (_, None, _) => self.add(at, Change::NewPart),
-                (_, _, None) => self.add(at, Change::LackingPart),
+                (_, None, _) => self.add(at, SchemaChange::NewPart),
+                (_, _, None) => self.add(at, SchemaChange::LackingPart),
                 (_, Some(old), Some(new)) => self.value(at, old, new),
             }
         }
     }
 
-    fn lacking_collection(&self, name: &str, collection: &SchemaNode, kind: &SchemaNode) -> Change {
+    fn lacking_collection(&self, name: &str, collection: &SchemaNode, kind: &SchemaNode) -> SchemaChange {
         match (has_source(kind, collection), self.is_removed(name)) {
-            (true, true) => Change::RemovedTarget,
-            (true, false) => Change::LackingTarget,
-            (false, true) => Change::RemovedCollection,
-            (false, false) => Change::LackingCollection { name: name.to_owned() },
+            (true, true) => SchemaChange::RemovedTarget,
+            (true, false) => SchemaChange::LackingTarget,
+            (false, true) => SchemaChange::RemovedCollection,
+            (false, false) => SchemaChange::LackingCollection { name: name.to_owned() },
         }
     }
 
     fn value(&mut self, at: &Position<'_>, stored: &SchemaNode, own: &SchemaNode) {
-        let retyped = |reading| Change::Retyped { old: stored.form.clone(), new: own.form.clone(), reading };
+        let retyped =
+            |reading| SchemaChange::Retyped { old: stored.form.clone(), new: own.form.clone(), reading };
         match ((stored.base(), &stored.parts[..]), (own.base(), &own.parts[..])) {
             // The field of a `#[caller]` never changes.
             _ if own.name == "@caller" => {}
-            ((UNCHECKED, _), _) | (_, (UNCHECKED, _)) => self.add(at, Change::Untraceable),
+            ((UNCHECKED, _), _) | (_, (UNCHECKED, _)) => self.add(at, SchemaChange::Untraceable),
             (("struct", _), ("struct", _)) | (("tuple", _), ("tuple", _))
                 if matches!(at.place, Place::Command | Place::Call) =>
             {
                 self.fields_by_position(at, stored, own);
             }
             _ if stored.form != own.form && (stored.is_custom() || own.is_custom()) => {
-                self.add(at, retyped(Reading::Unknown));
+                self.add(at, retyped(Readability::Unknown));
             }
-            (("f32", _), ("f64", _)) => self.add(at, Change::WiderFloat),
+            (("f32", _), ("f64", _)) => self.add(at, SchemaChange::WiderFloat),
             (("struct", _), ("struct", _)) => self.fields(at, stored, own),
             (("enum", _), ("enum", _)) => self.variants(at, stored, own),
             ((_, old), (_, new)) if stored.form == own.form && old.len() == new.len() => {
@@ -177,11 +180,11 @@ impl<'a> SchemaComparison<'a> {
                 }
             }
             (_, ("option", [content])) => {
-                self.add(at, retyped(Reading::All));
+                self.add(at, retyped(Readability::All));
                 self.value(at, stored, content);
             }
             (("option", [content]), _) => {
-                self.add(at, retyped(Reading::Some));
+                self.add(at, retyped(Readability::Some));
                 self.value(at, content, own);
             }
             _ => self.add(at, retyped(reading_of_new_form(stored, own))),
@@ -194,9 +197,9 @@ impl<'a> SchemaComparison<'a> {
         let [old, new] =
             [stored, own].map(|node| Vec::from_iter(node.parts.iter().map(|it| it.name.as_str())).join(", "));
         if !are_in_place {
-            self.add(outer, Change::MovedFields { old, new });
+            self.add(outer, SchemaChange::MovedFields { old, new });
         } else if stored.parts.len() != own.parts.len() {
-            self.add(outer, Change::OtherFieldCount { old, new });
+            self.add(outer, SchemaChange::OtherFieldCount { old, new });
         }
         for new in &own.parts {
             if let Some(old) = stored.part(&new.name) {
@@ -210,8 +213,8 @@ impl<'a> SchemaComparison<'a> {
             let at = &outer.child(&part.name);
             match (stored.part(&part.name), own.part(&part.name)) {
                 (Some(old), Some(new)) => self.named(at, old, new),
-                (None, _) => self.add(at, Change::NewPart),
-                (_, None) => self.add(at, Change::LackingPart),
+                (None, _) => self.add(at, SchemaChange::NewPart),
+                (_, None) => self.add(at, SchemaChange::LackingPart),
             }
         }
     }
@@ -222,9 +225,9 @@ impl<'a> SchemaComparison<'a> {
             match (stored.part(&part.name), own.part(&part.name)) {
                 (Some(old), Some(new)) => self.named(at, old, new),
                 (None, _) => self.new_field(outer, part, stored, own),
-                _ if is_exact(own) => self.add(at, Change::LackingField(LackingField::Denied)),
+                _ if is_exact(own) => self.add(at, SchemaChange::LackingField(LackingField::Denied)),
                 _ if at.is_converted && !self.is_removed(&part.name) => {
-                    self.add(at, Change::LackingField(LackingField::InConvertedRow));
+                    self.add(at, SchemaChange::LackingField(LackingField::InConvertedRow));
                 }
                 _ => self.lacking_field(outer, part, own),
             }
@@ -236,7 +239,7 @@ impl<'a> SchemaComparison<'a> {
         let is_listed = self.is_removed(&field.name);
         let is_harmless = self.is_roll_back || matches!(at.place, Place::Message | Place::Answer);
         if field.presence != FieldPresence::Default {
-            self.add(at, Change::LackingField(LackingField::WithoutDefault));
+            self.add(at, SchemaChange::LackingField(LackingField::WithoutDefault));
         }
         let lacking = match self.mistaken_for(self.stored_facts, outer, field, own) {
             Some(other) if !is_listed => LackingField::BesideLeftOut { other },
@@ -246,18 +249,18 @@ impl<'a> SchemaComparison<'a> {
             _ if at.place == Place::Entity => LackingField::Kept,
             _ => LackingField::Ignored,
         };
-        self.add(at, Change::LackingField(lacking));
+        self.add(at, SchemaChange::LackingField(lacking));
     }
 
     /// A field or variant that both have.
     fn named(&mut self, at: &Position<'_>, stored: &SchemaNode, own: &SchemaNode) {
         if stored.name.split('|').any(|name| !own.has_name(name)) {
-            self.add(at, Change::LackingAlias { names: stored.name.clone() });
+            self.add(at, SchemaChange::LackingAlias { names: stored.name.clone() });
         } else if own.name.split('|').any(|name| !stored.has_name(name)) {
-            self.add(at, Change::NewAlias);
+            self.add(at, SchemaChange::NewAlias);
         }
         if stored.presence == FieldPresence::Default && own.presence != FieldPresence::Default {
-            self.add(at, Change::LostDefault);
+            self.add(at, SchemaChange::LostDefault);
         }
         self.value(at, stored, own);
     }
@@ -266,17 +269,17 @@ impl<'a> SchemaComparison<'a> {
         let at = &outer.child(&field.name);
         let mut is_suspect = false;
         for old in lacking(stored, own) {
-            if try_reading(old, field).iter().all(Change::decodes) && !self.is_removed(&old.name) {
-                return self.add(at, Change::NewField(NewField::Renamed { stored: old.name.clone() }));
+            if try_reading(old, field).iter().all(SchemaChange::decodes) && !self.is_removed(&old.name) {
+                return self.add(at, SchemaChange::NewField(NewField::Renamed { stored: old.name.clone() }));
             }
             // After a roll-back, the earlier program may make that mistake in the other direction.
             is_suspect |= may_read(old, field) || may_read(field, old);
         }
         let change = match field.presence {
-            FieldPresence::Required => Change::NewField(NewField::WithoutDefault),
-            FieldPresence::Unknown => Change::NewField(NewField::WithUnknownDefault),
-            FieldPresence::Default if is_suspect => Change::NewField(NewField::MaybeRenamed),
-            FieldPresence::Default if is_exact(stored) => Change::NewPart,
+            FieldPresence::Required => SchemaChange::NewField(NewField::WithoutDefault),
+            FieldPresence::Unknown => SchemaChange::NewField(NewField::WithUnknownDefault),
+            FieldPresence::Default if is_suspect => SchemaChange::NewField(NewField::MaybeRenamed),
+            FieldPresence::Default if is_exact(stored) => SchemaChange::NewPart,
             FieldPresence::Default => return self.new_field_with_default(outer, field, stored),
         };
         self.add(at, change);
@@ -295,7 +298,7 @@ impl<'a> SchemaComparison<'a> {
             findings.push(NewField::WithDefault);
         }
         for finding in findings {
-            self.add(at, Change::NewField(finding));
+            self.add(at, SchemaChange::NewField(finding));
         }
     }
 
@@ -337,13 +340,13 @@ impl<'a> SchemaComparison<'a> {
     }
 }
 
-fn new_collection(stored_kind: &SchemaNode, collection: &SchemaNode) -> Change {
+fn new_collection(stored_kind: &SchemaNode, collection: &SchemaNode) -> SchemaChange {
     if sources_of(collection).next().is_some() {
-        Change::ConvertedCollection
+        SchemaChange::ConvertedCollection
     } else if stored_kind.form == OPEN_KIND {
-        Change::DeclaredCollection
+        SchemaChange::DeclaredCollection
     } else {
-        Change::NewPart
+        SchemaChange::NewPart
     }
 }
 
@@ -353,7 +356,7 @@ fn may_read(written: &SchemaNode, reader: &SchemaNode) -> bool {
 }
 
 /// The changes from the type of one field to that of another.
-fn try_reading(written: &SchemaNode, reader: &SchemaNode) -> Vec<Change> {
+fn try_reading(written: &SchemaNode, reader: &SchemaNode) -> Vec<SchemaChange> {
     let no_facts = KindFacts::default();
     let mut trial = SchemaComparison {
         owner: Owner::Kind,
@@ -411,26 +414,26 @@ fn has_later_row(collection: &SchemaNode, row: &SchemaNode) -> bool {
 }
 
 /// Follows the decoder, which also reads a struct from a list, a variant from its number, and a map's numeric key from a text.
-fn reading_of_new_form(stored: &SchemaNode, own: &SchemaNode) -> Reading {
+fn reading_of_new_form(stored: &SchemaNode, own: &SchemaNode) -> Readability {
     const KNOWN: [&str; 12] =
         ["bool", "integer", "f32", "f64", "char", "text", "empty", "struct", "enum", "list", "tuple", "map"];
     let [old, new] = [stored, own].map(|node| if node.integer().is_some() { "integer" } else { node.base() });
     let has_empty_variant = |node: &SchemaNode| node.parts.iter().any(|variant| variant.form == "empty");
     match (old, new) {
-        ("integer", "integer") if own.is_narrower_than(stored) => Reading::Some,
+        ("integer", "integer") if own.is_narrower_than(stored) => Readability::Some,
         // A number of 128 bits is stored as bytes.
-        _ if stored.form.ends_with("128") => Reading::Unknown,
-        ("integer", "integer" | "f64") | ("char", "text") => Reading::All,
-        ("text", "char") => Reading::Some,
-        ("text", "integer" | "bool") if own.name == "key" => Reading::Unknown,
-        ("integer" | "text" | "char", "enum") if has_empty_variant(own) => Reading::Unknown,
-        ("enum", "text") if has_empty_variant(stored) => Reading::Unknown,
-        ("tuple", "tuple") if own.parts.len() < stored.parts.len() => Reading::Wrong,
+        _ if stored.form.ends_with("128") => Readability::Unknown,
+        ("integer", "integer" | "f64") | ("char", "text") => Readability::All,
+        ("text", "char") => Readability::Some,
+        ("text", "integer" | "bool") if own.name == "key" => Readability::Unknown,
+        ("integer" | "text" | "char", "enum") if has_empty_variant(own) => Readability::Unknown,
+        ("enum", "text") if has_empty_variant(stored) => Readability::Unknown,
+        ("tuple", "tuple") if own.parts.len() < stored.parts.len() => Readability::Wrong,
         ("integer" | "f64", "f32")
         | ("list" | "tuple", "list" | "tuple" | "struct")
         | ("struct" | "enum", "map")
-        | ("map", "struct" | "enum") => Reading::Unknown,
-        _ if KNOWN.contains(&old) && KNOWN.contains(&new) => Reading::Wrong,
-        _ => Reading::Unknown,
+        | ("map", "struct" | "enum") => Readability::Unknown,
+        _ if KNOWN.contains(&old) && KNOWN.contains(&new) => Readability::Wrong,
+        _ => Readability::Unknown,
     }
 }

@@ -1,7 +1,7 @@
 //! The sentence that `check` prints for each change. Nothing reads these sentences.
 
 use crate::services::entities::stored_schema::change::{
-    Change, Difference, FactChange, LackingField, NewField, Reading,
+    Difference, FactChange, LackingField, NewField, Readability, SchemaChange,
 };
 use crate::services::entities::stored_schema::difference::DifferenceClass;
 use crate::services::entities::stored_schema::role::{Owner, Place};
@@ -57,77 +57,83 @@ impl Terms {
         let Self { values, removed, .. } = self;
         let refused_after_roll_back = format!("the earlier program refuses the {values} that use it");
         match &difference.change {
-            Change::NewKind | Change::NewPart => say("it is new", &refused_after_roll_back),
-            Change::LackingKind { name } => {
+            SchemaChange::NewKind | SchemaChange::NewPart => say("it is new", &refused_after_roll_back),
+            SchemaChange::LackingKind { name } => {
                 self.lacking(&format!("keep it, or write `was = {name:?}` in #[entity] if you renamed it"))
             }
-            Change::ReplacedKind { name, new } => say(
+            SchemaChange::ReplacedKind { name, new } => say(
                 &format!("this program lacks it, and has the new {new}, which would start empty"),
                 &format!("write `was = {name:?}` in #[entity] if you renamed it"),
             ),
-            Change::LackingJobs => self.lacking("add Kinds::with_jobs"),
-            Change::NewMachine => say("it has no stored schema, so nothing is compared", ""),
-            Change::LackingMachine => say(
+            SchemaChange::LackingJobs => self.lacking("add Kinds::with_jobs"),
+            SchemaChange::NewMachine => say("it has no stored schema, so nothing is compared", ""),
+            SchemaChange::LackingMachine => say(
                 "this program does not declare it with App::state_machine, and a voter without it cannot run its data",
                 "keep its name",
             ),
-            Change::OtherTrait => say(
+            SchemaChange::OtherTrait => say(
                 "only one program implements SerdeStateMachine",
                 "test that each reads the other's snapshots, queries and answers",
             ),
-            Change::LackingPart => self.lacking("keep it"),
-            Change::NewMessage => say("it is new", "the earlier program does not handle it"),
-            Change::LackingMessage => say(LACKS, ""),
-            Change::NewIndex => say("it is new", "it answers once the hosts have built it"),
-            Change::RemovedIndex => say("it is removed", "hosts delete its entries, and its queries fail"),
-            Change::ChangedIndex => {
+            SchemaChange::LackingPart => self.lacking("keep it"),
+            SchemaChange::NewMessage => say("it is new", "the earlier program does not handle it"),
+            SchemaChange::LackingMessage => say(LACKS, ""),
+            SchemaChange::NewIndex => say("it is new", "it answers once the hosts have built it"),
+            SchemaChange::RemovedIndex => {
+                say("it is removed", "hosts delete its entries, and its queries fail")
+            }
+            SchemaChange::ChangedIndex => {
                 say("it has changed", "its queries fail until all hosts have built it again")
             }
-            Change::NewUnique => say("it is new", "hosts claim the stored values, and report duplicates"),
-            Change::RemovedUnique => say("it is removed", "its claims no longer follow the states"),
-            Change::ChangedUnique => {
+            SchemaChange::NewUnique => {
+                say("it is new", "hosts claim the stored values, and report duplicates")
+            }
+            SchemaChange::RemovedUnique => say("it is removed", "its claims no longer follow the states"),
+            SchemaChange::ChangedUnique => {
                 say("it has changed", "hosts claim the stored values again, and report duplicates")
             }
-            Change::ConvertedCollection => say("it is converted", &refused_after_roll_back),
-            Change::DeclaredCollection => say(
+            SchemaChange::ConvertedCollection => say("it is converted", &refused_after_roll_back),
+            SchemaChange::DeclaredCollection => say(
                 "the earlier program does not declare it, and may refuse the entities that have rows in it",
                 "",
             ),
-            Change::RemovedCollection => say("it is removed", "the earlier program would read outdated rows"),
-            Change::LackingCollection { name } => self.lacking(&format!(
+            SchemaChange::RemovedCollection => {
+                say("it is removed", "the earlier program would read outdated rows")
+            }
+            SchemaChange::LackingCollection { name } => self.lacking(&format!(
                 "write .was({name:?}) if you renamed it, or name it in `collections(…)` or in {removed}"
             )),
-            Change::LackingTarget | Change::RemovedTarget => say(
+            SchemaChange::LackingTarget | SchemaChange::RemovedTarget => say(
                 "rows have moved into it from a collection that this program still uses",
                 &format!("keep it with its converted_from, and do not list it in {removed}"),
             ),
-            Change::PartlyConverted => say(
+            SchemaChange::PartlyConverted => say(
                 "only one program converts it, and the other uses its source too",
                 "keep converted_from, and add it only under a new name",
             ),
-            Change::Key { text, .. } => say(text, ""),
-            Change::Untraceable => say("its type cannot be traced", ""),
-            Change::Retyped { old, new, reading } => self.retyped(old, new, *reading),
-            Change::WiderFloat => say(
+            SchemaChange::Key { text, .. } => say(text, ""),
+            SchemaChange::Untraceable => say("its type cannot be traced", ""),
+            SchemaChange::Retyped { old, new, reading } => self.retyped(old, new, *reading),
+            SchemaChange::WiderFloat => say(
                 "it is stored as f32, and this program has f64",
                 "the earlier program rounds the new values",
             ),
-            Change::MovedFields { old, new } | Change::OtherFieldCount { old, new } => say(
+            SchemaChange::MovedFields { old, new } | SchemaChange::OtherFieldCount { old, new } => say(
                 &format!("its fields are encoded by position as ({old}), and this program has ({new})"),
                 "write them as they were, and put the change into a new variant",
             ),
-            Change::LackingAlias { names } => {
+            SchemaChange::LackingAlias { names } => {
                 say(&format!("it may be stored as any of {names}"), "keep the alias")
             }
-            Change::NewAlias => say("it has a new name, which the earlier program refuses", ""),
-            Change::LostDefault => say("it had a default", "all stored values need to have it"),
-            Change::NewField(field) => self.new_field(field, difference.place),
-            Change::LackingField(field) => self.lacking_field(field),
-            Change::OtherCode => say(
+            SchemaChange::NewAlias => say("it has a new name, which the earlier program refuses", ""),
+            SchemaChange::LostDefault => say("it had a default", "all stored values need to have it"),
+            SchemaChange::NewField(field) => self.new_field(field, difference.place),
+            SchemaChange::LackingField(field) => self.lacking_field(field),
+            SchemaChange::OtherCode => say(
                 "its code has changed, and hosts apply stored events again with the new code",
                 "keep it, and add a new event or a new STATE_VERSION",
             ),
-            Change::Fact(fact) => self.fact(fact),
+            SchemaChange::Fact(fact) => self.fact(fact),
         }
     }
 
@@ -138,14 +144,16 @@ impl Terms {
         }
     }
 
-    fn retyped(&self, old: &str, new: &str, reading: Reading) -> Sentence {
+    fn retyped(&self, old: &str, new: &str, reading: Readability) -> Sentence {
         let article = if old == new { "another " } else { "" };
         let finding = format!("it is stored as {old}, and this program has {article}{new}");
         match reading {
-            Reading::All => say(&finding, "the earlier program refuses a value that does not fit"),
-            Reading::Some => say(&finding, "it refuses a stored value that does not fit, so keep the type"),
-            Reading::Unknown => say(&finding, "test that it reads the stored values"),
-            Reading::Wrong => say(&finding, &format!("restore the type{}", self.conversion)),
+            Readability::All => say(&finding, "the earlier program refuses a value that does not fit"),
+            Readability::Some => {
+                say(&finding, "it refuses a stored value that does not fit, so keep the type")
+            }
+            Readability::Unknown => say(&finding, "test that it reads the stored values"),
+            Readability::Wrong => say(&finding, &format!("restore the type{}", self.conversion)),
         }
     }
 
