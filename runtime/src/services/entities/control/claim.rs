@@ -163,21 +163,37 @@ impl KindClaim {
     }
 
     /// Learns the fields of each program that starts while this host runs, as in a deploy. It never returns.
+    ///
+    /// It follows the row of checked kinds, which is small and changes with each new schema.
     pub(crate) async fn follow_later_programs(&self) {
-        let (system, map) = (self.cluster.system(), self.cluster.map());
-        let keys = SchemaRows::keys(&self.placements.pool);
-        let mut changes = Changes::of(system, map, &keys[0]).polling(system.pauses(SCHEMA_POLLS));
-        let mut pauses = system.pauses(BACKOFF);
+        let (system, key) = (self.cluster.system(), CheckedKinds::key(&self.placements.pool));
+        let mut changes = Changes::of(system, self.cluster.map(), &key).polling(system.pauses(SCHEMA_POLLS));
+        let (mut pauses, mut known) = (system.pauses(BACKOFF), None);
         loop {
-            match SchemaRows::read(map, keys.clone()).await {
-                Ok(rows) => {
-                    self.later_fields.learn(&rows.trees(), &self.schema);
+            match self.learn_later_fields(&key, known).await {
+                Ok(index) => {
+                    known = index;
                     pauses.reset();
                     changes.next().await;
                 }
                 Err(_) => sleep(pauses.take()).await,
             }
         }
+    }
+
+    /// Reads the schemas, unless the row `key` was last written at `known`. Gives where it was.
+    async fn learn_later_fields(
+        &self,
+        key: &str,
+        known: Option<LogIndex>,
+    ) -> Result<Option<LogIndex>, KvError> {
+        let map = self.cluster.map();
+        let index = map.get(key, Consistency::Linearizable).await?.value.map(|row| row.index);
+        if index != known {
+            let rows = SchemaRows::read(map, SchemaRows::keys(&self.placements.pool)).await?;
+            self.later_fields.learn(&rows.trees(), &self.schema);
+        }
+        Ok(index)
     }
 
     /// Reads the rows, and changes nothing.
