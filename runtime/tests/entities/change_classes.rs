@@ -404,8 +404,8 @@ fn another_visitor_alters_stored_values() {
     assert_change!(plain_age => millis, ["unchecked state/age", "alters state/age"]);
     assert_change!(millis => plain_age, ["unchecked state/age", "alters state/age"]);
     assert_change!(micros => aliased_millis, ["one-way state/age|span", "alters state/age|span"]);
-    assert_change!(micros => optional_micros, ["unchecked state/age"]);
-    assert_change!(micros => optional_millis, ["unchecked state/age", "alters state/age/some"]);
+    assert_change!(micros => optional_micros, ["unchecked state/age", "unchecked state/age"]);
+    assert_change!(micros => optional_millis, ["unchecked state/age", "unchecked state/age", "alters state/age/some"]);
 }
 
 version!(noted_answer { sent!(Answer { #[serde(default)] note: String }); });
