@@ -168,13 +168,43 @@ fn a_running_workflow_keeps_the_rules_of_its_start() {
             cluster.restart("a");
             let workflow = meter(&cluster).await.workflow::<MeterOutlast>(id);
             workflow.cancel().await.unwrap();
-            assert_eq!(workflow.result().await, Ok(id == "lenient"));
+            let expected = if id == "lenient" { WorkflowStatus::Done(true) } else { WorkflowStatus::Paused };
+            assert_eq!(workflow.status(3 * SECOND).await, Ok(expected));
         }
         let continued = meter(&cluster).await.workflow::<MeterRenew>("lenient loop");
         continued.signal("next", true).await.unwrap();
         cluster.sleep(SECOND).await;
         continued.cancel().await.unwrap();
-        assert_eq!(continued.result().await, Ok(false), "its next run is strict");
+        assert_eq!(
+            continued.status(SECOND).await,
+            Ok(WorkflowStatus::Paused),
+            "its next run has the new rules"
+        );
+    });
+}
+
+#[test]
+fn a_workflow_that_began_before_the_finish_fails_its_steps_after_a_cancel() {
+    async fn start(boot: Boot) -> Result<Node, Box<dyn std::error::Error>> {
+        let node = boot.builder().found_unfinished().start().await?;
+        let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+        node.host_entities(boot.names(), Kinds::default().entity::<Meter>(), options).await?;
+        Ok(node)
+    }
+    SimCluster::run(1, &["a"], start, async |cluster| {
+        let before = meter(&cluster).await.outlast().start("before").await.unwrap();
+        let continued = meter(&cluster).await.renew(true).start("continued").await.unwrap();
+        cluster.node("a").await.finish_upgrade().await.unwrap();
+        let after = meter(&cluster).await.outlast().start("after").await.unwrap();
+        continued.signal("next", true).await.unwrap();
+        cluster.sleep(SECOND).await;
+        assert_eq!(
+            [before.cancel().await, after.cancel().await, continued.cancel().await],
+            [Ok(()), Ok(()), Ok(())]
+        );
+        assert_eq!(before.result().await, Ok(false));
+        assert_eq!(after.status(SECOND).await, Ok(WorkflowStatus::Paused));
+        assert_eq!(continued.status(SECOND).await, Ok(WorkflowStatus::Paused));
     });
 }
 
@@ -188,7 +218,7 @@ fn the_test_kit_has_the_same_rules() {
     assert_eq!((door.state().0, meter.state().0), (0, 0));
     let mut workflow = door.start(|it| it.open());
     workflow.cancel().unwrap();
-    assert_eq!(workflow.status(), WorkflowStatus::Done(false));
+    assert_eq!(workflow.status(), WorkflowStatus::Paused);
 }
 
 #[test]

@@ -30,7 +30,11 @@ const LEVELS: [(Capability, &str); 5] = [
      replicas of state machines that compare their states; \
      cached values that are checked against the fields of their key",
     ),
-    (Capability::FormatLevel5, "followers of a collection that are told of a new row below their cursor"),
+    (
+        Capability::FormatLevel5,
+        "followers of a collection that are told of a new row below their cursor; \
+     workflows that leave no half-done work after a cancel, and keep the winner of a changed race with a borrowed loser",
+    ),
 ];
 
 /// Ends the refusal of a node that is too old.

@@ -10,19 +10,20 @@ use futures_util::{FutureExt, StreamExt};
 use synod::prelude::*;
 use synod::services::entities::{TestEntity, TestWorkflow, WorkflowStatus};
 
-const HOUR: Duration = Duration::from_secs(3_600);
+pub(super) const HOUR: Duration = Duration::from_secs(3_600);
+const HALF_MINUTE: Duration = Duration::from_secs(30);
 
-type Flow = Workflow<Script>;
-type Program = fn(Flow) -> LocalBoxFuture<'static, Result<(), StepError>>;
-type Run = TestWorkflow<Script, ScriptWork>;
+pub(super) type Flow = Workflow<Script>;
+pub(super) type Program = fn(Flow) -> LocalBoxFuture<'static, Result<(), StepError>>;
+pub(super) type Run = TestWorkflow<Script, ScriptWork>;
 
 thread_local! {
     static PROGRAM: Cell<Option<Program>> = const { Cell::new(None) };
-    static EDIT: Cell<&'static str> = const { Cell::new("") };
+    pub(super) static EDIT: Cell<&'static str> = const { Cell::new("") };
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Script(Vec<String>);
+pub(crate) struct Script(Vec<String>);
 
 #[entity("script")]
 impl Script {
@@ -30,32 +31,49 @@ impl Script {
         self.0.push(effect);
     }
 
+    pub(crate) fn book(script: &mut Live<Self>) {
+        script.persist("book".to_owned());
+    }
+
     pub(crate) async fn work(flow: Workflow<Self>) -> Result<(), StepError> {
         PROGRAM.get().unwrap()(flow).await
     }
 }
 
-fn start(program: Program) -> Run {
+pub(super) fn start(program: Program) -> Run {
     PROGRAM.set(Some(program));
     EDIT.set("");
     TestEntity::<Script>::new("1").start(|it| it.work())
 }
 
-fn deploy(run: &mut Run, edit: &'static str) {
+pub(super) fn deploy(run: &mut Run, edit: &'static str) {
     EDIT.set(edit);
     run.restart();
 }
 
-fn effects(run: &mut Run) -> String {
+pub(super) fn effects(run: &mut Run) -> String {
     run.entity().state().0.join(" ")
 }
 
-async fn effect(flow: &Flow, name: &'static str) -> Result<(), StepError> {
+pub(super) async fn effect(flow: &Flow, name: &'static str) -> Result<(), StepError> {
     flow.change(name, move |it| it.persist(name.to_owned())).await
 }
 
-async fn call(flow: &Flow, name: &str) -> Result<(), StepError> {
+pub(super) async fn call(flow: &Flow, name: &str) -> Result<(), StepError> {
     flow.call(name, async |_| Ok(())).await
+}
+
+pub(super) async fn ask(flow: &Flow, name: &str) -> Result<(), StepError> {
+    flow.ask(name, Script::at("2").book()).await
+}
+
+pub(super) async fn child(flow: &Flow, name: &str) -> Result<(), StepError> {
+    flow.child(name, Script::at("2").work()).await
+}
+
+/// A step without an effect, which ends so soon that older results wait for it.
+async fn brief(flow: &Flow, name: &str) -> Result<(), StepError> {
+    flow.signal::<()>(name, HALF_MINUTE).await.map(drop)
 }
 
 /// Payment and deadline race, after a mail during which both may come. The deadline is polled first.
@@ -63,12 +81,17 @@ async fn order(flow: Flow, is_loser_kept: bool) -> Result<(), StepError> {
     let mut paid = pin!(async {
         match EDIT.get() {
             "call before" => call(&flow, "new").await?,
+            "brief before" => brief(&flow, "new").await?,
             "wait before" => flow.sleep("new", 9 * HOUR).await?,
             "no winner" => std::future::pending().await,
             _ => {}
         }
         flow.signal::<()>("paid", 9 * HOUR).await?;
-        if EDIT.get() == "call after" { call(&flow, "new").await } else { Ok(()) }
+        match EDIT.get() {
+            "call after" => call(&flow, "new").await,
+            "brief after" => brief(&flow, "new").await,
+            _ => Ok(()),
+        }
     });
     let mut deadline = Box::pin(flow.sleep("deadline", HOUR));
     select(select(&mut deadline, &mut paid), std::future::ready(())).await;
@@ -85,8 +108,10 @@ fn a_race_keeps_its_winner_or_the_workflow_pauses() {
         (|it| Box::pin(order(it, false)), |it| Box::pin(order(it, true)));
     for (edit, pauses) in [
         ("", [false; 2]),
-        ("call before", [false; 2]),
-        ("call after", [false; 2]),
+        ("call before", [true; 2]),
+        ("call after", [true; 2]),
+        ("brief before", [false; 2]),
+        ("brief after", [false; 2]),
         ("wait before", [false, true]),
         ("no winner", [true; 2]),
     ] {
@@ -96,8 +121,8 @@ fn a_race_keeps_its_winner_or_the_workflow_pauses() {
             run.advance(2 * HOUR).unwrap();
             run.complete("mail", ());
             deploy(&mut run, edit);
-            if edit.starts_with("call") {
-                run.complete("new", ());
+            if edit.starts_with("brief") {
+                run.signal("new", ()).unwrap();
                 run.restart();
             }
             run.advance(30 * HOUR).unwrap();
@@ -174,7 +199,7 @@ fn a_longer_pinned_winner_pauses_although_both_arms_wait_in_the_same_step() {
                 deadline.await?;
                 flow.sleep("rest", HOUR).await
             };
-            try_join(call(&flow, "ship"), waits).await.map(drop)
+            try_join(child(&flow, "ship"), waits).await.map(drop)
         })
     });
     run.complete("pay", ());
@@ -223,7 +248,7 @@ fn an_added_result_does_not_wait_for_the_steps_that_were_added_with_it() {
         let mut run = start(|flow| {
             Box::pin(async move {
                 if EDIT.get().is_empty() {
-                    effect(&flow, "fee").await?;
+                    brief(&flow, "fee").await?;
                 }
                 call(&flow, "open").await?;
                 if !EDIT.get().is_empty() {
@@ -237,6 +262,7 @@ fn an_added_result_does_not_wait_for_the_steps_that_were_added_with_it() {
                 flow.sleep("rest", HOUR).await
             })
         });
+        run.signal("fee", ()).unwrap();
         run.complete("open", ());
         for _ in 0..2 {
             deploy(&mut run, wait);
@@ -279,13 +305,13 @@ fn an_added_result_keeps_its_place_when_a_second_deploy_delays_an_older_one() {
         Box::pin(async move {
             let charge = async {
                 if EDIT.get() == "label and check" {
-                    call(&flow, "check").await?;
+                    brief(&flow, "check").await?;
                 }
                 call(&flow, "charge").await
             };
             let ship = async {
                 if !EDIT.get().is_empty() {
-                    call(&flow, "label").await?;
+                    brief(&flow, "label").await?;
                 }
                 call(&flow, "ship").await
             };
@@ -294,10 +320,10 @@ fn an_added_result_keeps_its_place_when_a_second_deploy_delays_an_older_one() {
     });
     run.complete("charge", ());
     deploy(&mut run, "label");
-    run.complete("label", ());
+    run.signal("label", ()).unwrap();
     deploy(&mut run, "label and check");
     assert_eq!(run.waiting_for(), ["check", "label"]);
-    run.complete("check", ());
+    run.signal("check", ()).unwrap();
     assert_eq!(run.waiting_for(), ["ship"]);
 }
 
@@ -306,16 +332,16 @@ fn results_that_two_deploys_added_at_one_place_keep_their_order_at_a_restart() {
     let mut run = start(|flow| {
         Box::pin(async move {
             let (edit, finished) = (EDIT.get(), RefCell::new(Vec::new()));
-            let calls = async |names: &[&'static str]| {
+            let waits = async |names: &[&'static str]| {
                 for name in names.iter().filter(|name| edit.contains(**name)) {
-                    call(&flow, name).await.unwrap();
+                    brief(&flow, name).await.unwrap();
                     finished.borrow_mut().push(*name);
                 }
             };
-            join(calls(&["a", "b"]), calls(&["c"])).await;
+            join(waits(&["a", "b"]), waits(&["c"])).await;
             if edit == "abc" {
                 let order = finished.take().concat();
-                call(&flow, &order).await?;
+                brief(&flow, &order).await?;
             }
             call(&flow, "open").await?;
             flow.sleep("rest", HOUR).await
@@ -323,22 +349,25 @@ fn results_that_two_deploys_added_at_one_place_keep_their_order_at_a_restart() {
     });
     run.complete("open", ());
     deploy(&mut run, "bc");
-    run.complete("b", ());
-    run.complete("c", ());
+    run.signal("b", ()).unwrap();
+    run.signal("c", ()).unwrap();
     deploy(&mut run, "abc");
-    run.complete("a", ());
+    run.signal("a", ()).unwrap();
     let order = run.waiting_for();
     run.restart();
     assert_eq!((run.waiting_for(), run.status()), (order, WorkflowStatus::Running));
 }
 
 /// The stream is not polled for two hours after its first item. Each edit adds a check before the charge.
-async fn stream(flow: Flow) -> Result<(), StepError> {
+async fn stream(
+    flow: Flow,
+    last: impl AsyncFn(&Flow, &str) -> Result<(), StepError>,
+) -> Result<(), StepError> {
     let charge = async {
         if !EDIT.get().is_empty() && call(&flow, "check").await.is_err() {
             return effect(&flow, "reject").await;
         }
-        call(&flow, "charge").await
+        last(&flow, "charge").await
     };
     let items = [charge.boxed_local(), call(&flow, "pack").boxed_local(), call(&flow, "label").boxed_local()];
     let mut items: FuturesUnordered<_> = items.into_iter().collect();
@@ -357,9 +386,13 @@ async fn stream(flow: Flow) -> Result<(), StepError> {
     effect(&flow, "ship").await
 }
 
-fn edited_stream(results: [&str; 3], edit: &'static str) -> Run {
-    let mut run = start(|it| Box::pin(stream(it)));
-    for step in results {
+/// The charge is a child that still runs.
+fn edited_stream(edit: &'static str) -> Run {
+    with_edit(start(|it| Box::pin(stream(it, child))), edit)
+}
+
+fn with_edit(mut run: Run, edit: &'static str) -> Run {
+    for step in ["pack", "label"] {
         run.complete(step, ());
     }
     for _ in 0..2 {
@@ -371,20 +404,23 @@ fn edited_stream(results: [&str; 3], edit: &'static str) -> Run {
 
 #[test]
 fn a_step_added_to_an_unpolled_stream_does_not_pause() {
-    let mut run = edited_stream(["pack", "charge", "label"], "check");
+    let mut run = edited_stream("check");
     run.fail("check", CallError::retry("busy"));
     run.advance(HOUR).unwrap();
     run.complete("check", ());
+    run.complete("charge", ());
     assert_eq!((effects(&mut run).as_str(), run.status()), ("ship", WorkflowStatus::Done(())));
 }
 
 #[test]
 fn a_step_added_to_an_unpolled_stream_hides_no_effect() {
-    let mut refused = edited_stream(["pack", "charge", "label"], "check");
+    let mut refused = edited_stream("check");
     refused.fail("check", CallError::permanent("refused"));
-    let dropped = edited_stream(["pack", "charge", "label"], "drop");
-    let overtaken = edited_stream(["charge", "pack", "label"], "no wait");
-    let mut cancelled = start(|it| Box::pin(stream(it)));
+    let dropped = edited_stream("drop");
+    let mut signalled = start(|it| Box::pin(stream(it, brief)));
+    signalled.signal("charge", ()).unwrap();
+    let overtaken = with_edit(signalled, "no wait");
+    let mut cancelled = start(|it| Box::pin(stream(it, child)));
     cancelled.complete("pack", ());
     deploy(&mut cancelled, "check");
     cancelled.cancel().unwrap();
@@ -413,7 +449,6 @@ async fn saga(flow: Flow) -> Result<(), StepError> {
 fn a_failure_never_hides_a_finished_effect() {
     let mut run = start(|it| Box::pin(saga(it)));
     deploy(&mut run, "check");
-    run.fail("check", CallError::permanent("refused"));
     run.cancel().unwrap();
     assert_eq!((effects(&mut run).as_str(), run.status()), ("charge", WorkflowStatus::Paused));
     deploy(&mut run, "no charge");
@@ -496,14 +531,14 @@ fn a_cancel_fails_every_wait_after_running_steps_have_ended() {
             };
             let (first, second) = join(try_join(flow.sleep("a", HOUR), charge), flow.sleep("b", HOUR)).await;
             assert!(is_charged.get() && first.is_err() && second.is_err());
-            effect(&flow, "ordinary").await.unwrap_err();
+            effect(&flow.strict(), "strict").await.unwrap_err();
             effect(&flow.without_cancel(), "refund").await
         })
     });
     run.cancel().unwrap();
     run.restart();
     run.complete("charge", ());
-    assert_eq!((effects(&mut run).as_str(), run.status()), ("refund", WorkflowStatus::Done(())));
+    assert_eq!((effects(&mut run).as_str(), run.status()), ("ship refund", WorkflowStatus::Done(())));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Workflows on whole nodes: each step takes effect as promised, whatever fails.
 
+mod cancels;
+mod changed_steps;
 mod composition;
 mod deploys;
 mod failures;

@@ -116,7 +116,7 @@ fn a_replay_gives_a_race_the_same_winner() {
 }
 
 #[test]
-fn steps_may_be_added_removed_and_reordered_and_an_unreadable_one_pauses() {
+fn an_unreadable_step_pauses_and_a_forced_resume_takes_an_added_one() {
     with_jobs(async |site| {
         let (a, c, wait) = (step("a", Change), step("c", Call), step("wait", Signal(HOUR_MS)));
         let workflow = site.start("w", &[a.clone(), step("b", Sleep(1)), c.clone(), wait.clone()]).await;
@@ -127,6 +127,9 @@ fn steps_may_be_added_removed_and_reordered_and_an_unreadable_one_pauses() {
         assert_eq!(workflow.status(Duration::from_secs(2)).await, Ok(WorkflowStatus::Paused));
         site.outside.lock().program = Some(vec![c, step("new", Change), wait, a]);
         workflow.raw().resume().await.unwrap();
+        // The new step may be `a` under another name.
+        assert_eq!(workflow.status(Duration::from_secs(2)).await, Ok(WorkflowStatus::Paused));
+        workflow.raw().force_resume().await.unwrap();
         assert_eq!(results(&workflow).await, ["c=2", "new=3", "wait=go", "a=1"]);
         assert_eq!((site.attempts("b"), site.attempts("c"), site.notes("one").await.len()), (0, 1, 2));
     });

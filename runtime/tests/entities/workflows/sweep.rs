@@ -75,7 +75,8 @@ async fn story(world: World, moves: bool) -> [usize; 3] {
         vec![step("race-ask", Ask("bob".into())), step("race-call", Call), step("race-sleep", Sleep(15))];
     outside.lock().branches.extend([("join".to_owned(), joined), ("race".to_owned(), racing)]);
     outside.lock().failing = 7;
-    world.restart(Some(kinds(&outside, WorkflowOptions::default()))).await;
+    // Its function goes on after an error, and only a lax run then takes further steps.
+    world.restart(Some(kinds(&outside, WorkflowOptions::default()).with_lax_workflow_starts())).await;
     let (site, pace) = (Site { world, outside }, Duration::from_millis(if moves { 1_500 } else { 400 }));
     let faults = async {
         if moves {

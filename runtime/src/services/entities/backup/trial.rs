@@ -22,7 +22,7 @@ use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::side_records::EXPIRE;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::stored_schema::declared::DeclaredKind;
-use crate::services::entities::workflow_steps::history::WorkflowHistory;
+use crate::services::entities::workflow_steps::history::{RunRules, WorkflowHistory};
 use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::services::entities::workflows::dry_run::dry_run;
 use crate::storage::BackupFault;
@@ -144,7 +144,7 @@ fn try_start(kinds: &Kinds, to: &str, request: &[u8], trial: &mut BackupTrial) {
     let mut history = WorkflowHistory { workflow, input, ..WorkflowHistory::default() };
     history.run.is_observed = true;
     history.run.has_verified_caller = kinds.workflows(kind_of(to)).takes_caller(&history.workflow);
-    history.make_strict(&kinds.settings);
+    history.adopt_rules(RunRules::Pausing);
     trial.attempt(to, "messages", &mut || replay(kinds, &WorkflowName::new(to, &id), history.clone()));
 }
 

@@ -26,7 +26,7 @@ use crate::services::entities::testing::test_entity::TestEntity;
 use crate::services::entities::turn_failure::TurnRefusal;
 use crate::services::entities::typed::HostedEntity;
 use crate::services::entities::workflow_steps::error::{CallError, WorkflowError};
-use crate::services::entities::workflow_steps::history::{WorkflowEnd, WorkflowHistory};
+use crate::services::entities::workflow_steps::history::{RunRules, WorkflowEnd, WorkflowHistory};
 use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::services::entities::workflow_steps::pending::StepPhase;
 use crate::services::entities::workflow_steps::resources::KindResources;
@@ -67,7 +67,7 @@ impl<E: HostedEntity> TestEntity<E> {
         let input = encoded(&call.message).unwrap_or_else(|cause| panic!("{} cannot start: {cause}", M::ID));
         let mut history = WorkflowHistory { workflow: M::ID.to_owned(), input, ..WorkflowHistory::default() };
         (history.run.is_observed, history.run.has_verified_caller) = (true, true);
-        history.make_strict(&self.kinds.settings);
+        history.adopt_rules(RunRules::Pausing);
         let name = WorkflowName::new(&self.name, "test");
         self.with_history(name, history)
     }
@@ -157,7 +157,7 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
         task.map(|task| task.scope.steps.borrow().by_name.keys().cloned().collect()).unwrap_or_default()
     }
 
-    /// After [`TestEntity::replay`], the finished steps that this program has not reached. A renamed one is among them, and runs again.
+    /// After [`TestEntity::replay`], the finished steps that this program has not reached. A removed or renamed one is among them.
     #[must_use]
     pub fn unreached(&self) -> &[String] {
         &self.unreached
@@ -288,6 +288,7 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
             resources: &KindResources::new(0, Counter::default()),
             is_upgrade_finished: true,
             counts_uses: false,
+            may_write_level_5: true,
             ready: Arc::default(),
             now_ms: millis(self.entity.now().duration_since(UNIX_EPOCH).unwrap_or_default()),
             value_bytes_max: VALUE_BYTES_MAX,

@@ -47,9 +47,10 @@ impl<'a> AwaitedStep<'a> {
                 number: steps.entered,
                 reached_at: steps.position,
                 cause: steps.causes.len(),
+                is_cancellable: steps.is_cancellable(&action, policy.cancel),
+                follows_call: steps.follows_call(&action),
                 action,
                 policy,
-                is_cancellable: steps.is_cancellable(policy.cancel),
                 follows_cancel: steps.has_taken_cancel,
                 is_first_attempt: steps.unattempted.remove(&name),
                 phase: StepPhase::Idle,
@@ -160,17 +161,13 @@ impl<'a> AwaitedStep<'a> {
     }
 
     fn poll_result(&self, context: &Context<'_>) -> Poll<StepResult> {
-        let (result, cause) = ready!(self.poll(context, |step| {
+        let result = ready!(self.poll(context, |step| {
             let StepPhase::Offered(result) = &step.phase else { return Poll::Pending };
             let result = result.clone();
             step.phase = StepPhase::Taken;
-            Poll::Ready((result, step.cause))
+            Poll::Ready(result)
         }));
-        let mut steps = self.scope.steps.borrow_mut();
-        steps.has_taken_cancel |= result.as_ref().is_err_and(StepError::is_cancelled);
-        steps.causes.push(cause);
-        steps.taken.insert(self.name.clone());
-        steps.observed.push(Observation::Taken(self.name.clone()));
+        self.scope.steps.borrow_mut().take(&self.name, &result);
         Poll::Ready(result)
     }
 
@@ -202,7 +199,8 @@ impl Drop for AwaitedStep<'_> {
         }
         if step.number <= steps.awaited {
             let is_sibling = !steps.is_replaying || steps.descends_from(step.cause);
-            steps.observed.push(Observation::Dropped(std::mem::take(&mut self.name), is_sibling));
+            let name = std::mem::take(&mut self.name);
+            steps.observed.push(Observation::Dropped { name, cause: step.cause, is_sibling });
         }
     }
 }

@@ -38,6 +38,9 @@ use crate::wire::{DecodeError, Decoder, StructFinder, check_arguments, decode_an
 /// After a failover or a long wait the function runs again from its start, and finished steps give their stored results in their original order.
 /// So code between steps may depend only on arguments and results. Steps can be joined and raced, and a race keeps its winner.
 ///
+/// A cancel spares the changes, asks and transactions that directly follow a finished call. Once the function has got the cancel,
+/// a further step with an effect pauses the workflow, unless it is one of [`Workflow::without_cancel`] or [`Workflow::strict`].
+///
 /// ```
 /// use std::time::Duration;
 /// use synod::prelude::*;
@@ -228,7 +231,7 @@ impl<E> Workflow<E> {
 
     /// The same workflow, all of whose steps fail after a cancel. Compensate with [`Workflow::without_cancel`].
     ///
-    /// Every workflow begins so, except a run that release 0.4.0 or an earlier one began in a kind without `strict`.
+    /// Its steps never pause the workflow for a cancel, and those that directly follow a call fail too.
     #[must_use]
     pub fn strict(&self) -> Self {
         Self { policy: StepPolicy { cancel: CancelMode::Strict, ..self.policy }, ..self.clone() }
@@ -270,8 +273,7 @@ impl<E> Workflow<E> {
     }
 
     pub(crate) fn new(scope: SharedScope) -> Self {
-        let cancel = if scope.is_strict { CancelMode::Strict } else { CancelMode::Lenient };
-        Self { policy: StepPolicy { retry: scope.retry, cancel }, scope, entity: PhantomData }
+        Self { policy: StepPolicy { retry: scope.retry, cancel: scope.cancel }, scope, entity: PhantomData }
     }
 
     pub(crate) fn enter(&self, name: String, action: StepAction) -> AwaitedStep<'_> {

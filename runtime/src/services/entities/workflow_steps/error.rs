@@ -189,7 +189,7 @@ pub enum WorkflowError {
     /// An operator ended the workflow.
     #[error("an operator killed the workflow")]
     Killed,
-    /// The program still contradicts the workflow's history. It stays paused.
+    /// The program still contradicts the workflow's history, or does not say what a step does after its cancel. It stays paused.
     #[error(
         "the program still contradicts the workflow's history: deploy one that fits, or resume with --force"
     )]

@@ -13,7 +13,6 @@ use crate::actor::CallerShare;
 use crate::scope::DecodeRefusals;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::repetition::equivalence::kept_request;
-use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::workflow_steps::error::StepError;
 use crate::services::entities::workflow_steps::name::IdGeneration;
 use crate::services::entities::workflow_steps::step_record::{
@@ -27,6 +26,8 @@ const DROP_BYTES: usize = 1_024;
 const OBSERVED_STATE: u8 = 0x93;
 /// The upper half of the nonce of a workflow that began under the strict rules. Earlier releases keep that, and would refuse a further field.
 const STRICT_NONCE: u64 = 0x7374_7263;
+/// The upper half of the nonce of a workflow that began under [`RunRules::Pausing`].
+const PAUSING_NONCE: u64 = 0x7061_7573;
 
 /// The state of one workflow. A *position* is the number of an entry, from 1 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,6 +128,17 @@ pub(crate) enum HistoryEntry {
     Batch(u64, Vec<HistoryEntry>),
 }
 
+/// The rules that a run keeps from its start, from the oldest to the newest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum RunRules {
+    /// Release 0.4.0 or an earlier one began it in a kind without `strict`.
+    Lax,
+    /// It began before format level 5. Every step after a cancel fails.
+    Strict,
+    /// As `Strict`, but a cancel spares the steps that record a call, and later effects pause the run.
+    Pausing,
+}
+
 /// Among the settings of a pool in tests.
 pub(crate) struct LaxStarts;
 
@@ -158,15 +170,25 @@ impl WorkflowHistory {
     }
 
     /// For a run that begins. Its continuations count on in the lower half of the nonce.
-    pub(crate) fn make_strict(&mut self, settings: &EntitySettings) {
-        if !self.is_strict() && settings.peek::<LaxStarts>().is_none() {
-            self.nonce = STRICT_NONCE << 32 | self.nonce >> 33;
+    pub(crate) fn adopt_rules(&mut self, rules: RunRules) {
+        let lower = if self.is_strict() { self.nonce & u64::from(u32::MAX) } else { self.nonce >> 33 };
+        self.nonce = match rules.max(self.rules()) {
+            RunRules::Lax => self.nonce,
+            RunRules::Strict => STRICT_NONCE << 32 | lower,
+            RunRules::Pausing => PAUSING_NONCE << 32 | lower,
+        };
+    }
+
+    pub(crate) const fn rules(&self) -> RunRules {
+        match self.nonce >> 32 {
+            STRICT_NONCE => RunRules::Strict,
+            PAUSING_NONCE => RunRules::Pausing,
+            _ => RunRules::Lax,
         }
     }
 
-    /// False for a run that release 0.4.0 or an earlier one began in a kind without `strict`. It keeps the lax rules.
     pub(crate) const fn is_strict(&self) -> bool {
-        self.nonce >> 32 == STRICT_NONCE
+        !matches!(self.rules(), RunRules::Lax)
     }
 
     pub(crate) const fn input_refusals(&self) -> DecodeRefusals {

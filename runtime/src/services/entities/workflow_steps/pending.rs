@@ -17,8 +17,8 @@ use crate::scope::AnyNode;
 use crate::services::entities::entity::EntityTurn;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
-use crate::services::entities::workflow_steps::error::CallError;
-use crate::services::entities::workflow_steps::history::WorkflowHistory;
+use crate::services::entities::workflow_steps::error::{CallError, StepError};
+use crate::services::entities::workflow_steps::history::{RunRules, WorkflowHistory};
 use crate::services::entities::workflow_steps::name::{IdGeneration, WorkflowName};
 use crate::services::entities::workflow_steps::options::RetryPolicy;
 use crate::services::entities::workflow_steps::resources::KindResources;
@@ -45,6 +45,8 @@ pub(crate) struct TaskScope {
     pub(crate) generation: Option<IdGeneration>,
     /// Whether its run began under the strict rules.
     pub(crate) is_strict: bool,
+    /// What a cancel does to a step for which the program has not said that.
+    pub(crate) cancel: CancelMode,
     /// The fields that its arguments and results may lose. `None` if they may lose any.
     pub(crate) removed: Option<&'static [&'static str]>,
     pub(crate) resources: Arc<KindResources>,
@@ -66,6 +68,10 @@ pub(crate) struct PendingSteps {
     is_cancel_skipped: bool,
     /// For each result that it took, the `cause` of its step.
     pub(crate) causes: Vec<usize>,
+    /// The number of the last result of a call that finished, from 1 on.
+    last_call: usize,
+    /// Whether the last result is that of a finished call, or of a step at an entity that may record one.
+    is_after_call: bool,
     /// What it did since it last waited.
     pub(crate) observed: Vec<Observation>,
     /// The steps that were woken since then.
@@ -89,8 +95,13 @@ pub(crate) struct PendingSteps {
 
 pub(crate) enum Observation {
     Taken(String),
-    /// With whether the winner's branch may have begun together with this step.
-    Dropped(String, bool),
+    Dropped {
+        name: String,
+        /// As [`PendingStep::cause`].
+        cause: usize,
+        /// Whether the winner's branch may have begun together with this step.
+        is_sibling: bool,
+    },
     Patched(String),
 }
 
@@ -106,6 +117,8 @@ pub(crate) struct PendingStep {
     pub(crate) is_cancellable: bool,
     /// Whether the function had taken the error of a cancel when it entered the step.
     pub(crate) follows_cancel: bool,
+    /// Whether it is a step at an entity that directly follows a finished call, or other such steps.
+    pub(crate) follows_call: bool,
     /// Whether the history proves that the step had not begun before it was entered this time.
     pub(crate) is_first_attempt: bool,
     pub(crate) phase: StepPhase,
@@ -136,6 +149,8 @@ pub(crate) enum CancelMode {
     /// Only in a run that an earlier release began. Once a step has returned the cancel, later ones run.
     Lenient,
     Strict,
+    /// As `Strict`, but a step that follows a call gets no cancel, and an effect that follows a cancel pauses the run.
+    Pausing,
     /// As `Strict`, and a call gets the cancel even if it runs or may have begun.
     Interrupting,
     Never,
@@ -199,6 +214,27 @@ pub(crate) enum StepPhase {
     Taken,
 }
 
+impl CancelMode {
+    pub(crate) const fn default_under(rules: RunRules) -> Self {
+        match rules {
+            RunRules::Lax => Self::Lenient,
+            RunRules::Strict => Self::Strict,
+            RunRules::Pausing => Self::Pausing,
+        }
+    }
+}
+
+impl StepAction {
+    /// Whether it is a change, an ask or a transaction.
+    const fn is_at_entity(&self) -> bool {
+        matches!(self, Self::Change(_) | Self::Ask(_) | Self::DelayedAsk)
+    }
+
+    pub(crate) const fn has_effect(&self) -> bool {
+        self.is_at_entity() || matches!(self, Self::Call | Self::Child(_))
+    }
+}
+
 impl TaskScope {
     /// `None` in the test kit.
     pub(crate) fn system(&self) -> Option<ActorSystem> {
@@ -247,12 +283,41 @@ impl PendingSteps {
     }
 
     /// Whether a step that is entered now gets a cancel.
-    pub(crate) const fn is_cancellable(&self, mode: CancelMode) -> bool {
+    pub(crate) const fn is_cancellable(&self, action: &StepAction, mode: CancelMode) -> bool {
         match mode {
+            CancelMode::Pausing => !self.follows_call(action),
             CancelMode::Lenient => !self.has_taken_cancel && !self.is_cancel_skipped,
             CancelMode::Strict | CancelMode::Interrupting => true,
             CancelMode::Never => false,
         }
+    }
+
+    /// [`PendingStep::follows_call`] for a step that is entered now.
+    pub(crate) const fn follows_call(&self, action: &StepAction) -> bool {
+        self.is_after_call && action.is_at_entity()
+    }
+
+    /// The function takes the result that a step has on offer.
+    pub(crate) fn take(&mut self, name: &str, result: &StepResult) {
+        let Some(step) = self.by_name.get(name) else { return };
+        let is_cancel = result.as_ref().is_err_and(StepError::is_cancelled);
+        let is_call = matches!(step.action, StepAction::Call);
+        // After a join of a call and an ask, either may be the last to finish.
+        let outlasts_call = step.action.is_at_entity() && self.last_call > step.cause;
+        self.is_after_call = !is_cancel && (is_call || step.follows_call || outlasts_call);
+        self.has_taken_cancel |= is_cancel;
+        self.causes.push(step.cause);
+        if is_call && !is_cancel {
+            self.last_call = self.causes.len();
+        }
+        self.taken.insert(name.to_owned());
+        self.observed.push(Observation::Taken(name.to_owned()));
+    }
+
+    /// The numbers of the results that led to a step with this cause, from the last to the first.
+    pub(crate) fn results_before(&self, cause: usize) -> impl Iterator<Item = usize> + '_ {
+        let earlier = |later: &usize| self.causes.get(later.checked_sub(1)?).copied();
+        std::iter::successors(Some(cause), earlier).take_while(|number| *number > 0)
     }
 
     /// Whether the last result is of a step with this cause, or of one that followed from such a step.
@@ -275,6 +340,12 @@ impl PendingStep {
     /// Lets it wait for the execution again.
     pub(crate) fn withdraw(&mut self) {
         (self.phase, self.permit) = (StepPhase::Idle, CallPermit::default());
+    }
+
+    /// Whether it has an effect and follows a cancel, and the program has not said whether it runs.
+    pub(crate) const fn is_undecided(&self) -> bool {
+        let is_default = matches!(self.policy.cancel, CancelMode::Pausing);
+        is_default && self.follows_cancel && self.is_cancellable && self.action.has_effect()
     }
 
     /// Whether a cancel ends it without waiting for its result.

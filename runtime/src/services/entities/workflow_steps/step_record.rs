@@ -62,6 +62,16 @@ pub(crate) struct StepTrail {
     pub(crate) is_passed: bool,
     pub(crate) began_ms: Option<u64>,
     pub(crate) ended_ms: Option<u64>,
+    /// Only from format level 5 on, and only if other steps stayed under way when the function took the result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) successor: Option<Successor>,
+}
+
+/// What the function entered first when it took a step's result.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Successor {
+    Nothing,
+    Step(String),
 }
 
 /// The order in which results are replayed.
@@ -98,6 +108,8 @@ pub(crate) enum StepChange {
     Passed,
     /// The timer of an inserted child has fired, so older results no longer wait for it.
     Overdue,
+    /// From format level 5 on.
+    Followed(Successor),
 }
 
 impl StepRecord {
@@ -119,6 +131,7 @@ impl StepRecord {
             is_passed: false,
             began_ms: None,
             ended_ms: None,
+            successor: None,
         },
     };
 
@@ -176,6 +189,7 @@ impl StepRecord {
             }
             StepChange::Overdue => trail.arrived = position,
             StepChange::Passed => trail.is_passed = true,
+            StepChange::Followed(successor) => trail.successor = Some(successor),
         }
     }
 }

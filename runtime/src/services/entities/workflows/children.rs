@@ -58,7 +58,7 @@ impl Execution {
         early.sort();
         self.close_signals(env);
         self.history.begin_run(input);
-        self.history.make_strict(env.settings);
+        self.history.adopt_rules(env.rules_of_new_run());
         self.history.run.has_verified_caller = env.workflows.takes_caller(&self.history.workflow);
         for (_, name, value) in early {
             self.history.apply(HistoryEntry::Step(name, StepChange::Signalled(value)));

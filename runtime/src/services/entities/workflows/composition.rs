@@ -35,7 +35,8 @@ impl<E: Entity> Workflow<E> {
         branch: impl AsyncFn(I) -> Result<T, F>,
     ) -> Vec<Result<T, F>> {
         let is_cancellable = match self.policy.cancel {
-            CancelMode::Lenient => !self.scope.steps.borrow().has_taken_cancel,
+            // A fan-out that begins after the cancel may compensate, so its steps decide.
+            CancelMode::Lenient | CancelMode::Pausing => !self.scope.steps.borrow().has_taken_cancel,
             CancelMode::Strict | CancelMode::Interrupting => true,
             CancelMode::Never => false,
         };

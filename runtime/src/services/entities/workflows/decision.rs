@@ -23,6 +23,8 @@ pub(crate) enum StepDecision {
     /// End the running attempt of a call with the error of a cancel.
     Interrupt,
     Store(StepResult),
+    /// The step is [undecided](PendingStep::is_undecided). It would fail with this error.
+    PauseAfterCancel(StepError),
     /// An attempt has failed. Says whether the step may have had its effect.
     Fail(CallError, Outcome),
     DropSignal(String),
@@ -79,7 +81,11 @@ pub(crate) fn decide(
         return decision;
     }
     if let Some(outcome) = cancel.and_then(|cancel| cancellable((name, step), history, steps, cancel)) {
-        return StepDecision::Store(Err(StepError::cancelled(name, outcome)));
+        let error = StepError::cancelled(name, outcome);
+        if step.is_undecided() {
+            return StepDecision::PauseAfterCancel(error);
+        }
+        return StepDecision::Store(Err(error));
     }
     if matches!(record.state, StepState::Waiting(_)) || step.phase == StepPhase::Allowed {
         return StepDecision::Nothing;

@@ -24,6 +24,7 @@ pub(crate) fn dry_run(kinds: &Kinds, name: WorkflowName, mut history: WorkflowHi
         resources: &KindResources::new(0, Counter::default()),
         is_upgrade_finished: true,
         counts_uses: false,
+        may_write_level_5: true,
         ready: Arc::default(),
         now_ms: history.run.now_ms.max(history.started_ms),
         value_bytes_max: VALUE_BYTES_MAX,

@@ -23,11 +23,11 @@ use crate::services::entities::persistence::side_records::{SideRecord, kept_for,
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::workflow_steps::error::StepError;
 use crate::services::entities::workflow_steps::history::{
-    HistoryEntry, ParentStep, WorkflowEnd, WorkflowHistory,
+    HistoryEntry, LaxStarts, ParentStep, RunRules, WorkflowEnd, WorkflowHistory,
 };
 use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::services::entities::workflow_steps::options::RetryPolicy;
-use crate::services::entities::workflow_steps::pending::{PendingSteps, TaskScope};
+use crate::services::entities::workflow_steps::pending::{CancelMode, PendingSteps, TaskScope};
 use crate::services::entities::workflow_steps::resources::KindResources;
 use crate::services::entities::workflow_steps::step_record::{StepChange, StepResult, StepState};
 use crate::services::entities::workflow_steps::wakers::{ReadyWorkflows, WakeFlag};
@@ -53,6 +53,8 @@ pub(crate) struct ExecutionEnv<'a> {
     pub(crate) is_upgrade_finished: bool,
     /// Whether all hosts know [`SideRecord::Uses`].
     pub(crate) counts_uses: bool,
+    /// Whether all hosts know [`RunRules::Pausing`] and [`StepChange::Followed`].
+    pub(crate) may_write_level_5: bool,
     pub(crate) ready: Arc<ReadyWorkflows>,
     /// Milliseconds since 1970.
     pub(crate) now_ms: u64,
@@ -82,6 +84,15 @@ pub(crate) struct Execution {
     is_counted: bool,
     /// Its place in the share of the caller that started it.
     pub(super) share: Option<ShareCharge>,
+}
+
+impl ExecutionEnv<'_> {
+    pub(super) fn rules_of_new_run(&self) -> RunRules {
+        if self.settings.peek::<LaxStarts>().is_some() {
+            return RunRules::Lax;
+        }
+        if self.may_write_level_5 { RunRules::Pausing } else { RunRules::Strict }
+    }
 }
 
 impl Execution {
@@ -304,6 +315,7 @@ impl Execution {
             run: self.history.run.number,
             generation: self.history.run.generation,
             is_strict: self.history.is_strict(),
+            cancel: CancelMode::default_under(self.history.rules()),
             removed: self.history.is_strict().then_some(definition.removed),
             resources: env.resources.clone(),
             wake_flag: WakeFlag::new(self.name.clone(), env.ready.clone()),

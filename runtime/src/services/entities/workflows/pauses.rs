@@ -4,16 +4,16 @@ use bytes::Bytes;
 
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::side_records::SideRecord;
-use crate::services::entities::workflow_steps::error::shortened;
+use crate::services::entities::workflow_steps::error::{StepError, shortened};
 use crate::services::entities::workflow_steps::history::HistoryEntry;
 use crate::services::entities::workflow_steps::step_record::StepChange;
-use crate::services::entities::workflows::execution::Execution;
+use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
 
-/// Maximum number of notes that a pause adds, all in one round.
-const PAUSE_NOTES_MAX: usize = 64;
 /// How the reason for a pause begins that only a resume may end, and no cancel.
 pub(super) const PROGRAM_CHANGED: &str = "the program has changed, and";
-/// How the advice in that reason begins. Its rest differs between releases.
+/// How the reason begins for a pause at a step that follows a cancel. The same requests end it.
+const CANCELLED: &str = "it was cancelled, and";
+/// How the advice in those reasons begins. Its rest differs between releases.
 const ADVICE: &str = ": deploy one that";
 const UNKNOWN_STATE: &str = "it cannot read a state in the signal";
 /// Parts of the reasons for which a program pauses at a later version of a state. Earlier releases store them too.
@@ -29,11 +29,6 @@ const UNREADABLE: [&str; 6] = [
 impl Execution {
     /// Drops the function, and waits for an operator.
     pub(crate) fn pause(&mut self, reason: String) {
-        // They accept signals during the pause.
-        let entered = self.task.as_ref().map(|task| task.entered_again(&self.history)).unwrap_or_default();
-        for step in entered.into_iter().take(PAUSE_NOTES_MAX) {
-            self.note(step, StepChange::Begun { has_effect: false, is_inserted: false });
-        }
         let (entity, id, reason) = (self.name.entity(), self.name.id(), shortened(reason));
         tracing::warn!(
             entity,
@@ -48,12 +43,24 @@ impl Execution {
 
     /// Pauses, unless an operator has just accepted this same risk. It then replays without the checks.
     pub(super) fn pause_for_risk(&mut self, risk: &str) {
-        let reason =
-            shortened(format!("{PROGRAM_CHANGED} {risk}{ADVICE} fits this history, or resume with --force"));
+        let cure = "keeps the old code for old runs with flow.patched, or resume with --force";
+        let reason = shortened(format!("{PROGRAM_CHANGED} {risk}{ADVICE} {cure}"));
         let accepted = self.history.run.resumed_from.as_deref().and_then(contradiction_in);
         if accepted == contradiction_in(&reason) {
             self.task = None;
             return self.record(HistoryEntry::ErrorSkipped);
+        }
+        self.pause(reason);
+    }
+
+    /// Waits for a program that says whether the step runs. After a forced resume, the step fails with `error`.
+    pub(super) fn pause_after_cancel(&mut self, step: String, error: StepError, env: &ExecutionEnv<'_>) {
+        let question = format!("the program does not say whether step {step:?} still runs");
+        let cure = "takes it with flow.without_cancel() to run it or with flow.strict() to fail it";
+        let reason =
+            shortened(format!("{CANCELLED} {question}{ADVICE} {cure}, or fail it with resume --force"));
+        if self.history.run.resumed_from.as_ref() == Some(&reason) {
+            return self.store(step, Err(error), env);
         }
         self.pause(reason);
     }
@@ -80,7 +87,7 @@ impl Execution {
         }
     }
 
-    /// Why it is paused, if a changed program has caused that.
+    /// Why it is paused, if only another program or a forced resume can end that.
     pub(super) fn contradiction(&self) -> Option<&str> {
         contradiction_in(self.history.paused.as_deref()?)
     }
@@ -105,6 +112,6 @@ impl Execution {
 }
 
 fn contradiction_in(reason: &str) -> Option<&str> {
-    let text = reason.strip_prefix(PROGRAM_CHANGED)?;
+    let text = reason.strip_prefix(PROGRAM_CHANGED).or_else(|| reason.strip_prefix(CANCELLED))?;
     Some(text.rsplit_once(ADVICE).map_or(text, |(contradiction, _)| contradiction))
 }

@@ -12,21 +12,27 @@
 //!
 //! A changed program can still be behind at step 5:
 //!
-//! - A step that it begins then is *inserted*. Later results wait for it ([`Replay::is_early`]), because an older one may lie behind it.
+//! - A new step with an effect may be an unreached one under another name ([`Replay::possible_rename`]). Then the workflow pauses.
+//! - Any other step that it begins then is *inserted*. Later results wait for it ([`Replay::is_early`]), because an older one may lie behind it.
 //! - An inserted step looks like the first step of another branch. So a new error or a newly decided race in step 2 is a *doubt*.
 //!   After a doubt, step 5 fails if a step is still unreached.
 //! - If it waits where the earlier program did, it has removed the unreached steps. They are *passed*, until it enters one of them.
+//!   So are the steps behind a stream whose item now ends earlier.
 //! - It may wait there and hold a stream that it does not poll, as in the body of a loop. The stream's inserted steps are *suspended*.
 //!   The steps that were under way behind them would not be polled either, so step 5 does not miss them meanwhile.
 //!   Outside a stream, an unpolled step has lost a race that its branch may have won before, so it is never suspended.
+//!
+//! A borrowed loser is not dropped, so its race leaves no mark. The history has the *successor* of the winning result instead.
+//! A branch that goes on otherwise after such a result may have won already, so it must not lose now.
+//! A branch that ends earlier after such a result may win now, so it must not have lost.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflow_steps::pending::{
-    MARKER_PREFIX, Observation, PendingSteps, PollState,
+    MARKER_PREFIX, Observation, PendingStep, PendingSteps, PollState, StepAction,
 };
-use crate::services::entities::workflow_steps::step_record::{ReplayRank, StepRecord, StepState};
+use crate::services::entities::workflow_steps::step_record::{ReplayRank, StepRecord, StepState, Successor};
 
 #[derive(Default)]
 pub(super) struct Replay {
@@ -38,6 +44,12 @@ pub(super) struct Replay {
     losers: BTreeMap<String, u32>,
     /// The inserted steps of streams that the function does not poll, since it waited where an earlier one did.
     suspended: Vec<String>,
+    /// Whether steps were passed because a stream gave its items in another order. Entering them then proves no move.
+    has_reordered_stream: bool,
+    /// The steps whose results the function has taken, in that order.
+    results: Vec<String>,
+    /// The recorded successors without a result that the function has not entered, each with the number of the result before it.
+    missed_successors: BTreeMap<String, usize>,
     /// The highest place among the results that were replayed.
     place: u64,
     /// The lowest place among the recorded results that wait for inserted steps.
@@ -58,6 +70,8 @@ pub(super) enum ReplayNote {
     Dropped(Option<String>),
     Patched(Option<u64>),
     Passed,
+    EnteredAgain,
+    Followed(Successor),
 }
 
 struct Doubt {
@@ -79,7 +93,7 @@ struct RaceEvidence {
     has_old_loser: bool,
     /// It dropped another step.
     has_new_loser: bool,
-    /// An earlier function took that step's result, or the winner had no rival then.
+    /// An earlier function took that step's result, or the winner had no rival then, or the loser's branch may have won.
     is_overturned: bool,
 }
 
@@ -139,9 +153,18 @@ impl Replay {
     }
 
     /// The function has entered a step. Without observations, a stored value may be that of a loser, which it never takes.
-    pub(super) fn enter(&mut self, history: &WorkflowHistory, step: &StepRecord) {
+    pub(super) fn enter(&mut self, history: &WorkflowHistory, name: &str) {
+        self.missed_successors.remove(name);
+        if self.is_loser(name) {
+            return;
+        }
+        let step = history.record_of(name);
+        if step.trail.is_dropped {
+            self.unrecorded.push_back((name.to_owned(), ReplayNote::EnteredAgain));
+        }
         // The passed steps were moved and not removed, so their order and their races count again.
-        if rank_of(history, step).is_some_and(|rank| self.passed.contains_key(&rank)) {
+        let is_passed = rank_of(history, step).is_some_and(|rank| self.passed.contains_key(&rank));
+        if is_passed && !self.has_reordered_stream {
             self.unreached.append(&mut self.passed);
         }
         if step.trail.taken.is_none() && (history.run.is_observed || !step.has_failed()) {
@@ -157,7 +180,12 @@ impl Replay {
     }
 
     /// Takes what the function did between two waits.
-    pub(super) fn observe(&mut self, observed: impl Iterator<Item = Observation>, history: &WorkflowHistory) {
+    pub(super) fn observe(
+        &mut self,
+        observed: Vec<Observation>,
+        history: &WorkflowHistory,
+        steps: &PendingSteps,
+    ) {
         let mut seen =
             RaceEvidence { is_doubtful: std::mem::take(&mut self.is_offer_early), ..RaceEvidence::default() };
         for observation in observed {
@@ -171,10 +199,12 @@ impl Replay {
                         self.suspended.clear();
                     }
                     self.take(name.clone(), ReplayNote::Taken, history);
+                    self.results.push(name.clone());
+                    self.check_successor(step, history, steps);
                     seen.winner = Some(name);
                 }
                 Observation::Patched(name) => self.take(name, ReplayNote::Patched, history),
-                Observation::Dropped(name, is_sibling) => match self.losers.remove(&name) {
+                Observation::Dropped { name, cause, is_sibling } => match self.losers.remove(&name) {
                     None => {
                         seen.has_new_loser = true;
                         seen.is_overturned |= history
@@ -183,6 +213,7 @@ impl Replay {
                             .is_some_and(|rank| rank.position > history.skippable);
                         seen.is_overturned |=
                             !is_sibling && seen.winner.as_ref().is_some_and(|it| had_no_rival(history, it));
+                        seen.is_overturned |= self.may_have_won(cause, history, steps);
                         self.unrecorded.push_back((name, ReplayNote::Dropped(seen.winner.clone())));
                     }
                     Some(left) => {
@@ -194,6 +225,18 @@ impl Replay {
                     }
                 },
             }
+        }
+        if let Some(winner) = seen.winner.as_ref().filter(|it| history.trail_of(it).taken.is_none())
+            && let Some(successor) = successor_of_last_result(steps)
+        {
+            self.unrecorded.push_back((winner.clone(), ReplayNote::Followed(successor)));
+        }
+        if !seen.has_old_loser
+            && !seen.has_new_loser
+            && seen.winner.as_ref().is_some_and(|winner| self.has_rival_ended(winner, history, steps))
+        {
+            seen.is_doubtful = true;
+            seen.is_overturned = true;
         }
         // The first doubt stays, unless a later one is certain.
         if let Some(doubt) = seen.into_doubt(history).filter(|it| it.is_certain || self.doubt.is_none()) {
@@ -232,11 +275,14 @@ impl Replay {
         {
             return Err(format!("it goes on without step {winner:?}, which won a race"));
         }
-        if self.is_behind(history) && self.has_caught_up(history, steps, &[]) {
+        if self.is_behind(history)
+            && (self.has_caught_up(history, steps, &[]) || self.has_shortened_item(history, steps))
+        {
             let names: Vec<_> = self.unreached.values().chain(self.open_races(history)).cloned().collect();
             let names = names.into_iter().filter(|name| !history.trail_of(name).is_passed);
             self.unrecorded.extend(names.map(|name| (name, ReplayNote::Passed)));
             self.passed.append(&mut self.unreached);
+            self.has_reordered_stream |= has_unpolled_result(history, steps);
         }
         self.update_suspended(history, steps);
         Ok(())
@@ -256,6 +302,92 @@ impl Replay {
     /// The same without the steps that the program has removed.
     pub(super) fn unreached_effect(&self, history: &WorkflowHistory) -> Option<&String> {
         self.unreached.values().find(|name| has_effect(history, name))
+    }
+
+    /// A new step, and an unreached one whose effect it may repeat. The order in which a race polls its steps does not matter.
+    pub(super) fn possible_rename<'a>(
+        &'a self,
+        history: &WorkflowHistory,
+        steps: &'a PendingSteps,
+    ) -> Option<(&'a String, &'a String)> {
+        if self.unreached.is_empty() && self.losers.is_empty() {
+            return None;
+        }
+        steps.by_name.keys().find_map(|name| Some((name, self.repeatable_effect(name, history, steps)?)))
+    }
+
+    /// An unreached step whose effect this step would repeat, if it is that step under a new name.
+    fn repeatable_effect(
+        &self,
+        name: &str,
+        history: &WorkflowHistory,
+        steps: &PendingSteps,
+    ) -> Option<&String> {
+        let (step, trail) = (steps.by_name.get(name)?, history.trail_of(name));
+        if !history.run.is_observed || trail.has_effect || !step.action.has_effect() || self.is_loser(name) {
+            return None;
+        }
+        let unreached = self.unreached.values().filter(|it| !history.trail_of(it).is_passed);
+        // A renamed loser begins only when a loop enters it again, which may be long after the old one was passed.
+        let losers = self.losers.keys().filter(|it| {
+            let loser = history.trail_of(it);
+            loser.lost_to.position > history.skippable && (!loser.is_passed || trail.losses > 0)
+        });
+        let mut missed = unreached.chain(losers).filter(|it| !steps.by_name.contains_key(*it));
+        missed.find(|it| may_repeat(&step.action, history.record_of(it)))
+    }
+
+    /// Whether an item of a stream has ended earlier, because the step in which it waited is gone.
+    ///
+    /// The unreached steps then lie behind the other items, which the function does not poll meanwhile.
+    fn has_shortened_item(&self, history: &WorkflowHistory, steps: &PendingSteps) -> bool {
+        let follows_removed_step = |step: &PendingStep| {
+            self.missed_successors.iter().any(|(removed, result)| {
+                steps.results_before(step.cause).any(|number| number == *result)
+                    && !may_repeat(&step.action, history.record_of(removed))
+            })
+        };
+        let is_new = |name: &str| !history.trail_of(name).is_established() && !self.is_loser(name);
+        let mut new = steps.by_name.iter().filter(|(name, _)| is_new(name)).peekable();
+        has_unpolled_result(history, steps)
+            && new.peek().is_some()
+            && new.all(|(_, it)| follows_removed_step(it))
+    }
+
+    /// The function has just taken this step's result. Notes if it does not go on as an earlier function did.
+    fn check_successor(&mut self, step: &StepRecord, history: &WorkflowHistory, steps: &PendingSteps) {
+        let Some(Successor::Step(name)) = &step.trail.successor else { return };
+        let trail = history.trail_of(name);
+        let is_unfinished = trail.taken.is_none() && (trail.begun > 0 || trail.is_dropped);
+        if is_unfinished && !steps.by_name.contains_key(name) {
+            self.missed_successors.insert(name.clone(), self.results.len());
+        }
+    }
+
+    /// Whether a recorded winner, which has dropped nothing this time, had beaten a branch that now ends before it.
+    fn has_rival_ended(&self, winner: &str, history: &WorkflowHistory, steps: &PendingSteps) -> bool {
+        let Some(rank) = history.trail_of(winner).taken.filter(|it| it.position > history.skippable) else {
+            return false;
+        };
+        let mut missed = self.missed_successors.iter();
+        missed.any(|(name, result)| history.trail_of(name).lost_to == rank && !steps.descends_from(*result))
+    }
+
+    /// Whether the branch of a new loser with this cause has left its recorded path while the winner's branch was under way.
+    fn may_have_won(&self, cause: usize, history: &WorkflowHistory, steps: &PendingSteps) -> bool {
+        let own = steps.results_before(cause).take_while(|number| !steps.descends_from(*number));
+        own.map(|number| &self.result(number, history).trail)
+            .filter(|trail| trail.taken.is_some_and(|rank| rank.position > history.skippable))
+            .any(|trail| match &trail.successor {
+                None => false,
+                Some(Successor::Nothing) => true,
+                Some(Successor::Step(name)) => self.missed_successors.contains_key(name),
+            })
+    }
+
+    /// The step that gave the function its result with this number, from 1 on.
+    fn result<'a>(&self, number: usize, history: &'a WorkflowHistory) -> &'a StepRecord {
+        self.results.get(number - 1).map_or(StepRecord::EMPTY, |name| history.record_of(name))
     }
 
     fn take(&mut self, name: String, note: fn(Option<u64>) -> ReplayNote, history: &WorkflowHistory) {
@@ -333,7 +465,13 @@ impl Replay {
     ///
     /// The names in `ignored` are sorted.
     fn has_caught_up(&self, history: &WorkflowHistory, steps: &PendingSteps, ignored: &[String]) -> bool {
-        let entered = || steps.by_name.keys().filter(|name| ignored.binary_search(name).is_err());
+        // The races in a stream are replayed when the function polls it again.
+        let is_stream_unpolled = has_unpolled_result(history, steps);
+        let is_ignored = |name: &String| {
+            ignored.binary_search(name).is_ok()
+                || (is_stream_unpolled && self.is_loser(name) && steps.by_name[name].is_in_stream)
+        };
+        let entered = || steps.by_name.keys().filter(|name| !is_ignored(name));
         if entered().next().is_none()
             || entered().any(|name| self.is_loser(name) || !history.trail_of(name).is_established())
         {
@@ -346,6 +484,33 @@ impl Replay {
         self.unreached.keys().all(|rank| Some(rank.position) < last_begun)
             || !history.steps.iter().any(is_left)
     }
+}
+
+/// `None` if no older step is still under way, so that no borrowed loser can exist.
+fn successor_of_last_result(steps: &PendingSteps) -> Option<Successor> {
+    let number = steps.causes.len();
+    steps.by_name.values().find(|step| step.cause < number)?;
+    let follows = |name: &&String| steps.by_name.get(*name).is_some_and(|step| step.cause == number);
+    Some(steps.changed.iter().find(follows).cloned().map_or(Successor::Nothing, Successor::Step))
+}
+
+/// Whether a stream that the function does not poll has a recorded result. Only a changed program leaves one there.
+fn has_unpolled_result(history: &WorkflowHistory, steps: &PendingSteps) -> bool {
+    let mut unpolled =
+        steps.by_name.iter().filter(|(_, it)| it.is_in_stream && it.polling == PollState::Stalled);
+    unpolled.any(|(name, _)| history.trail_of(name).taken.is_some())
+}
+
+/// Whether a new step may repeat the effect of an earlier one. The history shows the action only of an unfinished step.
+fn may_repeat(action: &StepAction, earlier: &StepRecord) -> bool {
+    let is_alike = match earlier.state {
+        StepState::Done(..) => true,
+        StepState::Open | StepState::Waiting(_) | StepState::Due(_) => matches!(action, StepAction::Call),
+        StepState::Asked => matches!(action, StepAction::Ask(_) | StepAction::DelayedAsk),
+        StepState::Child { .. } => matches!(action, StepAction::Child(_)),
+        StepState::Refused(_) => false,
+    };
+    is_alike && earlier.may_have_had_effect()
 }
 
 /// Whether an earlier function took the step's result, dropped nothing for it, and went on. Any rival had finished by then.

@@ -132,6 +132,7 @@ impl Executions {
             resources: host.resources(kind),
             is_upgrade_finished: host.system.is_upgrade_finished(),
             counts_uses: host.system.may_write_level_3(),
+            may_write_level_5: host.system.may_write_level_5(),
             ready: self.ready.clone(),
             now_ms: u64::try_from(host.system.env().clock.wall().as_millis()).unwrap_or(u64::MAX),
             value_bytes_max: value_bytes_max(turn),

@@ -110,7 +110,7 @@ fn start(
     (history.fingerprint, history.bytes) = (fingerprint(&first), history.input.len());
     history.trace = TraceContext::current().map(|parent| parent.to_string().into());
     history.nonce = turn.draw();
-    history.make_strict(env.settings);
+    history.adopt_rules(env.rules_of_new_run());
     let is_known = env.workflows.definitions.lookup(history.workflow.as_str()).is_some();
     Execution::start(name.clone(), history, env).map_err(|reason| {
         turn.warn(name.entity(), "a workflow does not start", &reason);

@@ -187,6 +187,11 @@ impl Execution {
         match note {
             ReplayNote::Taken(place) => self.note(step, StepChange::Taken(place)),
             ReplayNote::Passed => self.note(step, StepChange::Passed),
+            ReplayNote::EnteredAgain => self.note_reentry(step),
+            ReplayNote::Followed(successor) if env.may_write_level_5 => {
+                self.note(step, StepChange::Followed(successor))
+            }
+            ReplayNote::Followed(_) => {}
             ReplayNote::Patched(place) => {
                 self.note(step.clone(), StepChange::Taken(place));
                 self.store(step, Ok(Bytes::new()), env);
@@ -194,9 +199,21 @@ impl Execution {
             ReplayNote::Dropped(winner) => {
                 let winner = winner.and_then(|winner| self.history.trail_of(&winner).taken);
                 self.note(step.clone(), StepChange::Dropped(winner));
-                self.cancel_child(step);
+                self.cancel_child(step.clone());
+                self.note_reentry(step);
                 self.compact(env);
             }
+        }
+    }
+
+    /// Notes that the function awaits a dropped step again. From this round on, the step accepts signals.
+    fn note_reentry(&mut self, step: String) {
+        let Some(task) = &self.task else { return };
+        let is_awaited =
+            task.scope.steps.borrow().by_name.contains_key(&step) && !task.replay.is_loser(&step);
+        if is_awaited && self.history.trail_of(&step).is_dropped {
+            let is_inserted = task.replay.is_inserting(&self.history);
+            self.note(step, StepChange::Begun { has_effect: false, is_inserted });
         }
     }
 
@@ -234,6 +251,12 @@ impl Execution {
             ));
             return None;
         }
+        if matches!(decision, StepDecision::Begin(_))
+            && let Some(risk) = self.risk_of_beginning()
+        {
+            self.pause_for_risk(&risk);
+            return None;
+        }
         self.note_begin(&name, &decision)?;
         match decision {
             StepDecision::Nothing => {}
@@ -248,6 +271,7 @@ impl Execution {
             StepDecision::CancelChild => self.cancel_child(name),
             StepDecision::Interrupt => self.interrupt(name, env)?,
             StepDecision::Store(result) => self.store(name, result, env),
+            StepDecision::PauseAfterCancel(error) => self.pause_after_cancel(name, error, env),
             StepDecision::Fail(error, outcome) => self.fail(name, error, outcome, env),
             StepDecision::DropSignal(reason) => self.drop_signal(name, reason),
             StepDecision::KeepSignal => self.pause_for_signal(name),
@@ -264,6 +288,14 @@ impl Execution {
             }
         }
         None
+    }
+
+    /// A renamed step has a new key, so it would have its effect a second time.
+    fn risk_of_beginning(&self) -> Option<String> {
+        let task = self.task.as_ref()?;
+        let steps = task.scope.steps.borrow();
+        let (name, earlier) = task.replay.possible_rename(&self.history, &steps)?;
+        Some(format!("the new step {name:?} would begin before the replay has reached step {earlier:?}"))
     }
 
     /// The function gets the error only when no other step runs, but it drops the attempt at once.
@@ -285,7 +317,9 @@ impl Execution {
         if has_effect && self.history.trace.is_some() {
             task.scope.begin_span(name);
         }
+        // A pause leaves no trace of the step, so a later program is free to take another.
         if self.history.run.is_observed
+            && !matches!(decision, StepDecision::PauseAfterCancel(_))
             && (trail.begun == 0 || trail.is_dropped || (has_effect && !trail.has_effect))
         {
             task.scope.steps.borrow_mut().by_name.get_mut(name)?.is_first_attempt |= !trail.has_effect;

@@ -185,17 +185,6 @@ impl WorkflowTask {
         self.held.is_empty()
     }
 
-    /// The steps that the function awaits again, and that the history still has as dropped.
-    pub(super) fn entered_again(&self, history: &WorkflowHistory) -> Vec<String> {
-        let steps = self.scope.steps.borrow();
-        if !steps.observed.is_empty() || !self.replay.unrecorded.is_empty() || self.replay.is_behind(history)
-        {
-            return Vec::new();
-        }
-        let is_again = |name: &&String| history.trail_of(name).is_dropped && !self.replay.is_loser(name);
-        steps.by_name.keys().filter(is_again).cloned().collect()
-    }
-
     /// The loser of a race, if the function polls only such steps.
     pub(super) fn awaited_loser(&self) -> Option<String> {
         let steps = self.scope.steps.borrow();
@@ -330,13 +319,16 @@ impl WorkflowTask {
                 self.early.first().and_then(|(_, name)| Some(history.trail_of(name).taken?.place));
             self.agenda.append(&mut self.early);
         }
-        self.replay.observe(steps.observed.drain(..), history);
+        let observed = std::mem::take(&mut steps.observed);
+        self.replay.observe(observed, history, steps);
         for name in steps.changed.drain(..) {
-            let Some(step) = steps.by_name.get(&name).filter(|_| !self.replay.is_loser(&name)) else {
-                continue;
-            };
-            self.replay.enter(history, history.record_of(&name));
-            self.agenda.insert((urgency_of(&name, step.number, history), name));
+            let Some(step) = steps.by_name.get(&name) else { continue };
+            self.replay.enter(history, &name);
+            if !self.replay.is_loser(&name) {
+                // The same step pauses the workflow in each replay, and before the cancel of a timeout drops it.
+                let number = if step.is_undecided() { 0 } else { step.number };
+                self.agenda.insert((urgency_of(&name, number, history), name));
+            }
         }
     }
 

@@ -5,11 +5,14 @@
 use synod::prelude::Outcome;
 use synod::services::entities::StepReport;
 
-use super::cancel_rules::{broken_cancel_rule, earliest_end_ms};
+use super::cancel_rules::{broken_cancel_rule, earliest_end_ms, may_record_call};
 use super::generator::{DEPLOY_MS, Scenario};
 use super::interpreter::{Interpreter, Path};
-use super::program::{Action, Attempts, Case, Edit, Form, Statement, statements};
-use super::record::{End, Inspection, Record, Run, Seen, SentSignal, is_exhaustion, is_limit};
+use super::program::{Action, Attempts, Case, Edit, Form, Mode, id_in, original_name, statements};
+use super::record::{
+    End, Inspection, Record, Run, Seen, SentSignal, is_exhaustion, is_limit, new_and_unreached_step,
+    step_after_cancel,
+};
 
 #[derive(Clone, Debug)]
 pub(super) struct Violation {
@@ -44,7 +47,8 @@ pub(super) fn check(scenario: Scenario, case: &Case, record: &Record) -> Result<
     if !checker.is_edited {
         let noticed = Interpreter::new(last, last.taken.len()).cancelled;
         for visit in path.visits.iter().filter_map(|visit| path.last_visit(&visit.name)) {
-            broken_cancel_rule(record, visit, noticed).map_or(Ok(()), |rule| require(false, rule, visit))?;
+            broken_cancel_rule(scenario, record, &path, visit, noticed)
+                .map_or(Ok(()), |rule| require(false, rule, visit))?;
         }
     }
     record.signals.iter().try_for_each(|sent| checker.signal(sent, last, &path))?;
@@ -95,12 +99,8 @@ impl Checker<'_> {
 
     fn pauses(&self, old: &Path) -> Verdict {
         let Self { case, record, .. } = self;
-        let is_unfinished = |id: u32| {
-            let mut names =
-                record.entered_ms.keys().filter(|it| it.split('.').next() == Some(&id.to_string()));
-            names.any(|name| old.last_visit(name).is_none_or(|visit| visit.seen.is_none()))
-        };
-        let removes_unfinished = matches!(case.edits[..], [(id, Edit::Remove)] if is_unfinished(id));
+        let removes_unfinished =
+            matches!(case.edits[..], [(id, Edit::Remove)] if self.is_unfinished(id, old));
         let has_error =
             record.runs.iter().flat_map(|run| &run.taken).any(|it| !matches!(it.1, Seen::Value(_)));
         let may_pause = self.is_edited && (!case.is_harmless || removes_unfinished || has_error);
@@ -109,6 +109,19 @@ impl Checker<'_> {
         let rule =
             if self.is_edited { "a harmless edit never pauses" } else { "unchanged code never pauses" };
         for reason in &record.pauses {
+            if let Some(step) = step_after_cancel(reason) {
+                require(self.follows_cancel(step), "only an undecided effect pauses after a cancel", reason)?;
+                continue;
+            }
+            if let Some((new, unreached)) = new_and_unreached_step(reason) {
+                require(
+                    self.may_repeat(new, unreached),
+                    "only a new effect before an old one pauses",
+                    reason,
+                )?;
+                require(may_pause || self.may_meet_new_step(old), rule, reason)?;
+                continue;
+            }
             let is_due = (is_limit(reason) && self.scenario.has_small_histories)
                 || (is_exhaustion(reason) && record.effects.iter().any(|effect| effect.fails));
             require(is_due || may_pause || (met_limit && reason.contains("wins a race")), rule, reason)?;
@@ -116,14 +129,80 @@ impl Checker<'_> {
         require(record.end != End::StaysPaused || record.pause_for_edit().is_some(), "a resume goes on", &"")
     }
 
+    /// Whether the first version may have left a step of this statement without taking its result.
+    fn is_unfinished(&self, id: u32, old: &Path) -> bool {
+        let mut names = self.record.entered_ms.keys().filter(|it| id_in(it) == Some(id));
+        names.any(|name| old.last_visit(name).is_none_or(|visit| visit.seen.is_none()))
+    }
+
+    /// Whether a run took the cancel, and then entered this step, which has an effect and says nothing of cancels.
+    fn follows_cancel(&self, step: &str) -> bool {
+        let has_entered = |run: &Run| {
+            let (path, noticed) =
+                (self.interpret(run, run.taken.len()), Interpreter::new(run, run.taken.len()).cancelled);
+            let mut visits = path.visits.iter().filter(|it| it.name == step && it.entered >= noticed);
+            visits.any(|it| {
+                it.step.mode == Mode::Ordinary && !it.step.action.is_wait() && !may_record_call(&path, it)
+            })
+        };
+        !self.scenario.is_lax && self.record.runs.iter().any(has_entered)
+    }
+
+    /// Whether both steps have an effect, only `unreached` is old, and the second version awaited `new` without it.
+    fn may_repeat(&self, new: &str, unreached: &str) -> bool {
+        let Self { case, record, .. } = self;
+        let has_effect = |version, name: &str| {
+            let program = case.version(version);
+            let step = statements(&program)
+                .into_iter()
+                .find(|it| Some(it.id) == id_in(name))
+                .and_then(|it| it.form.step());
+            step.is_some_and(|step| !step.action.is_wait())
+        };
+        let is_new = record.effects_of(new).all(|effect| record.runs[effect.run].version == 1);
+        let is_old = record.entered_ms.get(unreached).is_some_and(|ms| *ms <= record.deploy_ms);
+        let misses_it = |run: &Run| {
+            run.seen(unreached).is_none() && self.interpret(run, run.taken.len()).last_visit(new).is_some()
+        };
+        let has_missed = record.runs.iter().filter(|run| run.version == 1).any(misses_it);
+        self.is_edited && has_effect(1, new) && has_effect(0, unreached) && is_new && is_old && has_missed
+    }
+
+    /// Whether a harmless edit can lead to a step that has not begun, before the function waits where the first version did.
+    fn may_meet_new_step(&self, old: &Path) -> bool {
+        match &self.case.edits[..] {
+            [(_, Edit::AddBefore(_) | Edit::AddAfter(_))] => true,
+            [(id, Edit::Remove | Edit::SwapWithNext)] => {
+                let edited = Vec::from_iter(
+                    statements(&self.case.program).into_iter().find(|it| it.id == *id).cloned(),
+                );
+                self.was_cut_off() || statements(&edited).iter().any(|it| self.is_unfinished(it.id, old))
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether the first version entered a step that its history lacks, because of the deploy or a limit.
+    fn was_cut_off(&self) -> bool {
+        let Record { entered_ms, inspections, deploy_ms, deploy_date_ms, .. } = self.record;
+        let has_begun = |name: &str| {
+            let mut steps = inspections.iter().flat_map(|it| &it.steps);
+            steps.any(|it| it.name == name && it.began_ms.is_some_and(|ms| ms <= *deploy_date_ms))
+        };
+        entered_ms.iter().any(|(name, ms)| ms <= deploy_ms && !has_begun(name))
+    }
+
     fn repeats(&self) -> Verdict {
+        // Only an operator lets a renamed step repeat its effect.
+        let was_forced = self.record.pause_for_edit().is_some();
+        let identity = |name: &str| if was_forced { name.to_owned() } else { original_name(name) };
         let durable = Vec::from_iter(self.record.effects.iter().filter(|effect| effect.is_durable));
         for (at, effect) in durable.iter().enumerate() {
             require(effect.key.is_some() || !effect.fails, "a panic changes no entity", effect)?;
             for earlier in &durable[..at] {
                 let is_same_key = effect.key.is_some() && effect.key == earlier.key;
                 require(
-                    is_same_key == (effect.name == earlier.name),
+                    is_same_key == (identity(&effect.name) == identity(&earlier.name)),
                     "a step has one effect or key",
                     effect,
                 )?;
@@ -208,22 +287,12 @@ impl Checker<'_> {
             let Some((.., time)) = new.winners.iter().find(|it| it.0 == *race && it.1 != *winner) else {
                 continue;
             };
-            require(was_resumed || self.is_edited_pinned_race(race), "a deploy changes no winner", race)?;
+            require(was_resumed, "a deploy changes no winner", race)?;
             let deciding = new.visits.iter().find(|visit| visit.left == *time && visit.seen.is_some());
             let had_lost = deciding.and_then(|it| old.last_visit(&it.name)).is_some_and(|it| it.is_dropped());
             require(!had_lost, "a recorded loser never wins", race)?;
         }
         Ok(())
-    }
-
-    /// A pinned future is not dropped when it loses. So a host cannot tell such a race with other steps from a join that replaced it.
-    fn is_edited_pinned_race(&self, race: &str) -> bool {
-        let is_it = |it: &&Statement| {
-            matches!(it.form, Form::Pinned(_)) && race.split(['.', ' ']).next() == Some(&it.id.to_string())
-        };
-        let race = statements(&self.case.program).into_iter().find(is_it);
-        let mut inner = race.iter().flat_map(|it| &it.blocks).flat_map(|it| statements(it));
-        inner.any(|it| self.case.edits.iter().any(|(id, edit)| *id == it.id && matches!(edit, Edit::Remove)))
     }
 
     fn signal(&self, sent: &SentSignal, last: &Run, path: &Path) -> Verdict {

@@ -78,8 +78,8 @@ impl Trial<'_> {
         let programs = self.cases.iter().map(|case| case.version(version)).collect();
         let deployment = Arc::new(Deployment { version, programs, recorder: self.recorder.clone() });
         let kinds = Kinds::default().entity::<Script>().with_workflow_options("script", options);
-        // Only a lax run has all three modes of steps.
-        let kinds = budgeted(kinds.with_lax_workflow_starts(), self.scenario.seed);
+        let kinds = if self.scenario.is_lax { kinds.with_lax_workflow_starts() } else { kinds };
+        let kinds = budgeted(kinds, self.scenario.seed);
         let builder = self.nodes.builder(name, self.nodes.env(name), &[self.hosts, &["writer"]].concat());
         let builder = if self.scenario.is_upgrading { builder.found_unfinished() } else { builder };
         let node = builder.start().await.unwrap();
@@ -99,7 +99,10 @@ impl Trial<'_> {
         }
         self.until(DEPLOY_MS + rng.below(20)).await;
         let date_ms = self.writer.system().env().clock.wall().as_millis() as u64;
-        self.recorder.records.iter().for_each(|record| record.lock().deploy_date_ms = date_ms);
+        for mut record in self.recorder.records.iter().map(Mutex::lock) {
+            record.deploy_ms = self.recorder.now_ms();
+            record.deploy_date_ms = date_ms;
+        }
         self.deploy(1).await;
         for after_ms in [1_400, 4_000, 7_000] {
             self.fault(DEPLOY_MS + after_ms, &mut rng).await;
@@ -237,6 +240,10 @@ impl Caller<'_> {
                 && (is_limit(&reason) || is_exhaustion(&reason))
             {
                 continue;
+            }
+            // Steps that were entered together pause one after another.
+            if !self.record().pauses.contains(&reason) {
+                *recorder.progress_ms.lock() = recorder.now_ms();
             }
             self.record().pauses.push(reason);
             // A repeat might answer another pause. The next inspection shows whether it is needed.

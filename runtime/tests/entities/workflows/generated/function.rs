@@ -26,7 +26,7 @@ pub(super) struct Recorder {
     pub(super) seed: u64,
     pub(super) began: (Instant, SystemTime),
     pub(super) records: Vec<Mutex<Record>>,
-    /// When any workflow last entered a new step.
+    /// When any workflow last entered a new step, or paused for a new reason.
     pub(super) progress_ms: Mutex<u64>,
 }
 

@@ -23,6 +23,8 @@ pub(super) struct Scenario {
     pub(super) has_small_histories: bool,
     /// Whether the cluster begins before `synod upgrade finish`.
     pub(super) is_upgrading: bool,
+    /// Whether runs begin as those of release 0.4.0 did in a kind without `strict`.
+    pub(super) is_lax: bool,
 }
 
 impl Scenario {
@@ -30,15 +32,28 @@ impl Scenario {
         let calls_max = [1_024, 1, 1_024, 3, 16][(seed % 5) as usize];
         // Replication takes most of the time, and a single host also loses rounds in a crash.
         let hosts = if seed.is_multiple_of(9) { 3 } else { 1 };
-        Self { seed, hosts, calls_max, has_small_histories: seed % 7 == 1, is_upgrading: seed % 16 == 2 }
+        let is_upgrading = seed % 16 == 2;
+        let is_lax = is_upgrading || seed % 8 == 3;
+        Self { seed, hosts, calls_max, has_small_histories: seed % 7 == 1, is_upgrading, is_lax }
+    }
+
+    /// So many cases, and a tenth more whose deploy renames steps.
+    pub(super) fn cases(self, count: u64) -> Vec<Case> {
+        let renames = if self.is_upgrading { 0 } else { count / 10 };
+        let renaming = (count..count + renames).map(|number| self.generator(number).renaming_case());
+        (0..count).map(|number| self.case(number)).chain(renaming).collect()
     }
 
     pub(super) fn case(self, number: u64) -> Case {
+        self.generator(number).case()
+    }
+
+    fn generator(self, number: u64) -> Generator {
         let mut rng = Prng::fork(self.seed, 1_000 + number);
         let (room, has_failures) =
             (*rng.pick(&[1, 2, 3, 4, 6, 12]).expect("there are some"), rng.chance(0.5));
         let mode = if !self.is_upgrading && rng.chance(0.3) { Mode::Strict } else { Mode::Ordinary };
-        Generator { scenario: self, rng, last_id: 0, room, has_failures, mode }.case()
+        Generator { scenario: self, rng, last_id: 0, room, has_failures, mode }
     }
 }
 
@@ -92,6 +107,13 @@ impl Generator {
         while case.signals.len() > SIGNALS_MAX {
             case.signals.swap_remove(self.rng.below(case.signals.len() as u64) as usize);
         }
+        case
+    }
+
+    fn renaming_case(mut self) -> Case {
+        let program = (0..self.rng.between(2, 4)).map(|_| self.statement()).collect();
+        let mut case = Case { program, ..Case::default() };
+        (0..self.rng.between(1, 2)).for_each(|_| self.edit(&mut case, Self::rename));
         case
     }
 
@@ -222,6 +244,10 @@ impl Generator {
             5 if is_step => Some(self.timeout()),
             _ => None,
         }
+    }
+
+    fn rename(&mut self, rest: &[Statement], _: Within) -> Option<Edit> {
+        rest[0].form.step().filter(|step| !step.action.is_wait()).map(|_| Edit::Rename)
     }
 
     fn patch(&mut self, _: &[Statement], _: Within) -> Option<Edit> {

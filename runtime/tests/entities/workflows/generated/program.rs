@@ -4,6 +4,8 @@ use std::fmt;
 
 /// The length of a wait that no test outlasts.
 pub(super) const ENDLESS_MS: u64 = 86_400_000;
+/// What a rename adds to the id of a statement.
+const RENAMED: u32 = 10_000;
 
 /// One workflow. Times of requests count from its start.
 #[derive(Clone, Debug, Default)]
@@ -118,6 +120,8 @@ pub(super) enum Attempts {
 #[derive(Clone, Debug)]
 pub(super) enum Edit {
     Remove,
+    /// The statement's own step gets another name.
+    Rename,
     AddBefore(Statement),
     AddAfter(Statement),
     SwapWithNext,
@@ -207,6 +211,7 @@ impl Edit {
         };
         match self {
             Self::Remove => drop(block.remove(at)),
+            Self::Rename => block[at].id += RENAMED,
             Self::AddBefore(new) => block.insert(at, new.clone()),
             Self::AddAfter(new) => block.insert(at + 1, new.clone()),
             Self::SwapWithNext if at + 1 < block.len() => block.swap(at, at + 1),
@@ -217,6 +222,17 @@ impl Edit {
             }
         }
     }
+}
+
+/// The id of the statement that takes the step of this name.
+pub(super) fn id_in(name: &str) -> Option<u32> {
+    name.split(['.', '+']).next()?.parse().ok()
+}
+
+/// The name that a step had before any rename.
+pub(super) fn original_name(name: &str) -> String {
+    let rounds = name.trim_start_matches(|it: char| it.is_ascii_digit());
+    format!("{}{rounds}", id_in(name).expect("it is the name of a step") % RENAMED)
 }
 
 /// All statements, also the nested ones.

@@ -55,7 +55,7 @@ fn deploys_keep_the_guarantees() {
     let join = group(1, Form::Join, [one(2, Call, 30), one(3, Change, 0)]);
     let added = |id| one(id, Call, 0).remove(0);
     let edits = vec![(1, Edit::SwapWithNext), (3, Edit::AddBefore(added(6))), (5, Edit::AddBefore(added(7)))];
-    let branches = group(1, Form::Join, [one(2, Change, 0), one(3, Call, 30)]);
+    let branches = group(1, Form::Join, [one(2, Sleep, 0), one(3, Call, 30)]);
     let before = |mut added: Block| {
         case(&[branches.clone(), one(4, Sleep, 9_000)], vec![(2, Edit::AddBefore(added.remove(0)))])
     };

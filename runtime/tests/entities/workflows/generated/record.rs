@@ -19,7 +19,9 @@ pub(super) struct Record {
     pub(super) taken_ms: BTreeMap<String, u64>,
     pub(super) inspections: Vec<Inspection>,
     pub(super) signals: Vec<SentSignal>,
-    /// When the first version stopped, in milliseconds since 1970.
+    /// When the first version stopped.
+    pub(super) deploy_ms: u64,
+    /// That time in milliseconds since 1970.
     pub(super) deploy_date_ms: u64,
     /// When the cancel got `Ok`.
     pub(super) cancelled_ms: Option<u64>,
@@ -98,6 +100,17 @@ pub(super) fn is_exhaustion(reason: &str) -> bool {
     reason.contains("failed at attempt 1:")
 }
 
+/// The step that a pause after a cancel names.
+pub(super) fn step_after_cancel(reason: &str) -> Option<&str> {
+    reason.strip_prefix("it was cancelled")?.split('"').nth(1)
+}
+
+/// The new step and the unreached one that a pause names, if the first may repeat the second.
+pub(super) fn new_and_unreached_step(reason: &str) -> Option<(&str, &str)> {
+    let (new, unreached) = reason.split_once("would begin before")?;
+    new.split('"').nth(1).zip(unreached.split('"').nth(1))
+}
+
 impl Record {
     pub(super) fn effects_of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Effect> {
         self.effects.iter().filter(move |effect| effect.is_durable && effect.name == name)
@@ -105,7 +118,9 @@ impl Record {
 
     /// The reason of the first pause that only an edit can explain.
     pub(super) fn pause_for_edit(&self) -> Option<&String> {
-        self.pauses.iter().find(|reason| !is_limit(reason) && !is_exhaustion(reason))
+        self.pauses
+            .iter()
+            .find(|reason| !is_limit(reason) && !is_exhaustion(reason) && step_after_cancel(reason).is_none())
     }
 }
 

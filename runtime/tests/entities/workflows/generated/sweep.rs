@@ -9,8 +9,8 @@ use super::checker::{Violation, check};
 use super::cluster::run_cases;
 use super::generator::Scenario;
 use super::interpreter::Path;
-use super::program::{Case, statements};
-use super::record::{Record, is_exhaustion, is_limit};
+use super::program::{Case, id_in, statements};
+use super::record::{Record, is_exhaustion, is_limit, new_and_unreached_step, step_after_cancel};
 use super::shrinker::shrink;
 use crate::seeds::seeds_or;
 
@@ -20,8 +20,8 @@ const EXPECTED: &str = "ran If, ran Loop, ran Compensate, ran Recover, ran Join,
     took Change, took Ask, took Call, took Child, took Sleep, took SleepUntil, took Signal, \
     dropped Ask, dropped Call, dropped Child, dropped Sleep, dropped Signal, unpolled Call, re-entry, \
     Ordinary Failed, Ordinary Cancelled, Strict Cancelled, WithoutCancel Value, signal Ok, signal TooLate, untaken signal, \
-    deployed Remove, deployed AddBefore, deployed AddAfter, deployed SwapWithNext, deployed Wrap, patched true, patched false, \
-    continued, replay, lost round, repeated call, pause for attempts, pause for an edit, end Done, end Failed";
+    deployed Remove, deployed Rename, deployed AddBefore, deployed AddAfter, deployed SwapWithNext, deployed Wrap, patched true, patched false, \
+    continued, replay, lost round, repeated call, pause for attempts, pause for an edit, pause for a new step, pause after a cancel, end Done, end Failed";
 
 #[test]
 #[ignore = "slow"]
@@ -30,8 +30,7 @@ fn each_generated_program_keeps_the_guarantees() {
     let (mut counts, mut failures) = (Counts::default(), Vec::new());
     let scenarios = Vec::from_iter(seeds_or(0..3).map(Scenario::new));
     for &scenario in &scenarios {
-        let cases = (0..count).map(|number| scenario.case(number)).collect();
-        failures.extend(failures_among(scenario, cases, &mut counts));
+        failures.extend(failures_among(scenario, scenario.cases(count), &mut counts));
         if failures.len() > 500 {
             break;
         }
@@ -107,9 +106,7 @@ struct Counts(BTreeMap<String, usize>);
 
 impl Counts {
     fn add_case(&mut self, case: &Case, record: &Record, path: &Path) {
-        let ids = Vec::from_iter(
-            path.visits.iter().filter_map(|it| it.name.split(['.', '+']).next()?.parse::<u32>().ok()),
-        );
+        let ids = Vec::from_iter(path.visits.iter().filter_map(|it| id_in(&it.name)));
         let version = record.runs.last().map_or(0, |run| run.version);
         for statement in statements(&case.version(version)) {
             // The last block is the one that a run is least sure to reach.
@@ -150,6 +147,8 @@ impl Counts {
             ("pause for a limit", record.pauses.iter().any(|it| is_limit(it))),
             ("pause for attempts", record.pauses.iter().any(|it| is_exhaustion(it))),
             ("pause for an edit", record.pause_for_edit().is_some()),
+            ("pause for a new step", record.pauses.iter().any(|it| new_and_unreached_step(it).is_some())),
+            ("pause after a cancel", record.pauses.iter().any(|it| step_after_cancel(it).is_some())),
         ];
         events.iter().filter(|it| it.1).for_each(|it| *self.0.entry(it.0.to_owned()).or_default() += 1);
     }
