@@ -1,5 +1,6 @@
 //! Three `synod node` processes as an operator runs them: leases under suspension, a log that its disk has changed, groups that come and go.
 
+mod backups;
 mod config;
 mod entities;
 mod identity;

@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use synod_macros::boxed;
-use synod_protocols::NodeId;
+use synod_protocols::raft::Raft;
 use synod_protocols::small_code::CollectMap;
+use synod_protocols::{NodeId, Protocol};
 use synod_transport::PeerName;
 
-use crate::address::node_id;
+use crate::address::{MachineId, node_id};
 use crate::cluster::ClusterIdentity;
 use crate::node::{KV, NodeConfig};
 use crate::services::StateMachine;
@@ -157,7 +158,7 @@ impl NodeConfig {
             let restored =
                 restore_parts(store, (&self.node, &voters), (backup, path), options, &mut check).await;
             rings = restored.map_err(|cause| refused("restore", &self.directory)(io::Error::other(cause)))?;
-            Ok(())
+            check_floor(place, store).map_err(refused("restore", &self.directory))
         };
         let mut restored = self.restore_by(fill).await?;
         restored.ring_stores = rings;
@@ -234,14 +235,11 @@ impl NodeConfig {
 /// Whether a directory beside `place` is of the backup's cluster, and has its closure. Fails if one has a later epoch, or is of a later restore.
 fn stayed_closed((place, node): (&Path, &PeerName), backup: &ClusterIdentity) -> Result<bool, String> {
     let mut is_confirmed = false;
-    let Ok(entries) = fs::read_dir(parent(place)) else { return Ok(false) };
-    for old in entries.flatten().map(|entry| entry.path()).filter(|old| old.join(LOG).is_dir()) {
-        // It may belong to another program.
-        let Ok(Some(stored)) = RealDisk::new(&old).and_then(|disk| read_identity(&disk)) else { continue };
+    for (old, stored) in old_directories(place) {
         if stored.number != backup.number && !stored.predecessors.contains(&backup.number) {
             // A restored cluster does not record its origin. Indexes and time rise from each cluster to the next.
             let is_later = stored.is_later_than(backup.index) && stored.since_ms > backup.since_ms;
-            if is_later && RealDisk::new(&old).and_then(|disk| check_owner(&disk, node)).is_ok() {
+            if is_later && may_belong_to(&old, node) {
                 return Err(format!(
                     "{} shows that this node has run in a cluster that was restored after this backup's: take a new backup there after `synod writes close`, or give --accept-loss",
                     old.display()
@@ -258,6 +256,36 @@ fn stayed_closed((place, node): (&Path, &PeerName), backup: &ClusterIdentity) ->
         is_confirmed |= stored.closure == backup.closure;
     }
     Ok(is_confirmed)
+}
+
+/// Fails if an old directory of the node shows that another cluster has used the indexes at which the restored first map begins.
+fn check_floor((place, node): (&Path, &PeerName), restored: &Store) -> io::Result<()> {
+    // A node without a vote has no first map.
+    let Some(start) = restored.snapshots().newest(MachineId::of(Raft::NAME, KV)) else { return Ok(()) };
+    let own = old_directories(place).into_iter().filter(|(old, _)| may_belong_to(old, node));
+    match own.max_by_key(|(_, stored)| stored.index) {
+        Some((old, stored)) if stored.index >= start.index => Err(io::Error::other(format!(
+            "{} shows a restore or recovery since this backup, so fencing tokens and unique ids would repeat: give --floor {} on all machines",
+            old.display(),
+            stored.index.0
+        ))),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// The directories of nodes beside `place`, each with the identity of its cluster.
+fn old_directories(place: &Path) -> Vec<(PathBuf, ClusterIdentity)> {
+    let paths = fs::read_dir(parent(place)).into_iter().flatten().flatten().map(|entry| entry.path());
+    let identified = |old: PathBuf| {
+        // It may belong to another program.
+        let identity = RealDisk::new(&old).and_then(|disk| read_identity(&disk)).ok()??;
+        Some((old, identity))
+    };
+    paths.filter(|old| old.join(LOG).is_dir()).filter_map(identified).collect()
+}
+
+fn may_belong_to(directory: &Path, node: &PeerName) -> bool {
+    RealDisk::new(directory).and_then(|disk| check_owner(&disk, node)).is_ok()
 }
 
 async fn open(directory: &Path, damaged: DamagedLog) -> Result<Store, RestingFault> {

@@ -18,6 +18,7 @@ use crate::cli::backup::{
 };
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json, warn};
+use crate::cli::table::printable;
 
 /// A backup of up to this size is verified in an instant.
 const SMALL_BYTES: u64 = 16 << 20;
@@ -65,9 +66,9 @@ pub struct RestoreCommand {
     /// Confirm that `synod writes open` has not run since this backup. A division needs it if no old directory lies beside a new one.
     #[arg(long, requires = "shards", conflicts_with_all = ["newest", "at"])]
     stayed_closed: bool,
-    /// Divide a backup that was taken without `synod writes close`, and lose later writes. Or restore that of a
-    /// copy for trying, which drops reminders. Or restore a point at which some parts stay as old as the last full backup.
-    /// Or restore a backup that lacks damaged data, or one map of a cluster that had other data.
+    /// Restore a backup that is incomplete, partly older or in doubt, that lacks messages of queues, or that is of a copy for
+    /// trying. Or restore one map of a cluster that had other data. Or divide a backup that was taken without
+    /// `synod writes close`, and lose later writes.
     #[arg(long)]
     accept_loss: bool,
     #[arg(skip)]
@@ -182,17 +183,7 @@ impl RestoreCommand {
             Description::Cluster(_, contents) => contents.parts.iter().skip(1).map(|it| &*it.name).collect(),
         };
         let mut skip = self.skip.clone();
-        if (self.newest || self.at.is_some())
-            && let Description::Cluster(_, contents) = description
-        {
-            if let Some(gaps) =
-                description.gaps(&skip.iter().cloned().collect()).filter(|_| !self.accept_loss)
-            {
-                let advice = "give --skip for the parts that it may lack, or --accept-loss";
-                return Err(Failure::new(format!(
-                    "{file}: the point is incomplete, because {gaps}: {advice}"
-                )));
-            }
+        if let Description::Cluster(_, contents) = description {
             skip.retain(|name| !contents.left_out.contains(name));
         }
         if let Some(unknown) = skip.iter().find(|name| !optional.contains(&name.as_str())) {
@@ -217,10 +208,28 @@ impl RestoreCommand {
             }
         };
         fits.map_err(|reason| Failure::new(format!("{file}: {reason}")))?;
+        self.check_complete(description).map_err(|reason| Failure::new(format!("{file}: {reason}")))?;
         if io::stderr().is_terminal() {
             options.progress = Some(show_division);
         }
         Ok(options)
+    }
+
+    /// Refuses a backup that lacks more than the operator has named.
+    fn check_complete(&self, description: &Description) -> Result<(), String> {
+        if self.accept_loss {
+            return Ok(());
+        }
+        if let Some(defects) = description.defects(&self.skip) {
+            return Err(format!("{defects}: give --skip for the parts that it may lack, or --accept-loss"));
+        }
+        match description {
+            Description::Cluster(_, contents) if !contents.queues.is_empty() => {
+                let queues = printable(&contents.queues.join(", "));
+                Err(format!("it lacks the unconfirmed messages of {queues}: give --accept-loss"))
+            }
+            Description::Cluster(..) | Description::Map(_) => Ok(()),
+        }
     }
 
     /// The nodes, which are members of one cluster. Without `stored`, the backup is one of a whole cluster.

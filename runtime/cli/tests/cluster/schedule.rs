@@ -27,7 +27,7 @@ fn backups_that_may_lack_parts_replace_only_each_other() {
     // `None` if the file was deleted meanwhile.
     let is_complete = |cluster: &Cluster, name: &String| {
         let (done, said) = cluster.run(&format!("backup kept/{name} --check"));
-        done.then(|| !said.contains("did not answer"))
+        (done || said.contains("did not answer")).then_some(done)
     };
     until("a backup is complete", || names().pop_last().filter(|it| is_complete(&cluster, it) == Some(true)));
     cluster.kill(2);

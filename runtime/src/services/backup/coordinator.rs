@@ -130,7 +130,7 @@ impl ClusterBackup {
                 let Some((part, sources)) = self.listing.parts.pop_front() else {
                     let stayed_closed =
                         self.closure.is_some() && self.closure == closure_of(&self.node).await?;
-                    let PartListing { mut left_out, silent, .. } = std::mem::take(&mut self.listing);
+                    let PartListing { mut left_out, silent, queues, .. } = std::mem::take(&mut self.listing);
                     left_out.retain(|part| !encoder.contains(part));
                     let contents = &mut encoder.contents;
                     contents.is_final = stayed_closed && silent.is_empty();
@@ -139,6 +139,7 @@ impl ClusterBackup {
                     left_out.extend((!contents.lost.is_empty()).then(|| DAMAGED.to_owned()));
                     contents.left_out = left_out;
                     contents.silent = silent;
+                    contents.queues = queues;
                     return Ok(Some(encoder.finish()));
                 };
                 if let Some(machine) = machine_of_part(&part)

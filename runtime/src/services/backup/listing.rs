@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::address::MachineId;
 use crate::boxed_join::join_all;
 use crate::node::{BackupError, DAMAGED, ENTITIES, KV, Node, READABLE_ENTITIES};
-use crate::services::backup_parts::messages::ListParts;
+use crate::services::backup_parts::messages::{ListParts, ListQueues};
 use crate::services::backup_parts::pending::pending_parts;
 use crate::services::backup_parts::remote_export::server;
 use crate::services::groups::listed_groups;
@@ -16,6 +16,8 @@ use crate::services::replicated::{part_of_service, split_variant};
 
 /// How long a member may take to list its parts.
 const TIMEOUT: Duration = Duration::from_secs(6);
+/// Maximum number of queues that a backup names for one member.
+const QUEUES_MAX: usize = 16;
 
 /// The parts that the members know.
 #[derive(Default)]
@@ -24,6 +26,8 @@ pub(super) struct PartListing {
     pub(super) parts: VecDeque<(String, Vec<PartSource>)>,
     pub(super) left_out: Vec<String>,
     pub(super) silent: Vec<String>,
+    /// The durable queues with unconfirmed messages, each with its node.
+    pub(super) queues: Vec<String>,
 }
 
 /// A node, and the name under which it has listed a part.
@@ -56,6 +60,8 @@ pub(super) async fn list(
             Err(_) => silent.push(member.clone()),
         }
     }
+    let answering = members.iter().filter(|member| !silent.contains(member));
+    let queues = join_all(answering.map(|member| queues_at(node, member))).await.concat();
     // A member that comes back meanwhile may become the leader.
     for sources in parts.values_mut() {
         let name = sources[0].1.clone();
@@ -91,7 +97,7 @@ pub(super) async fn list(
     for (_, name) in parts.get_mut(ENTITIES).filter(|_| skip.contains(DAMAGED)).into_iter().flatten() {
         READABLE_ENTITIES.clone_into(name);
     }
-    Ok(PartListing { parts: std::iter::once(first).chain(parts).collect(), left_out, silent })
+    Ok(PartListing { parts: std::iter::once(first).chain(parts).collect(), left_out, silent, queues })
 }
 
 fn is_listed(parts: &SourcesByPart, name: &str) -> bool {
@@ -137,6 +143,12 @@ pub(super) async fn parts_at(own: &Node, node: &str) -> Result<Vec<String>, Stri
     }
     let listed = server(own.system(), node).ask(ListParts).deadline(TIMEOUT).repeatable().await;
     listed.unwrap_or_else(|error| Err(error.to_string()))
+}
+
+/// Empty if the node does not answer, as one of release 0.4.0 does not.
+async fn queues_at(own: &Node, node: &str) -> Vec<String> {
+    let listed = server(own.system(), node).ask(ListQueues).deadline(TIMEOUT).repeatable().await;
+    listed.unwrap_or_default().iter().take(QUEUES_MAX).map(|queue| format!("{queue} at {node}")).collect()
 }
 
 pub(super) fn is_linked(own: &Node, node: &str) -> bool {

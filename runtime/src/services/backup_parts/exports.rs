@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use crate::actor::{ActorSystem, SpawnError};
 use crate::node::{BackupError, BackupPart, Node, Service};
 use crate::services::backup_parts::messages::{
-    ExportApi, ExportPiece, LeaseExports, ListParts, OpenExport, ReadExport, server_on,
+    ExportApi, ExportPiece, LeaseExports, ListParts, ListQueues, OpenExport, ReadExport, server_on,
 };
 
 /// How long exports are kept without a word from their reader.
@@ -143,6 +143,18 @@ impl Handler<ListParts> for ExportServer {
                 parts.extend(service.backup_parts().await.map_err(|error| error.to_string())?);
             }
             Ok(parts)
+        })
+    }
+}
+
+impl Handler<ListQueues> for ExportServer {
+    type Result = ResponseFuture<Vec<String>>;
+
+    fn handle(&mut self, _: ListQueues, _: &mut Context<Self>) -> Self::Result {
+        let node = Node::around(&self.system);
+        Box::pin(async move {
+            let Some(node) = node else { return Vec::new() };
+            node.queues_with_backlog().await
         })
     }
 }

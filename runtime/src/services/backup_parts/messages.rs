@@ -11,6 +11,12 @@ use synod_macros::{Wire, interface};
 #[wire(id = "synod.backup.List")]
 pub(crate) struct ListParts;
 
+/// Asks for a node's durable queues that have unconfirmed messages, as a sentence calls them.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Vec<String>")]
+#[wire(id = "synod.backup.Queues")]
+pub(crate) struct ListQueues;
+
 /// Asks a node to prepare a part as the export `(id, 0)`. The answer is `false` if another node has to give it.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "Result<bool, String>")]
@@ -122,7 +128,7 @@ pub(crate) enum EntriesAnswer {
 
 interface!(
     pub(crate) ExportApi = "synod.backup" {
-        ListParts, OpenExport, ReadExport, LeaseExports, PinLogs, OpenEntries
+        ListParts, OpenExport, ReadExport, LeaseExports, PinLogs, OpenEntries, ListQueues
     }
 );
 

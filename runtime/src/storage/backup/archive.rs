@@ -74,6 +74,10 @@ pub struct ArchiveContents {
     /// The data that shards could not read, in words. Only a backup that skips `damaged` has any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<String>,
+    /// The durable queues that had unconfirmed messages when the full backup began, such as `the queue mail at node-2`. No backup has
+    /// those messages.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub queues: Vec<String>,
 }
 
 /// One part of such a backup.

@@ -117,7 +117,7 @@ fn streams_and_skipped_parts_work_and_bad_input_changes_nothing() {
 
     let lacking = site.run(&format!("backup lacking --all --skip entities {at}"), Stdio::null());
     assert!(String::from_utf8(lacking.stderr).unwrap().contains("the backup lacks entities"));
-    assert_eq!(site.json("backup lacking --check")["left_out"], json!(["entities"]));
+    assert_eq!(site.json("backup lacking --check --skip entities")["left_out"], json!(["entities"]));
     assert_eq!(fs::metadata(site.path("lacking")).unwrap().permissions().mode() & 0o777, 0o600);
     let map = String::from_utf8(site.run(&format!("backup map --map {at}"), Stdio::null()).stdout).unwrap();
     assert!(map.contains("not in this backup: entities") && map.contains("--map"), "{map}");

@@ -29,6 +29,8 @@ const NOT_WITH_AT: [&str; 5] = ["all", "map", "check", "list", "group"];
 ///
 /// The backup has the maps, registers, entities and replicated services, with every write that was acknowledged before it began.
 /// The cluster serves requests meanwhile. If a node fails, the command begins again at the next one in --addr.
+///
+/// If the backup is incomplete or in doubt, the command keeps the file and exits with 1.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   synod backup shop.backup
@@ -51,7 +53,8 @@ pub struct BackupCommand {
     #[arg(long)]
     map: bool,
     /// Leave this part out, such as service/stock. Repeat this option for each part. With `damaged`, it saves all
-    /// that shards can read, and lists the rest. With --at, the part stays as old as the last full backup.
+    /// that shards can read, and lists the rest. With --at, the part stays as old as the last full backup. With --check,
+    /// the backup may lack it.
     #[arg(long, value_name = "PART")]
     skip: Vec<String>,
     /// Check an existing backup, and show what it contains. A backup of one map passes only with --map or --group.
@@ -66,8 +69,9 @@ pub struct BackupCommand {
     #[arg(long, value_name = "TIME", value_parser = RestoreTime::parse, requires = "output")]
     #[arg(conflicts_with_all = NOT_WITH_AT)]
     at: Option<RestoreTime>,
-    /// With --at, go on although some parts stay as old as the last full backup, or a later file with erasures is damaged.
-    #[arg(long, requires = "at", conflicts_with_all = NOT_WITH_AT)]
+    /// Succeed although the backup is incomplete or in doubt. With --at, go on although some parts stay as old as the last
+    /// full backup, or a later file with erasures is damaged.
+    #[arg(long, conflicts_with_all = ["map", "list", "group"])]
     accept_loss: bool,
     /// With --map or --group, read the directory of the stopped node with this configuration file. If all nodes are stopped,
     /// back up a majority, and keep the file with the highest term, then index.
@@ -118,7 +122,13 @@ impl BackupCommand {
             print(text + "\n")?;
         }
         warn_of_gaps(&description);
-        Ok(())
+        let Some(defects) = description.defects(&self.skip).filter(|_| !self.accept_loss) else {
+            return Ok(());
+        };
+        let file = self.backup_file().display();
+        Err(Failure::new(format!(
+            "{file}: the backup is intact, but {defects}: take another one, or give --skip for the parts that it may lack, or --accept-loss"
+        )))
     }
 
     /// The backup that the command writes or checks.
@@ -144,8 +154,8 @@ impl BackupCommand {
             Some(
                 "a stopped node gives only one map, without entities: add --map or --group, or leave out --config to save a running cluster",
             )
-        } else if !self.skip.is_empty() && (is_of_one_map || self.check) {
-            Some("--skip applies only when you take a backup of the whole cluster")
+        } else if !self.skip.is_empty() && is_of_one_map {
+            Some("--skip applies only to a backup of the whole cluster")
         } else if self.is_stream() && is_of_one_map && !self.check {
             Some("a backup of one map does not go to standard output: name a file")
         } else {

@@ -34,6 +34,16 @@ impl Description {
         let gaps: Vec<String> = silent.iter().map(|it| format!("{it} did not answer")).chain(parts).collect();
         (!gaps.is_empty()).then(|| gaps.join(", "))
     }
+
+    /// Its [gaps](Self::gaps), and the parts outside `skip` that may be outdated or wrong. `None` if it has none.
+    pub(crate) fn defects(&self, skip: &[String]) -> Option<String> {
+        let Self::Cluster(_, ArchiveContents { stale, differing, .. }) = self else { return None };
+        let mut defects = Vec::from_iter(self.gaps(&skip.iter().cloned().collect()));
+        let stale = stale.iter().filter(|part| !skip.contains(part));
+        defects.extend(stale.map(|part| format!("{part} is older than the rest")));
+        defects.extend(differing.iter().map(|machine| format!("the replicas of {machine} differed")));
+        (!defects.is_empty()).then(|| defects.join(", "))
+    }
 }
 
 /// Reads standard input to its end, with progress. Gives its length too.

@@ -75,7 +75,16 @@ pub(super) fn report(
             Description::Cluster(
                 header,
                 ArchiveContents {
-                    parts, left_out, silent, is_moment, is_final, differing, stale, lost, ..
+                    parts,
+                    left_out,
+                    silent,
+                    is_moment,
+                    is_final,
+                    differing,
+                    stale,
+                    lost,
+                    queues,
+                    ..
                 },
             ),
             Form::Programs,
@@ -85,7 +94,7 @@ pub(super) fn report(
                 "cluster": header.cluster, "node": header.node, "program": header.program,
                 "taken_ms": header.taken_ms, "parts": parts, "left_out": left_out, "silent": silent,
                 "complete": is_complete, "moment": is_moment, "final": is_final, "differing": differing,
-                "stale": stale, "lost": lost,
+                "stale": stale, "lost": lost, "queues": queues,
             });
             report.to_string()
         }
@@ -96,7 +105,7 @@ pub(super) fn report(
 pub(crate) fn warn_of_gaps(description: &Description) {
     let Description::Cluster(
         _,
-        ArchiveContents { parts, left_out, silent, is_moment, differing, stale, lost, .. },
+        ArchiveContents { parts, left_out, silent, is_moment, differing, stale, lost, queues, .. },
     ) = description
     else {
         return;
@@ -110,6 +119,12 @@ pub(crate) fn warn_of_gaps(description: &Description) {
         let parts = stale.join(", ");
         warn(&format!(
             "these parts are older than the rest, and lack the writes since their full backup: {parts}"
+        ));
+    }
+    if !queues.is_empty() {
+        let queues = printable(&queues.join(", "));
+        warn(&format!(
+            "the backup lacks the unconfirmed messages of {queues}, so a restore needs --accept-loss"
         ));
     }
     // A backup with losses names them as one more part.
