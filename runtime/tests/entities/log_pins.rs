@@ -217,6 +217,23 @@ fn marks_of_another_history_need_a_base() {
 
 #[test]
 #[ignore = "slow"]
+fn an_unused_store_of_registers_that_answers_late_is_not_uncovered() {
+    with_cluster(async |world| {
+        world.node(NAMES[0]).registers("flags", NAMES).await.unwrap();
+        let log = handle(&world, |_| ());
+        let majority = async {
+            sleep(3 * SECOND).await;
+            for name in &NAMES[1..] {
+                world.node(name).registers("flags", NAMES).await.unwrap();
+            }
+        };
+        let (segment, ()) = tokio::join!(log.begin(), majority);
+        assert_eq!(segment.unwrap().header().uncovered, [""; 0]);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_store_of_registers_is_uncovered_once_it_holds_data() {
     with_cluster(async |world| {
         let mut stores = Vec::new();

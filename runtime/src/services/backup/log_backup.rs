@@ -8,8 +8,9 @@ use std::time::Duration;
 use futures_util::TryStreamExt;
 use parking_lot::Mutex;
 use synod_macros::boxed;
+use synod_protocols::vec_map::VecMap;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::actor::ActorSystem;
 use crate::boxed_join::join_all;
@@ -29,6 +30,9 @@ use crate::storage::{GroupMark, LogMarks, SegmentHeader};
 
 /// How long a member may take to answer, before the round goes on without it.
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a segment waits to learn whether a store of registers is unused, and the pause between two rounds of its members.
+const STORE_WAIT: Duration = Duration::from_secs(8);
+const STORE_PAUSE: Duration = Duration::from_millis(200);
 /// After so many cuts, hosts that were too slow for a pause are tried again. Each try may cost their writers one pause.
 const SLOW_CUTS: u32 = 64;
 
@@ -210,7 +214,7 @@ impl LogBackup {
     async fn uncovered(&self, node: &Node, progress: &MemberProgress, marks: &LogMarks) -> Vec<String> {
         let listings = progress.0.iter().map(|(member, _)| timeout(TIMEOUT, parts_at(node, member)));
         let listings = join_all(listings).await;
-        let (mut parts, mut empty, mut is_complete) = (BTreeSet::new(), BTreeSet::new(), true);
+        let (mut parts, mut stores, mut is_complete) = (BTreeSet::new(), VecMap::new(), true);
         for ((member, _), listed) in progress.0.iter().zip(listings) {
             let Ok(Ok(names)) = listed else {
                 is_complete = false;
@@ -218,14 +222,17 @@ impl LogBackup {
             };
             for name in names {
                 let part = split_variant(&name).0.to_owned();
-                // Every cluster has a store of registers, and few use it. One that nobody can examine counts as used.
-                if part.starts_with(REGISTER_PARTS)
-                    && !empty.contains(&part)
-                    && self.has_registers(node, (member.clone(), name)).await == Some(false)
-                {
-                    empty.insert(part.clone());
+                if part.starts_with(REGISTER_PARTS) {
+                    stores.entry(part.clone(), Vec::new).push((member.clone(), name));
                 }
                 parts.insert(part);
+            }
+        }
+        // Every cluster has a store of registers, and few use it.
+        let mut empty = BTreeSet::new();
+        for (part, sources) in stores {
+            if self.is_unused(node, &part, &sources).await {
+                empty.insert(part);
             }
         }
         let mut history = self.history.lock();
@@ -237,16 +244,35 @@ impl LogBackup {
         history.uncovered.clone()
     }
 
-    /// `None` if this member cannot tell.
-    async fn has_registers(&self, node: &Node, source: PartSource) -> Option<bool> {
+    /// A store that no member can examine counts as used, and a restore of that point needs `--accept-loss`. So a slow store gets
+    /// time, unless the last segment has named it already.
+    async fn is_unused(&self, node: &Node, part: &str, sources: &[PartSource]) -> bool {
+        let is_named = self.history.lock().uncovered.iter().any(|it| it == part);
+        let wait = if is_named { Duration::ZERO } else { STORE_WAIT };
+        let (until, limit) = (Instant::now() + wait, wait.max(TIMEOUT) / 2);
+        loop {
+            for source in sources {
+                if let Some(has_registers) = self.has_registers(node, source, limit).await {
+                    return !has_registers;
+                }
+            }
+            if Instant::now() >= until {
+                return false;
+            }
+            sleep(STORE_PAUSE).await;
+        }
+    }
+
+    /// `None` if this member cannot tell. `limit` is the time for each of its answers.
+    async fn has_registers(&self, node: &Node, source: &PartSource, limit: Duration) -> Option<bool> {
         if self.history.lock().used_stores.contains(&source.1) {
             return Some(true);
         }
-        let exports = open_at(node, &source, Instant::now() + TIMEOUT / 2).await.ok()??;
+        let exports = open_at(node, source, Instant::now() + limit).await.ok()??;
         let mut frames = pin!(exports.data(&source.0, 0));
-        while let Some(frame) = timeout(TIMEOUT / 2, frames.try_next()).await.ok()?.ok()? {
+        while let Some(frame) = timeout(limit, frames.try_next()).await.ok()?.ok()? {
             if !is_empty_frame(&frame) {
-                self.history.lock().used_stores.push(source.1);
+                self.history.lock().used_stores.push(source.1.clone());
                 return Some(true);
             }
         }
