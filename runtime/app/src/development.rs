@@ -238,6 +238,7 @@ impl ProcessPlan {
     fn command(&self, binary: &Path, place: &Place) -> Command {
         let mut command = Command::new(binary);
         command.args(["--exit-with-stdin", "--in-development", "--config"]).arg(place.config());
+        command.args(["--set", "members.rejoin=true"]);
         command.args(self.services.get(&place.name).map(|service| format!("--service={service}")));
         command.args(self.options.get(&place.name).into_iter().flatten());
         command

@@ -49,8 +49,6 @@ enum NodesAction {
     /// Replaces a machine, running or dead. The new node takes over its votes and data, and the old one is removed.
     ///
     /// Start the new node first. The command shows what is left, for --timeout or an hour. You can run it again at any time.
-    ///
-    /// The old node joins again if it is started. To keep it out, revoke its certificate.
     Replace {
         /// Name of the node that goes.
         old: String,
@@ -73,7 +71,7 @@ enum NodesAction {
     },
     /// Removes a node that is down. Other nodes take its votes.
     ///
-    /// A removed node joins again if you start it. Until then, the unconfirmed messages of its queues stay on its disk.
+    /// The unconfirmed messages of its queues stay on its disk. To deliver them, start it with `members.rejoin = true`.
     Remove {
         /// Name of the node.
         node: String,
@@ -221,9 +219,7 @@ fn replace(connection: &Connection, old: &str, new: &str, form: Form) -> Result<
             Form::People if progress.done => {
                 print(format!("{new} has taken over\n"))?;
                 if old != new {
-                    note(format_args!(
-                        "{old} joins again if it is started. To keep it out, revoke its certificate"
-                    ));
+                    note(format_args!("If you give the machine of {old} away, revoke its certificate"));
                 }
                 return Ok(());
             }

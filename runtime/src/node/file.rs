@@ -207,6 +207,8 @@ struct Members {
     _found_with_majority: bool,
     #[serde(rename = "repair_after_ms")]
     _repair_after_ms: u64,
+    #[serde(rename = "rejoin")]
+    _rejoin: bool,
 }
 
 #[derive(Deserialize)]

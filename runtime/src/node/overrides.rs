@@ -12,7 +12,7 @@ use crate::node::key_type::KeyType;
 use crate::node::value_errors::ValueErrors;
 
 /// Every key there is, but for those that name peers.
-pub(super) const KEYS: [&str; 67] = [
+pub(super) const KEYS: [&str; 68] = [
     "cluster",
     "node",
     "directory",
@@ -52,6 +52,7 @@ pub(super) const KEYS: [&str; 67] = [
     "members.witnesses",
     "members.found_with_majority",
     "members.repair_after_ms",
+    "members.rejoin",
     "tls.authority",
     "tls.certificate",
     "tls.key",

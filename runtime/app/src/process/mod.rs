@@ -8,6 +8,7 @@ mod log_queue;
 mod logging;
 mod node_plan;
 mod options;
+mod removal;
 mod restart;
 mod run;
 mod trace_export;

@@ -7,11 +7,13 @@ use std::time::Duration;
 use actix_rt::{System, SystemRunner};
 use serde::Deserialize;
 use synod::node::{Node, NodeBuilder, NodeConfig, TrialCopy};
+use synod::services::members::StaysRemoved;
 
 use crate::app::App;
 use crate::cli::failure::Failure;
 use crate::process::listeners::Listeners;
 use crate::process::options::NodeFile;
+use crate::process::removal::{self, AfterRemoval};
 use crate::self_registration::ProgramName;
 use crate::server::Server;
 use crate::serving_probe::ServingProbe;
@@ -31,6 +33,7 @@ const LINGER: Duration = Duration::from_secs(2);
 pub(super) struct NodePlan {
     pub(super) config: NodeConfig,
     members: Members,
+    after_removal: AfterRemoval,
     probe: Option<ServingProbe>,
     settings: Arc<dyn Settings>,
 }
@@ -43,6 +46,11 @@ impl NodePlan {
         }
         let config = file.config(&app.sections())?;
         let members = Members::read(file)?;
+        let after_removal = if members.rejoin {
+            removal::forget(&config.directory)?
+        } else {
+            removal::check(&config.directory)?
+        };
         let probe = read_probe(app, file)?;
         let settings = app.read_settings(Source::File(&file.path, &file.set)).map_err(Failure::of)?;
         let (name, routes) = (ProgramName { name: app.name, version: app.version }, app.operator_routes());
@@ -50,7 +58,7 @@ impl NodePlan {
         // Relative to the file, it may be another one than expected.
         let directory = absolute(&config.directory).unwrap_or_else(|_| config.directory.clone());
         tracing::info!(node = %config.node, cluster = config.cluster, directory = %directory.display(), "starting");
-        Ok((Self { config, members, probe, settings }, listeners))
+        Ok((Self { config, members, after_removal, probe, settings }, listeners))
     }
 
     pub(super) fn builder(&self) -> Result<NodeBuilder, Failure> {
@@ -66,12 +74,15 @@ impl NodePlan {
         listeners: &mut Listeners,
         on_started: impl Future<Output = ()>,
     ) -> Result<(), Failure> {
-        let Self { config, members, probe, settings } = self;
+        let Self { config, members, after_removal, probe, settings } = self;
         if let Some(probe) = probe {
             node.add_service(Arc::new(probe));
         }
         if is_copy(&config.directory) {
             node.add_service(Arc::<TrialCopy>::default());
+        }
+        if after_removal == AfterRemoval::Leave {
+            node.add_service(Arc::new(StaysRemoved));
         }
         let services = Services::enter(node, entry(&config)).await?;
         let cluster = services.cluster.clone();
@@ -87,7 +98,7 @@ impl NodePlan {
         tokio::select! {
             failed = serving => failed,
             () = cluster.left() => {
-                tracing::info!("shutting down: this node is no member of the cluster any more");
+                removal::record(&config.directory);
                 tokio::time::sleep(LINGER).await;
                 Ok(())
             }
@@ -122,6 +133,8 @@ struct Members {
     #[serde(default)]
     found_with_majority: bool,
     repair_after_ms: Option<u64>,
+    #[serde(default)]
+    rejoin: bool,
 }
 
 impl Members {

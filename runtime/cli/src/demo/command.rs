@@ -59,7 +59,9 @@ impl DemoCommand {
             .map_err(|error| Failure::new(format!("cannot find the path of this program: {error}")))?;
         let children = Children::start(&places, GRACE, |place| {
             let mut command = Command::new(&binary);
-            command.args(["node", "--exit-with-stdin", "--config"]).arg(place.config());
+            command
+                .args(["node", "--exit-with-stdin", "--set", "members.rejoin=true", "--config"])
+                .arg(place.config());
             command
         })?;
         let count = places.len();

@@ -104,7 +104,7 @@ fn a_backup_restored_into_one_voter_does_not_replace_the_cluster() {
 
 #[test]
 #[ignore = "slow"]
-fn a_removed_voter_returns_as_a_node_without_a_vote_and_drains_itself() {
+fn a_removed_voter_returns_only_when_told_and_without_a_vote_and_drains_itself() {
     let mut cluster = Cluster::start("");
     let [first, last] = [0, 2].map(|place| cluster.address(place).to_string());
     let is_listed =
@@ -116,10 +116,23 @@ fn a_removed_voter_returns_as_a_node_without_a_vote_and_drains_itself() {
     synod(&["repair", "shrink", "--addr", &first]);
     cluster.put(&[0], "later");
     cluster.begin(2);
+    assert!(cluster.process(2).wait().success() && !is_listed(&cluster), "it learns of its removal");
+    cluster.begin(2);
+    assert!(cluster.failure(2).contains("set members.rejoin = true"));
+    cluster.flags = &["--set", "members.rejoin=true"];
+    cluster.begin(2);
     until("it is ready", || cluster.request(2, "GET", "/readyz", "").filter(|(status, _)| *status == 200));
     assert_eq!(cluster.request(2, "GET", "/kv/k?consistency=stale", ""), Some((200, "later".to_owned())));
     until("node-3 is up again", || is_listed(&cluster).then_some(()));
     synod(&["nodes", "drain", "node-3", "--addr", &last, "--timeout", "120"]);
+    assert!(cluster.process(2).wait().success());
+    cluster.flags = &[];
+    cluster.begin(2);
+    assert!(cluster.failure(2).contains("this node was removed"));
+
+    fs::remove_dir_all(cluster.root.path().join("node-3")).unwrap();
+    cluster.begin(2);
+    until("a new disk takes the name", || is_listed(&cluster).then_some(()));
 }
 
 #[test]

@@ -8,6 +8,7 @@ use synod_transport::PeerName;
 use tokio::time::{Instant, sleep};
 
 use crate::address::node_id;
+use crate::node::Service;
 use crate::services::kv::{Consistency, KvError};
 use crate::services::members::handle::Cluster;
 use crate::services::members::rows;
@@ -36,6 +37,13 @@ pub enum DepartureError {
     #[error("the first map: {0}")]
     Map(#[from] KvError),
 }
+
+/// A node with this service leaves at its start if the cluster lists it as removed. Any other node joins again.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct StaysRemoved;
+
+impl Service for StaysRemoved {}
 
 impl Cluster {
     /// Lets a running member leave. It gives its duties to others, and then ends. Gives the member as it is now; asking again does no harm.
@@ -79,7 +87,7 @@ impl Cluster {
         self.change(name, |_, state| Ok((state == MemberState::Leaving).then_some(MemberState::Up))).await
     }
 
-    /// Strikes off a member that is down. If it is started again, it joins again. Gives the member as it is now; asking again does no harm.
+    /// Strikes off a member that is down. If it is started again, it joins again, unless it is a node of an `App`. Gives the member as it is now; asking again does no harm.
     ///
     /// # Errors
     /// [`DepartureError`].

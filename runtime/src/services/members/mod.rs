@@ -35,7 +35,7 @@ mod view_history;
 
 #[doc(hidden)]
 pub use crate::services::cluster_facts::NodeDelays;
-pub use departure::DepartureError;
+pub use departure::{DepartureError, StaysRemoved};
 pub use failure_detector::{FailureDetector, TrustChange};
 pub(crate) use founded_services::{FOUNDER_KEYS, holders_of_services};
 pub use handle::Cluster;

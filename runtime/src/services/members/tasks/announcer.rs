@@ -6,8 +6,9 @@ use std::time::Duration;
 use synod_protocols::Timestamp;
 use tokio::time::{sleep, timeout};
 
-use crate::node::Profile;
+use crate::node::{Node, Profile};
 use crate::services::kv::{Consistency, KvError};
+use crate::services::members::departure::StaysRemoved;
 use crate::services::members::local_view::LocalView;
 use crate::services::members::rows::{self, MEMBERS_MAX};
 use crate::services::members::server::ask;
@@ -84,6 +85,10 @@ async fn settle(local: &LocalView, profile: &Profile, falls: &mut Falls) -> Resu
         return Ok(RowAction::Nothing);
     }
     let present = rows::find(&local.map, own).await?;
+    let is_removed = present.as_ref().is_some_and(|(member, _)| member.state == MemberState::Removed);
+    if is_removed && Node::around(&local.system).is_some_and(|it| it.service::<StaysRemoved>().is_some()) {
+        return Ok(RowAction::Leave);
+    }
     let task = present.as_ref().map_or(RowAction::Write, |(member, _)| task(member, process));
     match task {
         RowAction::Nothing if present.as_ref().is_some_and(|(member, _)| member.endpoint == endpoint) => {
