@@ -22,8 +22,7 @@ use crate::data_commands::upload::{ImportUpload, spool_failure};
 /// Maximum number of bad lines that a check prints.
 const SHOWN_MAX: u64 = 20;
 const AMBIGUOUS: &str = "its backslashes may be escapes: give --postgres-text if COPY has written this file without CSV, or --plain if not";
-const NULL_TAKEN: &str =
-    "\\N is taken as NULL: if it is a text, put it in quotes, as COPY does with FORCE_QUOTE *";
+const AMBIGUOUS_NULL: &str = "\\N may be NULL or a text: give --backslash-null, or put the text in quotes, as COPY does with FORCE_QUOTE *";
 
 /// Stores states and rows from an export or from CSV in a running cluster.
 ///
@@ -44,13 +43,16 @@ pub(crate) struct ImportCommand {
     /// The file is plain CSV or JSON. You need this only if its backslashes would also fit --postgres-text.
     #[arg(long, conflicts_with = "postgres_text")]
     plain: bool,
+    /// In the CSV, \N without quotes means NULL.
+    #[arg(long, requires = "kind")]
+    backslash_null: bool,
     /// Store states of the file that have the same unique value.
     #[arg(long)]
     allow_duplicates: bool,
     /// Replace states and rows that exist with other contents.
     #[arg(long)]
     overwrite: bool,
-    /// Give up what an import cannot carry, such as histories, reminders or workflows.
+    /// Give up what an import cannot carry, such as histories, reminders, workflows or state machines.
     #[arg(long)]
     only_states: bool,
     /// Only check the file. It needs no cluster.
@@ -141,8 +143,8 @@ impl ImportCommand {
         if let Some(number) = source.ambiguous_line().filter(|_| !self.plain) {
             return Err(unfit(format!("{number}: {AMBIGUOUS}")));
         }
-        if let Some(number) = source.first_null {
-            warn(&format!("{name}:{number}: {NULL_TAKEN}"));
+        if let Some(number) = source.first_null.filter(|_| !self.backslash_null) {
+            return Err(unfit(format!("{number}: {AMBIGUOUS_NULL}")));
         }
         read.map_err(|reason| unfit(format!("{}: {reason}", source.number)))?;
         for (spool, file) in spools.iter_mut().zip(files) {

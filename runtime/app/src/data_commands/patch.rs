@@ -54,6 +54,9 @@ pub(crate) struct PatchCommand {
     /// Store the change, if it and the entity are the same as in the dry run that printed this version.
     #[arg(long, value_name = "VERSION")]
     write: Option<String>,
+    /// Write although a rebuild may change the state. Later rebuilds begin at the patched state.
+    #[arg(long)]
+    without_rebuild: bool,
     /// Configuration file of a node, for the bucket.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -159,6 +162,7 @@ impl PatchCommand {
             let node = &nodes[attempt % nodes.len()];
             let request =
                 agent.post(node.url("/admin/entities/patch")).query("entity", entity).query("mode", mode);
+            let request = request.query_pairs(self.without_rebuild.then_some(("without_rebuild", "true")));
             let sent = request.query_pairs(version.map(|it| ("write", it))).send(lines);
             let may_have_run =
                 match sent.and_then(|mut it| Ok((it.status().as_u16(), it.body_mut().read_to_string()?))) {

@@ -43,7 +43,7 @@ pub(super) struct ImportSource<'a> {
     first_escape: Option<u64>,
     /// Whether all lines so far are also valid in that format.
     fits_text_format: bool,
-    /// The first line of CSV whose `\N` is taken as NULL.
+    /// The first line of CSV with a `\N` without quotes.
     pub(super) first_null: Option<u64>,
 }
 

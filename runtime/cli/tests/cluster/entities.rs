@@ -52,12 +52,23 @@ fn an_operator_rebuilds_a_whole_kind_after_a_bug_in_apply() {
         until("it answers", || cluster.request(0, "POST", &path, &body).filter(|(status, _)| *status == 200));
     }
     deploy(&mut cluster, "1");
+    let patch = |id: u32, options: &str| {
+        let path = format!("/admin/entities/patch?entity=price/{id}&mode=replace&timeout_ms=30000");
+        let line = json!({ "kind": "price", "id": id.to_string(), "state": 7 }).to_string();
+        let post = |path: &str| cluster.request(0, "POST", path, &line).unwrap();
+        let dry_run: Value = serde_json::from_str(&post(&path).1).unwrap();
+        post(&format!("{path}&write={}{options}", dry_run["version"].as_str().unwrap()))
+    };
+    let (status, refusal) = patch(5, "");
+    assert!(status == 409 && refusal.contains("--without-rebuild"), "{status} {refusal}");
+    assert_eq!(patch(4, "&without_rebuild=true").0, 200);
     let script = [
         ("entities rebuild price", true, "5: 500 -> 5"),
-        ("entities rebuild price --write", true, "5 of 6 entities changed."),
+        ("entities rebuild price --write", true, "4 of 6 entities changed."),
         ("entities rebuild price", true, "0 of 6 entities would change"),
     ];
     cluster.check(2, &script);
+    assert_eq!(patch(5, "").0, 200);
 }
 
 #[test]

@@ -20,6 +20,7 @@ use crate::routing::HttpError;
 use crate::state::gateway_state::GatewayState;
 
 const PATCH_BYTES_MAX: usize = 2 << 20;
+const NOT_REBUILT: &str = "a rebuild may change its state, and cannot do so after a patch: run `synod entities rebuild` first, or give --without-rebuild";
 
 /// A reply and a dry run show stored data.
 fn admit_reader(request: &HttpRequest, state: &GatewayState) -> Result<(), Fault> {
@@ -61,7 +62,7 @@ pub(crate) async fn patch(
     state: Data<GatewayState>,
 ) -> Result<HttpResponse> {
     admit_reader(&request, &state)?;
-    let query = Query::of(&request, &["entity", "mode", "write", "timeout_ms"])?;
+    let query = Query::of(&request, &["entity", "mode", "write", "without_rebuild", "timeout_ms"])?;
     let deadline = query.deadline(&request, &state.config)?;
     let (name, version) = (required(&query, "entity")?, query.text("write")?);
     let mode = match query.text("mode")?.as_deref() {
@@ -71,6 +72,7 @@ pub(crate) async fn patch(
         Some("restore") => PatchMode::Restore,
         Some(_) => return Err(malformed("mode", "it is merge, replace, remove or restore").into()),
     };
+    let checks_history = version.is_some() && query.text("without_rebuild")?.as_deref() != Some("true");
     let any = deadline.wait(for_call(&state, "")).await??;
     let body = body::read(&request, payload, PATCH_BYTES_MAX, deadline).await?;
     let lines = str::from_utf8(&body).map_err(|_| HttpError::bad_request("the body is not UTF-8"))?;
@@ -81,7 +83,18 @@ pub(crate) async fn patch(
         }
     };
     log("begun");
-    match deadline.finish(any.patch(&name, lines, mode, version.clone(), deadline.left())).await? {
+    let patched = async {
+        if checks_history {
+            let dry_run = any.patch(&name, lines, mode, None, deadline.left()).await?;
+            match dry_run {
+                Ok(report) if report.get("warning").is_some() => return Ok(Err(NOT_REBUILT.to_owned())),
+                Ok(_) => {}
+                Err(reason) => return Ok(Err(reason)),
+            }
+        }
+        any.patch(&name, lines, mode, version.clone(), deadline.left()).await
+    };
+    match deadline.finish(patched).await? {
         Ok(Ok(report)) => {
             log(if report["differs"] == true { "written" } else { "unchanged" });
             Ok(HttpResponse::Ok().json(report))

@@ -136,17 +136,21 @@ fn a_file_that_may_have_the_text_format_of_postgresql_needs_its_format_named() {
     ] {
         fs::write(site.path("file"), file).unwrap();
         site.refuses(command, "give --postgres-text if COPY has written this file without CSV, or --plain");
-        assert_eq!(site.json(&format!("{command} --plain"))["checked"], 1, "{file}");
+        let null = if file.contains("\\N") { " --backslash-null" } else { "" };
+        assert_eq!(site.json(&format!("{command} --plain{null}"))["checked"], 1, "{file}");
     }
     for (file, command) in [
         ("id\tpieces\nC:\\Users\\new\t1\n", table),
         ("id,pieces\n\"a\\nb\",1\n", table),
-        ("id,pieces,price\na,1,\\N\n", table),
+        ("id,pieces,price\n\"\\N\",1,\n", table),
         (line(r"C:\\Users").as_str(), lines),
     ] {
         fs::write(site.path("file"), file).unwrap();
         assert_eq!(site.json(command)["checked"], 1, "{file}");
     }
+    fs::write(site.path("file"), "id,pieces,price\na,1,\\N\n").unwrap();
+    site.refuses(table, "give --backslash-null");
+    assert_eq!(site.json(&format!("{table} --backslash-null"))["checked"], 1);
 }
 
 #[test]
@@ -159,7 +163,7 @@ fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
         "\n\"pieces\"\t\"id\"\tprice\n\"1\"\ta\t\\N\n\n2\tb\t3\n",
     ] {
         save(table.as_bytes());
-        assert_eq!(site.json(check)["checked"], 2, "{table}");
+        assert_eq!(site.json(&format!("{check} --backslash-null"))["checked"], 2, "{table}");
     }
     let table = "\u{feff}id\tpieces\r\nĊ😀\t1\r\nb\t2";
     let orders: [fn(u16) -> [u8; 2]; 2] = [u16::to_le_bytes, u16::to_be_bytes];

@@ -30,7 +30,7 @@ fn an_item_is_patched_and_put_back_from_a_backup() {
     let stale = write(&patch);
     shop.ok("POST /stock/add/1/5");
     site.refuses(&stale, "it has changed");
-    site.json(&write(&patch));
+    site.json(&(write(&patch) + " --without-rebuild"));
     assert_eq!(shop.ok("GET /stock/find/1"), json!({ "stock": 15, "price": 7 }));
     for stage in ["refused", "written"] {
         let line = shop.program.stderr.line_with(&format!("stage={stage:?}"));

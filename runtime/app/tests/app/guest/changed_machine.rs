@@ -84,6 +84,10 @@ async fn a_program_without_entities_exports_its_state_machine_and_an_import_pass
     let import = ["demo", "import", file.to_str().unwrap(), "--check"];
     for total in ["7".to_owned(), format!("\"{}\"", "7".repeat(9 << 20))] {
         fs::write(&file, text.replace('7', &total)).unwrap();
-        assert_eq!(App::run_command(import, app), Some(ExitCode::SUCCESS));
+        assert_eq!(App::run_command(import, app), Some(ExitCode::FAILURE));
+        assert_eq!(
+            App::run_command([&import[..], &["--only-states"]].concat(), app),
+            Some(ExitCode::SUCCESS)
+        );
     }
 }

@@ -34,6 +34,8 @@ pub struct ImportCheck<'a> {
     /// The number of lines from histories.
     events: u64,
     running_jobs: u64,
+    /// The number of lines from state machines.
+    machines: u64,
     /// The number of states whose unique value an earlier one has. `None` if they are refused.
     duplicates: Option<u64>,
     /// If lines replace stored values: the columns of their table, whose empty cells may reset a field.
@@ -44,7 +46,7 @@ pub struct ImportCheck<'a> {
     has_event_numbers: bool,
     /// For the user, if the lines so far may replace states.
     pub overwrite_warning: Option<&'static str>,
-    /// For the user: the data outside entities that the lines so far have or name. No import carries it.
+    /// For the user: the data outside entities that the lines so far name. No import carries it.
     pub skipped: Vec<String>,
 }
 
@@ -73,6 +75,7 @@ impl<'a> ImportCheck<'a> {
             left_out: Vec::new(),
             events: 0,
             running_jobs: 0,
+            machines: 0,
             duplicates: None,
             columns: None,
             schemas: Vec::new(),
@@ -120,8 +123,8 @@ impl<'a> ImportCheck<'a> {
         if line.get("kind").is_none() && line.get("export").is_some() {
             return self.boundary(&line).map(|()| None);
         }
-        if let (None, Some(machine)) = (line.get("kind"), line["machine"].as_str()) {
-            self.skip(format!("the state machine {machine}"));
+        if line.get("kind").is_none() && line["machine"].is_string() {
+            self.machines += 1;
             return Ok(None);
         }
         let has = |field: &str| line.get(field).is_some();
@@ -169,6 +172,9 @@ impl<'a> ImportCheck<'a> {
         }
         if self.running_jobs > 0 {
             self.left_out.push(format!("running jobs: {}", self.running_jobs));
+        }
+        if self.machines > 0 {
+            self.left_out.push(format!("state machines: {}", self.machines));
         }
         if self.is_open { Err(CUT_OFF.to_owned()) } else { Ok(self.left_out) }
     }
