@@ -42,7 +42,7 @@ pub use auth::authenticator::is_other_scheme;
 #[doc(hidden)]
 pub use auth::clients::{Client, Clients, Rights, TOKEN_PREFIX, token_hash};
 #[doc(hidden)]
-pub use auth::origin::is_proxy_header;
+pub use auth::origin::{is_own_host, is_own_page, is_proxy_header};
 #[doc(hidden)]
 pub use auth::token_file::TokenFile;
 pub use backend::member::Member;

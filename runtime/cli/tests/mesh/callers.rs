@@ -140,3 +140,23 @@ fn a_token_is_for_exactly_one_service() {
     let (status, body) = http::request(call, "GET", "/items/1", "").unwrap();
     assert!(status == 502 && body.contains("another service"), "{body}");
 }
+
+#[test]
+fn a_web_page_cannot_call_as_the_service() {
+    let (site, _sidecars) = Site::start();
+    let status = |port, headers: &str| {
+        exchange(&mut plain(site.ports.address(port)), &format!("GET /items/1\n{headers}")).0
+    };
+    let pages = ["host: page.example", "origin: http://page.example", "origin: null"];
+    for headers in pages {
+        assert_eq!(status(CALL, headers), 403, "{headers}");
+    }
+    for headers in ["host: localhost:9001", "host: 127.0.0.1", "host: stock:80", "origin: http://stock"] {
+        assert_eq!(status(CALL, headers), 200, "{headers}");
+    }
+    let options = format!("--dir open --call stock={} --allow-web-pages", site.ports.address(SPARE));
+    let _open = site.sidecar("web", &options);
+    for headers in pages {
+        until(headers, || (status(SPARE, headers) == 200).then_some(()));
+    }
+}

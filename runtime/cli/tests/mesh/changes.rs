@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::time::{Duration, SystemTime};
 
 use serde_json::json;
-use synod_testkit::{Signal, http, until};
+use synod_testkit::{Signal, http, run, until};
 
 use super::site::{CALL, RULES, SPARE, Site, exchange, plain};
 
@@ -109,4 +109,20 @@ fn a_request_that_reached_no_program_goes_to_another_instance() {
     }
     second.signal(Signal::TERM);
     assert!(second.wait().success() && !critical().contains("refused"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_service_whose_token_is_revoked_is_shut_out_although_its_certificate_lasts() {
+    let (site, _sidecars) = Site::start();
+    let status = || http::request(site.ports.address(CALL), "GET", "/items/1", "").unwrap().0;
+    let tokens = site.read("tokens.toml");
+    for rules in [RULES.replace("'POST'", "'PUT'"), RULES.replace("'web', 'synod-gateway'", "'*'")] {
+        site.apply(&rules);
+        run(&mut site.command("", "token revoke --name web --file tokens.toml")).success();
+        until("web is denied", || (status() == 403).then_some(()));
+        site.check("mesh explain web stock /items/1", false, "the caller has no token");
+        site.write("tokens.toml", &tokens);
+        until("web is allowed", || (status() == 200).then_some(()));
+    }
 }

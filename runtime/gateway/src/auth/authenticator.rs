@@ -105,6 +105,13 @@ impl Authenticator {
         self.clients.as_ref().is_some_and(|all| all.borrow().clients.iter().any(|it| test(&it.name)))
     }
 
+    /// The file's clients, and their later changes. `None` without a file.
+    pub(crate) fn follow_clients(&self) -> Option<watch::Receiver<Arc<Clients>>> {
+        let mut clients = self.clients.clone()?;
+        clients.mark_unchanged();
+        Some(clients)
+    }
+
     /// The same caller with its present rights; `None` if the file does not name it any more.
     pub(crate) fn renew(&mut self, caller: Caller) -> Option<Caller> {
         let (Some(clients), Caller::Known(client)) = (&mut self.clients, &caller) else {

@@ -14,32 +14,43 @@ use crate::fault::Fault;
 
 /// Refuses what a page of another site sends.
 pub(crate) fn check_origin(request: &HttpRequest) -> Result<(), Fault> {
-    let Some(origin) = request.headers().get(ORIGIN) else { return Ok(()) };
-    // A proxy may have changed the host; the browser has seen the one before it, and no page can write this header.
-    let site = request.headers().get("Sec-Fetch-Site");
-    if site.is_some_and(|site| site == "same-origin") {
-        return Ok(());
+    let header = |name: &str| request.headers().get(name).map(|it| it.to_str().unwrap_or_default());
+    match header(ORIGIN.as_str()) {
+        Some(origin) if !is_own_page(origin, header("sec-fetch-site"), host(request)) => {
+            Err(Fault::Forbidden(format!("the request comes from a web page of another site ({origin})")))
+        }
+        Some(_) | None => Ok(()),
     }
-    let origin = origin.to_str().unwrap_or_default();
-    let from = origin.split_once("://").map(|(_, from)| from);
-    if from.zip(host(request)).is_some_and(|(from, host)| from.eq_ignore_ascii_case(host)) {
-        return Ok(());
-    }
-    Err(Fault::Forbidden(format!("the request comes from a web page of another site ({origin})")))
 }
 
-/// Refuses what is asked of a host that this node does not know as its own: neither an address nor `localhost` nor one of `names`.
+/// Refuses what is asked of a host that this node does not know as its own.
 pub(crate) fn check_host(request: &HttpRequest, names: &[String]) -> Result<(), Fault> {
     // No browser leaves it out.
-    let Some(host) = host(request) else { return Ok(()) };
+    let Some(host) = host(request).filter(|host| !is_own_host(host, names)) else { return Ok(()) };
+    let words = "this node does not know itself as {host}: ask its address or localhost, or name it in http.hosts or http.peers";
+    Err(Fault::Forbidden(words.replace("{host}", host)))
+}
+
+/// Whether the headers `Origin`, `Sec-Fetch-Site` and `Host` show a page of the site that is asked.
+#[doc(hidden)]
+#[must_use]
+pub fn is_own_page(origin: &str, site: Option<&str>, host: Option<&str>) -> bool {
+    // A proxy may have changed the host; the browser has seen the one before it, and no page can write this header.
+    if site == Some("same-origin") {
+        return true;
+    }
+    let from = origin.split_once("://").map(|(_, from)| from);
+    from.zip(host).is_some_and(|(from, host)| from.eq_ignore_ascii_case(host))
+}
+
+/// Whether a header `Host` has an address, `localhost` or one of `names`, which no other site can point at this machine.
+#[doc(hidden)]
+#[must_use]
+pub fn is_own_host(host: &str, names: &[String]) -> bool {
     let authority = host.parse::<Authority>().ok();
     let name = authority.as_ref().map_or("", Authority::host);
     let address = name.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
-    if address.is_ok() || covers("localhost", name) || names.iter().any(|known| covers(known, name)) {
-        return Ok(());
-    }
-    let words = "this node does not know itself as {host}: ask its address or localhost, or name it in http.hosts or http.peers";
-    Err(Fault::Forbidden(words.replace("{host}", host)))
+    address.is_ok() || covers("localhost", name) || names.iter().any(|known| covers(known, name))
 }
 
 /// Whether a proxy has passed the request on. By default nginx adds no header, but it sends a `Host` with HTTP/1.0.

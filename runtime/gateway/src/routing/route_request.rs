@@ -1,5 +1,6 @@
 //! The request that the handler of an added route gets: it has passed the check of its right, and its body is complete.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -105,6 +106,27 @@ impl RouteRequest {
             Caller::Known(client) => client.service(),
             Caller::Anybody => None,
         }
+    }
+
+    /// The services of the mesh that have a token at this node. `None` if the node has no tokens.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn services_with_tokens(&self) -> Option<BTreeSet<String>> {
+        let file = self.state.authenticator.follow_clients()?.borrow().clone();
+        Some(file.clients.iter().filter_map(|client| client.service().map(str::to_owned)).collect())
+    }
+
+    /// Completes at the first change of the node's tokens after this call.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn tokens_changed(&self) -> LocalBoxFuture<'static, ()> {
+        let clients = self.state.authenticator.follow_clients();
+        Box::pin(async move {
+            match clients {
+                Some(mut clients) => drop(clients.changed().await),
+                None => std::future::pending().await,
+            }
+        })
     }
 
     /// Whether the client may read this key of the first map. For lists that show only a part.

@@ -1,5 +1,6 @@
 //! The routes below `/mesh`. Those of a sidecar need the token of exactly its service.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use synod_discovery::registry::{Check, Health, Instance, Registry, RegistryError
 use synod_gateway::{HttpError, HttpResult, Right, Route, RouteRequest};
 use tokio::time::sleep;
 
-use crate::document::mesh_names::{MESH_TAG, check_caller_name, check_service_name};
+use crate::document::mesh_names::{GATEWAY, MESH_TAG, check_caller_name, check_service_name};
 use crate::mesh::issuer::MeshIssuer;
 use crate::mesh::messages::{
     CALLS_MAX, CertificateRequest, IssuedCertificate, RuleExplanation, SidecarReport, SidecarView, VIEW_WAIT,
@@ -76,8 +77,10 @@ async fn explain(request: RouteRequest) -> HttpResult<Json<RuleExplanation>> {
     let ReleasedRules { version, rules, .. } = released(&request).await?;
     let mut explanation =
         RuleExplanation { version, path: path.to_string(), skipped: Vec::new(), rule: None };
+    let has_token = callers(&request).is_none_or(|callers| callers.contains(&from));
+    let token_check = if has_token { Ok(()) } else { Err("the caller has no token") };
     for rule in rules.0.into_iter().filter(|rule| rule.written.to == to) {
-        let Err(reason) = rule.check(call) else {
+        let Err(reason) = rule.check(call).and(token_check) else {
             explanation.rule = Some(rule.written.name);
             break;
         };
@@ -105,17 +108,20 @@ async fn view(request: RouteRequest) -> HttpResult<HttpResponse> {
     }
     let read = async || -> HttpResult<_> {
         let ReleasedRules { revision, version, rules } = released(&request).await?;
+        let callers = callers(&request).unwrap_or_default();
+        let own_rules = rules.0.into_iter().map(|rule| rule.written).filter(|it| it.to == service);
         let view = SidecarView {
             digest: String::new(),
             roots: issuer.loaded.borrow().authority.roots.clone(),
             version,
-            rules: rules.0.into_iter().map(|rule| rule.written).filter(|it| it.to == service).collect(),
+            rules: own_rules.filter_map(|rule| rule.limited_to(&callers)).collect(),
             instances: calls.iter().map(|it| ((*it).to_owned(), sidecars(&registry, it))).collect(),
         };
         Ok((revision, Some(view.with_digest()).filter(|it| Some(&it.digest) != after.as_ref())))
     };
     let mut followers: Vec<_> = calls.iter().map(|it| registry.follow(it)).collect();
     let mut authorities = issuer.loaded.subscribe();
+    let tokens_changed = request.tokens_changed();
     let (revision, mut changed) = read().await?;
     if changed.is_none() {
         let mut lists: FuturesUnordered<_> = followers.iter_mut().map(ServiceFollower::changed).collect();
@@ -124,6 +130,7 @@ async fn view(request: RouteRequest) -> HttpResult<HttpResponse> {
             () = centre.passed(RULES_DOCUMENT, revision) => {}
             Some(_) = lists.next() => {}
             _ = authorities.changed() => {}
+            () = tokens_changed => {}
             () = sleep(VIEW_WAIT) => return Ok(HttpResponse::NoContent().finish()),
         }
         changed = read().await?.1;
@@ -184,6 +191,13 @@ fn own_service(request: &RouteRequest) -> HttpResult<(String, Arc<MeshIssuer>)> 
     let absent = "this node does not serve sidecars: it needs mesh.authority and mesh.key";
     let issuer = request.service().map_err(|_| HttpError::new(StatusCode::SERVICE_UNAVAILABLE, absent))?;
     Ok((service, issuer))
+}
+
+/// The callers to which rules apply. A certificate outlasts its token, so a service without a token is not among them.
+fn callers(request: &RouteRequest) -> Option<BTreeSet<String>> {
+    let mut callers = request.services_with_tokens()?;
+    callers.insert(GATEWAY.to_owned());
+    Some(callers)
 }
 
 fn query<T: DeserializeOwned>(request: &RouteRequest) -> HttpResult<T> {

@@ -115,6 +115,15 @@ impl MeshRules {
     }
 }
 
+impl WrittenRule {
+    /// The rule for only these callers. `None` if it is for none of them.
+    pub(super) fn limited_to(self, callers: &BTreeSet<String>) -> Option<Self> {
+        let is_named = |caller: &&String| self.from.iter().any(|it| it == *caller || it == "*");
+        let from: Vec<String> = callers.iter().filter(is_named).cloned().collect();
+        (!from.is_empty()).then_some(Self { from, ..self })
+    }
+}
+
 impl MeshRule {
     /// The error says why the rule does not apply.
     pub(super) fn check(&self, call: MeshCall<'_>) -> Result<(), &'static str> {

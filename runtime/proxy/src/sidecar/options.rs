@@ -56,6 +56,10 @@ pub struct SidecarOptions {
     /// Send all calls of this service to one instance, as socket.io's polling needs. You can repeat this option.
     #[arg(long, value_name = "SERVICE")]
     pub(super) sticky: Vec<String>,
+    /// Accept calls with any Host and Origin, as a program that passes on browsers' requests needs. Any page in a browser on
+    /// this machine can then call as this service.
+    #[arg(long)]
+    pub(super) allow_web_pages: bool,
     /// Maximum time until the answer to a call begins, except for gRPC.
     #[arg(long, value_name = "SECONDS", default_value = "30", value_parser = seconds)]
     pub(super) call_timeout: Duration,

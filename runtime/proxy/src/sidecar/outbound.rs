@@ -1,9 +1,11 @@
 //! Carries the program's calls of one service to that service's sidecars.
 
+use std::slice;
 use std::sync::Arc;
 
-use hyper::{Request, Response};
+use hyper::{HeaderMap, Request, Response, StatusCode};
 use synod_discovery::calls::CallOptions;
+use synod_gateway::{is_own_host, is_own_page};
 
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
@@ -44,6 +46,7 @@ impl OutboundHandler {
     }
 
     async fn call(&self, request: Request<Body>) -> Result<Response<Body>, ProxyError> {
+        self.refuse_web_pages(request.headers())?;
         let protocol = UpstreamProtocol::needed_by(&request);
         let mut request = Outbound::new(request, protocol).await?;
         request.set_tls({
@@ -52,5 +55,20 @@ impl OutboundHandler {
             Some(access.callees[self.position].clone())
         });
         forward_to(self.sidecar.callees[self.position].client(), self.options, &self.upstream, request).await
+    }
+
+    /// A page in a browser on this machine reaches the port, and would call as this sidecar's service.
+    fn refuse_web_pages(&self, headers: &HeaderMap) -> Result<(), ProxyError> {
+        let options = &self.sidecar.options;
+        let service = slice::from_ref(&options.call[self.position].0);
+        let header = |name: &str| headers.get(name).map(|it| it.to_str().unwrap_or_default());
+        let (host, site) = (header("host"), header("sec-fetch-site"));
+        let is_own = host.is_none_or(|host| is_own_host(host, service))
+            && header("origin").is_none_or(|origin| is_own_page(origin, site, host));
+        if is_own || options.allow_web_pages {
+            return Ok(());
+        }
+        let message = "the request has a foreign Host or Origin, so it may come from a web page: leave those out, or start the sidecar with --allow-web-pages";
+        Err(ProxyError::new(StatusCode::FORBIDDEN, "denied", message))
     }
 }
