@@ -1,9 +1,11 @@
 //! `synod config` on real processes: releases, tokens, and a backup that is restored.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
 
-use synod_testkit::Process;
+use synod_app::App;
+use synod_testkit::{Process, child_arguments, test_as_child};
 
 use super::{BINARY, Cluster, NAMES, until};
 
@@ -160,4 +162,27 @@ fn a_token_reads_and_writes_only_the_documents_below_its_prefixes() {
     }
     let listed = cluster.run(&format!("config list --json --token-file ada --addr {}", cluster.address(0))).1;
     assert!(listed.contains(r#""name":"a""#) && !listed.contains(r#""name":"b""#), "{listed}");
+}
+
+#[test]
+#[ignore = "another test runs it as a process"]
+fn reader() {
+    let Some(arguments) = child_arguments() else { return };
+    crate::child_node::run(App::new("test").config::<BTreeMap<String, u32>>("prices"), &arguments);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_log_does_not_quote_a_refused_document() {
+    let mut cluster = Cluster::start("");
+    cluster.put(&[0, 1, 2], "founded");
+    cluster.kill(1);
+    fs::write(cluster.root.path().join("prices.toml"), "discount = 'secret'").unwrap();
+    cluster.check(0, &[("config put prices prices.toml", true, "version 1")]);
+    let config = cluster.root.path().join("node-2.toml");
+    let mut command = test_as_child("cluster::config::reader", &[config.to_str().unwrap()]);
+    let mut reader = Process::spawn(command.envs(crate::RAFT_TIMING));
+    let line = reader.stderr.line_with("refusing a version");
+    assert!(!line.contains("secret"), "{line}");
+    until("its status has the reason", || cluster.run_at(0, "config status prices").1.find("secret"));
 }

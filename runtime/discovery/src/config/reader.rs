@@ -105,10 +105,11 @@ impl<T: Send + Sync + 'static> DocumentReader<T> {
         };
         let is_decided = chosen.is_ok();
         let chosen = chosen.ok().flatten().filter(|chosen| chosen.version != self.applied.version);
-        if let Some(RefusedVersion { number, reason }) =
+        if let Some(RefusedVersion { number, .. }) =
             refused.as_ref().filter(|_| refused != self.applied.refused)
         {
-            tracing::warn!(node = %self.node, document = self.file.name, version = number, reason, "refusing a version");
+            // The reason may quote the document.
+            tracing::warn!(node = %self.node, document = self.file.name, version = number, "refusing a version: `synod config status` says why");
         }
         self.applied.refused = refused;
         if let Some(chosen) = &chosen {
