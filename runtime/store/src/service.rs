@@ -13,7 +13,7 @@ use synod::protocols::NodeId;
 use synod::protocols::prng::Prng;
 use synod::retry::{Backoff, Pauses};
 use synod::services::members::MemberState;
-use synod::services::{Drain, Service, ServiceError};
+use synod::services::{Drain, Outcome, Service, ServiceError};
 use synod_macros::boxed;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -23,7 +23,7 @@ use crate::catalogue::StoreRow;
 use crate::definition::{Level, StoreDefinition, check_name};
 use crate::error::{StoreCause, StoreError};
 use crate::health::{SERVICE, availability, facts, readiness};
-use crate::hosting::{Controller, HostedStore, LocalStores, StoreEntry, announce, survey};
+use crate::hosting::{Controller, HostedStore, LocalStores, StoreEntry, StrongStore, announce, survey};
 use crate::report::{StoreReport, StoreState, members_down, problems, report, serving};
 use crate::ring::Planner;
 
@@ -98,17 +98,33 @@ impl Stores {
 
     /// Drops a store with all its keys. A new one of the same name begins empty. Each node frees the space at its next start.
     ///
-    /// The keys of a strong store stay in the registers, so delete them first. A node that is cut off serves the store until it is back.
+    /// The keys of a strong store are deleted first, which takes one write for each. A node that is cut off serves the store until it is back.
     ///
     /// # Errors
-    /// There is no such store, or the first map does not answer.
+    /// There is no such store, or the first map or the registers do not answer. Some keys may be deleted then, so call it again.
     #[boxed]
     pub async fn drop_store(&self, name: &str) -> Result<(), StoreError> {
         check_name(name)?;
         let absent = || StoreError::from(StoreCause::NotFound(name.to_owned()));
-        self.0.catalogue.stores.try_update(name, |row| row.map(|_| None).ok_or_else(absent)).await??;
+        let rows = self.0.catalogue.stores.list("").await?;
+        let strong = rows.get(name).filter(|row| row.definition.level == Level::Strong);
+        let (node, strong) = (self.0.node()?, strong.map(|row| row.machine_name(name)));
+        // While the store exists, the caller can repeat this step.
+        if let Some(machine) = &strong {
+            StrongStore::clear(&node, machine).await?;
+        }
+        let dropped = self.0.catalogue.stores.try_update(name, |row| row.map(|_| None).ok_or_else(absent));
+        dropped.await.map_err(|error| match strong {
+            Some(_) => StoreError::from(error).with_outcome(Outcome::Unknown),
+            None => StoreError::from(error),
+        })??;
         tracing::info!(store = name, "the store is dropped");
         self.poll(Instant::now() + FIND_TIMEOUT, || self.0.entry(name).is_none().then_some(())).await;
+        if let Some(machine) = &strong
+            && let Err(error) = StrongStore::clear(&node, machine).await
+        {
+            tracing::warn!(store = name, %error, "keys that were written during the drop may stay in the registers");
+        }
         Ok(())
     }
 

@@ -28,6 +28,28 @@ async fn back_up(node: &Node) -> Result<Vec<u8>, BackupError> {
     Ok(file)
 }
 
+/// The size of the registers in a new backup.
+async fn register_bytes(node: &Node) -> u64 {
+    let file = back_up(node).await.unwrap();
+    let parts = ArchiveReader::open(&file[..], Path::new("backup")).unwrap().verify().unwrap().parts;
+    parts.iter().find(|part| part.name == "registers/default").unwrap().bytes
+}
+
+#[test]
+fn a_dropped_strong_store_leaves_no_key_in_the_registers_and_takes_no_other() {
+    run(3, &THREE, async |cluster| {
+        let a = cluster.node("a").await;
+        create(&a, 3, &[Level::Strong]).await;
+        a.default_registers().put("own", "value").await.unwrap();
+        let before = register_bytes(&a).await;
+        fill(&a, &[Level::Strong]).await;
+        assert!(register_bytes(&a).await > 2 * before);
+        stores(&a).drop_store(Level::Strong.as_str()).await.unwrap();
+        assert!(register_bytes(&a).await < 2 * before);
+        assert_eq!(a.default_registers().get("own").await.unwrap().value.unwrap(), "value");
+    });
+}
+
 /// The members that a new backup names as silent.
 pub(crate) async fn silent_in_backup(node: &Node) -> Vec<String> {
     let file = back_up(node).await.unwrap();

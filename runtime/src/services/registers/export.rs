@@ -60,6 +60,24 @@ impl StoreExport {
         Some(export)
     }
 
+    /// Begins a listing of the keys of one namespace, whose bounds are no keys.
+    pub(super) fn between(
+        system: ActorSystem,
+        machine: MachineId,
+        registers: Registers,
+        (after, end): (String, String),
+    ) -> Self {
+        Self { system, machine, registers, keys: VecDeque::new(), after, end }
+    }
+
+    /// The next keys, as many as may be asked for at a time. Empty after the last.
+    pub(super) async fn next_keys(&mut self) -> io::Result<Vec<String>> {
+        while self.keys.is_empty() && self.after < self.end {
+            self.list().await?;
+        }
+        Ok(self.keys.drain(..self.keys.len().min(WINDOW)).collect())
+    }
+
     pub(super) fn frames(self) -> impl Stream<Item = io::Result<Bytes>> {
         stream::try_unfold(self, |mut export| async move {
             Ok(export.next_frame().await?.map(|frame| (frame, export)))

@@ -24,6 +24,12 @@ pub(super) fn prefix_of(namespace: &str) -> Result<Bytes, RegisterError> {
     Ok([&[SEPARATOR][..], namespace.as_bytes(), &[SEPARATOR][..]].concat().into())
 }
 
+/// The prefix of a namespace, and the least text above all its stored keys.
+pub(super) fn bounds_of(namespace: &str) -> (String, String) {
+    let (separator, next) = (char::from(SEPARATOR), char::from(SEPARATOR + 1));
+    (format!("{separator}{namespace}{separator}"), format!("{separator}{namespace}{next}"))
+}
+
 /// Checks a key from another member, which may have a namespace.
 pub(super) fn check_stored(key: &[u8]) -> Result<(), RegisterError> {
     match key.strip_prefix(&[SEPARATOR]) {

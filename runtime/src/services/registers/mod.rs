@@ -12,6 +12,7 @@ mod handle;
 mod key;
 mod key_server;
 mod local_store;
+mod namespace;
 mod node;
 mod readiness;
 mod records;

@@ -23,3 +23,4 @@ pub(crate) use local_stores::{LocalStores, StoreEntry};
 pub(crate) use peers::{list_keys, survey};
 pub(crate) use request::KeyRequest;
 pub(crate) use status::{CausalPage, ListedKey, ReplicaStatus};
+pub(crate) use strong::StrongStore;

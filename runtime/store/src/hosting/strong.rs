@@ -15,11 +15,19 @@ use crate::hosting::request::KeyRequest;
 /// The version in the context of a key without a value.
 const ABSENT: u64 = 0;
 
-pub(super) struct StrongStore(Registers);
+pub(crate) struct StrongStore(Registers);
 
 impl StrongStore {
     pub(super) fn new(node: &Node, name: &str) -> Result<Self, StoreError> {
-        Ok(Self(node.default_registers().in_namespace(&format!("stores/{name}"))?))
+        Ok(Self(node.default_registers().in_namespace(&namespace_of(name))?))
+    }
+
+    /// Deletes all keys of the store with this machine name.
+    pub(crate) async fn clear(node: &Node, name: &str) -> Result<(), StoreError> {
+        let cleared = node.clear_register_namespace(&namespace_of(name)).await;
+        cleared.map_err(|error| {
+            StoreError::unavailable(format!("cannot delete the keys: {error}")).with_outcome(Outcome::Unknown)
+        })
     }
 
     pub(super) async fn read(
@@ -64,6 +72,10 @@ impl StrongStore {
     pub(super) async fn members(&self) -> Result<Vec<String>, StoreError> {
         Ok(self.0.status().await?.members)
     }
+}
+
+fn namespace_of(name: &str) -> String {
+    format!("stores/{name}")
 }
 
 fn late() -> StoreError {
