@@ -118,6 +118,53 @@ fn a_value_of_another_type_is_a_miss_and_is_loaded_once() {
 }
 
 #[test]
+fn a_value_that_lacks_a_field_with_a_default_is_a_miss() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Noted {
+        net: u32,
+        tax: u32,
+        note: Option<u32>,
+    }
+
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct SparselyNoted {
+        net: u32,
+        tax: u32,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        note: Option<u32>,
+    }
+
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Flat<T> {
+        #[serde(flatten)]
+        inner: T,
+    }
+
+    async fn assert_miss<Old, New>(cluster: &SimCluster, value: Old)
+    where
+        Old: Serialize + DeserializeOwned,
+        New: Serialize + DeserializeOwned,
+    {
+        let (old, new) = (open::<u32, Old>(cluster, "a").await, open::<u32, New>(cluster, "b").await);
+        old.insert(1, value).await.unwrap();
+        assert!(old.get(&1).await.unwrap().is_some());
+        assert!(new.get(&1).await.unwrap().is_none(), "{}", std::any::type_name::<New>());
+    }
+
+    SimCluster::run(10, &NAMES, start, async |cluster| {
+        assert_miss::<_, Vec<Noted>>(&cluster, vec![FARE]).await;
+        assert_miss::<_, SparselyNoted>(&cluster, FARE).await;
+        assert_miss::<_, Flat<Noted>>(&cluster, Flat { inner: FARE }).await;
+    });
+    SimCluster::run(11, &NAMES, start_unfinished, async |cluster| {
+        assert_miss::<_, Noted>(&cluster, FARE).await;
+        let bytes = cluster.node("a").await.byte_cache("fares", CacheOptions::default()).unwrap();
+        let stored = bytes.latest(&Bytes::from_static(&[1])).await.unwrap().unwrap().value;
+        assert_eq!(stored, b"\x82\xA3net\x0A\xA3tax\x02"[..], "the last release reads it");
+    });
+}
+
+#[test]
 fn two_versions_that_load_side_by_side_each_get_their_own_values() {
     SimCluster::run(2, &NAMES, start, async |cluster| {
         let old = open::<u32, Fare>(&cluster, "a").await;

@@ -10,6 +10,7 @@ use synod_protocols::coherence::{
     CallFailure, Coherence, Config, ItemStore, Lookup, Message, Output, Request, Response, Route,
 };
 use synod_protocols::prng::Prng;
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{NodeId, Timestamp, Token};
 use tokio::sync::{Notify, oneshot, watch};
 
@@ -20,6 +21,8 @@ use crate::services::caches::error::CacheError;
 use crate::services::caches::meters::CacheMeters;
 use crate::services::caches::options::CacheOptions;
 use crate::services::caches::table::ItemTable;
+use crate::services::caches::value_type::ValueType;
+use crate::wire::TraceFn;
 
 /// Maximum size of the messages that wait in one queue. Further ones are dropped.
 pub(super) const QUEUE_BYTES_MAX: usize = 128 << 20;
@@ -39,6 +42,8 @@ pub(super) struct CacheEngine {
     /// Frames of other nodes. The links' thread never waits for the machine's lock.
     pub(super) arrivals: Mutex<OutgoingMessages<Bytes>>,
     stopped: watch::Sender<bool>,
+    /// By the address of the function that traces each.
+    value_types: Mutex<VecMap<usize, ValueType>>,
     state: Mutex<State>,
 }
 
@@ -90,6 +95,7 @@ impl CacheEngine {
             roster_is_old: Notify::new(),
             arrivals: Mutex::new(OutgoingMessages::new()),
             stopped: watch::Sender::new(false),
+            value_types: Mutex::default(),
             state: Mutex::new(state),
         }
     }
@@ -143,6 +149,17 @@ impl CacheEngine {
         meters.hosts.set(machine.roster().hosts.len() as i64);
         meters.evictions.inc_by(owned.evictions - meters.evictions.get());
         meters.gaps.inc_by(machine.gaps() - meters.gaps.get());
+    }
+
+    /// The type that `trace` reads. Programs open a cache for each request, so it is traced only once.
+    pub(super) fn value_type(&self, trace: TraceFn) -> ValueType {
+        let mut known = self.value_types.lock();
+        *known.entry(trace as usize, || ValueType::of(trace))
+    }
+
+    /// Whether values are stored with the hash of their type, which release 0.4.0 takes for a miss.
+    pub(super) fn hashes_value_types(&self) -> bool {
+        self.core.upgrade().is_some_and(|core| ActorSystem::around(core).may_write_level_5())
     }
 
     /// Whether values are stored with the hash of their key's names, which release 0.3.0 cannot read.

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_protocols::coherence::{
     Life, Mutation, Precondition, Request, Response, Route, Stamp, VALUE_BYTES_MAX,
@@ -57,7 +58,7 @@ struct LoadTicket<'a> {
 
 impl LoadQueues {
     /// A readable value of a key, from its owner or from a loader.
-    pub(super) async fn fetch<V: DeserializeOwned>(
+    pub(super) async fn fetch<V: Serialize + DeserializeOwned>(
         &self,
         engine: &Arc<CacheEngine>,
         key: &Bytes,
@@ -93,7 +94,7 @@ impl LoadQueues {
 }
 
 /// Gives the stored form of the value too.
-async fn acquire<V: DeserializeOwned>(
+async fn acquire<V: Serialize + DeserializeOwned>(
     engine: &Arc<CacheEngine>,
     key: &Bytes,
     format: ValueFormat,

@@ -17,6 +17,7 @@ mod table;
 mod traffic;
 mod typed;
 mod value_format;
+mod value_type;
 
 pub use engine::LocalEntries;
 pub use error::CacheError;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_macros::boxed;
 use synod_protocols::NodeId;
@@ -168,7 +169,7 @@ impl ByteCache {
     }
 
     /// Gets a readable value from the owner or the loader. `nearby` is what [`ByteCache::nearby`] has found and counted.
-    pub(super) async fn load<V: DeserializeOwned>(
+    pub(super) async fn load<V: Serialize + DeserializeOwned>(
         &self,
         key: &Bytes,
         nearby: Option<Option<Hit>>,

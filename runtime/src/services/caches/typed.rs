@@ -15,12 +15,13 @@ use crate::actor::CallRules;
 use crate::services::caches::error::CacheError;
 use crate::services::caches::raw::ByteCache;
 use crate::services::caches::value_format::ValueFormat;
-use crate::wire::{Form, SpeltNumbers, decode, encode};
+use crate::services::caches::value_type::ValueType;
+use crate::wire::{Form, SpeltNumbers, decode, encode, probe_type};
 
 /// A cache that the nodes of a cluster share. [`Node::cache`](crate::Node::cache) opens it. Clones are the same.
 ///
-/// Equal keys have to serialize alike, also in their borrowed forms. A value that does not fit `V` counts as absent, and so does one that
-/// was stored for a key with other fields.
+/// Equal keys have to serialize alike, also in their borrowed forms. A value of a type with other fields than `V` counts as absent, and
+/// so does one that was stored for a key with other fields.
 ///
 /// ```
 /// use synod::prelude::*;
@@ -34,12 +35,14 @@ use crate::wire::{Form, SpeltNumbers, decode, encode};
 /// ```
 pub struct ClusterCache<K, V> {
     bytes: ByteCache,
+    value_type: ValueType,
     types: PhantomData<fn(K) -> V>,
 }
 
 impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
-    pub(super) const fn new(bytes: ByteCache) -> Self {
-        Self { bytes, types: PhantomData }
+    pub(super) fn new(bytes: ByteCache) -> Self {
+        let value_type = bytes.engine.value_type(probe_type::<V>);
+        Self { bytes, value_type, types: PhantomData }
     }
 
     /// Waits until this node serves its share of the keys. That needs a majority of the cluster's voters.
@@ -60,7 +63,7 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
     {
         let hit = self.bytes.get(&encoded(key, Form::Compact)?).await?;
         let Some(hit) = hit else { return Ok(None) };
-        let value = ValueFormat::of(key).read(&self.bytes.engine, &hit.value);
+        let value = ValueFormat::of(key, self.value_type).read(&self.bytes.engine, &hit.value);
         if value.is_none() {
             self.bytes.engine.count_unreadable();
         }
@@ -83,7 +86,7 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
         Q: Serialize + ?Sized,
         E: Into<Box<dyn Error + Send + Sync>>,
     {
-        let (engine, format) = (&self.bytes.engine, ValueFormat::of(key));
+        let (engine, format) = (&self.bytes.engine, ValueFormat::of(key, self.value_type));
         let key = encoded(key, Form::Compact)?;
         let nearby = self.bytes.nearby(&key);
         if let Some(Some(hit)) = &nearby
@@ -142,7 +145,7 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
     }
 
     async fn store(&self, key: K, value: V, time_to_live: Option<Duration>) -> Result<(), CacheError> {
-        let (cache, format) = (&self.bytes, ValueFormat::of(&key));
+        let (cache, format) = (&self.bytes, ValueFormat::of(&key, self.value_type));
         let (key, value) = (encoded(&key, Form::Compact)?, verified(&value)?);
         // A request that may only read can fill a key that it has missed. That stores nothing.
         if CallRules::of_reader().is_some()
@@ -159,7 +162,7 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
 
 impl<K, V> Clone for ClusterCache<K, V> {
     fn clone(&self) -> Self {
-        Self { bytes: self.bytes.clone(), types: PhantomData }
+        Self { bytes: self.bytes.clone(), value_type: self.value_type, types: PhantomData }
     }
 }
 

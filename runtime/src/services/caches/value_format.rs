@@ -1,6 +1,7 @@
 //! [`ValueFormat`]: how a typed cache stores the value of one key, and which stored values count as its own.
 //!
 //! A value is MessagePack with named fields. From format level 4 on, the value of a key with [names](super::key_names) begins with their hash.
+//! From level 5 on, that hash also covers a [type with fields](super::value_type).
 
 use std::panic::catch_unwind;
 
@@ -10,6 +11,7 @@ use serde::de::DeserializeOwned;
 
 use crate::services::caches::engine::CacheEngine;
 use crate::services::caches::key_names::hash_of_names;
+use crate::services::caches::value_type::{ValueType, has_stored_fields};
 use crate::wire::decode;
 
 /// Stands before the hash. No value of MessagePack begins with this byte.
@@ -18,34 +20,54 @@ const HASH_MARKER: u8 = 0xC1;
 #[derive(Clone, Copy)]
 pub(super) struct ValueFormat {
     key_names: Option<u64>,
+    value_type: ValueType,
 }
 
 impl ValueFormat {
-    pub(super) fn of<K: Serialize + ?Sized>(key: &K) -> Self {
-        Self { key_names: hash_of_names(key) }
+    pub(super) fn of<K: Serialize + ?Sized>(key: &K, value_type: ValueType) -> Self {
+        Self { key_names: hash_of_names(key), value_type }
     }
 
     /// The stored form of an encoded value.
     pub(super) fn stored(self, engine: &CacheEngine, value: Bytes) -> Bytes {
-        match self.key_names {
-            Some(hash) if engine.hashes_key_names() => {
-                [&[HASH_MARKER][..], &hash.to_le_bytes(), &value].concat().into()
-            }
-            Some(_) | None => value,
+        match self.written_hash(engine) {
+            Some(hash) => [&[HASH_MARKER][..], &hash.to_le_bytes(), &value].concat().into(),
+            None => value,
         }
     }
 
-    /// `None` if the value is of another key, or does not fit the type.
-    pub(super) fn read<V: DeserializeOwned>(self, engine: &CacheEngine, stored: &[u8]) -> Option<V> {
-        if self.is_of_key(engine, stored) { decoded(stored) } else { None }
+    /// `None` if the value is of another key, or of another type.
+    pub(super) fn read<V: Serialize + DeserializeOwned>(
+        self,
+        engine: &CacheEngine,
+        stored: &[u8],
+    ) -> Option<V> {
+        let (hash, bytes) = split(stored);
+        let value = self.is_own(engine, hash).then(|| decoded::<V>(stored))??;
+        let has_proof_of_type = hash == self.full_hash() && !self.value_type.has_hidden_fields;
+        (self.value_type.hash.is_none() || has_proof_of_type || has_stored_fields(&value, bytes))
+            .then_some(value)
     }
 
-    fn is_of_key(self, engine: &CacheEngine, stored: &[u8]) -> bool {
-        match split(stored).0 {
-            Some(hash) => self.key_names == Some(hash),
-            // A value from before the finish of the upgrade may be that of any key with these bytes.
-            None => self.key_names.is_none() || !engine.hashes_key_names(),
+    /// Another node may have learned of the finish of an upgrade first. A value from before it may be that of any key and type.
+    fn is_own(self, engine: &CacheEngine, hash: Option<u64>) -> bool {
+        hash == self.full_hash()
+            || hash == self.written_hash(engine)
+            || (hash == self.key_names && !engine.hashes_value_types())
+    }
+
+    /// The hash that all nodes of the cluster read.
+    fn written_hash(self, engine: &CacheEngine) -> Option<u64> {
+        if engine.hashes_value_types() {
+            self.full_hash()
+        } else {
+            self.key_names.filter(|_| engine.hashes_key_names())
         }
+    }
+
+    fn full_hash(self) -> Option<u64> {
+        let of_both = self.value_type.hash.map(|hash| hash.wrapping_add(self.key_names.unwrap_or(0)));
+        of_both.or(self.key_names)
     }
 }
 
