@@ -108,6 +108,7 @@ pub mod driver;
 pub mod env;
 pub mod error;
 mod inbound;
+mod log_throttle;
 pub mod node;
 #[doc(hidden)]
 pub mod overload;

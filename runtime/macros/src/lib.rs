@@ -40,6 +40,8 @@ pub fn derive_wire(input: TokenStream) -> TokenStream {
 /// `reads(Get, List)` names the messages that change nothing. A request that may only read then reaches no others.
 /// With `#[actor]`, they also do not count as effects of a request that fails later.
 ///
+/// `removed("colour")` names fields that earlier versions of its messages had. With `#[actor]`, write `const REMOVED` in the block.
+///
 /// With `futures = 64`, further messages wait in the mailbox while 64 futures of its handlers run.
 #[proc_macro_derive(Remote, attributes(remote))]
 pub fn derive_remote(input: TokenStream) -> TokenStream {

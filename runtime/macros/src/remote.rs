@@ -21,6 +21,8 @@ struct RemoteOptions {
     clients: Clients,
     /// The messages that only read.
     reads: Vec<Path>,
+    /// The fields that its messages no longer have.
+    removed: Vec<LitStr>,
 }
 
 #[derive(Default)]
@@ -50,6 +52,9 @@ fn implement(input: &DeriveInput, constants: Option<TokenStream>) -> syn::Result
     let served = options.served()?;
     let mailbox = options.mailbox.as_ref().map(|mailbox| quote!(const MAILBOX: usize = #mailbox;));
     let (restarts, reads) = (options.restarts()?, &options.reads);
+    let names = &options.removed;
+    let removed =
+        (!names.is_empty()).then(|| quote!(const REMOVED: &'static [&'static str] = &[#(#names),*];));
     let (synod, ident) = (root(), &input.ident);
     let (implementation, types, conditions) = input.generics.split_for_impl();
     let futures = options.futures.as_ref().map(|most| quote!(const OPEN_FUTURES_MAX: usize = #most;));
@@ -73,6 +78,7 @@ fn implement(input: &DeriveInput, constants: Option<TokenStream>) -> syn::Result
             #mailbox
             #restarts
             #futures
+            #removed
             #constants
             const READING_MESSAGE_IDS: &'static [&'static str] = &[#(<#reads as #synod::wire::WireId>::ID),*];
             const HAS_OWN_RESTARTS: bool = #has_own_restarts;
@@ -116,6 +122,10 @@ impl RemoteOptions {
             let inside;
             parenthesized!(inside in meta.input);
             self.reads.extend(Punctuated::<Path, Token![,]>::parse_terminated(&inside)?);
+        } else if meta.path.is_ident("removed") {
+            let inside;
+            parenthesized!(inside in meta.input);
+            self.removed.extend(Punctuated::<LitStr, Token![,]>::parse_terminated(&inside)?);
         } else if meta.path.is_ident("clients") {
             self.clients = if meta.input.peek(syn::token::Paren) {
                 let inside;

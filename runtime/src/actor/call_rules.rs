@@ -15,7 +15,10 @@ use crate::actor::share_counter::CallerShare;
 use crate::error::{AskError, Cause};
 use crate::overload::{PossibleEffect, RequestMark};
 use crate::scope::with_rules_slot;
-use crate::wire::{AnswerType, FieldError, JsonCodec, JsonForm, decode, encode_body};
+use crate::wire::{
+    AnswerType, FieldError, JsonCodec, JsonForm, LostArgument, MessageSource, Rewriter, check_parameters,
+    decode, encode_body,
+};
 
 /// No MessagePack begins with it. It marks a refusal among answers, and a [`RuledCall`] among the messages to an actor.
 const MARK: &[u8] = &[0xC1];
@@ -73,6 +76,9 @@ pub(crate) struct RuledCall {
 pub(crate) struct RuledMessage {
     pub(crate) codec: Arc<JsonCodec>,
     pub(crate) answer: AnswerType,
+    pub(crate) rewriter: Rewriter,
+    /// The `REMOVED` of its receiver.
+    pub(crate) removed: &'static [&'static str],
     /// Whether its method is declared so that it cannot write.
     pub(crate) is_reading: bool,
     /// Whether its actor declares it neither as a read nor as a write.
@@ -177,6 +183,11 @@ impl CallRules {
         if is_filled_in { Self { effect: CallEffect::ReadOnly, ..self } } else { self }
     }
 
+    /// Who has written the message of a call with these rules.
+    pub(crate) const fn source(self) -> MessageSource {
+        if self.message.is_some() { MessageSource::Json } else { MessageSource::Node }
+    }
+
     pub(crate) fn is_read_only(self) -> bool {
         !matches!(self.effect, CallEffect::Write | CallEffect::Read)
     }
@@ -226,6 +237,10 @@ impl CallRefusal {
         Self { field: Some(error.path).filter(|path| !path.is_empty()), ..refusal }
     }
 
+    pub(crate) fn of_lost_argument(lost: &LostArgument) -> Self {
+        Self { field: Some(lost.name().to_owned()), ..Self::new(Cause::Decode, &lost.to_string()) }
+    }
+
     /// Keeps it for [`CallRules::around`].
     pub(crate) fn reported(self) -> AskError {
         let error = self.error();
@@ -268,9 +283,16 @@ impl RuledMessage {
         Self {
             codec: Arc::new(JsonCodec::of::<M>()),
             answer: AnswerType::of::<M::Result>(),
+            rewriter: Rewriter::of::<M>(),
+            removed: &[],
             is_reading: false,
             is_undeclared: false,
         }
+    }
+
+    /// Fails if the message would run without one of the arguments in `body`.
+    pub(crate) fn check_parameters(&self, body: &[u8], source: MessageSource) -> Result<(), LostArgument> {
+        check_parameters(body, source, self.removed, self.rewriter)
     }
 }
 

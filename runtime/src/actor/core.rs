@@ -2,6 +2,7 @@
 //!
 //! No behaviour beyond counting and giving back; who sends and who receives stands elsewhere.
 
+use parking_lot::Mutex;
 use std::any::Any;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -37,6 +38,7 @@ use crate::cluster::{
 };
 use crate::env::spawn_boxed;
 use crate::error::{AskError, Cause};
+use crate::log_throttle::LogThrottle;
 use crate::telemetry::TraceSampler;
 use crate::wire::{Gathered, Head, encode_body};
 
@@ -60,6 +62,8 @@ pub(crate) struct Core {
     pub(crate) sooner: Arc<Notify>,
     pub(crate) counters: ActorCounters,
     pub(crate) failures: ActorFailures,
+    /// The reasons that were logged for each message that this node could not read.
+    unreadable: Mutex<LogThrottle>,
     pub(crate) outcomes: CallOutcomes,
     pub(crate) shutdown: ShutdownState,
     /// Where the next actor without a name goes.
@@ -87,6 +91,7 @@ impl Core {
         let counters = ActorCounters::new(&settings.metrics);
         Self {
             me,
+            unreadable: Mutex::default(),
             greetings: Arc::new(Greetings::new(Admission::new(settings.name.clone(), origin))),
             present: CurrentIncarnation::new(settings.incarnation.0),
             jitter_seed: AtomicU64::new(settings.env.seed),
@@ -186,6 +191,17 @@ impl Core {
     /// Counts a refusal to a peer that has its share of something.
     pub(crate) fn limit_reached(&self, limit: &'static str) {
         self.counters.limits.get_or_create(&vec![("limit", limit.to_owned())]).inc();
+    }
+
+    /// Logs why the message with this id does not fit its receiver. The error that goes to its sender has no room for that.
+    #[cold]
+    pub(crate) fn unreadable_message(&self, id: &str, reason: &dyn std::fmt::Display) -> AskError {
+        // The reason may quote a value.
+        let reason = format!("{:.300}", reason.to_string());
+        if self.unreadable.lock().is_new(id, &reason, self.now()) {
+            tracing::warn!(node = %self.name(), id, reason, "a message does not fit this version's types, and is refused");
+        }
+        AskError::not_executed(Cause::Decode)
     }
 
     /// Counts a message of a peer that is not delivered.

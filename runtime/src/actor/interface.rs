@@ -58,6 +58,10 @@ pub trait Remote: Actor<Context = Context<Self>> + Supervised {
     const RESTARTS: Restarts = Restarts::DEFAULT;
     /// Maximum number of futures of its handlers that run at once. Further messages wait in the mailbox. Default: no limit.
     const OPEN_FUTURES_MAX: usize = usize::MAX;
+    /// Parameters that earlier versions of its messages had, and that this one drops on purpose.
+    ///
+    /// A message with any other unknown parameter is refused, unless its value is `None`, zero or empty.
+    const REMOVED: &'static [&'static str] = &[];
     #[doc(hidden)]
     const HAS_OWN_RESTARTS: bool = false;
     #[doc(hidden)]

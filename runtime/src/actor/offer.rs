@@ -15,7 +15,7 @@ use super::call_rules::{CallEffect, CallRefusal, CallRules, RuledMessage};
 use super::policy::Callers;
 use crate::cluster::Quarantine;
 use crate::error::AskError;
-use crate::wire::{INITIAL_BYTES, JsonAnswer, Load};
+use crate::wire::{INITIAL_BYTES, JsonAnswer, Load, LostArgument, MessageSource, is_map};
 
 /// What every actor of one type offers.
 pub(crate) struct Offer {
@@ -90,6 +90,21 @@ impl Offer {
         Ok(Some(rules.effect))
     }
 
+    /// Fails if the message with this id would run without one of the arguments in `body`. The node's own messages follow serde.
+    pub(crate) fn check_parameters(
+        &self,
+        id: &str,
+        body: &[u8],
+        source: MessageSource,
+    ) -> Result<(), LostArgument> {
+        // Peers with the same types send no names.
+        if !is_map(body) {
+            return Ok(());
+        }
+        let entry = self.interfaces.iter().flat_map(|it| &it.named_asks).find(|it| it.id == id);
+        entry.and_then(|it| it.ruled.as_ref()).map_or(Ok(()), |it| it.check_parameters(body, source))
+    }
+
     /// The position of an interface among those of the actor.
     pub(crate) fn position(&self, key: TypeId) -> Option<u16> {
         self.interfaces.iter().position(|offered| offered.key == key).map(|position| position as u16)
@@ -115,10 +130,14 @@ impl Offer {
 
 impl UntypedEntry {
     /// Notes what the actor declares about the message. If it lists any reads, all other messages write.
-    pub(crate) fn with_effect(&self, [listed, reading, mutating]: [&[&str]; 3]) -> Self {
+    pub(crate) fn with_declarations(
+        &self,
+        [listed, reading, mutating]: [&[&str]; 3],
+        removed: &'static [&'static str],
+    ) -> Self {
         let is_reading = listed.contains(&self.id) || reading.contains(&self.id);
         let is_undeclared = !is_reading && listed.is_empty() && !mutating.contains(&self.id);
-        let ruled = self.ruled.clone().map(|it| RuledMessage { is_reading, is_undeclared, ..it });
+        let ruled = self.ruled.clone().map(|it| RuledMessage { is_reading, is_undeclared, removed, ..it });
         Self { ruled, ..*self }
     }
 }

@@ -50,6 +50,9 @@ impl AskActorSchemas {
         {
             all["calls"][id]["request"] = requests.in_place((message.codec.json_type)());
             all["calls"][id]["may_write"] = (!message.is_reading).into();
+            if !message.removed.is_empty() {
+                all["calls"][id]["removed"] = message.removed.into();
+            }
         }
         all["request_types"] = requests.take_types();
         all["has_all_fields"] = true.into();

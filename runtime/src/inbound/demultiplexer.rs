@@ -22,12 +22,12 @@ use synod_transport::{
 use super::delivery::{ByTarget, refuse_all};
 use super::frame_groups::{FrameGroup, FrameGroups, Peeked};
 use super::large_messages::{answered, collect, dead_letter, inner_head, let_go, place, sort, turn_away};
-use super::log_throttle::LogThrottle;
 use super::tracked_stream::TrackedStream;
 use crate::actor::{ActorWatcher, Core, Reason, Terminated, answer_lookup, enter_watch, leave_watch};
 use crate::address::ProtocolId;
 use crate::cluster::{GREETINGS, Inbox, Links, Quarantine, Session};
 use crate::error::{AskError, Cause, Outcome};
+use crate::log_throttle::LogThrottle;
 use crate::wire::{FrameRow, Head, MANIFEST_BYTES_MAX, Manifest, decode, encode_body};
 
 /// The receiver of one actor system.

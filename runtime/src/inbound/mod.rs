@@ -6,7 +6,6 @@ mod delivery;
 mod demultiplexer;
 mod frame_groups;
 mod large_messages;
-mod log_throttle;
 mod start;
 mod sweeper;
 mod tracked_stream;

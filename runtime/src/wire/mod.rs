@@ -29,7 +29,10 @@ pub(crate) use encoding::json_features::{SpeltNumbers, round_json};
 pub(crate) use encoding::json_reading::{from_hex, whole_number};
 pub(crate) use encoding::kept_fields::with_unknown_fields;
 pub(crate) use encoding::map_order::{in_order_of, unordered_hash};
-pub(crate) use encoding::probe::{Edit, Rewriter, Rewritten, edited, entries, is_map, rename, text};
+pub(crate) use encoding::parameters::{LostArgument, MessageSource, check_parameters};
+pub(crate) use encoding::probe::{
+    Edit, Rewriter, Rewritten, edited, entries, is_empty, is_map, rename, text,
+};
 pub(crate) use encoding::renamed_fields::{check_decoded, check_names, check_names_within, without_renamed};
 pub use encoding::scan::DEPTH_LIMIT;
 pub(crate) use encoding::scan::{check_nesting, has_hollow, parts};

@@ -107,7 +107,9 @@ fn old_and_new_nodes_talk_through_names() {
         let stored = new_store.ask(old::Put { key: "k".into(), value: 7 }).await;
         assert_eq!(stored, Ok(old::Stored { key: "k".into() }));
         let old_store: ActorRef<new::Shop> = b.lookup("old").await.unwrap();
-        let stored = old_store.ask(new::Put { ttl: Some(5), value: 7, key: "k".into() }).await;
+        let refused = old_store.ask(new::Put { ttl: Some(5), value: 7, key: "k".into() }).await;
+        assert_eq!(refused, Err(AskError::not_executed(Cause::Decode)), "the old node would drop the ttl");
+        let stored = old_store.ask(new::Put { ttl: None, value: 7, key: "k".into() }).await;
         assert_eq!(stored, Ok(new::Stored { version: 0, key: "k".into() }));
     });
 }

@@ -128,8 +128,10 @@ fn an_old_host_serves_new_callers_and_refuses_what_it_cannot_read() {
         || Kinds::default().entity::<Basket>(),
         async |node| {
             let cart = node.entities_of::<Trolley>().unwrap().get("a");
-            assert_eq!(cart.put(2, 9, "apple").deadline(MINUTE).await, Ok(2), "it ignores the new parameter");
-            assert_eq!(cart.count(9).await, Ok(2));
+            assert_eq!(cart.put(2, 0, "apple").deadline(MINUTE).await, Ok(2), "it ignores a default");
+            assert_eq!(cart.put(2, 9, "apple").await, Err(AskError::not_executed(Cause::Decode)));
+            assert_eq!(cart.count(9).await, Err(AskError::not_executed(Cause::Decode)));
+            assert_eq!(cart.count(0).await, Ok(2));
             assert_eq!(cart.is_empty().await, Err(AskError::not_executed(Cause::Unsupported)));
 
             let broken = node.entities_of::<BrokenApi>().unwrap().get("a");
@@ -177,6 +179,8 @@ fn actors_of_two_versions_call_each_other() {
         let to_new = OldRef::from(old.lookup("new").await.unwrap());
         assert_eq!((to_new.subtract(5, 2).await, to_new.zero().await), (Ok(3), Ok(0)));
         let to_old = NewRef::from(new.lookup("old").await.unwrap());
-        assert_eq!((to_old.subtract(2, 5, 1).await, to_old.zero(1).await), (Ok(3), Ok(0)));
+        assert_eq!((to_old.subtract(2, 5, 0).await, to_old.zero(0).await), (Ok(3), Ok(0)));
+        let refused = Err(AskError::not_executed(Cause::Decode));
+        assert_eq!((to_old.subtract(2, 5, 1).await, to_old.zero(1).await), (refused, refused));
     });
 }

@@ -138,7 +138,7 @@ plan!(priced, price);
 plan!(costed, cost);
 
 #[test]
-fn a_renamed_parameter_fails_a_message_and_pauses_a_workflow_but_json_may_have_any_field() {
+fn a_renamed_parameter_fails_a_message_and_pauses_a_workflow_and_json_may_have_surplus_fields() {
     let starts = Cell::new(0);
     let start = move |boot| match starts.replace(starts.get() + 1) {
         1 => host(boot, Kinds::default().entity::<costed::Plan>()),
@@ -159,8 +159,9 @@ fn a_renamed_parameter_fails_a_message_and_pauses_a_workflow_but_json_may_have_a
         assert_eq!(quote(price()).await.unwrap_err().cause, Cause::Decode);
         quote(Bytes::from_static(b"\x81\xA7dropped\x32")).await.unwrap();
         let as_json = Box::pin(async {
-            quote(price()).await.unwrap();
-            run("json").await.start("plan.Renew", price()).await.unwrap();
+            assert_eq!(quote(price()).await.unwrap_err().cause, Cause::Decode);
+            run("json").await.start("plan.Renew", price()).await.unwrap_err();
+            quote(Bytes::from_static(b"\x82\xA4cost\x32\xA5price\x32")).await.unwrap();
         });
         CallRules::OF_HTTP_API.around(as_json).await;
         cluster.sleep(Duration::from_secs(20)).await;

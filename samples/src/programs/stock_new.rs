@@ -12,7 +12,7 @@ use synod_samples::rolling::{ARTICLE, Book, Edition, STOCK, process};
 #[wire(id = "stock.Take")]
 struct Withdraw {
     pieces: u64,
-    /// The old version does not say for whom.
+    /// The old version does not say for whom, and refuses a message that does. So it stays `None` until all nodes have it.
     #[serde(default)]
     customer: Option<String>,
     article: String,
@@ -48,7 +48,7 @@ struct Note {
 interface!(Shelf = "stock" { Note, Withdrawals, Withdraw });
 
 #[derive(Remote)]
-#[remote(Shelf)]
+#[remote(Shelf, removed("remark"))]
 struct Keeper {
     left: u64,
     withdrawals: u64,
@@ -102,7 +102,7 @@ impl Edition for New {
     type Note = Note;
 
     fn take(pieces: u64) -> Withdraw {
-        Withdraw { pieces, customer: Some("the new one".to_owned()), article: ARTICLE.to_owned() }
+        Withdraw { pieces, customer: None, article: ARTICLE.to_owned() }
     }
 
     fn taken(withdrawn: Withdrawn) -> (String, u64) {
@@ -110,7 +110,7 @@ impl Edition for New {
     }
 
     fn note(series: &str, number: u64) -> Note {
-        Note { number, remark: "as usual".to_owned(), series: series.to_owned() }
+        Note { number, remark: String::new(), series: series.to_owned() }
     }
 
     async fn more(shelf: &ActorRef<Shelf>) -> Option<Result<u64, AskError>> {

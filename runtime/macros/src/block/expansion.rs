@@ -8,7 +8,7 @@ use syn::{
 };
 
 use crate::block::caller;
-use crate::block::host::{Host, is_constant_of_entity, is_hook};
+use crate::block::host::{Host, is_hook, is_trait_constant};
 use crate::block::index::{IndexMethod, is_index};
 use crate::block::method::Method;
 use crate::block::options::{BlockOptions, Target};
@@ -61,7 +61,7 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
                 }
                 rest.push(ImplItem::Fn(it));
             }
-            ImplItem::Const(it) if matches!(options.target, Target::Entity) && is_constant_of_entity(&it) => {
+            ImplItem::Const(it) if is_trait_constant(options.target, &it) => {
                 constants.push(ImplItemConst { vis: Visibility::Inherited, ..it });
             }
             other => rest.push(other),

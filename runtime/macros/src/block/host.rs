@@ -26,7 +26,7 @@ pub(super) struct Host<'a> {
     pub(super) hooks: &'a [ImplItemFn],
     /// All items that stay in the block.
     pub(super) rest: &'a [syn::ImplItem],
-    /// The constants of the block that belong to `Entity`.
+    /// The constants of the block that belong to `Entity` or `Remote`.
     pub(super) constants: Vec<syn::ImplItemConst>,
 }
 
@@ -38,8 +38,13 @@ pub(super) fn is_hook(target: Target, ident: &Ident) -> bool {
     }
 }
 
-/// A program may have a number of its own that is called `STATE_VERSION`.
-pub(super) fn is_constant_of_entity(constant: &syn::ImplItemConst) -> bool {
+/// Whether a constant belongs to `Entity` or `Remote`. A program may have a number of its own with such a name.
+pub(super) fn is_trait_constant(target: Target, constant: &syn::ImplItemConst) -> bool {
+    if target == Target::Actor {
+        let is_list =
+            matches!(&constant.ty, syn::Type::Reference(it) if matches!(*it.elem, syn::Type::Slice(_)));
+        return constant.ident == "REMOVED" && is_list;
+    }
     let is_version = |name: &syn::PathSegment| name.ident == "StateVersion" && !name.arguments.is_none();
     let has_version_type =
         matches!(&constant.ty, syn::Type::Path(ty) if ty.path.segments.last().is_some_and(is_version));
@@ -191,7 +196,9 @@ impl Host<'_> {
         let has_async = self.methods.iter().any(|method| method.is_async);
         let reading = self.methods.iter().filter(|it| it.is_reading).map(|it| self.message(it));
         let mutating = self.methods.iter().filter(|it| it.is_mutating).map(|it| self.message(it));
+        let declared = &self.constants;
         let constants = quote! {
+            #(#declared)*
             const HAS_ASYNC_METHODS: bool = #has_async;
             const READING_METHOD_IDS: &'static [&'static str] = &[#(<#reading as #synod::wire::WireId>::ID),*];
             const MUTATING_METHOD_IDS: &'static [&'static str] = &[#(<#mutating as #synod::wire::WireId>::ID),*];

@@ -10,10 +10,11 @@ use hyper::StatusCode;
 use serde_json::{Map, Value};
 use synod::Node;
 use synod::actor::LookupError;
-use synod::wire::{JsonForm, takes};
+use synod::wire::{JsonForm, parameter, takes};
 use synod_discovery::registry::Registry;
 use tokio::time::{Instant, timeout};
 
+use crate::document::signature::elements;
 use crate::document::target::{ActorTarget, MessageRule, RouteTarget};
 use crate::message::error::ProxyError;
 use crate::targets::clients::RouteCall;
@@ -76,8 +77,32 @@ pub(super) async fn guard(
             failure(StatusCode::BAD_REQUEST, "bad_message", &format!("the field {name} is not allowed"));
         return Err(ProxyError { field: Some(name.as_str().into()), ..error });
     }
+    if let Some((name, missing)) = renamed_field(rule, &schemas["calls"][&rule.id], fields) {
+        let reason =
+            format!("it has the unknown field {name:?} and lacks {missing:?}, which may be the same one");
+        let error = failure(StatusCode::BAD_REQUEST, "bad_message", &reason);
+        return Err(ProxyError { field: Some(name.into()), ..error });
+    }
     fields.retain(|name, _| rule.passes(request, name));
     check_unnamed(rule, request, fields)
+}
+
+/// A field that is no parameter, and a parameter that the body lacks. The host would refuse that, but it never gets such a field.
+fn renamed_field<'a>(
+    rule: &MessageRule,
+    call: &'a Value,
+    fields: &'a Map<String, Value>,
+) -> Option<(&'a str, &'a str)> {
+    let request = &call["request"];
+    let is_removed = |name: &str| elements(&call["removed"]).iter().any(|it| it == name);
+    let (unknown, _) =
+        fields.iter().find(|(name, value)| !value.is_null() && !takes(request, name) && !is_removed(name))?;
+    let is_given = |own: &str| {
+        let is_own = |name: &str| parameter(request, name).is_some_and(|it| it.0 == own);
+        fields.keys().any(|name| is_own(name)) || rule.arguments.iter().any(|(name, _)| is_own(name))
+    };
+    let missing = request["properties"].as_object()?.keys().find(|own| !is_given(own))?;
+    Some((unknown.as_str(), missing.as_str()))
 }
 
 /// If the name of an argument from the token cannot be checked, any field of the body may be its real name.

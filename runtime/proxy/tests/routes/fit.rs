@@ -63,6 +63,8 @@ impl synod::wire::Wire for Rolling {
 
 #[entity("note", gateway)]
 impl Note {
+    const REMOVED: &'static [&'static str] = &["colour"];
+
     fn apply(&mut self, owner: String) {
         self.0 = owner;
     }
@@ -73,6 +75,15 @@ impl Note {
 
     pub(crate) fn show(note: &Live<Self>, lines: Option<u8>) -> (String, Option<u8>) {
         (note.id().to_owned(), lines)
+    }
+
+    pub(crate) fn tag(
+        &self,
+        _owner: String,
+        label: Option<String>,
+        #[caller] _reader: Principal,
+    ) -> Option<String> {
+        label
     }
 
     pub(crate) fn line(&self, _number: u8, #[caller] _reader: Principal) {}
@@ -201,7 +212,8 @@ fn an_argument_without_a_parameter_fails_its_requests_and_is_a_problem() {
         for path in ["/write", "/sign"] {
             assert_eq!(post(path).await.error(), "502 bad_route not_executed", "{path}");
         }
-        assert_eq!([post("/deployed").await.json, post("/opaque").await.json], [json!(null), json!("bob")]);
+        assert_eq!(post("/deployed").await.error(), "400 bad_message not_executed");
+        assert_eq!(post("/opaque").await.json, json!("bob"));
         let problems = async || {
             gateway.node.problems().await.iter().filter(|it| it.text.contains("to.arguments.user")).count()
         };
@@ -224,6 +236,19 @@ fn a_host_refuses_an_argument_that_its_version_lacks_and_an_alias_replaces_none(
         assert_eq!(refusal.json["field"], "user");
         assert_eq!(refusal.error(), "502 bad_route not_executed");
         assert_eq!(post("/write").await.status, 200);
+    });
+}
+
+#[test]
+fn a_route_with_arguments_refuses_a_misspelt_field_and_drops_a_surplus_one() {
+    with_notes(async |gateway, _| {
+        gateway.force(&route("tag", "POST", "message = 'note.Tag', arguments.owner = '{client}'")).await;
+        let post = async |body| gateway.post("/tag", &[ANN], body).await;
+        let refusal = post(r#"{"lable": "red"}"#).await;
+        assert_eq!(refusal.json["field"], "lable");
+        assert_eq!(refusal.error(), "400 bad_message not_executed");
+        assert_eq!(post(r#"{"label": "red", "size": 1}"#).await.json, json!("red"));
+        assert_eq!(post(r#"{"colour": "red"}"#).await.status, 200);
     });
 }
 

@@ -34,7 +34,7 @@ use crate::cluster::Session;
 use crate::error::{AskError, Cause};
 use crate::scope::DecodeRefusals;
 use crate::telemetry::{TraceContext, TraceSampler};
-use crate::wire::{Call, Decoder, Form, Head, Schema, SharedSlice, split_number};
+use crate::wire::{Call, DecodeError, Decoder, Form, Head, MessageSource, Schema, SharedSlice, split_number};
 
 /// A tell up to this size is copied while its future runs, so that it does not keep its receive buffer in memory.
 const COPY_BYTES_MAX: usize = 16 << 10;
@@ -161,10 +161,16 @@ where
     // A `Deserialize` that panics is the message's fault, not the actor's.
     let message = decoder.decode_guarded::<M>(arrival.body, limit);
     drop(refusals);
-    let Ok(message) = message else {
-        arrival.handle_undecoded(around);
-        return Ok(());
+    let message = match message {
+        Ok(message) => message,
+        Err(error) => {
+            arrival.handle_undecoded(around, M::ID, &error);
+            return Ok(());
+        }
     };
+    if !const { is_of_the_node(M::ID) } && arrival.refuses_lost_argument(around, M::ID) {
+        return Ok(());
+    }
     if !is_genuine(&message, arrival.session.peer()) {
         arrival.refuse(core, AskError::not_executed(Cause::Denied));
         return Ok(());
@@ -206,10 +212,15 @@ impl DispatchContext<'_> {
 
 impl RemoteDelivery<'_> {
     /// Refuses the message, unless it is a member's ask with rules. That one enters the mailbox again once it is converted.
-    fn handle_undecoded(&self, &DispatchContext { core, mailbox, .. }: &DispatchContext<'_>) {
+    fn handle_undecoded(
+        &self,
+        &DispatchContext { core, mailbox, .. }: &DispatchContext<'_>,
+        id: &str,
+        error: &DecodeError,
+    ) {
         let ruled = RuledCall::in_body(self.body.bytes).filter(|_| self.session.peer().role == Role::Member);
         let (Some(ruled), Head::Ask(correlation, call)) = (ruled, &self.head) else {
-            return self.refuse(core, AskError::not_executed(Cause::Decode));
+            return self.refuse(core, core.unreadable_message(id, error));
         };
         let (number, message) = split_number(call.message);
         let is_asked = |it: &Offered| it.number == number && !is_of_the_node(it.name);
@@ -222,6 +233,16 @@ impl RemoteDelivery<'_> {
         let to = Local { mailbox: mailbox.clone(), interface: interface as u16 };
         let answer = ask_ruled(core, to, RuledCall { message: message.into(), ..ruled }, limit);
         answering.give_encoded(core.clone(), answer, self.parent(core));
+    }
+
+    /// Refuses the message if it would run without one of its arguments, and says whether it did.
+    fn refuses_lost_argument(
+        &self,
+        &DispatchContext { core, mailbox, .. }: &DispatchContext<'_>,
+        id: &str,
+    ) -> bool {
+        let checked = mailbox.offer.check_parameters(id, self.body.bytes, MessageSource::Node);
+        checked.inspect_err(|lost| self.refuse(core, core.unreadable_message(id, lost))).is_err()
     }
 
     fn requester(&self) -> Requester {

@@ -271,7 +271,8 @@ impl ActorSystem {
         let callers = self.core.settings.policy.of(key.name);
         let InterfaceKey { id: key, name, quarantine, .. } = key;
         let ids = [A::READING_MESSAGE_IDS, A::READING_METHOD_IDS, A::MUTATING_METHOD_IDS];
-        let named_asks = served.entries.iter().map(|entry| entry.named_ask.with_effect(ids)).collect();
+        let named_asks =
+            served.entries.iter().map(|entry| entry.named_ask.with_declarations(ids, A::REMOVED)).collect();
         Ok(Offered { key, name, quarantine, number, clients: served.clients, window, callers, named_asks })
     }
 }

@@ -17,7 +17,7 @@ use crate::actor::mailbox::local_message::LocalCall;
 use crate::actor::offer::{EncodedCall, UntypedEntry};
 use crate::actor::remote_message::RemoteMessage;
 use crate::error::{AskError, Cause};
-use crate::wire::{Decoder, Encodable, encode_answer};
+use crate::wire::{Decoder, Encodable, check_nesting, encode_answer};
 
 /// Asks under the rules of a request. The message is a position in the interface, and a refusal is an answer.
 ///
@@ -29,7 +29,7 @@ pub(crate) fn ask_ruled(
     limit: Duration,
 ) -> BoxFuture<'static, Result<Bytes, AskError>> {
     let (RuledCall { mut rules, message, mut body }, interface) = (call, to.interface);
-    let UntypedEntry { ask, ruled, .. } =
+    let UntypedEntry { id, ask, ruled } =
         to.mailbox.offer.interfaces[usize::from(interface)].named_asks[message as usize].clone();
     let refuse = |refusal: CallRefusal| Box::pin(ready(Ok::<_, AskError>(refusal.to_answer())));
     if let Some((ruled, form)) = ruled.as_ref().zip(rules.message) {
@@ -40,6 +40,12 @@ pub(crate) fn ask_ruled(
             Ok(stored) => (rules, body) = (rules.after_conversion(&body, &stored), stored),
             Err(refusal) => return refuse(CallRefusal::of_field(refusal.error)),
         }
+    }
+    if check_nesting(&body).is_ok()
+        && let Some(Err(lost)) = ruled.as_ref().map(|it| it.check_parameters(&body, rules.source()))
+    {
+        core.unreadable_message(id, &lost);
+        return refuse(CallRefusal::of_lost_argument(&lost));
     }
     if rules.refuses(ruled.as_ref()) {
         let reason = "this request may only read, and the method may write: see `reads(…)`";
@@ -74,7 +80,7 @@ fn item_of<M: RemoteMessage>(to: &Destination, call: &EncodedCall) -> Result<Loc
     let core = to.core()?;
     let limit = core.settings.limits.message_bytes_max;
     let decoded = Decoder::new(core.clone()).decode_guarded::<M>(&call.body, limit);
-    let message = decoded.map_err(|_| AskError::not_executed(Cause::Decode))?;
+    let message = decoded.map_err(|error| core.unreadable_message(M::ID, &error))?;
     Ok(LocalItem {
         interface: call.interface,
         message: call.message,

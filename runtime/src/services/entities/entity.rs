@@ -1,6 +1,7 @@
 //! [`Entity`]: a state that changes only by events, and answers messages.
 
 use std::any::{Any, type_name};
+use std::fmt::Display;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -10,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::actor::{Accepts, RemoteMessage, number_of};
-use crate::error::Cause;
+use crate::error::{AskError, Cause};
 use crate::scope::{AnyNode, DecodeGuard, may_have_ignored};
 use crate::services::entities::error_answer::is_error;
 use crate::services::entities::name::{EntityName, id_of, name_of};
@@ -23,7 +24,8 @@ use crate::services::entities::state_version::StateVersion;
 use crate::services::entities::turn_rows::TurnRows;
 use crate::services::entities::unique_ids::UniqueIds;
 use crate::wire::{
-    Form, JsonAnswer, Rewriter, SpeltNumbers, Unwritten, check_decoded, decode, encode_within, widen_header,
+    Form, JsonAnswer, MessageSource, Rewriter, SpeltNumbers, Unwritten, check_decoded, check_parameters,
+    decode, encode_within, widen_header,
 };
 
 /// Maximum size of an encoded event, and of the encoded state of an entity, in bytes. One message may change three times as much.
@@ -144,8 +146,7 @@ pub(crate) struct EntityTurn {
     pub(crate) start: StartingState,
     pub(crate) rows: TurnRows,
     pub(crate) json_answer: Option<JsonAnswer>,
-    /// Whether its message was JSON, which may have unknown fields.
-    pub(crate) is_json: bool,
+    pub(crate) source: MessageSource,
     /// Why this version may misread its message.
     pub(crate) misreading: Option<String>,
     /// Whether the entity is erased before the actions.
@@ -172,7 +173,7 @@ impl EntityTurn {
             start: StartingState::Disabled,
             rows: TurnRows::default(),
             json_answer: None,
-            is_json: false,
+            source: MessageSource::Node,
             misreading: None,
             is_erasure: false,
             is_refused: false,
@@ -187,11 +188,21 @@ impl EntityTurn {
         self.rows.count_write(size);
     }
 
-    /// Refuses the message that was just decoded if a parameter may have been renamed.
-    pub(crate) fn check_names(&mut self, body: &[u8], removed: &[&str], of: Rewriter) -> Result<(), Cause> {
-        let is_checked = may_have_ignored() && !self.is_json;
-        self.misreading = check_decoded(body, is_checked.then_some(removed), of).err();
-        if self.misreading.is_some() { Err(Cause::Decode) } else { Ok(()) }
+    /// Fails if the message that was just decoded would run without one of its arguments.
+    pub(crate) fn check_names(&self, body: &[u8], removed: &[&str], of: Rewriter) -> Result<(), String> {
+        if !may_have_ignored() {
+            return Ok(());
+        }
+        check_parameters(body, self.source, removed, of).map_err(|lost| lost.to_string())?;
+        // A parameter may hold a stored type, whose fields must not be lost by a rename.
+        check_decoded(body, (self.source != MessageSource::Json).then_some(removed), of)
+    }
+
+    /// Refuses the message with this id, and keeps the reason for the log.
+    #[cold]
+    pub(crate) fn refuse_unreadable(&mut self, id: &str, reason: &dyn Display) -> AskError {
+        self.misreading = Some(format!("{id}: {:.300}", reason.to_string()));
+        AskError::not_executed(Cause::Decode)
     }
 
     /// Takes the encoded answer of a method that returns a `Result`.

@@ -24,7 +24,7 @@ use crate::services::entities::routing::packing::EntityCall;
 use crate::services::entities::stored_schema::refusals::RecentRefusals;
 use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
 use crate::services::replicated::Replicated;
-use crate::wire::decode;
+use crate::wire::{MessageSource, decode};
 
 /// Reads records, stages changes, runs entities and replies. A send is a change.
 ///
@@ -93,6 +93,9 @@ pub(crate) trait ShardTurn {
 
     /// A random number from the shard's seed.
     fn draw(&mut self) -> u64;
+
+    /// Who has written the message inside a side message.
+    fn source(&self, message: SideMessage<'_>) -> MessageSource;
 
     /// Logs a warning about an entity, at a bounded rate.
     fn warn(&mut self, entity: &str, what: &str, reason: &str);

@@ -26,6 +26,7 @@ use crate::services::transient::hosts::Hosts;
 use crate::services::transient::messages::{TransientApi, TransientCall, TransientReply};
 use crate::services::transient::relay::{Relay, Relayed};
 use crate::telemetry::{TraceContext, TraceSpan};
+use crate::wire::{MessageSource, check_nesting};
 
 /// How often entities are looked for that are idle or belong elsewhere.
 const TICK: Duration = Duration::from_secs(1);
@@ -141,6 +142,7 @@ impl<I: Interface> KindHost<I> {
         let ruled = RuledCall::in_body(&call.body);
         let restriction = ruled.as_ref().and_then(|it| it.rules.restriction());
         let body = ruled.as_ref().map_or(&call.body, |it| &it.body);
+        self.check_parameters(&actor, relay.id, body)?;
         let mut relayed = (relay.send)(&self.kind.system, (*actor).clone(), body, deadline);
         // A message is sent when it is first polled.
         let sender = trace.map(TraceSpan::passing);
@@ -158,6 +160,16 @@ impl<I: Interface> KindHost<I> {
         } else {
             MailboxAdmission::Blocked(relayed)
         })
+    }
+
+    fn check_parameters(&self, actor: &ActorRef<I>, id: &str, body: &[u8]) -> Result<(), AskError> {
+        let system = &self.kind.system;
+        // The relay reports a body that is malformed, and an actor that has ended.
+        let Some(mailbox) = system.mailbox_of(actor).filter(|_| check_nesting(body).is_ok()) else {
+            return Ok(());
+        };
+        let checked = mailbox.offer.check_parameters(id, body, MessageSource::Node);
+        checked.map_err(|lost| system.core.unreadable_message(id, &lost))
     }
 
     fn finish(&self, pending: PendingCall, admitted: Result<Relayed, AskError>) {

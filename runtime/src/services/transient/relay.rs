@@ -43,8 +43,9 @@ fn send<I: Accepts<M>, M: RemoteMessage>(
 ) -> Relayed {
     let core = &system.core;
     let message = Decoder::new(core.clone()).decode_guarded(body, core.settings.limits.message_bytes_max);
+    let message = message.map_err(|error| core.unreadable_message(M::ID, &error));
     Box::pin(async move {
-        let message: M = message.map_err(|_| AskError::not_executed(Cause::Decode))?;
+        let message: M = message?;
         let Some(deadline) = deadline else { return actor.tell(message).await.map(|()| Bytes::new()) };
         let (answer, mut out) = (actor.ask(message).deadline(deadline).await?, BytesMut::new());
         encode(&answer, Form::Named, &mut out).map_err(|_| AskError::unknown(Cause::Encode))?;

@@ -12,6 +12,7 @@ pub(crate) mod json_features;
 pub(crate) mod json_reading;
 pub(crate) mod kept_fields;
 pub(crate) mod map_order;
+pub(crate) mod parameters;
 pub(crate) mod probe;
 pub(crate) mod renamed_fields;
 pub(crate) mod scan;

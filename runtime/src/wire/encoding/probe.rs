@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::codec::{decode_declared, encode, encode_body};
 use super::scan::parts;
+use super::tokens::NIL;
 use crate::wire::encoding::declaration::Declaration;
 use crate::wire::form::Form;
 
@@ -34,6 +35,16 @@ impl Rewriter {
                 (decode_declared::<T>(bytes, MEMORY_BYTES_MAX, declarations)?, BytesMut::new());
             encode(&value, Form::Named, &mut out).ok().map(|()| out.freeze())
         })
+    }
+
+    /// The struct or enum that reads a whole value. It declares its names before it can fail.
+    pub(crate) fn outermost(self) -> Option<Declaration> {
+        let first = catch_unwind(|| {
+            let mut declarations = Vec::new();
+            self.0(&[NIL], &mut declarations);
+            declarations.first().copied()
+        });
+        first.ok()?
     }
 
     /// `None` if the type refuses the value, or panics.
@@ -89,6 +100,12 @@ fn write_edited(value: &[u8], edits: &[Edit], out: &mut Vec<u8>) {
 
 pub(crate) fn is_map(value: &[u8]) -> bool {
     matches!(value.first(), Some(0x80..=0x8F | 0xDE | 0xDF))
+}
+
+/// Zero, nil, false, or a map, list, text or bytes without content.
+pub(crate) fn is_empty(value: &[u8]) -> bool {
+    let [0 | 0x80 | 0x90 | 0xA0 | 0xC0 | 0xC2 | 0xC4 | 0xCA | 0xCB, rest @ ..] = value else { return false };
+    rest.iter().all(|byte| *byte == 0)
 }
 
 pub(crate) fn map_header(length: usize) -> Vec<u8> {

@@ -89,7 +89,9 @@ fn a_caller_that_a_client_stored_does_not_count_after_a_deploy() {
     SimCluster::run(1, &["a"], start, async |cluster| {
         let run = async |id| cluster.node("a").await.entities().unwrap().workflow("till", "1", id);
         cluster.node("a").await.finish_upgrade().await.unwrap();
-        run("forged").await.for_outsider().start("till.Pay", OF_BOB).await.unwrap();
+        // Only JSON may have a field that is no parameter.
+        let forge = Box::pin(async { run("forged").await.for_outsider().start("till.Pay", OF_BOB).await });
+        synod::actor::CallRules::OF_HTTP_API.around(forge).await.0.unwrap();
         cluster.restart("a");
         run("verified").await.start("till.Pay", OF_BOB).await.unwrap();
         cluster.restart("a");

@@ -18,6 +18,7 @@ use crate::services::entities::hosting::reply_batch::Ticket;
 use crate::services::entities::hosting::side_messages::SideHandler;
 use crate::services::entities::hosting::turn::run_turn;
 use crate::services::entities::kinds::registry::{EntityWork, IncomingMessage};
+use crate::services::entities::messages::idempotency::VISIT;
 use crate::services::entities::messages::transactions::{
     DECIDE, PREPARE, PREPARE_LAST, TRANSACT, TRANSACT_STEP,
 };
@@ -37,6 +38,7 @@ use crate::services::entities::starting_state::StartingState;
 use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
 use crate::services::entities::workflow_steps::error::shortened;
 use crate::telemetry::{TraceContext, TraceSpan};
+use crate::wire::MessageSource;
 use crate::wire::json::untyped::json_of;
 
 /// Where a message goes. The first variant that applies counts.
@@ -197,7 +199,11 @@ impl Region {
     ) -> Result<(CallResult, Changed), Unhandled> {
         let shape = WriteShape { types: (call.message, call.message), bytes: call.body.len() };
         self.admit_turn(letter.id.sender, shape)?;
-        let ran = self.run_entity(name, EntityWork::Message(call.message, &call.body));
+        let ran = self.run_entity(
+            name,
+            EntityWork::Message(call.message, &call.body),
+            self.source_of(letter, call),
+        );
         if matches!(ran, Err(Failed { why: Unhandled::Refused(TurnRefusal::Skipped), .. }))
             && is_keeping(letter.id.sender)
         {
@@ -221,6 +227,15 @@ impl Region {
         ran.map_err(|failed| self.undo(name, failed))
     }
 
+    /// Who has written the message in a call. A job stores the message of its visits.
+    pub(super) fn source_of(&self, origin: CallOrigin, call: &EntityCall) -> MessageSource {
+        if is_keeping(origin.id.sender) || call.message == VISIT {
+            MessageSource::Stored
+        } else {
+            self.ruled.rules.source()
+        }
+    }
+
     /// The answer to a call that has changed no entity. A tell or a publication of its handler still counts as an effect.
     pub(super) fn without_changes(&self, answer: CallResult) -> CallResult {
         let Some(writes_before) = self.bundle.writes_before else { return answer };
@@ -237,6 +252,7 @@ impl Region {
         &mut self,
         name: &str,
         work: EntityWork<'_>,
+        source: MessageSource,
     ) -> Result<(Bytes, Changed), Failed> {
         let rows = self.rows.begin_turn();
         let (sort, admitted) = match work {
@@ -260,7 +276,7 @@ impl Region {
             start: if system.may_write_level_4() { StartingState::Unneeded } else { StartingState::Disabled },
             rows,
             json_answer: self.ruled.json_answer.take(),
-            is_json: self.ruled.rules.message.is_some(),
+            source,
             ..EntityTurn::new(resident.name.clone(), now, kinds.settings.clone())
         };
         let limit = system.core.settings.limits.message_bytes_max;

@@ -33,7 +33,7 @@ impl Region {
         }
         let followed = ask.follows.then(|| Arc::new(self.followed_page(&ask)));
         self.rows.followed.clone_from(&followed);
-        let ran = self.run_entity(entity, EntityWork::Message(ask.message, &body));
+        let ran = self.run_entity(entity, EntityWork::Message(ask.message, &body), self.ruled.rules.source());
         let ran = ran.map_err(|failed| self.undo(entity, failed));
         self.count_message(entity, ask.message, began, ran.as_ref().err().copied());
         let (answer, changed) = ran?;

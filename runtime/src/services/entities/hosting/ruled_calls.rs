@@ -22,7 +22,10 @@ use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage,
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflows::scheduler::value_bytes_max;
-use crate::wire::{JsonCodec, JsonRefusal, encode_body, marked_as_json, without_renamed};
+use crate::wire::{
+    JsonCodec, JsonRefusal, MessageSource, Rewriter, check_nesting, check_parameters, encode_body,
+    marked_as_json, without_renamed,
+};
 
 impl Region {
     pub(super) fn handle_ruled_call(&mut self, outer: SideMessage<'_>) -> Result<CallOutcome, Unhandled> {
@@ -69,6 +72,7 @@ impl Region {
         }
         let _running = host.quarantine.admit(entity, UserWork::message(message, body))?;
         let stored = self.converted(&ruled.codec, body)?;
+        self.note_lost_argument(&stored, ruled.removed, ruled.rewriter);
         self.ruled.rules = self.ruled.rules.after_conversion(body, &stored);
         Ok(stored)
     }
@@ -121,7 +125,9 @@ impl Region {
             let running = host.quarantine.admit(entity, UserWork::workflow(&request.id));
             let _running = running.map_err(|_| TurnRefusal::SetAside)?;
             let mut stored = self.converted(&definition.json_input, input)?;
-            if self.ruled.rules.message.is_some() {
+            if self.ruled.rules.message.is_some()
+                && !self.note_lost_argument(&stored, definition.removed, definition.rewriter)
+            {
                 stored = without_renamed(&stored, definition.rewriter);
             }
             if stored != *input && !self.repeats_unconverted_start(entity, &request.id, input)? {
@@ -144,6 +150,17 @@ impl Region {
         let [open, ended] = [SideRecord::Open, SideRecord::Ended].map(|it| self.record(&it.name(entity, id)));
         let history = open?.or(ended?).and_then(|record| WorkflowHistory::read(&record));
         Ok(history.is_some_and(|it| it.fingerprint == fingerprint(json)))
+    }
+
+    /// Prepares the answer to JSON that would run without one of its arguments, and says whether it would.
+    ///
+    /// The turn or the start refuses it, unless it repeats a request that an earlier version of the program has answered.
+    fn note_lost_argument(&mut self, json: &[u8], removed: &[&str], rewriter: Rewriter) -> bool {
+        if self.ruled.rules.message.is_none() || check_nesting(json).is_err() {
+            return false;
+        }
+        let checked = check_parameters(json, MessageSource::Json, removed, rewriter);
+        checked.inspect_err(|lost| self.ruled.refusal = Some(CallRefusal::of_lost_argument(lost))).is_err()
     }
 
     /// A message that cannot run goes on unchanged. It may repeat one that an earlier version of the program has answered.

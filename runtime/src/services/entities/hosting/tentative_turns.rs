@@ -22,6 +22,7 @@ use crate::services::entities::transactions::link_turn::{EntityLocks, LinkTurn, 
 use crate::services::entities::turn_failure::{Failed, Unhandled};
 use crate::services::entities::unique_upkeep::{is_for_owner, missing_claim, owner_work};
 use crate::services::entities::unique_values::backfill::awaits_backfill;
+use crate::wire::MessageSource;
 
 impl LinkTurn for Region {
     fn pool(&self) -> &str {
@@ -68,7 +69,7 @@ impl LinkTurn for Region {
         } else {
             EntityWork::Message(call.message, &call.body)
         };
-        let (answer, changed) = match self.run_unchecked(name, work) {
+        let (answer, changed) = match self.run_unchecked(name, work, MessageSource::Node) {
             // Its caller takes the answer for no `Result`, and would commit the other turns.
             Ok((_, changed)) if changed.undone.is_some() && !call.is_fallible => {
                 (Err(Cause::Decode.into()), None)
@@ -161,8 +162,9 @@ impl Region {
         &mut self,
         name: &str,
         work: EntityWork<'_>,
+        source: MessageSource,
     ) -> Result<(Bytes, Changed), Failed> {
-        let (answer, changed) = self.run_unchecked(name, work)?;
+        let (answer, changed) = self.run_unchecked(name, work, source)?;
         match missing_claim(name, &changed, &[]) {
             Some(reason) => Err(Failed::at_limit(Cause::Denied, reason)),
             None => Ok((answer, changed)),

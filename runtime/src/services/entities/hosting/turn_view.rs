@@ -22,6 +22,7 @@ use crate::services::entities::shard_turn::{
 };
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 use crate::services::replicated::{LeaderRequest, Proof};
+use crate::wire::MessageSource;
 use crate::wire::encode_body;
 
 impl ShardTurn for Region {
@@ -105,7 +106,7 @@ impl ShardTurn for Region {
     ) -> Result<(Bytes, Changed), WorkFailure> {
         let began = self.work_time();
         let message = if let EntityWork::Message(number, _) = &work { Some(*number) } else { None };
-        let ran = self.run_entity(entity, work).and_then(|(result, changed)| {
+        let ran = self.run_entity(entity, work, MessageSource::Stored).and_then(|(result, changed)| {
             check(&result, &changed)?;
             self.admit(0, &changed.actions)?;
             Ok((result, changed))
@@ -138,22 +139,23 @@ impl ShardTurn for Region {
         self.ensure_awake(entity)?;
         let began = self.work_time();
         let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
-        let ran = self.run_entity(entity, work).and_then(|(answer, mut changed)| {
-            // Of the messages that come here, only those with a key have rules.
-            if self.ruled.is_read(&changed) {
-                let answer = CallResult::Success(encode_body(&KeyedReply::Answer(answer)));
-                return Ok((self.without_changes(answer), changed));
-            }
-            // A kept answer is no effect that the caller can see.
-            let is_unchanged = changed.actions.is_empty();
-            let (answer, further) = wrap(answer)?;
-            let answer = CallResult::Success(answer);
-            changed.actions.extend(further);
-            changed.actions.push(self.receipt(origin, &call.entity, &answer));
-            self.admit(origin.id.sender, &changed.actions)?;
-            self.admit_write(origin.id.sender, shape, &changed.actions)?;
-            Ok((if is_unchanged { self.without_changes(answer) } else { answer }, changed))
-        });
+        let ran =
+            self.run_entity(entity, work, self.source_of(origin, call)).and_then(|(answer, mut changed)| {
+                // Of the messages that come here, only those with a key have rules.
+                if self.ruled.is_read(&changed) {
+                    let answer = CallResult::Success(encode_body(&KeyedReply::Answer(answer)));
+                    return Ok((self.without_changes(answer), changed));
+                }
+                // A kept answer is no effect that the caller can see.
+                let is_unchanged = changed.actions.is_empty();
+                let (answer, further) = wrap(answer)?;
+                let answer = CallResult::Success(answer);
+                changed.actions.extend(further);
+                changed.actions.push(self.receipt(origin, &call.entity, &answer));
+                self.admit(origin.id.sender, &changed.actions)?;
+                self.admit_write(origin.id.sender, shape, &changed.actions)?;
+                Ok((if is_unchanged { self.without_changes(answer) } else { answer }, changed))
+            });
         let ran = ran.map_err(|failed| self.undo(entity, failed));
         self.count_message(entity, inner, began, ran.as_ref().err().copied());
         let (answer, changed) = ran?;
@@ -178,6 +180,10 @@ impl ShardTurn for Region {
 
     fn draw(&mut self) -> u64 {
         self.names.next_u64()
+    }
+
+    fn source(&self, message: SideMessage<'_>) -> MessageSource {
+        self.source_of(message.origin, message.call)
     }
 
     fn warn(&mut self, entity: &str, what: &str, reason: &str) {

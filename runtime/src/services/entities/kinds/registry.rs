@@ -59,7 +59,11 @@ impl<E: Entity> Receiver<E> {
             id: M::ID,
             takes_caller: Schema::has_caller(M::describe),
             types: CallTypes { may_write: E::IS_READING_METHOD == Some(false), ..CallTypes::of::<M>() },
-            ruled: RuledMessage { is_reading: E::IS_READING_METHOD == Some(true), ..RuledMessage::of::<M>() },
+            ruled: RuledMessage {
+                is_reading: E::IS_READING_METHOD == Some(true),
+                removed: E::REMOVED,
+                ..RuledMessage::of::<M>()
+            },
             rewriter: Rewriter::of::<M>(),
             receive: receive::<E, M>,
         }
@@ -74,8 +78,9 @@ fn receive<E: Receive<M>, M: RemoteMessage>(
     limit: usize,
 ) -> Result<Bytes, AskError> {
     let message = refusals.during(|| decoder.decode_guarded(body, limit));
-    let message: M = message.map_err(|_| AskError::not_executed(Cause::Decode))?;
-    live.turn.check_names(body, E::REMOVED, Rewriter::of::<M>()).map_err(AskError::not_executed)?;
+    let message: M = message.map_err(|error| live.turn.refuse_unreadable(M::ID, &error))?;
+    let checked = live.turn.check_names(body, E::REMOVED, Rewriter::of::<M>());
+    checked.map_err(|reason| live.turn.refuse_unreadable(M::ID, &reason))?;
     let answer = E::receive(live, message);
     let answer =
         encode_answer(&answer, live.turn.json_answer).ok_or(AskError::not_executed(Cause::Encode))?;
@@ -241,6 +246,12 @@ impl Kinds {
             let (call, workflow) = (&mut rules["calls"][id], self.workflows(kind).definitions.get(id));
             call["takes_caller"] = (*takes_caller).into();
             call["is_workflow"] = workflow.is_some().into();
+            let of_method = || Some(self.exposures.ruled(kind, number_of(id))?.removed);
+            if let Some(removed) =
+                workflow.map(|it| it.removed).or_else(of_method).filter(|it| !it.is_empty())
+            {
+                call["removed"] = removed.into();
+            }
         }
         rules
     }

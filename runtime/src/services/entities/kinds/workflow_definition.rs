@@ -18,7 +18,10 @@ use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflow_steps::options::WorkflowOptions;
 use crate::services::entities::workflow_steps::pending::SharedScope;
 use crate::services::entities::workflow_steps::step_record::StepResult;
-use crate::wire::{DecodeError, JsonCodec, Rewriter, Schema, StructFinder, check_decoded};
+use crate::wire::{
+    DecodeError, JsonCodec, LostArgument, MessageSource, Rewriter, Schema, StructFinder, check_decoded,
+    check_nesting, check_parameters,
+};
 
 /// A function that runs. It gives its result, or the reason why that cannot be stored.
 pub(crate) type WorkflowFuture = LocalBoxFuture<'static, Result<StepResult, String>>;
@@ -52,6 +55,7 @@ impl WorkflowDefinition {
             let input = &*input.map_err(|reason| DecodeError::Mismatch(reason.to_owned()))?;
             let message: M = decode_foreign(scope.node.clone(), input)?;
             check_decoded(input, scope.removed, Rewriter::of::<M>()).map_err(DecodeError::Mismatch)?;
+            check_stored_parameters(input, scope.removed, Rewriter::of::<M>())?;
             let running = async move {
                 match function(Workflow::new(scope), message).await.map(|value| stored(&value)) {
                     Ok(Ok((bytes, _))) => Ok(Ok(bytes)),
@@ -74,6 +78,17 @@ impl WorkflowDefinition {
     }
 }
 
+/// Without `removed` nothing is checked.
+fn check_stored_parameters(
+    input: &[u8],
+    removed: Option<&[&str]>,
+    rewriter: Rewriter,
+) -> Result<(), DecodeError> {
+    let Some(removed) = removed else { return Ok(()) };
+    let checked = check_parameters(input, MessageSource::Stored, removed, rewriter);
+    checked.map_err(|lost| DecodeError::Mismatch(lost.to_string()))
+}
+
 /// The workflows of one kind, and their limits.
 #[derive(Clone, Default)]
 pub(crate) struct KindWorkflows {
@@ -91,6 +106,20 @@ impl KindWorkflows {
     pub(crate) fn is_same_start(&self, history: &WorkflowHistory, workflow: &str, input: &[u8]) -> bool {
         let rewriter = self.definitions.lookup(workflow).map(|definition| definition.rewriter);
         workflow == history.workflow && is_repetition(input, (history.fingerprint, &history.input), rewriter)
+    }
+
+    /// Fails if a new run would lack one of its arguments. A stored start is checked when it begins to run.
+    pub(crate) fn check_start(
+        &self,
+        workflow: &str,
+        input: &[u8],
+        source: MessageSource,
+    ) -> Result<(), LostArgument> {
+        if source == MessageSource::Stored {
+            return Ok(());
+        }
+        let definition = self.definitions.lookup(workflow).filter(|_| check_nesting(input).is_ok());
+        definition.map_or(Ok(()), |it| check_parameters(input, source, it.removed, it.rewriter))
     }
 
     pub(crate) fn takes_caller(&self, workflow: &str) -> bool {

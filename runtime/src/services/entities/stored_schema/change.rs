@@ -139,6 +139,8 @@ pub(super) enum LackingField {
         other: String,
     },
     Unlisted,
+    /// A host refuses the calls that have a value for it.
+    UnlistedParameter,
     /// `REMOVED` lists it.
     Listed,
     /// After a roll-back, hosts keep it for the later program.
@@ -275,7 +277,7 @@ impl LackingField {
     const fn class(&self) -> DifferenceClass {
         match self {
             Self::Listed | Self::Kept | Self::Ignored => Safe,
-            Self::Unlisted => Unchecked,
+            Self::Unlisted | Self::UnlistedParameter => Unchecked,
             Self::WithoutDefault => OneWay,
             Self::Denied | Self::InConvertedRow | Self::BesideLeftOut { .. } => Refuses,
         }

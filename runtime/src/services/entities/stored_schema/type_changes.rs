@@ -68,6 +68,11 @@ impl<'a> Position<'a> {
         is_in_list: false,
     };
 
+    /// Whether its fields are the parameters of a method.
+    fn is_whole_message(&self) -> bool {
+        self.place == Place::Message && !self.path.contains('/')
+    }
+
     fn child(&self, name: &str) -> Self {
         let path = if self.path.is_empty() { name.to_owned() } else { format!("{}/{name}", self.path) };
         Self { path, ..*self }
@@ -244,6 +249,9 @@ impl<'a> SchemaComparison<'a> {
         let lacking = match self.mistaken_for(self.stored_facts, outer, field, own) {
             Some(other) if !is_listed => LackingField::BesideLeftOut { other },
             _ if !is_listed && !is_harmless => LackingField::Unlisted,
+            _ if !is_listed && !self.is_roll_back && outer.is_whole_message() => {
+                LackingField::UnlistedParameter
+            }
             _ if field.presence != FieldPresence::Default => return,
             _ if is_listed => LackingField::Listed,
             _ if at.place == Place::Entity => LackingField::Kept,

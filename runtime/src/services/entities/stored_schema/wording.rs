@@ -177,7 +177,7 @@ impl Terms {
                 )
             }
             NewField::InMessage => new(
-                "a host with the earlier program ignores its value",
+                "a host with the earlier program ignores its value, or refuses a call that has one",
                 "send it only once all hosts have it",
             ),
             NewField::ReusedName => new(
@@ -221,6 +221,10 @@ impl Terms {
             LackingField::Unlisted => say(
                 LACKS,
                 &format!("list it in {removed}, or hosts keep it, and cannot save a state that has it"),
+            ),
+            LackingField::UnlistedParameter => say(
+                "this program lacks it, and refuses a call that has a value for it",
+                &format!("list it in {removed}"),
             ),
             LackingField::Listed => say("it is removed, and its values are dropped", ""),
             LackingField::Kept => say(

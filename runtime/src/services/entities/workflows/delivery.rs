@@ -59,6 +59,13 @@ impl Executions {
         let mut execution = self.take_execution(turn, &name)?;
         // Whether an earlier workflow has the id of this start, and whether that one has ended.
         let has_earlier_ended = execution.as_ref().filter(|_| is_start).map(|it| it.history.ended.is_some());
+        if let WorkflowOperation::Start { workflow, input } = &operation
+            && execution.is_none()
+            && let Err(lost) = env.workflows.check_start(workflow, input, turn.source(request))
+        {
+            turn.warn(entity, "a workflow does not start", &format!("{workflow}: {lost}"));
+            return Err(Cause::Decode.into());
+        }
         let reply = match &mut execution {
             Some(it) if running.is_err() && it.replays_for(&operation) => Err(TurnRefusal::SetAside),
             Some(execution) => execution.apply(operation, &env),

@@ -14,13 +14,13 @@ const SUBJECTS_MAX: usize = 1 << 10;
 
 /// The causes that were told of each subject, and until when each stands.
 #[derive(Default)]
-pub(super) struct LogThrottle {
+pub(crate) struct LogThrottle {
     told: BTreeMap<String, BTreeMap<String, Timestamp>>,
 }
 
 impl LogThrottle {
     /// Whether a cause is news of this subject. It is told then, and no news for a while.
-    pub(super) fn is_new(&mut self, subject: &str, cause: &str, now: Timestamp) -> bool {
+    pub(crate) fn is_new(&mut self, subject: &str, cause: &str, now: Timestamp) -> bool {
         if self.told.len() >= SUBJECTS_MAX && !self.told.contains_key(subject) {
             self.told.clear();
         }
@@ -34,7 +34,7 @@ impl LogThrottle {
     }
 
     /// The subject has no fault any more; gives whether one was told.
-    pub(super) fn clear(&mut self, subject: &str) -> bool {
+    pub(crate) fn clear(&mut self, subject: &str) -> bool {
         self.told.remove(subject).is_some()
     }
 }
