@@ -6,6 +6,8 @@
 pub enum DataCheck {
     /// Nothing speaks against the program.
     Passed,
+    /// The service answers nothing until an operator acts, for which the node has to keep running. The text has the reason and the way out.
+    Blocked(String),
     /// The cluster has not answered yet.
     Pending,
     /// The service does not run with this program. The text has the reason and the way out.

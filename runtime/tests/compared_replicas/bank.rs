@@ -29,6 +29,16 @@ pub(crate) type BankVersion = fn(&Node) -> Result<(), ServiceError>;
 pub(crate) const PLAIN: BankVersion = |node| node.host_state_machine("bank", Bank::<NO_RULE>::default());
 /// Its `update` keeps a cent of each deposit.
 pub(crate) const WITH_FEE: BankVersion = |node| node.host_state_machine("bank", Bank::<FEE>::default());
+/// The same with an acknowledgement.
+pub(crate) const WITH_ACCEPTED_FEE: BankVersion = |node| {
+    node.accept_changes(&[ACCEPTED.get()]);
+    WITH_FEE(node)
+};
+/// The same acknowledgement in a program that has changed `update` once more.
+pub(crate) const PLAIN_WITH_STALE_ENTRY: BankVersion = |node| {
+    node.accept_changes(&[ACCEPTED.get()]);
+    PLAIN(node)
+};
 /// Its `update` gives another result each time that it runs.
 pub(crate) const RANDOM: BankVersion = |node| node.host_state_machine("bank", Bank::<BONUS>::default());
 /// Its `update` panics at a deposit of nothing.
@@ -48,6 +58,8 @@ const PANIC: u8 = 3;
 
 thread_local! {
     static BONUSES: Cell<u64> = const { Cell::new(0) };
+    /// The entry by which [`WITH_ACCEPTED_FEE`] acknowledges its change.
+    pub(crate) static ACCEPTED: Cell<&'static str> = const { Cell::new("") };
     /// What the replicas have shown for each number of a `Show`.
     static SHOWN: RefCell<Vec<(u64, Contents)>> = RefCell::default();
 }
@@ -223,13 +235,25 @@ impl BankCluster {
         self.cluster.restart(name);
     }
 
+    /// The same for a version whose `update` gives another state. The node is never ready, and this gives its reason.
+    pub(crate) async fn deploy_differing(&self, name: &str, version: BankVersion) -> String {
+        self.restart(name, version);
+        self.await_verdict(name).await.expect_err("the deploy stops")
+    }
+
     pub(crate) async fn await_ready(&self, name: &str) {
+        assert_eq!(self.await_verdict(name).await, Ok(()), "{name}");
+    }
+
+    /// Waits until the node is ready, or says that its state differs.
+    pub(crate) async fn await_verdict(&self, name: &str) -> Result<(), String> {
         let node = self.cluster.node(name).await;
-        for _ in 0..240 {
-            if node.readiness().await.is_ok() {
-                return;
+        for _ in 0..2_400 {
+            match node.readiness().await {
+                Ok(()) => return Ok(()),
+                Err(problem) if problem.text.contains("has another state") => return Err(problem.text),
+                Err(_) => sleep(Duration::from_millis(25)).await,
             }
-            sleep(Duration::from_millis(250)).await;
         }
         panic!("{name} is not ready: {:?}", node.readiness().await);
     }

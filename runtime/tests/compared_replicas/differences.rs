@@ -4,14 +4,15 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use synod::services::Outcome;
 use synod::services::entities::json_of;
 use synod::services::replicated::idempotency_tag;
 use synod::services::verdict::{Absence, Verdict};
 use tokio::time::sleep;
 
 use crate::compared_replicas::bank::{
-    BankCluster, BankSetup, CHECK_TIME, Command, Contents, DEADLINE, PLAIN, RANDOM, SERVICE, SLOW_CLONE,
-    THREE_VOTERS, VOTERS, WITH_FEE, WITH_FIELD, run_bank,
+    ACCEPTED, BankCluster, BankSetup, CHECK_TIME, Command, Contents, DEADLINE, PLAIN, PLAIN_WITH_STALE_ENTRY,
+    RANDOM, SERVICE, SLOW_CLONE, THREE_VOTERS, VOTERS, WITH_ACCEPTED_FEE, WITH_FEE, WITH_FIELD, run_bank,
 };
 
 const NO_ALARMS: [&str; 0] = [];
@@ -46,6 +47,8 @@ fn copies_that_differ_are_shown_and_none_is_given_up_without_the_operator() {
             let copy = node.read_machine_state("bank", name, DEADLINE).await.unwrap();
             assert_eq!(json_of(&copy.answer).unwrap()["accounts"]["balances"]["1"], balance, "{name}");
         }
+        assert!(bank.await_verdict("c").await.is_err(), "a later difference also stops a deploy");
+        assert!(bank.cluster.node("c").await.serving().await.is_ok());
         let mut verdict = node.verdict().await;
         assert_eq!(needed(&verdict, Absence::Temporary), VOTERS);
         assert_eq!(needed(&verdict, Absence::Permanent), VOTERS);
@@ -105,13 +108,14 @@ fn a_changed_update_is_named_and_the_chosen_copy_outlasts_restarts() {
         };
         assert_eq!(order().await, 10);
         assert_eq!(bank.alarms().await, NO_ALARMS);
-        bank.deploy("c", WITH_FEE).await;
+        bank.deploy_differing("c", WITH_FEE).await;
         let alarms = bank.alarms().await;
         let advice = "synod machine adopt bank --from NODE";
         assert!(alarms.iter().any(|it| it.contains("the state on c") && it.contains(advice)), "{alarms:?}");
         assert!(differing(&bank).await.contains(&"c"));
 
         bank.adopt("c").await.unwrap();
+        bank.await_ready("c").await;
         assert_eq!(bank.alarms().await, NO_ALARMS);
         assert_eq!(differing(&bank).await, NO_ALARMS);
         VOTERS.iter().for_each(|name| bank.restart(name, PLAIN));
@@ -131,7 +135,7 @@ fn a_replica_that_is_down_takes_the_adopted_state_from_the_log_or_a_snapshot() {
             assert_eq!(bank.states().await.len(), 3);
             bank.cluster.kill("c");
             bank.adopt("b").await.unwrap();
-            bank.deploy("c", RANDOM).await;
+            bank.restart("c", RANDOM);
             assert_eq!(bank.alarms().await, NO_ALARMS);
             assert_eq!(bank.states().await.len(), 1);
         });
@@ -143,12 +147,52 @@ fn a_lone_replica_notices_that_its_replay_gives_another_state() {
     run_bank(3, BankSetup { nodes: &["a"], voters: &["a"], ..THREE_VOTERS }, PLAIN, async |bank| {
         bank.deposit(1, 10).await;
         assert_eq!(bank.alarms().await, NO_ALARMS);
-        bank.deploy("a", WITH_FEE).await;
+        bank.deploy_differing("a", WITH_FEE).await;
         assert!(bank.alarms().await.concat().contains("before its restart"));
+        let (handle, deadline) = (bank.handle().await, Duration::from_secs(3));
+        assert!(handle.query(&(), deadline).await.is_err());
+        let error = handle.execute(&Command::Deposit(1, 10), deadline).await.unwrap_err();
+        assert!(
+            error.outcome == Outcome::NotExecuted && error.to_string().contains("another state"),
+            "{error}"
+        );
+        assert!(bank.back_up(&[]).await.is_err(), "a snapshot would keep the other state");
         bank.deploy("a", PLAIN).await;
-        bank.adopt("a").await.unwrap();
         assert_eq!(bank.alarms().await, NO_ALARMS);
         assert_eq!(bank.deposit(1, 10).await, 20);
+    });
+}
+
+#[test]
+fn a_replica_with_another_update_votes_and_never_leads_for_long() {
+    run_bank(11, THREE_VOTERS, PLAIN, async |bank| {
+        bank.deposit(1, 10).await;
+        sleep(CHECK_TIME).await;
+        bank.deploy_differing("c", WITH_FEE).await;
+        // Only c has the last entry, so it wins the next election.
+        bank.cluster.kill("b");
+        assert_eq!(bank.deposit(1, 10).await, 20);
+        bank.cluster.kill("a");
+        bank.restart("b", PLAIN);
+        assert_eq!(bank.deposit(1, 10).await, 30);
+        sleep(CHECK_TIME).await;
+        bank.await_ready("b").await;
+        bank.deploy("c", PLAIN).await;
+    });
+}
+
+#[test]
+fn an_acknowledgement_admits_one_change_of_update_and_is_needed_only_once() {
+    run_bank(12, BankSetup { nodes: &["a"], voters: &["a"], ..THREE_VOTERS }, PLAIN, async |bank| {
+        bank.deposit(1, 10).await;
+        sleep(CHECK_TIME).await;
+        let reason = bank.deploy_differing("a", WITH_FEE).await;
+        ACCEPTED.set(reason.split('"').nth(1).expect("it has the entry").to_owned().leak());
+        bank.deploy("a", WITH_ACCEPTED_FEE).await;
+        assert_eq!(bank.deposit(1, 10).await, 18);
+        assert_eq!(bank.alarms().await, NO_ALARMS);
+        bank.deploy("a", WITH_FEE).await;
+        assert_ne!(bank.deploy_differing("a", PLAIN_WITH_STALE_ENTRY).await, reason);
     });
 }
 
@@ -163,7 +207,7 @@ fn a_restart_from_a_snapshot_does_not_hide_a_difference_in_an_idle_group() {
         bank.deposit(1, 10).await;
         sleep(CHECK_TIME).await;
         assert_eq!(differing(&bank).await, ["c"]);
-        bank.deploy("c", PLAIN).await;
+        bank.restart("c", PLAIN);
         sleep(CHECK_TIME).await;
         let reported = differing(&bank).await;
         assert_eq!(bank.states().await.len(), 2, "the snapshot has kept the other state");

@@ -222,7 +222,7 @@ async fn serve(
 }
 
 async fn data_accepted(node: &Node) {
-    while node.data_check() != DataCheck::Passed {
+    while !matches!(node.data_check(), DataCheck::Passed | DataCheck::Blocked(_)) {
         if node.data_check() == DataCheck::Pending && awaits_founders(node) {
             return;
         }
@@ -244,7 +244,7 @@ async fn data_refused(node: &Node) -> String {
     loop {
         match node.data_check() {
             DataCheck::Refused(reason) => return reason,
-            DataCheck::Passed if !is_starting(node) => sleep(POLL_INTERVAL).await,
+            DataCheck::Passed | DataCheck::Blocked(_) if !is_starting(node) => sleep(POLL_INTERVAL).await,
             _ => sleep(STARTING_POLL_INTERVAL).await,
         }
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::marker::PhantomData;
 use std::path::Path;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
@@ -168,6 +169,57 @@ fn a_program_that_would_misread_runs_no_replica_and_sends_no_command() {
         site.cluster.kill("a");
         site.pay::<First>("c").await.unwrap();
         assert_eq!(site.balances::<First>("c").await, [40, 160]);
+    });
+}
+
+/// Starts the bank on nodes of its own choice, and pays at once.
+fn chosen<P: Payment>() -> App {
+    App::new("test").on_start(async |node| {
+        let initial = Bank::<P> { balances: vec![100; 2], payment: PhantomData };
+        let bank = node.replicated("bank", ["a", "b", "c"], initial).await?;
+        let is_paid = bank.execute(&P::new(0, 1), DEADLINE).await.is_ok();
+        node.add_service(Arc::new(ChosenBank { bank, is_paid }));
+        Ok(())
+    })
+}
+
+struct ChosenBank<P> {
+    bank: Replicated<Bank<P>>,
+    is_paid: bool,
+}
+
+impl<P: Payment> synod::services::Service for ChosenBank<P> {}
+
+#[test]
+fn a_state_machine_on_chosen_nodes_has_the_same_guard() {
+    run(&["a", "b", "c"], &["a", "b", "c"].map(|name| (name, chosen::<First> as MakeApp)), async |site| {
+        for name in ["a", "b", "c"] {
+            site.cluster.node(name).await;
+        }
+        let balances = async |name: &str| {
+            let own = site.cluster.node(name).await.service::<ChosenBank<First>>().unwrap();
+            own.bank.query_here((), DEADLINE).await.unwrap().0.balances
+        };
+        site.deploy("c", chosen::<Swapped>).await;
+        assert!(!site.cluster.node("c").await.service::<ChosenBank<Swapped>>().unwrap().is_paid);
+        let refusal = site.refusal("c").await;
+        assert!(refusal.contains("as (from, to)"), "{refusal}");
+        assert_eq!(balances("a").await, [10, 190]);
+        site.deploy("c", chosen::<First>).await;
+        assert_eq!(balances("c").await, [-20, 220]);
+
+        let label = &refusal.split("?name=").nth(1).unwrap()[..16];
+        let cluster = site.cluster.node("a").await.cluster().unwrap();
+        assert!(cluster.forget_machine_schemas(label).await.unwrap());
+        site.deploy("c", chosen::<First>).await;
+        for name in ["a", "b", "c"] {
+            site.cluster.node(name).await.remove_replicated("bank").await.unwrap();
+        }
+        sleep(Duration::from_secs(3)).await;
+        assert!(
+            !cluster.forget_machine_schemas(label).await.unwrap(),
+            "the schemas go with the last replica"
+        );
     });
 }
 

@@ -234,7 +234,7 @@ pub use stored_schema::declared::CollectionDefinition;
 #[doc(hidden)]
 pub use stored_schema::difference::SchemaDifference;
 pub(crate) use stored_schema::{
-    accepted_changes::AcceptedChanges,
+    accepted_changes::{AcceptedChanges, ChangeEntry},
     comparison::compare_schemas,
     difference::DifferenceClass,
     kind_facts::KindFacts,

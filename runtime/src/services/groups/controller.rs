@@ -23,6 +23,7 @@ use crate::services::groups::directory::{Directory, Listed};
 use crate::services::groups::readiness::GroupReadiness;
 use crate::services::groups::running::{RunningGroups, StartedGroup};
 use crate::services::kv::{Call, GROUP_KEYS, Kv, KvCause, KvError, KvLimits, Map};
+use crate::services::replicated::ProgramChecks;
 use crate::services::rows::Changes;
 
 /// How often a node looks that hears of no changes.
@@ -164,7 +165,10 @@ impl GroupController {
                 (config.voters, config.witnesses) = Default::default();
             }
         };
-        let replicated = self.node.replicated_with(&service, &members, Map::default(), adjust).await?;
+        let replicated = self
+            .node
+            .replicated_with(&service, &members, Map::default(), ProgramChecks::default(), adjust)
+            .await?;
         Ok(Kv::new(replicated, self.limits))
     }
 

@@ -8,6 +8,7 @@ use crate::services::kv::handle::Kv;
 use crate::services::kv::limits::KvLimits;
 use crate::services::kv::map::Map;
 use crate::services::replicated::Group;
+use crate::services::replicated::ProgramChecks;
 
 impl Node {
     /// Starts this node's replica of an ordered key-value map.
@@ -28,7 +29,10 @@ impl Node {
     /// As [`Node::replicated`].
     #[boxed]
     pub async fn kv_by(&self, name: &str, group: &Group) -> Result<Kv, ServiceError> {
-        Ok(Kv::new(self.replicated_by(name, group, Map::default()).await?, KvLimits::default()))
+        Ok(Kv::new(
+            self.start_recorded_replica(name, group, Map::default(), ProgramChecks::default()).await?,
+            KvLimits::default(),
+        ))
     }
 
     /// A replicated key-value map that other nodes run.

@@ -11,7 +11,7 @@ use synod_transport::PeerName;
 use crate::address::{MachineId, node_id};
 use crate::services::backup_parts::pending::read_pending_row;
 use crate::services::kv::{Call, Consistency, Expect, Kv, KvError, Put, Range, Read};
-use crate::services::replicated::FoundingRecords;
+use crate::services::replicated::{FoundingRecords, founding_label, founding_schema_keys};
 use crate::services::row_requests::list;
 
 /// A row's key goes on with a number for the service and its founders, and the node's name. Its value is empty.
@@ -64,7 +64,13 @@ impl FoundingRecords for FoundedServices {
     fn forget(&self, machine: MachineId) -> BoxFuture<'_, Option<()>> {
         Box::pin(async move {
             self.map.delete(&self.alone_key(machine), Expect::Any, Call::default()).await.ok()?;
-            self.map.delete(&self.key(machine), Expect::Any, Call::default()).await.ok().map(drop)
+            self.map.delete(&self.key(machine), Expect::Any, Call::default()).await.ok()?;
+            if self.holders(machine).await?.is_empty() {
+                for key in founding_schema_keys(&founding_label(machine)) {
+                    self.map.delete(&key, Expect::Any, Call::default()).await.ok()?;
+                }
+            }
+            Some(())
         })
     }
 }

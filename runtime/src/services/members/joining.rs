@@ -19,6 +19,7 @@ use crate::services::members::messages::{MapMembers, MembersReply};
 use crate::services::members::saved_members::{SavedMembers, recall};
 use crate::services::members::server::ask as known_by;
 use crate::services::members::tasks::identification::check_first_map;
+use crate::services::replicated::ProgramChecks;
 
 /// How long to wait between two rounds of questions.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -107,7 +108,10 @@ impl Cluster {
             Kv::remote(node.remote(KV, holders.map(PeerName::as_str))?, limits)
         } else {
             let group = group(node.name(), &founders, others);
-            Kv::new(node.replicated_by(KV, &group, Map::default()).await?, limits)
+            Kv::new(
+                node.start_recorded_replica(KV, &group, Map::default(), ProgramChecks::default()).await?,
+                limits,
+            )
         };
         check_first_map(node, &map).await?;
         let cluster = Self::begin(node, map, founders, profile).await?;

@@ -23,6 +23,7 @@ use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::local::replica::Replica;
 use crate::services::replicated::membership::change::Change;
 use crate::services::replicated::payload::{LogResult, body, is_hollow, pack, read};
+use crate::services::replicated::program_checks::Suspension;
 use crate::services::replicated::proof::Proof;
 use crate::services::replicated::request::{Ask, Execute, Executed, LeaderReply, LeaderRequest, Queried};
 use crate::services::replicated::routing::forward::Forward;
@@ -331,6 +332,13 @@ impl<S: StateMachine> Caller<S> {
         request: LeaderRequest,
         time_limit: Duration,
     ) -> Result<LeaderReply<(S::Answer, LogIndex)>, ReplicaError> {
+        // This program may encode a command, or read its own state, in another way than the leader.
+        let admission = self.replica().and_then(|it| it.shared.admission.as_ref());
+        if !matches!(request, LeaderRequest::Change(_) | LeaderRequest::Transfer(_))
+            && let Some(suspension) = admission.and_then(Suspension::of_admission)
+        {
+            return Err(suspension.into_error());
+        }
         match (target, self.replica()) {
             (Some(leader), _) => self.forward.ask(leader, request, time_limit).await?.try_map(answered),
             (None, Some(replica)) => replica.answer(Audience::Members, request).await,

@@ -12,6 +12,7 @@ use synod_protocols::{LogIndex, Timestamp};
 use crate::driver::Frozen;
 use crate::env::Clock;
 use crate::services::replicated::control_entry::LeaderDigest;
+use crate::services::replicated::program_checks::Suspension;
 use crate::services::replicated::state_encoding::StateEncoding;
 
 /// Minimum time between two checks.
@@ -53,8 +54,19 @@ pub(crate) struct StateCopy {
     pub(crate) cost: Duration,
 }
 
+/// The result of comparing the state that a replica has computed at its start.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum ReplayResult {
+    #[default]
+    Pending,
+    /// Also if the log had no check.
+    Equal,
+    Differs,
+}
+
 #[derive(Default)]
 struct State {
+    replay: ReplayResult,
     check: Option<PendingCheck>,
     /// It stays if the states become equal by chance, because callers may have had wrong replies.
     mismatch: Option<StateMismatch>,
@@ -140,6 +152,24 @@ impl Digests {
         state.check = None;
         state.mismatch = None;
         state.expects_check = false;
+        if state.replay == ReplayResult::Differs {
+            state.replay = ReplayResult::Equal;
+        }
+    }
+
+    /// The replica has applied the log that it had at its start, and has compared the last check there.
+    pub(crate) fn end_replay(&self) {
+        let mut state = self.state.lock();
+        state.replay = if state.mismatch.is_some() { ReplayResult::Differs } else { ReplayResult::Equal };
+    }
+
+    /// A later mismatch suspends no replica, because the leader may be the one with the changed program.
+    pub(crate) fn suspension(&self) -> Option<Suspension> {
+        match self.state.lock().replay {
+            ReplayResult::Pending => Some(Suspension::AwaitsReplay),
+            ReplayResult::Equal => None,
+            ReplayResult::Differs => Some(Suspension::ReplayDiffers),
+        }
     }
 
     pub(crate) fn mismatch(&self) -> Option<StateMismatch> {

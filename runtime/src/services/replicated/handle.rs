@@ -27,6 +27,7 @@ use crate::services::replicated::local::shared::SharedReplica;
 use crate::services::replicated::membership::change::Change;
 use crate::services::replicated::membership::names::Names;
 use crate::services::replicated::overview::Overview;
+use crate::services::replicated::program_checks::AdmissionResult;
 use crate::services::replicated::proof::Proof;
 use crate::services::replicated::routing::forward::Forward;
 use crate::services::state_machine::StateMachine;
@@ -68,7 +69,7 @@ impl<S: StateMachine> Replicated<S> {
     /// # Errors
     /// [`CreateError`]; nothing runs then.
     pub async fn start(start: Start<S>) -> Result<Self, CreateError> {
-        Self::start_with(start, None, None).await
+        Self::start_with(start, None, None, None).await
     }
 
     /// With `digests`, the replica takes part in comparisons, also in those that it replays.
@@ -76,6 +77,7 @@ impl<S: StateMachine> Replicated<S> {
         start: Start<S>,
         digests: Option<Arc<Digests>>,
         pin: Option<Box<ReplicaPin>>,
+        admission: Option<AdmissionResult>,
     ) -> Result<Self, CreateError> {
         let Start { name, driver, config, seed, forward, initial, sessions, names } = start;
         let names = Arc::new(names);
@@ -84,6 +86,7 @@ impl<S: StateMachine> Replicated<S> {
         let mut shared = SharedReplica::new(initial, sessions);
         shared.digests = digests;
         shared.pin = pin;
+        shared.admission = admission;
         let shared = Arc::new(shared);
         let hosted = Arc::clone(&shared);
         let machine = driver.create(name, config, move || Box::new(ReplicaHost::new(hosted, names))).await?;

@@ -19,6 +19,7 @@ mod membership;
 mod node;
 mod overview;
 mod payload;
+mod program_checks;
 mod proof;
 mod replay;
 mod request;
@@ -44,7 +45,7 @@ pub(crate) use hosting::backup_parts::{
     is_stop_at_command, machine_of_part, part_of_service, service_of_part, split_variant,
 };
 pub(crate) use hosting::catch_up::{CatchUp, QUORUM_GRACE};
-pub(crate) use hosting::founding_records::FoundingRecords;
+pub(crate) use hosting::founding_records::{FoundingRecords, founding_label, founding_schema_keys};
 pub(crate) use hosting::replicas::Replicas;
 pub(crate) use hosting::vote_repair::{Vacancies, VoteDemand, is_map};
 #[doc(hidden)]
@@ -63,6 +64,7 @@ pub use membership::unfit::Unfit;
 pub(crate) use node::founding_of;
 pub use overview::Overview;
 pub(crate) use payload::{body as command_in, pack, reply_in};
+pub(crate) use program_checks::{AdmissionResult, ProgramChecks, Suspension};
 pub use proof::Proof;
 pub(crate) use replay::{OpenReplay, StateReplay, replay_entries};
 #[doc(hidden)]

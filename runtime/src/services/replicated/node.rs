@@ -33,6 +33,7 @@ use crate::services::replicated::hosting::replicas::Replicas;
 use crate::services::replicated::local::log_pins::ReplicaPin;
 use crate::services::replicated::membership::group::Group;
 use crate::services::replicated::membership::names::{Names, SHARD_GROUPS, VOTER_MACHINES};
+use crate::services::replicated::program_checks::ProgramChecks;
 use crate::services::replicated::routing::actor_forwarder::ActorForwarder;
 use crate::services::replicated::state_encoding::StateEncoding;
 use crate::services::state_machine::StateMachine;
@@ -50,42 +51,20 @@ const RECORD_HEAD_BYTES: usize = 128;
 const CONNECT_GRACE: Duration = Duration::from_secs(5);
 
 impl Node {
-    /// Starts this node's replica of a state machine. Every member calls this with the same name, members and initial state.
-    ///
-    /// In a cluster, a new service begins once the first map answers. The map records that it exists, so that members that lose their
-    /// disks do not found it again.
-    ///
-    /// A replica starts once in the life of a process. Wait for it to the end, which takes long after a long log: where this future is
-    /// dropped before, the replica may run, but nobody gets a handle to it until the process starts anew.
-    ///
-    /// # Errors
-    /// [`ServiceError`]; nothing of the service runs then.
-    pub async fn replicated<S: StateMachine + Sync>(
-        &self,
-        name: &str,
-        members: impl IntoIterator<Item = impl AsRef<str>>,
-        initial: S,
-    ) -> Result<Replicated<S>, ServiceError> {
-        self.replicated_by(name, &Group::of(members), initial).await
-    }
-
-    /// Starts this node's replica of a state machine, whose group has founders and perhaps witnesses, and others that may be taken
-    /// in later. Every one of them calls this with the same name, group and initial state.
-    ///
-    /// # Errors
-    /// [`ServiceError`]; nothing of the service runs then.
-    pub async fn replicated_by<S: StateMachine + Sync>(
+    /// Starts this node's replica of a service whose founding the cluster records.
+    pub(crate) async fn start_recorded_replica<S: StateMachine + Sync>(
         &self,
         name: &str,
         group: &Group,
         initial: S,
+        checks: ProgramChecks,
     ) -> Result<Replicated<S>, ServiceError> {
         let (replicas, machine) = (self.replicas(), MachineId::of(Raft::NAME, name));
         if self.has_restored_part(&part_of_service(name)) {
             self.restore_replica(name, group).await?;
         }
         let Some(records) = replicas.records.get().cloned() else {
-            return self.replicated_with(name, group, initial, |_| ()).await;
+            return self.replicated_with(name, group, initial, checks, |_| ()).await;
         };
         let is_empty = self.drivers().is_some_and(|drivers| !drivers.store().knows(machine));
         let (mut is_founder, mut withheld) = (false, None);
@@ -96,7 +75,7 @@ impl Node {
                 (config.voters, config.witnesses) = Default::default();
             }
         };
-        let replicated = self.replicated_with(name, group, initial, adjust).await?;
+        let replicated = self.replicated_with(name, group, initial, checks, adjust).await?;
         let founding = founding_of(name, &group.voters)?;
         replicas.own.lock().insert(name.into(), (is_founder, founding));
         let (driver, replica) = (self.driver()?, Arc::new(replicated.replica().clone()));
@@ -117,12 +96,13 @@ impl Node {
         Ok(replicated)
     }
 
-    /// As [`Node::replicated_by`], with settings of consensus that differ from those of the node.
+    /// Starts a replica, with settings of consensus that differ from those of the node.
     pub(crate) async fn replicated_with<S: StateMachine + Sync>(
         &self,
         name: &str,
         group: &Group,
         initial: S,
+        checks: ProgramChecks,
         adjust: impl FnOnce(&mut Config) + Send,
     ) -> Result<Replicated<S>, ServiceError> {
         let replicas = self.replicas();
@@ -169,7 +149,8 @@ impl Node {
             && name.starts_with(VOTER_MACHINES)
             && !config.witness
         {
-            let encoding = StateEncoding::of(ExaminedType::of::<S::Answer>(), S::REMOVED);
+            let encoding = StateEncoding::of(ExaminedType::of::<S::Answer>(), S::REMOVED)
+                .after_updates(checks.accepted_updates);
             let clock = self.env().clock.clone();
             digests = Some(Arc::new(Digests::new(service.clone(), encoding, clock, config.election_timeout)));
         }
@@ -189,8 +170,9 @@ impl Node {
             initial,
             sessions: SessionLimits::default(),
         };
-        let replicated =
-            Replicated::start_with(start, digests.clone(), pin).await.map_err(|error| match error {
+        let replicated = Replicated::start_with(start, digests.clone(), pin, checks.admission)
+            .await
+            .map_err(|error| match error {
                 CreateError::Recover(RecoverError::Removed { .. }) => ServiceError::Removed(name.into()),
                 other => ServiceError::Create(other),
             })?;

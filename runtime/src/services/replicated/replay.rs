@@ -81,7 +81,7 @@ impl StateReplay {
                 read_sessions(&mut state)?;
                 self.check = Some((index, encoding.digest(state)));
             }
-            ControlEntry::Verify(leader) if leader.schema == encoding.hash => {
+            ControlEntry::Verify(leader) if encoding.is_encoding_of(leader.schema) => {
                 self.differs |=
                     self.check.is_some_and(|(at, own)| at == leader.index && own != leader.digest);
             }

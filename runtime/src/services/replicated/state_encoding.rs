@@ -2,8 +2,8 @@
 
 use crate::address::stable_hash;
 use crate::wire::{
-    Edit, ExaminedType, FieldFacts, SchemaNode, UNCHECKED, WRITTEN, edited, entries, is_map, parts, text,
-    trace_value, unordered_hash,
+    Edit, ExaminedType, FieldFacts, SchemaNode, UNCHECKED, WRITTEN, edited, entries, is_empty, is_map, parts,
+    text, trace_value, unordered_hash,
 };
 
 pub(crate) struct StateEncoding {
@@ -22,6 +22,16 @@ impl StateEncoding {
             description.push_str(facts.word(&line.name, WRITTEN).unwrap_or_default());
         }
         Self { schema, hash: stable_hash(description.as_bytes()) }
+    }
+
+    /// The same encoding in a program that has acknowledged so many changes of `update`.
+    pub(crate) fn after_updates(self, accepted: u16) -> Self {
+        Self { hash: self.hash.wrapping_add(accepted.into()), ..self }
+    }
+
+    /// Whether `hash` is that of this encoding after any number of such changes.
+    pub(crate) fn is_encoding_of(&self, hash: u64) -> bool {
+        u16::try_from(hash.wrapping_sub(self.hash)).is_ok()
     }
 
     /// Logs hold such digests, so the result must never change for one [`StateEncoding::hash`].
@@ -59,12 +69,6 @@ fn find_empty_fields(value: &[u8], node: &SchemaNode, removals: &mut Vec<Edit>) 
         }
         _ => {}
     }
-}
-
-/// Zero, nil, false, or a map, list, text or bytes without content.
-fn is_empty(value: &[u8]) -> bool {
-    let [0 | 0x80 | 0x90 | 0xA0 | 0xC0 | 0xC2 | 0xC4 | 0xCA | 0xCB, rest @ ..] = value else { return false };
-    rest.iter().all(|byte| *byte == 0)
 }
 
 #[cfg(test)]

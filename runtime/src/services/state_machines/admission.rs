@@ -2,25 +2,40 @@
 //!
 //! The rows are written by compare-and-set. Of two programs that start at the same time, the second is compared with the first.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use synod_protocols::raft::Restoration;
 
+use crate::address::MachineId;
 use crate::services::entities::{AcceptedChanges, SchemaRows};
 use crate::services::kv::{Consistency, Kv, KvCause, KvError, Read};
+use crate::services::replicated::{founding_label, founding_schema_keys};
 use crate::services::row_requests::ConditionalWrite;
+use crate::services::state_machines::accepted_updates::count_accepted_updates;
 use crate::services::state_machines::initial_state::{INITIAL_STATE_KEYS, InitialState};
 use crate::services::state_machines::schema_row::schema_keys;
 use crate::services::state_machines::types::MachineTypes;
 use crate::wire::{Rewriter, SchemaNode, in_order_of, unordered_hash};
 
+/// The pause after [`AdmissionObstacle::Retry`].
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// A hashed set of two items keeps its order in half of the trials.
 const ORDER_TRIALS: usize = 32;
 
-/// What a program brings for one state machine.
-pub(super) struct MachineAdmission {
-    name: String,
+/// The types that a program has for one state machine, and the rows with which they are compared.
+pub(super) struct SchemaAdmission {
+    /// Names the rows to an operator.
+    label: String,
+    keys: [String; 2],
     trees: [SchemaNode; 2],
     accepted: AcceptedChanges,
+}
+
+/// What a program brings for one declared state machine.
+pub(super) struct MachineAdmission {
+    name: String,
+    pub(super) schema: SchemaAdmission,
     rewriter: Option<Rewriter>,
     /// The program's own, until the stored one takes its place.
     pub(super) initial: Box<dyn InitialState>,
@@ -40,47 +55,77 @@ impl From<KvError> for AdmissionObstacle {
     }
 }
 
+impl SchemaAdmission {
+    /// For a machine of `Node::replicated`.
+    pub(super) fn of_founding(types: &MachineTypes, founding: MachineId, accepted: AcceptedChanges) -> Self {
+        let label = founding_label(founding);
+        Self { keys: founding_schema_keys(&label), label, trees: types.trees(), accepted }
+    }
+
+    /// Reads the schemas, and adds the program's own unless it would misread. Stores nothing.
+    pub(super) async fn compare(&self, map: &Kv) -> Result<SchemaRows, AdmissionObstacle> {
+        let mut rows = SchemaRows::read(map, self.keys.clone()).await?;
+        match rows.admit(&self.trees, &self.accepted) {
+            Ok(_) => Ok(rows),
+            Err(reason) => Err(AdmissionObstacle::Refused(format!(
+                "{reason}. If no such data exists, send `DELETE /admin/machines/schemas?name={}` and restart this node",
+                self.label
+            ))),
+        }
+    }
+
+    /// Also stores the schema.
+    pub(super) async fn admit(&self, map: &Kv) -> Result<(), AdmissionObstacle> {
+        self.store(map, self.compare(map).await?, Vec::new()).await
+    }
+
+    async fn store(
+        &self,
+        map: &Kv,
+        rows: SchemaRows,
+        further: Vec<ConditionalWrite>,
+    ) -> Result<(), AdmissionObstacle> {
+        match rows.write(map, further).await {
+            Ok(true) => Ok(()),
+            // With a full disk, the replicas still have to serve reads.
+            Err(error @ KvError { cause: KvCause::TooLarge { .. } | KvCause::NoSpace, .. }) => {
+                tracing::warn!(machine = self.label, %error, "the schema is not stored, so later programs are not compared with it");
+                Ok(())
+            }
+            Ok(false) | Err(_) => Err(AdmissionObstacle::Retry),
+        }
+    }
+}
+
 impl MachineAdmission {
     pub(super) fn new(
         types: &MachineTypes,
         initial: Box<dyn InitialState>,
         accepted: AcceptedChanges,
     ) -> Self {
+        let name = types.name.clone();
         Self {
-            name: types.name.clone(),
-            trees: types.trees(),
-            accepted,
+            schema: SchemaAdmission {
+                label: name.clone(),
+                keys: schema_keys(&name),
+                trees: types.trees(),
+                accepted,
+            },
+            name,
             rewriter: types.state.map(|(_, rewriter)| rewriter),
             initial_row: initial.to_row(),
             initial,
         }
     }
 
-    /// Reads the schemas, and adds the program's own unless it would misread. Stores nothing.
-    pub(super) async fn compare(&self, map: &Kv) -> Result<SchemaRows, AdmissionObstacle> {
-        let mut rows = SchemaRows::read(map, schema_keys(&self.name)).await?;
-        match rows.admit(&self.trees, &self.accepted) {
-            Ok(_) => Ok(rows),
-            Err(reason) => Err(AdmissionObstacle::Refused(format!(
-                "{reason}. If no such data exists, send `DELETE /admin/machines/schemas?name={}` and restart this node",
-                self.name
-            ))),
-        }
-    }
-
-    /// Also stores the schema, and agrees on the initial state.
-    pub(super) async fn admit(&mut self, map: &Kv) -> Result<(), AdmissionObstacle> {
-        let rows = self.compare(map).await?;
+    /// Stores the schema, and agrees on the initial state. Gives the number of acknowledged changes of `update`.
+    pub(super) async fn admit(&mut self, map: &Kv) -> Result<u16, AdmissionObstacle> {
+        let rows = self.schema.compare(map).await?;
         let initial = self.choose_initial_state(map).await?;
-        match rows.write(map, Vec::from_iter(initial)).await {
-            Ok(true) => Ok(()),
-            // With a full disk, the replicas still have to serve reads.
-            Err(error @ KvError { cause: KvCause::TooLarge { .. } | KvCause::NoSpace, .. }) => {
-                tracing::warn!(machine = self.name, %error, "the schema is not stored, so later programs are not compared with it");
-                Ok(())
-            }
-            Ok(false) | Err(_) => Err(AdmissionObstacle::Retry),
-        }
+        let (accepted_updates, raise) =
+            count_accepted_updates(map, &self.name, &self.schema.accepted).await?;
+        self.schema.store(map, rows, initial.into_iter().chain(raise).collect()).await?;
+        Ok(accepted_updates)
     }
 
     /// Takes the stored one, or gives the write that stores the program's own.

@@ -1,7 +1,7 @@
 //! Starts this node's replica of a state machine, and keeps the group's members equal to the voters of the first map.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, ready};
@@ -16,14 +16,15 @@ use crate::node::{DataCheck, Drain, Problem, ProblemKind, Service};
 use crate::services::error::ServiceError;
 use crate::services::kv::receives_entries;
 use crate::services::members::Cluster;
-use crate::services::replicated::{Change, Replicas, VOTER_MACHINES};
-use crate::services::state_machines::admission::{AdmissionObstacle, MachineAdmission};
+use crate::services::replicated::{
+    AdmissionResult, Change, ProgramChecks, Replicas, Suspension, VOTER_MACHINES,
+};
+use crate::services::state_machines::accepted_updates::next_update_entry;
+use crate::services::state_machines::admission::{AdmissionObstacle, MachineAdmission, RETRY_INTERVAL};
 use crate::services::state_machines::founding::MachineFounders;
-use crate::services::state_machines::guarded_forward::AdmissionResult;
 
 const SERVICE: &str = "replicas";
 const STARTING: &str = "is starting on this node, which needs the first map";
-const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct MachineController {
@@ -33,6 +34,8 @@ pub(super) struct MachineController {
     replicas: Arc<Replicas>,
     state: Mutex<State>,
     admission: AdmissionResult,
+    /// The number of acknowledged changes of `update`, once the program is admitted.
+    accepted_updates: OnceLock<u16>,
 }
 
 #[derive(Clone)]
@@ -55,7 +58,15 @@ impl MachineController {
         admission: AdmissionResult,
     ) -> Self {
         let (name, service) = (name.to_owned(), format!("{VOTER_MACHINES}{name}"));
-        Self { name, service, cluster, replicas, state: Mutex::new(State::Starting), admission }
+        Self {
+            name,
+            service,
+            cluster,
+            replicas,
+            state: Mutex::new(State::Starting),
+            admission,
+            accepted_updates: OnceLock::new(),
+        }
     }
 
     /// Runs until the node ends.
@@ -70,7 +81,8 @@ impl MachineController {
         self.admission.get_or_init(|| Ok(()));
         let Some(node) = self.cluster.node() else { return };
         let group = founders.group(&node, &self.cluster);
-        match program.initial.start_replica(node, self.service.clone(), group).await {
+        let checks = ProgramChecks { accepted_updates: self.accepted_updates(), ..ProgramChecks::default() };
+        match program.initial.start_replica(node, self.service.clone(), group, checks).await {
             // A node without a directory only calls the others.
             Ok(()) | Err(ServiceError::NoDirectory) => loop {
                 let missing = self.follow_voters().await;
@@ -83,14 +95,15 @@ impl MachineController {
 
     /// A program that would misread founds nothing. Until the machine is founded it has no data, so no program's rows are stored.
     async fn enter(&self, program: &mut MachineAdmission) -> Result<MachineFounders, AdmissionObstacle> {
-        program.compare(self.cluster.map()).await?;
+        program.schema.compare(self.cluster.map()).await?;
         let founders = MachineFounders::declare(&self.cluster, &self.name).await;
         let founders = founders.ok_or(AdmissionObstacle::Retry)?;
         if founders.voters.is_empty() {
             *self.state.lock() = State::Unfounded;
             return Err(AdmissionObstacle::Retry);
         }
-        program.admit(self.cluster.map()).await?;
+        let accepted_updates = program.admit(self.cluster.map()).await?;
+        self.accepted_updates.get_or_init(|| accepted_updates);
         Ok(founders)
     }
 
@@ -130,6 +143,35 @@ impl MachineController {
         Some([status.voters, status.witnesses].map(|names| names.iter().map(node_id).collect()))
     }
 
+    fn accepted_updates(&self) -> u16 {
+        self.accepted_updates.get().copied().unwrap_or(0)
+    }
+
+    fn has_other_replay(&self) -> bool {
+        self.replicas.replica(&self.service).and_then(|it| it.suspension()) == Some(Suspension::ReplayDiffers)
+    }
+
+    /// Why a replica with another state keeps its node unready, and the ways out.
+    fn difference(&self) -> Problem {
+        let (name, node) = (&self.name, &self.replicas.own_name);
+        let advice = next_update_entry(name, self.accepted_updates()).advice();
+        self.problem(&format!(
+            "has another state on {node} than its log records, usually because `update` has changed. \
+             Roll the deploy back, or keep one copy with `synod machine adopt {name} --from NODE`. {advice}"
+        ))
+    }
+
+    async fn check_state(&self) -> Result<(), Problem> {
+        if !self.replicas.differs(&self.service).await {
+            Ok(())
+        } else if self.has_other_replay() {
+            Err(self.difference())
+        } else {
+            // The replica still answers, and `Replicas` reports it. This kind stops a deploy, and keeps no caller away.
+            Err(self.difference().of_kind(ProblemKind::CopyBehind))
+        }
+    }
+
     fn problem(&self, text: &str) -> Problem {
         Problem::new(SERVICE, format!("the state machine {} {text}", self.name))
     }
@@ -141,6 +183,7 @@ impl Service for MachineController {
             Some(Err(reason)) => DataCheck::Refused(reason.clone()),
             // An unfounded machine has no data, and may wait for nodes that start after this one.
             None if matches!(*self.state.lock(), State::Starting) => DataCheck::Pending,
+            Some(Ok(())) if self.has_other_replay() => DataCheck::Blocked(self.difference().text),
             Some(Ok(())) | None => DataCheck::Passed,
         }
     }
@@ -152,7 +195,8 @@ impl Service for MachineController {
                 .problem(&format!("does not run on this node: {cause}"))
                 .of_kind(ProblemKind::NoFacts)),
             // Otherwise a rollout would stop at its first node.
-            State::Unfounded | State::Running { .. } => Ok(()),
+            State::Unfounded => Ok(()),
+            State::Running { .. } => return Box::pin(self.check_state()),
         }))
     }
 

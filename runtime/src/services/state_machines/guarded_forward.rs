@@ -2,17 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::future::ready;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use synod_protocols::NodeId;
 use synod_transport::PeerName;
 
 use crate::actor::ActorSystem;
-use crate::services::replicated::{Forward, LeaderAnswer, LeaderRequest, ReplicaCause, ReplicaError};
-
-/// Whether the program may use the machine, or why not. Unset until the machine is founded, or the program is refused.
-pub(super) type AdmissionResult = Arc<OnceLock<Result<(), String>>>;
+use crate::services::replicated::{AdmissionResult, Forward, LeaderAnswer, LeaderRequest, Suspension};
 
 pub(super) struct GuardedForward {
     pub(super) inner: Arc<dyn Forward>,
@@ -21,13 +18,10 @@ pub(super) struct GuardedForward {
 
 impl Forward for GuardedForward {
     fn ask(&self, to: NodeId, request: LeaderRequest, time_limit: Duration) -> LeaderAnswer {
-        let cause = match self.admission.get() {
-            Some(Ok(())) => return self.inner.ask(to, request, time_limit),
-            Some(Err(reason)) => ReplicaCause::Forbidden(reason.clone()),
-            // The handle tries again until its deadline.
-            None => ReplicaCause::NoLeader,
-        };
-        Box::pin(ready(Err(ReplicaError::not_executed(cause))))
+        match Suspension::of_admission(&self.admission) {
+            None => self.inner.ask(to, request, time_limit),
+            Some(suspension) => Box::pin(ready(Err(suspension.into_error()))),
+        }
     }
 
     fn refuses_hollow(&self) -> Option<String> {

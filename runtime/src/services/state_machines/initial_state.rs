@@ -12,7 +12,7 @@ use synod_protocols::LogIndex;
 use crate::driver::Frozen;
 use crate::node::Node;
 use crate::services::error::ServiceError;
-use crate::services::replicated::Group;
+use crate::services::replicated::{Group, ProgramChecks};
 use crate::services::state_machine::StateMachine;
 
 /// A recovery carries these rows over, and a restore outdates them.
@@ -31,6 +31,7 @@ pub(super) trait InitialState: Send + Sync {
         node: Node,
         service: String,
         group: Group,
+        checks: ProgramChecks,
     ) -> BoxFuture<'static, Result<(), ServiceError>>;
 }
 
@@ -52,8 +53,9 @@ impl<S: StateMachine + Sync> InitialState for S {
         node: Node,
         service: String,
         group: Group,
+        checks: ProgramChecks,
     ) -> BoxFuture<'static, Result<(), ServiceError>> {
-        Box::pin(async move { node.replicated_by(&service, &group, *self).await.map(drop) })
+        Box::pin(async move { node.start_recorded_replica(&service, &group, *self, checks).await.map(drop) })
     }
 }
 

@@ -2,9 +2,12 @@
 //!
 //! Each is a [replicated](super::replicated) service. A row of the first map names its founders, and its leader follows later voters.
 //! Three more rows have its schemas, their facts and its initial state, with which each node compares its program before it starts its replica.
+//! The state machines of `Node::replicated` have only the schemas and their facts.
 
+mod accepted_updates;
 mod admission;
 mod backup;
+mod chosen_nodes;
 mod controller;
 mod founding;
 mod guarded_forward;

@@ -14,11 +14,11 @@ use crate::address::{MachineId, node_id};
 use crate::node::{Node, Service};
 use crate::services::entities::AcceptedChanges;
 use crate::services::error::ServiceError;
-use crate::services::replicated::{Remote, VOTER_MACHINES, part_of_service};
+use crate::services::replicated::{AdmissionResult, Remote, VOTER_MACHINES, part_of_service};
 use crate::services::state_machine::StateMachine;
 use crate::services::state_machines::admission::MachineAdmission;
 use crate::services::state_machines::controller::MachineController;
-use crate::services::state_machines::guarded_forward::{AdmissionResult, GuardedForward};
+use crate::services::state_machines::guarded_forward::GuardedForward;
 use crate::services::state_machines::initial_state::InitialState;
 use crate::services::state_machines::types::MachineTypes;
 

@@ -6,6 +6,7 @@ use synod_macros::boxed;
 use crate::services::entities::trees_in;
 use crate::services::kv::{Call, DeleteOutcome, Expect, KvError};
 use crate::services::members::Cluster;
+use crate::services::replicated::founding_schema_keys;
 use crate::services::row_requests::list;
 
 /// The underscore makes it no name of a service, so `Node::rows` cannot reach these rows.
@@ -35,14 +36,19 @@ impl Cluster {
 
     /// The machine adopts the schema of the next node that starts, and keeps its initial state. Says whether it had any schema.
     ///
+    /// For a machine of `Node::replicated`, `name` is the label in its refusal.
+    ///
     /// # Errors
     /// As [`Cluster::machine_schemas`].
     #[doc(hidden)]
     #[boxed]
     pub async fn forget_machine_schemas(&self, name: &str) -> Result<bool, KvError> {
-        let [key, facts_key] = schema_keys(name);
-        let outcome = self.map().delete(&key, Expect::Any, Call::default()).await?;
-        self.map().delete(&facts_key, Expect::Any, Call::default()).await?;
-        Ok(matches!(outcome, DeleteOutcome::Deleted { .. }))
+        let mut had_any = false;
+        for [key, facts_key] in [schema_keys(name), founding_schema_keys(name)] {
+            let outcome = self.map().delete(&key, Expect::Any, Call::default()).await?;
+            self.map().delete(&facts_key, Expect::Any, Call::default()).await?;
+            had_any |= matches!(outcome, DeleteOutcome::Deleted { .. });
+        }
+        Ok(had_any)
     }
 }

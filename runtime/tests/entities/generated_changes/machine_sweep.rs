@@ -86,7 +86,13 @@ impl Shop {
     /// The crash falls before, within or after a check.
     async fn replace(&mut self, name: &'static str, version: ShopVersion) {
         sleep(self.rng.duration(Duration::ZERO, Duration::from_secs(3))).await;
-        self.bank.deploy(name, version.bank).await;
+        self.bank.restart(name, version.bank);
+        while self.bank.await_verdict(name).await.is_err() {
+            assert!(!self.is_same_update, "{name} stops the deploy of the same `update`");
+            self.alarms += 1;
+            self.bank.adopt(self.rng.pick(&VOTERS).unwrap()).await.unwrap();
+            sleep(Duration::from_secs(1)).await;
+        }
         self.running.insert(name, version);
     }
 

@@ -26,6 +26,7 @@ use crate::services::entities::persistence::merge_policy::{RUNS_FROM_BYTES, RunL
 use crate::services::entities::persistence::paging::page_out;
 use crate::services::entities::recovery::install::{install, is_due};
 use crate::services::error::ServiceError;
+use crate::services::replicated::ProgramChecks;
 use crate::services::replicated::Replicated;
 use crate::storage::RecoverError;
 
@@ -246,7 +247,7 @@ impl LocalReplicas {
         }
         let mut initial = Journal::default();
         initial.run_limits = self.run_limits();
-        let journal = node.replicated_with(&name, &group, initial, adjust).await?;
+        let journal = node.replicated_with(&name, &group, initial, ProgramChecks::default(), adjust).await?;
         page_out(&host.pages, &journal, host.memory_share()).await;
         let seeds = Prng::fork(node.env().seed, since << 16 | u64::from(shard));
         let region = self.regions.spawn(settings, journal.clone(), seeds).await?;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_macros::boxed;
-use synod_protocols::LogIndex;
 use synod_protocols::raft::Role;
+use synod_protocols::{LogIndex, NodeId};
 use tokio::time::sleep;
 
 use crate::actor::SpawnError;
@@ -21,11 +21,17 @@ use crate::services::replicated::proof::Proof;
 use crate::services::replicated::request::LeaderRequest;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A replica answers nothing until its replay is compared, so it looks more often then.
+const REPLAY_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Pause after a suspended leader has handed over. If all replicas are suspended, the leadership circles at this pace.
+const HANDOVER_PAUSE: Duration = Duration::from_secs(2);
 
 struct StateComparer {
     service: ComparedService,
     /// Up to this index, the log has no command that this node's last check lacked.
     checked: LogIndex,
+    /// The number of handovers so far. Each goes to another voter, because that one may be suspended too.
+    handovers: usize,
 }
 
 /// Compares the replica with the others for as long as it runs.
@@ -33,7 +39,7 @@ struct StateComparer {
 pub(crate) async fn start_comparison(service: ComparedService) -> Result<(), SpawnError> {
     let server = start_server(service.clone()).await?;
     let (system, replica) = (service.system.clone(), service.replica.clone());
-    let comparer = StateComparer { service, checked: LogIndex::ZERO };
+    let comparer = StateComparer { service, checked: LogIndex::ZERO, handovers: 0 };
     system.core.run(0, async move {
         tokio::select! {
             biased;
@@ -50,9 +56,15 @@ pub(crate) async fn start_comparison(service: ComparedService) -> Result<(), Spa
 
 impl StateComparer {
     async fn run(mut self) {
+        self.compare_replay().await;
         loop {
             sleep(POLL_INTERVAL).await;
             self.hash_copy().await;
+            // Its digests would blame the replicas that are right.
+            if self.service.digests.suspension().is_some() {
+                self.hand_over().await;
+                continue;
+            }
             if !self.service.system.may_write_level_4() {
                 continue;
             }
@@ -61,6 +73,40 @@ impl StateComparer {
                 self.check().await;
             }
         }
+    }
+
+    /// Waits until the replica has applied the log that it had at its start, and compares the last check there.
+    async fn compare_replay(&self) {
+        let ComparedService { replica, digests, .. } = &self.service;
+        let mut end = LogIndex(u64::MAX);
+        loop {
+            // A leader may replace the last entries by fewer.
+            end = replica.status().await.map_or(end, |status| end.min(status.last_index));
+            if replica.applied() >= end {
+                break;
+            }
+            sleep(REPLAY_POLL_INTERVAL).await;
+        }
+        self.hash_copy().await;
+        digests.end_replay();
+    }
+
+    /// Gives the leadership away, unless the others are adopting this replica's state.
+    async fn hand_over(&mut self) -> Option<()> {
+        let ComparedService { replica, digests, .. } = &self.service;
+        let status = replica.status().await.ok()?;
+        if status.role != Role::Leader || digests.is_adopting() {
+            return None;
+        }
+        let may_lead = |id: &&NodeId| {
+            **id != status.id && status.membership.member(**id).is_some_and(|it| it.duty.holds_data())
+        };
+        let others = Vec::from_iter(status.voters.iter().filter(may_lead));
+        let successor = *others[self.handovers.checked_rem(others.len())?];
+        self.handovers += 1;
+        replica.answer(Audience::Members, LeaderRequest::Transfer(Some(successor))).await.ok()?;
+        sleep(HANDOVER_PAUSE).await;
+        Some(())
     }
 
     /// Gives the index of the check and the digest, if a copy was waiting.

@@ -7,6 +7,18 @@ use synod_protocols::NodeId;
 
 use crate::address::MachineId;
 
+/// Names a service and its founders to an operator. Other founders may have another service of the same name.
+pub(crate) fn founding_label(MachineId(number): MachineId) -> String {
+    format!("{number:016x}")
+}
+
+/// The keys of the rows with the schemas of a service that `Node::replicated` has started, and with their facts.
+pub(crate) fn founding_schema_keys(label: &str) -> [String; 2] {
+    let key = format!("synod/names/synod-state_machines/founded/{label}");
+    let facts_key = format!("{key}/facts");
+    [key, facts_key]
+}
+
 /// The cluster's records of which nodes have had which service. Each call gives `None` if the cluster does not answer.
 pub(crate) trait FoundingRecords: Send + Sync {
     /// The nodes that have a record of the service.
@@ -21,6 +33,6 @@ pub(crate) trait FoundingRecords: Send + Sync {
     /// Notes for backups that this node has the service alone. That is no record: the node may found the service again.
     fn note_alone(&self, machine: MachineId) -> BoxFuture<'_, Option<()>>;
 
-    /// Deletes this node's record and note.
+    /// Deletes this node's record and note. The service's schemas go with its last record.
     fn forget(&self, machine: MachineId) -> BoxFuture<'_, Option<()>>;
 }

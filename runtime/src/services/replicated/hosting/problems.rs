@@ -10,6 +10,7 @@ use crate::node::{Problem, ProblemKind};
 use crate::services::replicated::digests::{Digests, StateMismatch};
 use crate::services::replicated::local::shared::ReplicaStop;
 use crate::services::replicated::membership::names::{VOTER_MACHINES, group_of};
+use crate::services::replicated::program_checks::Suspension;
 
 const SERVICE: &str = "replicas";
 
@@ -51,6 +52,11 @@ pub(crate) fn of_comparison(service: &str, node: &str, digests: &Digests) -> Opt
         None => return None,
     };
     Some(Problem::new(SERVICE, text))
+}
+
+pub(crate) fn unchecked(service: &str, suspension: &Suspension) -> Problem {
+    let text = format!("this node's replica of {service} does not answer, because {suspension}");
+    Problem::new(SERVICE, text).of_kind(ProblemKind::CopyBehind)
 }
 
 pub(crate) fn without_snapshots(service: &str, reason: &str) -> Problem {

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use crate::actor::{ActorSystem, SpawnError};
 use crate::address::{MachineId, node_id};
 use crate::boxed_join::join_all;
-use crate::node::{BackupError, BackupPart, CopySet, Drain, KV, Problem, Service};
+use crate::node::{BackupError, BackupPart, CopySet, DataCheck, Drain, KV, Problem, Service};
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::error::ReplicaError;
 use crate::services::replicated::hosting::backup_parts::{VARIANT, part_of_service, service_of_part};
@@ -35,6 +35,7 @@ use crate::services::replicated::leader_status::LeaderStatus;
 use crate::services::replicated::local::log_pins::LogPins;
 use crate::services::replicated::local::replica::Replica;
 use crate::services::replicated::membership::names::{Names, SHARD_GROUPS, VOTER_MACHINES, readds_members};
+use crate::services::replicated::program_checks::Suspension;
 use crate::services::replicated::request::LeaderRequest;
 use crate::services::replicated::routing::actor_forwarder::{ServerRefs, server_name};
 use crate::services::replicated::routing::leader_probe::finds_leader;
@@ -206,6 +207,28 @@ impl Replicas {
         }
     }
 
+    /// A replica that has not passed the checks of its program yet. A deploy must not go on before their result.
+    fn unchecked(&self) -> Option<Problem> {
+        self.services.0.lock().iter().find_map(|(service, OpenReplica { replica, .. })| {
+            let suspension = replica.suspension()?;
+            let is_awaited = match suspension {
+                Suspension::AwaitsAdmission => true,
+                // Without a leader the replay cannot end, and the deploy may be what repairs the group.
+                Suspension::AwaitsReplay => replica.standing().leader.is_some(),
+                Suspension::Refused(_) | Suspension::ReplayDiffers => false,
+            };
+            is_awaited.then(|| problems::unchecked(service, &suspension))
+        })
+    }
+
+    /// Whether this node's replica has another state than its leader had, and is still a member.
+    pub(crate) async fn differs(&self, service: &str) -> bool {
+        let has_mismatch =
+            |it: &Arc<dyn ErasedReplica>| it.digests().is_some_and(|it| it.mismatch().is_some());
+        let Some(replica) = self.replica(service).filter(has_mismatch) else { return false };
+        comparison_problem(service, &self.own_name, &*replica).await.is_some()
+    }
+
     /// The program's own services that have no leader. Nodes that never were their members leave that to the others.
     async fn leaderless(&self) -> Vec<Problem> {
         let (own, mut suspects) = (self.own.lock().clone(), Vec::new());
@@ -268,10 +291,19 @@ async fn comparison_problem(service: &str, node: &str, replica: &dyn ErasedRepli
 impl Service for Replicas {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         // Pools and groups report their own replicas, because those that come later must not take the node out of service.
-        Box::pin(self.catch_up.readiness(&|service| {
+        let is_selected = |service: &str| {
             !service.starts_with(SHARD_GROUPS)
                 && !service.strip_prefix(KV).is_some_and(|it| it.starts_with('/'))
-        }))
+        };
+        Box::pin(async move {
+            self.catch_up.readiness(&is_selected).await?;
+            self.unchecked().map_or(Ok(()), Err)
+        })
+    }
+
+    fn data_check(&self) -> DataCheck {
+        let is_pending = |it: &OpenReplica| it.replica.suspension() == Some(Suspension::AwaitsAdmission);
+        if self.services.0.lock().values().any(is_pending) { DataCheck::Pending } else { DataCheck::Passed }
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {

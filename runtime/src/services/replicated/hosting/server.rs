@@ -22,6 +22,7 @@ use crate::services::replicated::leader_status::LeaderStatus;
 use crate::services::replicated::local::replica::Replica;
 use crate::services::replicated::local::shared::ReplicaStop;
 use crate::services::replicated::membership::names::Names;
+use crate::services::replicated::program_checks::Suspension;
 use crate::services::replicated::request::{Executed, LeaderReply, LeaderRequest, Queried};
 use crate::services::replicated::routing::actor_forwarder::{
     ChangeHere, ExecuteHere, QueryHere, ReadIndexHere, ReplicaApi, TransferHere,
@@ -46,6 +47,7 @@ pub(crate) trait ErasedReplica: Send + Sync {
     fn standing(&self) -> LeaderStatus;
     fn stop(&self) -> Option<ReplicaStop>;
     fn digests(&self) -> Option<&Digests>;
+    fn suspension(&self) -> Option<Suspension>;
     /// The last entry that a continuous backup has to save, and the last applied one. `None` if none covers the group.
     fn written(&self) -> Option<(LogIndex, LogIndex)>;
     fn move_pin(&self);
@@ -94,6 +96,10 @@ impl<S: StateMachine> ErasedReplica for Replica<S> {
 
     fn digests(&self) -> Option<&Digests> {
         self.shared.digests.as_deref()
+    }
+
+    fn suspension(&self) -> Option<Suspension> {
+        self.shared.suspension()
     }
 
     fn written(&self) -> Option<(LogIndex, LogIndex)> {

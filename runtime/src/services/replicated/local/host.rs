@@ -142,6 +142,10 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
     }
 
     fn snapshot(&mut self) -> Frozen {
+        if let Some(suspension) = self.shared.suspension() {
+            let reason = format!("the log of {} is kept, because {suspension}", self.names.service);
+            return Frozen::new(move |_| Err(io::Error::new(io::ErrorKind::InvalidData, reason)));
+        }
         let mut state = self.shared.state();
         let (machine, read_merged) = match S::FILE_BACKING {
             Some(backing) => {

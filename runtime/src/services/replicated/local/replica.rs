@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_protocols::raft::{Command, Raft, Reply, Status};
+use synod_protocols::raft::{Command, Raft, Reply, Role, Status};
 use synod_protocols::{LogIndex, Protocol};
 
 use crate::address::MachineId;
@@ -13,9 +13,11 @@ use crate::cluster::CLOSED_FOR_WRITES;
 use crate::driver::DriverHandle;
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
+use crate::services::replicated::leader_status::LeaderStatus;
 use crate::services::replicated::local::shared::SharedReplica;
 use crate::services::replicated::membership::unfit::Unfit;
 use crate::services::replicated::payload::{self, unpack};
+use crate::services::replicated::program_checks::Suspension;
 use crate::services::replicated::proof::Proof;
 use crate::services::replicated::request::{Ask, Execute, Executed, LeaderReply, LeaderRequest};
 use crate::services::state_machine::{Objection, StateMachine};
@@ -43,6 +45,11 @@ impl<S: StateMachine> Replica<S> {
         request: LeaderRequest,
     ) -> Result<LeaderReply<(S::Answer, LogIndex)>, ReplicaError> {
         let unsupported = ReplicaError::not_executed(ReplicaCause::Unsupported);
+        if matches!(request, LeaderRequest::Execute(_) | LeaderRequest::Query(_))
+            && let Some(suspension) = self.shared.suspension()
+        {
+            return Err(self.suspended(suspension));
+        }
         let mut query = None;
         let was_closed = self.is_closed();
         let command = match request {
@@ -112,6 +119,20 @@ impl<S: StateMachine> Replica<S> {
         match self.command(Command::Propose { session: None, payload }).await? {
             Reply::Applied { index, .. } => Ok(index),
             reply => Err(unexpected(&reply)),
+        }
+    }
+
+    /// The caller's own program may be sound, so it is sent on to the leader, or tries again.
+    fn suspended(&self, suspension: Suspension) -> ReplicaError {
+        let LeaderStatus { role, leader, has_stopped, .. } = self.shared.standing().get();
+        if has_stopped || matches!(suspension, Suspension::Refused(_)) {
+            ReplicaError::not_executed(ReplicaCause::Stopped)
+        } else if role == Role::Leader {
+            suspension.into_error()
+        } else {
+            // Only a request wakes a group that sleeps without a leader.
+            self.wake();
+            ReplicaError::not_executed(ReplicaCause::NotLeader { leader })
         }
     }
 

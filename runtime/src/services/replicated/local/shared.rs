@@ -18,6 +18,7 @@ use crate::services::replicated::leader_status::LeaderStatus;
 use crate::services::replicated::local::application::Application;
 use crate::services::replicated::local::log_pins::ReplicaPin;
 use crate::services::replicated::local::readback::unknown_part_reason;
+use crate::services::replicated::program_checks::{AdmissionResult, Suspension};
 use crate::services::replicated::routing::leader_cache::LeaderCache;
 use crate::services::replicated::watched::{Watched, WatchedReceiver};
 use crate::services::state_machine::StateMachine;
@@ -64,13 +65,18 @@ pub(crate) struct SharedReplica<S> {
     pub(crate) greetings: OnceLock<Arc<Greetings>>,
     /// Set if the replicas compare their states.
     pub(crate) digests: Option<Arc<Digests>>,
+    /// Set if the replica has started before its program was compared with the stored schemas.
+    pub(crate) admission: Option<AdmissionResult>,
     /// Set if continuous backups cover the group.
     pub(crate) pin: Option<Box<ReplicaPin>>,
 }
 
 impl<S: StateMachine> SharedReplica<S> {
-    /// Why the replica writes no snapshot, if it would lose a part of the last one.
+    /// Why the replica writes no snapshot, if that needs an operator.
     pub(crate) fn snapshot_refusal(&self) -> Option<String> {
+        if let Some(suspension @ Suspension::ReplayDiffers) = self.suspension() {
+            return Some(suspension.to_string());
+        }
         let unknown = S::VERIFIES_SNAPSHOTS.then(|| self.state().application.unknown.clone())??;
         Some(unknown_part_reason(&unknown))
     }
@@ -107,6 +113,7 @@ impl<S> SharedReplica<S> {
             others: OnceLock::new(),
             greetings: OnceLock::new(),
             digests: None,
+            admission: None,
             pin: None,
         }
     }
@@ -122,6 +129,12 @@ impl<S> SharedReplica<S> {
         // A lone founder gets to know others later.
         let others: Vec<NodeId> = others().collect();
         (!others.is_empty()).then(|| self.others.get_or_init(|| Arc::new(LeaderCache::new(others))).clone())
+    }
+
+    /// Why the replica takes no command, answers no query and writes no snapshot.
+    pub(crate) fn suspension(&self) -> Option<Suspension> {
+        let of_admission = self.admission.as_ref().and_then(Suspension::of_admission);
+        of_admission.or_else(|| self.digests.as_ref()?.suspension())
     }
 
     /// The state, for as long as the guard lives. A panic of the application does not lock others out.
