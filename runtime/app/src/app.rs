@@ -265,7 +265,7 @@ impl App {
         default: T,
         validate: impl Fn(&T) -> Result<(), String> + Send + Sync + 'static,
     ) -> Self {
-        self.program.documents.push(FollowedDocument::of::<T>(name));
+        self.program.documents.push(FollowedDocument::of::<T>());
         self.program.first_steps.push(Step::new(format!("follow the document {name}"), async move |node| {
             ConfigCentre::start(&node).await?.subscribe_with(name, default, validate).await?;
             Ok(())

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use synod::Node;
 use synod::actor::ActorSystem;
-use synod::node::Problem;
+use synod::node::{DataCheck, Problem};
 use synod::protocols::small_code::CollectMap;
 use synod::services::members::Cluster;
 use synod::services::{Service, ServiceError};
@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::config::document::{Document, check_name};
 use crate::config::error::DocumentError;
-use crate::config::live::{LiveConfig, ValueInForce};
+use crate::config::live::{LiveConfig, ValueInForce, ValueState};
 use crate::config::mirror::{DocumentMirror, follow};
 use crate::config::reader::{DocumentReader, ReadFunction};
 use crate::config::reports::{ReaderReports, SERVICE, survey};
@@ -82,7 +82,7 @@ impl ConfigCentre {
     /// Follows a document as a `T` until the node ends. The value is `T::default()` while there is no document.
     ///
     /// It returns at once with the version on the node's disk. Without one it waits up to three seconds for the cluster, and then returns
-    /// with the default. The node is not ready until the document is loaded.
+    /// anyway. The node is not ready until it has a version that the program can read, or knows that there is no document.
     ///
     /// # Errors
     /// The name is not valid, or this node follows the document already. Clone the first handle, or call [`LiveConfig::of`].
@@ -113,7 +113,7 @@ impl ConfigCentre {
         let mut reports = self.reports.all.subscribe();
         let loaded = reports.wait_for(|all| all.get(name).is_some_and(|report| report.is_loaded));
         if timeout_at(begun + LOAD_TIMEOUT, loaded).await.is_err() {
-            tracing::warn!(node = %self.system.name(), document = name, "using the default until a majority answers");
+            tracing::warn!(node = %self.system.name(), document = name, "the document is not loaded yet");
         }
         handle.0.mark_unchanged();
         Ok(handle)
@@ -186,13 +186,6 @@ impl ConfigCentre {
         Ok(DocumentStatus::new(name, &state, &view, answers))
     }
 
-    /// A test of whether this node has loaded a document that it follows, or knows that there is none.
-    #[doc(hidden)]
-    pub fn load_check(&self, name: &'static str) -> impl Fn() -> bool + Send + Sync + use<> {
-        let reports = self.reports.all.subscribe();
-        move || reports.borrow().get(name).is_some_and(|report| report.is_loaded)
-    }
-
     /// Whether a document that this node follows did not exist when the node last knew, also before its restart.
     #[doc(hidden)]
     #[must_use]
@@ -238,7 +231,11 @@ impl ConfigCentre {
                 "this node follows {name} already: clone that handle"
             )));
         }
-        let (value, receiver) = watch::channel(ValueInForce { value: default.clone(), version: None });
+        let (value, receiver) = watch::channel(ValueInForce {
+            value: default.clone(),
+            version: None,
+            state: ValueState::Unknown,
+        });
         let mut reader = DocumentReader {
             node: own,
             cluster: self.cluster.clone(),
@@ -250,7 +247,7 @@ impl ConfigCentre {
             value,
             applied: AppliedDocument::default(),
             saved,
-            is_loaded: false,
+            is_decided: false,
         };
         reader.restore();
         self.cluster.spawn_task(reader.run(self.mirror.clone()));
@@ -261,6 +258,10 @@ impl ConfigCentre {
 }
 
 impl Service for ConfigCentre {
+    fn data_check(&self) -> DataCheck {
+        self.reports.unreadable().map_or(DataCheck::Passed, DataCheck::Blocked)
+    }
+
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         Box::pin(ready(self.reports.readiness()))
     }

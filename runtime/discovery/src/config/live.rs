@@ -13,7 +13,7 @@ use synod::services::Service;
 use synod_gateway::HttpError;
 use tokio::sync::watch;
 
-/// The value of a document on this node: the last version that the program could read, or the default. Clones are cheap.
+/// The value of a document on this node: the last version that the program could read, or the default while there is no document. Clones are cheap.
 ///
 /// [`ConfigCentre::subscribe`](super::ConfigCentre::subscribe) creates it. A handler of an `App` takes it as an argument.
 ///
@@ -35,6 +35,18 @@ pub struct LiveConfig<T>(pub(super) watch::Receiver<ValueInForce<T>>);
 pub(super) struct ValueInForce<T> {
     pub(super) value: Arc<T>,
     pub(super) version: Option<u64>,
+    pub(super) state: ValueState,
+}
+
+/// Whether the program may use the value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ValueState {
+    /// The node does not know yet whether there is a document.
+    Unknown,
+    /// It is a version of the document, or the default in the absence of one.
+    Loaded,
+    /// The document exists, and the program can read none of its versions.
+    Unreadable,
 }
 
 /// Lets [`LiveConfig::of`] find a handle by its type.
@@ -52,9 +64,21 @@ impl<T: Send + Sync + 'static> LiveConfig<T> {
     }
 
     /// The present value. It allocates nothing. Keep the result for one request, so that all its settings are of one version.
+    ///
+    /// # Panics
+    /// If the document exists, and the program can read none of its versions. A handler that takes a `LiveConfig` does not run then.
     #[must_use]
     pub fn get(&self) -> Arc<T> {
-        self.0.borrow().value.clone()
+        let current = self.0.borrow();
+        assert!(current.state != ValueState::Unreadable, "{}", unavailable::<T>());
+        current.value.clone()
+    }
+
+    /// The present value, if the node has loaded the document or knows that there is none.
+    #[must_use]
+    pub fn try_get(&self) -> Option<Arc<T>> {
+        let current = self.0.borrow();
+        (current.state == ValueState::Loaded).then(|| current.value.clone())
     }
 
     /// The version of the present value. `None` for the default.
@@ -67,8 +91,19 @@ impl<T: Send + Sync + 'static> LiveConfig<T> {
     ///
     /// Versions that follow each other quickly may be skipped, but never the last one. It is safe to cancel.
     pub async fn changed(&mut self) -> Option<Arc<T>> {
-        self.0.changed().await.ok()?;
-        Some(self.0.borrow_and_update().value.clone())
+        loop {
+            self.changed_or_lost().await?;
+            let current = self.0.borrow_and_update();
+            if current.state != ValueState::Unreadable {
+                return Some(current.value.clone());
+            }
+        }
+    }
+
+    /// As [`LiveConfig::changed`], but it also completes when the program no longer has a value.
+    #[doc(hidden)]
+    pub async fn changed_or_lost(&mut self) -> Option<()> {
+        self.0.changed().await.ok()
     }
 
     pub(super) fn register(&self, node: &Node) {
@@ -77,6 +112,7 @@ impl<T: Send + Sync + 'static> LiveConfig<T> {
 }
 
 /// Fails with status 500 unless the program has subscribed with this type, and the server has the node as `Data<Node>`.
+/// Fails with status 503 while the document is not loaded.
 impl<T: Send + Sync + 'static> FromRequest for LiveConfig<T> {
     type Error = HttpError;
     type Future = Ready<Result<Self, HttpError>>;
@@ -87,8 +123,19 @@ impl<T: Send + Sync + 'static> FromRequest for LiveConfig<T> {
                 format!("the program reads no document as {}: call App::config", std::any::type_name::<T>());
             HttpError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
         };
-        ready(request.app_data::<Data<Node>>().and_then(|node| Self::of(node)).ok_or_else(missing))
+        let config = request.app_data::<Data<Node>>().and_then(|node| Self::of(node)).ok_or_else(missing);
+        ready(config.and_then(|config| match config.try_get() {
+            Some(_) => Ok(config),
+            None => Err(HttpError::new(StatusCode::SERVICE_UNAVAILABLE, unavailable::<T>())),
+        }))
     }
+}
+
+fn unavailable<T>() -> String {
+    format!(
+        "this node has no version of the settings {} that it can read: see `synod status`",
+        std::any::type_name::<T>()
+    )
 }
 
 impl<T> Clone for LiveConfig<T> {

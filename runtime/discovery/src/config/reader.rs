@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use crate::config::document::Document;
 use crate::config::error::{DocumentError, one_line};
-use crate::config::live::ValueInForce;
+use crate::config::live::{ValueInForce, ValueState};
 use crate::config::mirror::DocumentMirror;
 use crate::config::reports::{ReaderReport, ReaderReports, RefusedVersion};
 use crate::config::saved::{AppliedDocument, DocumentFile, FileContent};
@@ -36,7 +36,8 @@ pub(super) struct DocumentReader<T> {
     pub(super) applied: AppliedDocument,
     /// What the file holds.
     pub(super) saved: Option<FileContent>,
-    pub(super) is_loaded: bool,
+    /// Whether the cluster or the file has said which version is in force, or that there is none.
+    pub(super) is_decided: bool,
 }
 
 /// A version that the program can read, or its default.
@@ -54,7 +55,7 @@ impl<T: Send + Sync + 'static> DocumentReader<T> {
             {
                 Ok(readable) => {
                     self.applied = AppliedDocument { version: readable.version.clone(), refused };
-                    self.is_loaded = true;
+                    self.is_decided = true;
                     self.publish(readable);
                 }
                 Err(refused) => self.applied.refused = Some(refused),
@@ -115,15 +116,34 @@ impl<T: Send + Sync + 'static> DocumentReader<T> {
         if let Some(chosen) = &chosen {
             self.applied.version.clone_from(&chosen.version);
         }
-        self.is_loaded |= is_decided;
+        self.is_decided |= is_decided;
         // First the disk: a restart must not bring back a version that the program has left.
-        let unsaved = if self.is_loaded { self.save().await.err() } else { None };
+        let is_to_save = self.is_decided && !self.keeps_file_for_roll_back(state);
+        let unsaved = if is_to_save { self.save().await.err() } else { None };
         if let Some(chosen) = chosen {
             self.publish(chosen);
         }
         let is_saved = unsaved.is_none();
         self.report(unsaved);
         is_decided && is_saved
+    }
+
+    /// Whether the file has a version that only another build of the program can read.
+    fn keeps_file_for_roll_back(&self, state: &DocumentState) -> bool {
+        let saved = self.saved.as_ref().and_then(|(_, applied)| applied.version.as_ref());
+        self.value_state() == ValueState::Unreadable
+            && saved.is_some_and(|(number, _)| *number > state.last_deleted)
+    }
+
+    /// The default never stands in for a version that was refused.
+    fn value_state(&self) -> ValueState {
+        if self.applied.version.is_none() && self.applied.refused.is_some() {
+            ValueState::Unreadable
+        } else if self.is_decided {
+            ValueState::Loaded
+        } else {
+            ValueState::Unknown
+        }
     }
 
     /// What replaces the version in force after `target` was refused. `None` keeps it.
@@ -184,12 +204,20 @@ impl<T: Send + Sync + 'static> DocumentReader<T> {
     fn publish(&self, ReadableVersion { version, value }: ReadableVersion<T>) {
         let version = version.map(|(number, _)| number);
         tracing::info!(node = %self.node, document = self.file.name, version = version.unwrap_or(0), "applying a version");
-        self.value.send_replace(ValueInForce { value, version });
+        self.value.send_replace(ValueInForce { value, version, state: self.value_state() });
     }
 
+    /// Tells the program whether it has a value, and then the other nodes.
     fn report(&self, unsaved: Option<String>) {
+        let state = self.value_state();
+        self.value.send_if_modified(|current| {
+            let before = std::mem::replace(&mut current.state, state);
+            (before == ValueState::Unreadable) != (state == ValueState::Unreadable)
+        });
         let (version, refused) = (self.value.borrow().version, self.applied.refused.clone());
-        self.reports
-            .set(&self.file.name, ReaderReport { is_loaded: self.is_loaded, version, refused, unsaved });
+        self.reports.set(
+            &self.file.name,
+            ReaderReport { is_loaded: state == ValueState::Loaded, version, refused, unsaved },
+        );
     }
 }

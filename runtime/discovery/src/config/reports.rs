@@ -21,7 +21,7 @@ pub(super) const SERVICE: &str = "config";
 /// What a node's program does with one document. It changes only after the program can see the value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Wire)]
 pub(super) struct ReaderReport {
-    /// Whether the value follows from the cluster's state or from the saved file.
+    /// Whether the program has a version of the document, or knows that there is none.
     pub(super) is_loaded: bool,
     /// `None` for the program's default.
     pub(super) version: Option<u64>,
@@ -70,18 +70,33 @@ impl ReaderReports {
     }
 
     pub(super) fn readiness(&self) -> Result<(), Problem> {
+        if let Some(text) = self.unreadable() {
+            return Err(Problem::new(SERVICE, text));
+        }
         let all = self.all.borrow();
         let Some((name, _)) = all.iter().find(|(_, report)| !report.is_loaded) else { return Ok(()) };
         Err(Problem::new(SERVICE, format!("the document {name} is not loaded yet: that needs a majority")))
+    }
+
+    /// Names a document of which the program can read no version.
+    pub(super) fn unreadable(&self) -> Option<String> {
+        let all = self.all.borrow();
+        let mut unloaded = all.iter().filter(|(_, report)| !report.is_loaded);
+        let (name, number) =
+            unloaded.find_map(|(name, report)| Some((name, report.refused.as_ref()?.number)))?;
+        Some(format!(
+            "the document {name} is not loaded, because the program refuses version {number} and has no other: \
+             see `synod config status {name}`, and then put a version that it reads, or roll the deploy back"
+        ))
     }
 
     /// Every client can read problems, so they leave out the reason of a refusal, which may quote the document.
     pub(super) fn problems(&self) -> Vec<Problem> {
         let mut texts = Vec::new();
         for (name, ReaderReport { version, refused, unsaved, .. }) in self.all.borrow().iter() {
-            let used = version.map_or_else(|| "its default".to_owned(), |number| format!("version {number}"));
-            texts.extend(refused.iter().map(|RefusedVersion { number, .. }| {
-                format!("the program refuses version {number} of {name} and uses {used}: see `synod config status {name}`")
+            // Without a version, the readiness has the problem.
+            texts.extend(refused.as_ref().zip(*version).map(|(RefusedVersion { number, .. }, used)| {
+                format!("the program refuses version {number} of {name} and uses version {used}: see `synod config status {name}`")
             }));
             texts.extend(unsaved.iter().map(|error| format!("cannot save the document {name}: {error}")));
         }

@@ -1,5 +1,6 @@
 //! What a program sees, and what its node reports.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use synod_discovery::config::ReaderState::{Applied, Refused, Silent, Unused};
@@ -65,6 +66,36 @@ fn a_version_that_the_program_cannot_read_leaves_the_last_good_one_in_force() {
         assert_eq!(shop.centre.status(NAME).await.unwrap().nodes["c"].state, Applied);
         assert!(shop.problems().await.is_empty() && shop.has_metric("synod_config_refused_version", 0));
         assert_eq!(shop.node.statuses().await["config"]["in_force"][NAME], 5);
+    });
+}
+
+#[test]
+fn the_default_never_stands_in_for_a_document_that_exists() {
+    run(7, &VOTERS, async |shops, _| {
+        let has_no_value = async |name: &str| {
+            let shop = shops.node(name).await;
+            let reason = shop.node.readiness().await.unwrap_err().text;
+            assert!(reason.contains("refuses version 1 and has no other"), "{reason}");
+            assert!(shop.prices.try_get().is_none());
+            assert!(catch_unwind(AssertUnwindSafe(|| shop.prices.get())).is_err());
+        };
+        let shop = shops.node("a").await;
+        shop.put(101).await;
+        sleep(SECOND).await;
+        has_no_value("a").await;
+        shops.partition(&["c"]);
+        shops.restart("c");
+        assert!(shops.node("c").await.prices.try_get().is_none(), "its file has the refusal");
+        shops.heal();
+        sleep(10 * SECOND).await;
+        has_no_value("c").await;
+
+        let mut prices = shop.prices.clone();
+        shop.centre.delete(NAME, None).await.unwrap();
+        assert_eq!(prices.changed().await.unwrap().discount, 0);
+        shop.put(5).await;
+        assert_eq!(discounts(&shops, &VOTERS).await, [5; 3]);
+        assert_eq!(shops.node("c").await.node.readiness().await, Ok(()));
     });
 }
 
@@ -171,6 +202,10 @@ fn a_node_that_was_away_takes_the_newest_good_release() {
         shops.kill("joiner");
         shop.centre.delete(NAME, None).await.unwrap();
         shop.put(103).await;
-        comes_back_with(0).await;
+        shops.restart("joiner");
+        sleep(5 * SECOND).await;
+        for name in ["a", "joiner"] {
+            assert!(shops.node(name).await.prices.try_get().is_none(), "{name}");
+        }
     });
 }

@@ -205,7 +205,7 @@ impl Routing {
                 let has_version = stored.version().is_some();
                 tokio::select! {
                     biased;
-                    changed = stored.changed() => if changed.is_none() { return },
+                    changed = stored.changed_or_lost() => if changed.is_none() { return },
                     () = sleep(POLL_INTERVAL), if !has_version => {}
                 }
             }
@@ -226,7 +226,7 @@ impl Routing {
 
     /// Default routes may lack rules that the document has, so they hold only if it is known that there is none.
     async fn follow(&self, centre: &ConfigCentre, stored: &LiveConfig<StoredRoutes>) {
-        match (stored.version(), StoredRoutes::clone(&stored.get())) {
+        match (stored.version(), StoredRoutes::clone(&stored.try_get().unwrap_or_default())) {
             (Some(version), StoredRoutes::Marked(table)) => {
                 return self.change(|inputs| {
                     (inputs.source, inputs.stored) = (RouteSource::Version(version), table)

@@ -90,7 +90,8 @@ fn default_routes_do_not_hold_while_a_document_may_exist_or_cannot_be_read() {
         let later = route("stored", "path = '/'\nmethods = ['GET']\nauth = 'passkey'");
         gateway.store_unchecked(&format!("strict = true\n{later}")).await;
         eventually("the gateway refuses", async || gateway.send("GET /", &[]).await.error() == REFUSAL).await;
-        assert!(format!("{:?}", gateway.node.readiness().await).contains("cannot read the routes"));
+        assert!(gateway.node.readiness().await.is_err());
+        assert!(format!("{:?}", gateway.node.problems().await).contains("cannot read the routes"));
         gateway.apply(&route("stored", "path = '/'")).await;
         assert_eq!(gateway.send("GET /", &[]).await.json["uri"], "/stored");
     });
