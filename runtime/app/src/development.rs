@@ -1,8 +1,7 @@
 //! A cluster for development: the program starts itself once for each node, and restarts nodes that die.
 
 use std::cmp::Reverse;
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
@@ -24,14 +23,17 @@ use crate::cli::output::{Form, print, print_json};
 use crate::cli::processes::{
     Children, Place, Root, choose_http, consecutive_http, last_words, prepare, quic_ports, quoted,
 };
+use crate::cli::table::printable;
 use crate::microservice::Microservice;
 use crate::process::NodeOptions;
+use crate::readiness_probe::{Readiness, probe_readiness};
 use crate::settings::Source;
 use crate::trial_copy::open_copy;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a node may be unready before the reason is shown, unless its program is refused.
+const SLOW_START: Duration = Duration::from_secs(15);
 /// How long a killed node stays down, so that you see the cluster work without it.
 const RESTART_AFTER_KILL: Duration = Duration::from_secs(1);
 const RESTART_AFTER_ERROR: Duration = Duration::from_secs(5);
@@ -116,8 +118,18 @@ impl DevelopmentOptions {
         let binary = std::env::current_exe()
             .map_err(|error| Failure::new(format!("cannot find the path of this program: {error}")))?;
         let children = Children::start(&plan.places, GRACE, |place| plan.command(&binary, place))?;
-        let states = vec![State::Starting; plan.places.len()];
-        let mut supervisor = Supervisor { binary, form, plan, children, states, trial, was_ready: false };
+        let states = vec![State::Starting(Instant::now()); plan.places.len()];
+        let mut supervisor = Supervisor {
+            binary,
+            form,
+            plan,
+            children,
+            states,
+            trial,
+            was_ready: false,
+            kept_directory: self.dir,
+            shown: Vec::new(),
+        };
         supervisor.report(&text, json!({ "event": "starting", "directory": root.path() }))?;
         (0..supervisor.plan.places.len()).try_for_each(|index| supervisor.report_start(index))?;
         loop {
@@ -262,11 +274,16 @@ struct Supervisor {
     trial: Option<String>,
     /// Whether all nodes were ready once. Until then, a node that fails ends the cluster.
     was_ready: bool,
+    /// That of `--dir`.
+    kept_directory: Option<PathBuf>,
+    /// The reasons of unready nodes that the terminal has.
+    shown: Vec<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
-    Starting,
+    /// Since this time.
+    Starting(Instant),
     Ready,
     RestartAt(Instant),
     /// It ended in order, after a signal or a drain.
@@ -278,20 +295,14 @@ impl Supervisor {
         for index in 0..self.plan.places.len() {
             let place = &self.plan.places[index];
             match (self.states[index], self.children.ended(index)) {
-                (State::Starting | State::Ready, Some(status)) => self.on_exit(index, status)?,
-                (State::Starting, None) if is_ready(place.http) => {
-                    self.states[index] = State::Ready;
-                    if self.was_ready {
-                        let event = json!({ "event": "back", "node": place.name });
-                        self.report(&format!("{} is back", place.name), event)?;
-                    }
-                }
+                (State::Starting(_) | State::Ready, Some(status)) => self.on_exit(index, status)?,
+                (State::Starting(since), None) => self.probe(index, since)?,
                 (State::RestartAt(time), _) if Instant::now() >= time => {
                     self.children.restart(index, place, self.plan.command(&self.binary, place))?;
-                    self.states[index] = State::Starting;
+                    self.states[index] = State::Starting(Instant::now());
                     self.report_start(index)?;
                 }
-                (State::Starting | State::Ready | State::RestartAt(_) | State::Stopped, _) => {}
+                (State::Ready | State::RestartAt(_) | State::Stopped, _) => {}
             }
         }
         if !self.was_ready && self.states.iter().all(|state| *state == State::Ready) {
@@ -307,6 +318,44 @@ impl Supervisor {
             self.report(&text, json!({ "event": "ready", "dashboard": dashboard, "trial": self.trial }))?;
         }
         Ok(())
+    }
+
+    fn probe(&mut self, index: usize, since: Instant) -> Result<(), Failure> {
+        let name = self.plan.places[index].name.clone();
+        match probe_readiness(self.plan.places[index].http) {
+            Readiness::Ready => {
+                self.states[index] = State::Ready;
+                if self.was_ready {
+                    self.report(&format!("{name} is back"), json!({ "event": "back", "node": name }))?;
+                }
+            }
+            Readiness::Refused(reason) if !self.shown.contains(&reason) => {
+                let text =
+                    format!("{name} does not start: {}{}", printable(&reason), self.way_to_empty_data());
+                self.report(&text, json!({ "event": "refused", "node": name, "reason": reason }))?;
+                self.shown.push(reason);
+            }
+            Readiness::Waiting(reason) if since.elapsed() >= SLOW_START => {
+                self.states[index] = State::Starting(Instant::now());
+                if !self.shown.contains(&reason) {
+                    let text = format!("{name} is not ready yet: {}", printable(&reason));
+                    self.report(&text, json!({ "event": "waiting", "node": name, "reason": reason }))?;
+                    self.shown.push(reason);
+                }
+            }
+            Readiness::Refused(_) | Readiness::Waiting(_) | Readiness::Silent => {}
+        }
+        Ok(())
+    }
+
+    fn way_to_empty_data(&self) -> String {
+        let advice = |directory: &PathBuf| {
+            let directory = quoted(directory);
+            format!(
+                "\nTo begin with an empty folder, press Ctrl-C, and delete {directory} or give another --dir."
+            )
+        };
+        self.kept_directory.as_ref().map(advice).unwrap_or_default()
     }
 
     fn on_exit(&mut self, index: usize, status: ExitStatus) -> Result<(), Failure> {
@@ -405,17 +454,4 @@ fn waived_changes(address: SocketAddr) -> Vec<String> {
         serde_json::from_value(status.pointer_mut("/services/waived_changes")?.take()).ok()
     };
     read().unwrap_or_default()
-}
-
-/// Whether `/readyz` at this address answers 200.
-fn is_ready(address: SocketAddr) -> bool {
-    let probe = || {
-        let mut stream = TcpStream::connect_timeout(&address, PROBE_TIMEOUT)?;
-        stream.set_read_timeout(Some(PROBE_TIMEOUT))?;
-        let request = format!("GET /readyz HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes())?;
-        let mut start = [0; 12];
-        stream.read_exact(&mut start).map(|()| start.ends_with(b" 200"))
-    };
-    probe().unwrap_or(false)
 }

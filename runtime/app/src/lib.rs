@@ -105,6 +105,7 @@ mod pool;
 pub mod prelude;
 #[doc(hidden)]
 pub mod process;
+mod readiness_probe;
 mod request_metrics;
 mod schema_check;
 mod self_registration;

@@ -10,7 +10,7 @@ use actix_web::http::header::{ACCEPT, CONTENT_TYPE};
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use futures_util::future::join;
-use synod::node::{Node, Problem, Serving};
+use synod::node::{DataCheck, Node, Problem, Serving};
 use synod::services::kv::Consistency;
 use synod_macros::boxed;
 
@@ -19,6 +19,7 @@ use crate::backend::status::{Role, Status, StatusReport, redact_statuses};
 use crate::fault::Fault;
 use crate::request::deadline::Deadline;
 use crate::request::query::Query;
+use crate::request_outcome::error_response;
 use crate::state::gateway_state::GatewayState;
 
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -35,9 +36,21 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// `GET /readyz`: all services are ready. The node knows a leader and has applied what was committed when it first asked that one. What the node itself knows to
 /// be committed says little: one that was away for long has no more than it had, and a snapshot before it.
 pub(crate) async fn readyz(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
-    check_ready(&request, &state).await?;
+    if let Err(fault) = check_ready(&request, &state).await {
+        return refusal_of_program(&request, &state).ok_or(fault);
+    }
     state.caught_up.was_ready.store(true, Ordering::Relaxed);
     Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })))
+}
+
+/// The answer of a node that waiting does not make ready, because its program does not fit the stored data.
+fn refusal_of_program(request: &HttpRequest, state: &GatewayState) -> Option<HttpResponse> {
+    let (DataCheck::Refused(reason) | DataCheck::Blocked(reason)) = state.first.node()?.data_check() else {
+        return None;
+    };
+    let error = not_ready(request, Problem::new("program", reason)).to_string();
+    let body = serde_json::json!({ "error": error, "outcome": "not_executed", "program_refused": true });
+    Some(error_response(&mut HttpResponse::ServiceUnavailable(), body))
 }
 
 async fn check_ready(request: &HttpRequest, state: &GatewayState) -> Result<(), Fault> {

@@ -55,6 +55,8 @@ async fn an_operator_sees_the_copy_and_is_kept_from_losing_it() {
     let body = |method: &str, path: &str| http::request(address, method, path, "").unwrap().1;
     let may_stop = format!("/status/may-stop?nodes={name}");
     eventually("a difference", async || body("GET", &may_stop).contains(REASON)).await;
+    eventually("a refusal", async || body("GET", "/readyz").contains(r#""program_refused":true"#)).await;
+    assert!(body("GET", "/readyz").contains("accept_changes"));
     assert!(!body("GET", &format!("{may_stop}&allow_differing=true")).contains(REASON));
     assert!(body("PUT", &format!("/nodes/{name}/drain")).contains(REASON));
     let shown = body("GET", &format!("/admin/machines/state?name=till&from={name}"));
