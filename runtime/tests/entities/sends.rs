@@ -7,6 +7,7 @@ use synod::prelude::*;
 use synod::sim::{Boot, SimCluster};
 use tokio::time::sleep;
 
+use crate::captured_log::Log;
 use crate::entities::world::TIMEOUT;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -103,6 +104,20 @@ fn the_error_of_a_send_or_reminder_is_listed_and_not_repeated() {
         node.entities().unwrap().erase("till", "full", TIMEOUT).await.unwrap();
         assert_eq!(reports(&node).await.0, expected[1..]);
     });
+}
+
+#[test]
+fn the_error_of_a_tell_is_logged() {
+    let log = Log::default();
+    log.capture(|| {
+        run(async |node| {
+            till(&node, "open").deposit(1).tell().await.unwrap();
+            till(&node, "full").deposit(11).tell().await.unwrap();
+            assert!(till(&node, "asked").deposit(11).await.unwrap().is_err());
+        });
+    });
+    let lines = log.lines(&["a tell has returned an error"]);
+    assert!(matches!(&lines[..], [line] if line.contains("till/full")), "{lines:?}");
 }
 
 #[test]

@@ -213,6 +213,9 @@ impl Region {
         let ran = ran.and_then(|(answer, mut changed)| {
             if changed.is_refused && is_keeping(letter.id.sender) {
                 self.report_unread_error(name, call.message, &answer);
+            } else if changed.is_refused && call.flags.is_silent {
+                let answer = shortened(json_of(&answer).unwrap_or_default());
+                self.complain(name, "a tell has returned an error", &answer);
             }
             let is_unread = call.flags.is_silent && changed.actions.is_empty();
             let answer = CallResult::Success(if is_unread { Bytes::new() } else { answer });
