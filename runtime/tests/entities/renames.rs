@@ -117,9 +117,11 @@ fn a_collection_that_is_renamed_without_was_never_starts_empty() {
         roll(&world, vec![kinds::<lost_rows::Desk>()], again).await;
         assert_eq!(sell(2).await, Err(Cause::Decode));
         let report = world.entities().stored_schemas().await.unwrap();
-        let stored = report["reservation"]["schemas"][0].as_str().unwrap();
+        let kind = &report["reservation"];
+        let trees = kind["schemas"].as_array().unwrap()[..1].iter().chain(kind["facts"].as_array().unwrap());
+        let stored: String = trees.map(|tree| tree.as_str().unwrap()).collect();
         let hints = |program: Kinds| -> String {
-            program.schema_differences(stored).unwrap().iter().map(ToString::to_string).collect()
+            program.schema_differences(&stored).unwrap().iter().map(ToString::to_string).collect()
         };
         assert!(hints(kinds::<lost_rows::Desk>()).contains(".was(\"places\")"));
         assert!(hints(kinds::<lost_kind::Desk>()).contains("was = \"reservation\""));

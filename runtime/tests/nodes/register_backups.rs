@@ -62,17 +62,25 @@ impl Layout {
         members
     }
 
+    async fn restore(self, simulation: &Simulation, names: &[&str], file: &[u8]) {
+        self.restore_with(simulation, names, file, &RestoreOptions::default()).await;
+    }
+
     /// Empties all disks, and restores some.
-    async fn restore(self, simulation: &Simulation, names: &[&str], file: &[u8], floor: u64) {
+    async fn restore_with(
+        self,
+        simulation: &Simulation,
+        names: &[&str],
+        file: &[u8],
+        options: &RestoreOptions,
+    ) {
         for name in simulation.names() {
             simulation.kill(name);
             simulation.replace_disk(name);
         }
-        let mut options = RestoreOptions::default();
-        options.floor = floor;
         for name in names.iter().copied().map(named) {
             let env = simulation.boot(&name);
-            synod::sim::restore(&env, (&name, &self.voters()), file, &options).await.expect("it is restored");
+            synod::sim::restore(&env, (&name, &self.voters()), file, options).await.expect("it is restored");
             simulation.kill(&name);
         }
     }
@@ -141,7 +149,7 @@ fn a_backup_has_the_writes_and_deletions_that_the_asked_node_missed() {
         let file = back_up(&asked[0].0).await.expect("a majority is there");
 
         let new = Layout { voters: &["e"], store: "locks", founders: &["e"] };
-        new.restore(&simulation, &["e"], &file, 0).await;
+        new.restore(&simulation, &["e"], &file).await;
         let (_, store) = new.start(&simulation, &["e"]).await.remove(0);
         assert_all(&store, &keys).await;
         assert_eq!(value(&store, "changed").await, Some("new".into()));
@@ -179,7 +187,7 @@ fn a_backup_is_whole_while_members_change_and_a_client_writes() {
         };
         let ((), (), (written, file)) = tokio::join!(biased; write, change, backup);
 
-        ALONE.restore(&simulation, &["a"], &file, 0).await;
+        ALONE.restore(&simulation, &["a"], &file).await;
         let (_, store) = ALONE.start(&simulation, &["a"]).await.remove(0);
         assert_all(&store, &keys).await;
         assert_all(&store, &Vec::from_iter((0..written).map(|number| format!("z{number:06}")))).await;
@@ -218,7 +226,10 @@ fn versions_go_on_above_the_old_ones_and_the_floor_after_each_restore() {
             for key in ["kept", "later", "kept"] {
                 greatest = greatest.max(members[0].1.put(key, "lost").await.expect("all are there"));
             }
-            default.restore(&simulation, default.voters, &file, floor).await;
+            let mut options = RestoreOptions::default();
+            options.floor = floor;
+            options.accepts_loss = !is_full;
+            default.restore_with(&simulation, default.voters, &file, &options).await;
             members = default.start(&simulation, &["a", "b", "c", "d"]).await;
             assert_eq!(value(&members[0].1, "kept").await, is_full.then(|| "v".into()));
             let above = greatest.max(floor);
@@ -237,7 +248,7 @@ fn versions_go_on_above_the_old_ones_and_the_floor_after_each_restore() {
 fn founders_that_were_not_restored_wait_for_the_others_and_copy_from_them() {
     simulate(5, &NAMES, |simulation| async move {
         let file = small_backup(&simulation).await;
-        APART.restore(&simulation, &["a", "d"], &file, 0).await;
+        APART.restore(&simulation, &["a", "d"], &file).await;
         let members = APART.start(&simulation, &["a", "d", "e", "f"]).await;
         for (_, store) in &members {
             assert!(store.get("k").await.is_err() && store.put("k", "w").await.is_err());
@@ -246,7 +257,7 @@ fn founders_that_were_not_restored_wait_for_the_others_and_copy_from_them() {
         assert!(problems(&members[2].0).await.contains("this node was not"));
         assert_eq!(contents(&back_up(&members[0].0).await.unwrap()).left_out, ["registers/locks"]);
 
-        APART.restore(&simulation, &["a", "d", "e"], &file, 0).await;
+        APART.restore(&simulation, &["a", "d", "e"], &file).await;
         let members = APART.start(&simulation, &["a", "f", "d", "e"]).await;
         sleep(Duration::from_secs(10)).await;
         for (node, _) in &members {
@@ -271,7 +282,7 @@ fn an_import_that_a_crash_interrupts_is_repeated_and_a_complete_one_is_not() {
         }
         let file = back_up(&old[0].0).await.expect("nothing fails");
         let new = Layout { founders: &["d"], ..ALONE };
-        new.restore(&simulation, &["a", "d"], &file, 0).await;
+        new.restore(&simulation, &["a", "d"], &file).await;
         let _voter = new.enter(&simulation, "a").await;
         // Each life is a little longer, until one sees the store begin.
         let mut life = Duration::from_micros(500);
@@ -330,7 +341,7 @@ fn a_backup_after_a_recovery_has_the_registers() {
         let version = store.put("later", "w").await.expect("it decides alone");
         let file = back_up(&node).await.expect("nothing fails");
 
-        ALONE.restore(&simulation, &["a"], &file, 0).await;
+        ALONE.restore(&simulation, &["a"], &file).await;
         let (_, store) = ALONE.start(&simulation, &["a"]).await.remove(0);
         assert_eq!(value(&store, "kept").await, Some("v".into()));
         assert_eq!(value(&store, "later").await, Some("w".into()));

@@ -27,7 +27,7 @@ fn commands_at_a_node_without_the_data_work_or_are_refused_at_once() {
     for (line, cause) in [
         ("kv watch", "no member"),
         ("snapshot", "holds no data"),
-        ("backup file", "holds no data"),
+        ("backup file --map", "holds no data"),
         ("shards", "neither hosts nor reaches"),
     ] {
         let (succeeded, said) = run(line);
@@ -36,6 +36,7 @@ fn commands_at_a_node_without_the_data_work_or_are_refused_at_once() {
     until("it lists the present members", || run("member list").1.contains("node-2 learner").then_some(()));
     for (line, expected) in [
         ("kv get k --consistency stale", "before"),
+        ("backup file", "whole"),
         ("kv lease grant 60", ""),
         ("register put r 1", "set r"),
         ("group add orders", ""),
