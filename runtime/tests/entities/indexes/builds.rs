@@ -78,7 +78,9 @@ fn a_build_resumes_after_a_failover_and_still_names_an_entity_without_keys() {
             sleep(Duration::from_millis(1)).await;
         }
         assert!(left() < 900);
-        assert_eq!(built(items(&world).index(ItemByOwner)).await.len(), 899);
+        assert_eq!(built(items(&world).index(ItemByOwner).allow_partial()).await.len(), 899);
+        let whole = items(&world).index(ItemByOwner).await;
+        assert!(matches!(whole, Err(IndexError::Incomplete { id: Some(id), .. }) if id == ids[0]));
         sleep(Duration::from_secs(2)).await;
         let host = world.entities().shards().await[0].host.clone().unwrap();
         assert!(world.node(&host).problems().await.iter().any(|it| it.text.contains(&ids[0])));

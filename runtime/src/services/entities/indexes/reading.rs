@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::services::entities::indexes::backfill::wait_until;
 use crate::services::entities::indexes::host::{HostedIndex, IndexHost};
-use crate::services::entities::indexes::layout::{IndexRows, touches};
+use crate::services::entities::indexes::layout::{IndexPhase, IndexRows, touches};
 use crate::services::entities::key_range::KeyRange;
 use crate::services::entities::keys::dates::DatedKey;
 use crate::services::entities::keys::order::OrderCheck;
@@ -145,10 +145,13 @@ impl IndexRead {
     async fn first_left_out(&self, shards: &[QueriedShard]) -> Option<String> {
         let rows = self.index.rows();
         let shard = shards.iter().find(|shard| shard.journal.inspect(|it| rows.head(it).has_gaps))?;
-        let prefix = rows.gap("");
-        let scan = RowScan { rows_max: 1, ..RowScan::all(RowSpan::of_prefix(&prefix)) };
-        let (key, _) = read_committed(&shard.journal, &self.pages, &scan).await.ok()?.rows.pop()?;
-        Some(String::from_utf8_lossy(&key[prefix.len()..]).into_owned())
+        let (key, _) =
+            read_committed(&shard.journal, &self.pages, &self.first_gap()).await.ok()?.rows.pop()?;
+        Some(String::from_utf8_lossy(&key[rows.gap("").len()..]).into_owned())
+    }
+
+    fn first_gap(&self) -> RowScan {
+        RowScan { rows_max: 1, ..RowScan::all(RowSpan::of_prefix(&self.index.rows().gap(""))) }
     }
 
     /// A transaction may be acknowledged while this shard has only its intent.
@@ -179,7 +182,11 @@ impl IndexRead {
         shard.journal.inspect(|journal| {
             (journal.succession().tenure() == shard.tenure).then_some(())?;
             let head = rows.head(journal);
-            all.is_partial |= head.has_gaps;
+            // The head learns only later that the last gap has closed.
+            let is_closed = head.has_gaps
+                && head.phase == IndexPhase::Ready
+                && journal.rows().scan(&self.first_gap()).is_ok_and(|gaps| gaps.rows.is_empty());
+            all.is_partial |= head.has_gaps && !is_closed;
             let is_own = (head.source, head.program) == (index.definition.source, index.program);
             Some(if is_own && head.is_readable() {
                 let scans = self.scan_spans(journal);
