@@ -51,7 +51,7 @@ pub enum SendError {
     #[error("too many wait for confirmations")]
     Crowded,
     /// The machine did not answer, or the node has left its cluster.
-    #[error(transparent)]
+    #[error("the queue is closed or does not answer, as when its node stops or is drained: {0}")]
     Command(#[from] CommandError),
 }
 

@@ -61,7 +61,7 @@ pub(super) const fn check_no_parameters<M>() {
         size_of::<M>() == 0,
         "this method has parameters, so its reminders need names, or one would replace another: \
          write `entity.remind(name, after, message)`, `entity.remind_at(name, time, message)` and `entity.forget(name)`, \
-         as in `hall.remind(&seat.to_string(), after, HallRelease {{ seat }})`. \
+         as in `hall.remind(&format!(\"release {{seat}}\"), after, HallRelease {{ seat }})`. \
          A reminder that was set without a name is stored under the id of its message, such as \"hall.Release\": \
          use that name to keep one reminder for the method"
     );

@@ -55,7 +55,11 @@ impl OrderCheck {
 
     /// Fails if the place of this key among the others may be wrong.
     pub(crate) fn check(self, key: &[u8]) -> Result<(), KeyError> {
-        self.refuse_flaws(key, "order", "accept any order with `any_order` (`order=any` in a URL)")
+        self.refuse_flaws(
+            key,
+            "order",
+            "accept any order with `any_order` (`order=any` in a URL, `--any-order` in a command)",
+        )
     }
 
     fn refuse_flaws(self, key: &[u8], result: &str, cure: &str) -> Result<(), KeyError> {
