@@ -108,7 +108,7 @@ pub(crate) fn run_with<T, F: Future<Output = T>>(
     seed: u64,
     test: impl FnOnce(World) -> F,
 ) -> T {
-    run_boxed(Layout::Kinds { kinds, entry_bytes_max }, seed, boxed(test))
+    run_boxed(Layout::Kinds { kinds: Box::new(kinds), entry_bytes_max }, seed, boxed(test))
 }
 
 /// An id that begins with `name`, of an entity in this shard.
@@ -139,7 +139,7 @@ pub(crate) fn run_without_pause<T, F: Future<Output = T>>(
 enum Layout {
     Hosts(&'static [&'static str], LogOptions),
     Shards(u32),
-    Kinds { kinds: Kinds, entry_bytes_max: usize },
+    Kinds { kinds: Box<Kinds>, entry_bytes_max: usize },
     Cluster(&'static [&'static str]),
     ClusterWithoutPause(&'static [&'static str]),
 }
@@ -188,7 +188,7 @@ impl World {
             }
             Layout::Shards(shards) => world.shards = shards,
             Layout::Kinds { kinds, entry_bytes_max } => {
-                world.kinds.replace(kinds);
+                world.kinds.replace(*kinds);
                 world.log.segment_bytes = 17 << 20;
                 world.raft.max_uncommitted_bytes = entry_bytes_max;
             }
