@@ -262,7 +262,7 @@ mod tests {
             "f --all",
             "f --map",
             "f --list",
-            "--accept-loss --all",
+            "--accept-loss --map",
             "--at latest f --check",
         ] {
             assert!(!accepts(&format!("a backup d {rest}")), "{rest}");

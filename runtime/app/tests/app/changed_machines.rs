@@ -445,11 +445,8 @@ fn an_export_has_the_state_and_names_all_else_and_an_import_reports_both() {
         let mut check = ImportCheck::new(&kinds);
         text.lines().for_each(|line| assert!(check.line(line).unwrap().is_none()));
         check.skipped.sort();
-        assert_eq!(
-            check.skipped,
-            ["keys of the first map", "the part registers/default", "the state machine bank"]
-        );
-        assert_eq!(check.finish(), Ok(Vec::new()));
+        assert_eq!(check.skipped, ["keys of the first map", "the part registers/default"]);
+        assert_eq!(check.finish(), Ok(vec!["state machines: 1".to_owned()]));
 
         assert!(export(&none, &file).0.contains("the part service/synod/machines/bank"));
         assert!(export(&renamed, &file).1.failures.concat().contains("bank/state/cents"));
