@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use synod_macros::boxed;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::config::document::{Document, check_name};
+use crate::config::document::{Document, RESERVED_PREFIX, check_name};
 use crate::config::error::DocumentError;
 use crate::config::live::{LiveConfig, ValueInForce, ValueState};
 use crate::config::mirror::{DocumentMirror, follow};
@@ -103,11 +104,16 @@ impl ConfigCentre {
         default: T,
         validate: impl Fn(&T) -> Result<(), String> + Send + Sync + 'static,
     ) -> Result<LiveConfig<T>, DocumentError> {
-        let read = move |document: &Document| {
-            let value = document.parse().map_err(|error| error.to_string())?;
-            validate(&value).map(|()| value)
-        };
-        let mut handle = self.start_reader(name, Arc::new(default), Box::new(read)).await?;
+        let read: ReadFunction<T> = Arc::new(move |document: &Document| {
+            let read = || {
+                let value = document.parse().map_err(|error| error.to_string())?;
+                validate(&value).map(|()| value)
+            };
+            let panicked = |_| Err("the program panicked while it read the document".to_owned());
+            catch_unwind(AssertUnwindSafe(read)).unwrap_or_else(panicked)
+        });
+        let mut handle = self.start_reader(name, Arc::new(default), read.clone()).await?;
+        self.check_first_version(name, handle.clone(), read);
         // Without a majority, all subscriptions of a starting program share one wait.
         let begun = if self.mirror.borrow().is_synced { Instant::now() } else { self.started };
         let mut reports = self.reports.all.subscribe();
@@ -117,6 +123,25 @@ impl ConfigCentre {
         }
         handle.0.mark_unchanged();
         Ok(handle)
+    }
+
+    /// Refuses to store an unreadable version while the program has no other, because all nodes would become unready at once.
+    fn check_first_version<T: Send + Sync + 'static>(
+        &self,
+        name: &str,
+        config: LiveConfig<T>,
+        read: ReadFunction<T>,
+    ) {
+        // A check would open a feature's document for writes, or replace the program's own.
+        if name.starts_with(RESERVED_PREFIX) || self.checks.lock().contains_key(name) {
+            return;
+        }
+        self.check_writes(name, move |document| match config.version() {
+            Some(_) => Ok(()),
+            None => {
+                read(document).map(drop).map_err(|reason| format!("the program cannot read it: {reason}"))
+            }
+        });
     }
 
     /// Lets this node refuse a new version of a document before it is stored. It replaces an earlier check of that name.

@@ -14,6 +14,8 @@ use crate::config::error::{DocumentError, one_line};
 /// Maximum size of a document as UTF-8, in bytes.
 pub const DOCUMENT_BYTES_MAX: usize = 128 << 10;
 const NAME_BYTES_MAX: usize = 100;
+/// Names of documents that synod's own features read.
+pub(super) const RESERVED_PREFIX: &str = "synod-";
 
 /// The syntax of a document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,5 @@
 //! The task that keeps one typed value in step with its document: it chooses a version, reads it, saves it, applies it and reports it.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +21,7 @@ use crate::config::store::DocumentStore;
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Parses and validates a document.
-pub(super) type ReadFunction<T> = Box<dyn Fn(&Document) -> Result<T, String> + Send + Sync>;
+pub(super) type ReadFunction<T> = Arc<dyn Fn(&Document) -> Result<T, String> + Send + Sync>;
 
 pub(super) struct DocumentReader<T> {
     pub(super) node: PeerName,
@@ -177,8 +176,7 @@ impl<T: Send + Sync + 'static> DocumentReader<T> {
     }
 
     fn try_read(&self, number: u64, document: &Document) -> Result<ReadableVersion<T>, RefusedVersion> {
-        let read = catch_unwind(AssertUnwindSafe(|| (self.read)(document)));
-        match read.unwrap_or_else(|_| Err("the program panicked while it read the document".to_owned())) {
+        match (self.read)(document) {
             Ok(value) => {
                 Ok(ReadableVersion { version: Some((number, document.clone())), value: Arc::new(value) })
             }

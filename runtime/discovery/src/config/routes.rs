@@ -13,12 +13,12 @@ use synod_gateway::{HttpError, HttpResult, Right, Route, RouteRequest};
 use tokio::time::timeout;
 
 use crate::config::centre::ConfigCentre;
-use crate::config::document::Document;
+use crate::config::document::{Document, RESERVED_PREFIX};
 use crate::config::error::{DocumentError, one_line};
 use crate::config::rule::ReleaseRule;
 use crate::config::state::DocumentState;
 use crate::config::status::DocumentStatus;
-use crate::config::writes::{RESERVED_PREFIX, WriteOptions, WriteReceipt};
+use crate::config::writes::{WriteOptions, WriteReceipt};
 
 /// Default and maximum time for which a watch waits.
 const WAIT_MAX: Duration = Duration::from_secs(30);

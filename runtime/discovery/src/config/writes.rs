@@ -8,15 +8,13 @@ use synod_macros::boxed;
 use tokio::time::timeout;
 
 use crate::config::centre::ConfigCentre;
-use crate::config::document::{Document, check_name};
+use crate::config::document::{Document, RESERVED_PREFIX, check_name};
 use crate::config::error::{DocumentError, one_line};
 use crate::config::reports::survey;
 use crate::config::rule::ReleaseRule;
 use crate::config::state::{DocumentState, DocumentVersion, VersionInfo};
 use crate::upgrade;
 
-/// Names of documents that synod's own features read.
-pub(super) const RESERVED_PREFIX: &str = "synod-";
 /// Maximum number of documents.
 const DOCUMENTS_MAX: usize = 200;
 /// Maximum number of names ever used. A deleted document keeps a row of about 100 bytes with its last number.

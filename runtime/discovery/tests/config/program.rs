@@ -79,6 +79,8 @@ async fn start(boot: Boot, seen: Seen) -> Result<Shop, Box<dyn Error>> {
     let centre = ConfigCentre::start(&node).await?;
     let document = if name.starts_with("idle") { "other" } else { NAME };
     let prices = centre.subscribe_with(document, Prices::default(), validate).await?;
+    // As at a node without the program, any version can be stored.
+    centre.check_writes(document, |_| Ok(()));
     let mut changes = prices.clone();
     actix_rt::spawn(async move {
         loop {

@@ -70,6 +70,22 @@ fn a_version_that_the_program_cannot_read_leaves_the_last_good_one_in_force() {
 }
 
 #[test]
+fn a_first_version_that_the_program_cannot_read_is_not_stored() {
+    run(8, &["a"], async |shops, _| {
+        let shop = shops.node("a").await;
+        let mut sale = shop.centre.subscribe::<Prices>("sale").await.unwrap();
+        let put = async |document| shop.centre.put("sale", document, WriteOptions::new()).await;
+        let refusal = put(toml("discount = '5'")).await.unwrap_err().to_string();
+        assert!(refusal.contains("the program cannot read it: line 1"), "{refusal}");
+        assert!(shop.centre.state("sale").await.unwrap().newest().is_none());
+
+        put(discount(5)).await.unwrap();
+        assert_eq!(sale.changed().await.unwrap().discount, 5);
+        put(toml("discount = '6'")).await.expect("it may be for the next deploy");
+    });
+}
+
+#[test]
 fn the_default_never_stands_in_for_a_document_that_exists() {
     run(7, &VOTERS, async |shops, _| {
         let has_no_value = async |name: &str| {
