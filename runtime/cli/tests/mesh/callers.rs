@@ -147,7 +147,8 @@ fn a_web_page_cannot_call_as_the_service() {
     let status = |port, headers: &str| {
         exchange(&mut plain(site.ports.address(port)), &format!("GET /items/1\n{headers}")).0
     };
-    let pages = ["host: page.example", "origin: http://page.example", "origin: null"];
+    let pages =
+        ["host: page.example", "origin: http://page.example", "origin: null", "sec-fetch-site: cross-site"];
     for headers in pages {
         assert_eq!(status(CALL, headers), 403, "{headers}");
     }

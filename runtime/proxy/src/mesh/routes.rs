@@ -196,6 +196,8 @@ fn own_service(request: &RouteRequest) -> HttpResult<(String, Arc<MeshIssuer>)> 
 /// The callers to which rules apply. A certificate outlasts its token, so a service without a token is not among them.
 fn callers(request: &RouteRequest) -> Option<BTreeSet<String>> {
     let mut callers = request.services_with_tokens()?;
+    // A sidecar would refuse all rules for one such name.
+    callers.retain(|service| check_service_name(service).is_ok());
     callers.insert(GATEWAY.to_owned());
     Some(callers)
 }

@@ -64,11 +64,13 @@ impl OutboundHandler {
         let header = |name: &str| headers.get(name).map(|it| it.to_str().unwrap_or_default());
         let (host, site) = (header("host"), header("sec-fetch-site"));
         let is_own = host.is_none_or(|host| is_own_host(host, service))
+            // The GET of an image or a link has no `Origin`.
+            && !matches!(site, Some("cross-site" | "same-site"))
             && header("origin").is_none_or(|origin| is_own_page(origin, site, host));
         if is_own || options.allow_web_pages {
             return Ok(());
         }
-        let message = "the request has a foreign Host or Origin, so it may come from a web page: leave those out, or start the sidecar with --allow-web-pages";
+        let message = "the request has a foreign Host, Origin or Sec-Fetch-Site, so it may come from a web page: leave those out, or start the sidecar with --allow-web-pages";
         Err(ProxyError::new(StatusCode::FORBIDDEN, "denied", message))
     }
 }
