@@ -20,6 +20,9 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json, warn};
 use crate::cli::table::printable;
 
+/// The name by which `--skip` accepts that a backup lacks the messages of queues.
+const QUEUES: &str = "queues";
+
 /// A backup of up to this size is verified in an instant.
 const SMALL_BYTES: u64 = 16 << 20;
 
@@ -56,7 +59,7 @@ pub struct RestoreCommand {
     /// machines.
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=RestoreOptions::FLOOR_MAX))]
     floor: u64,
-    /// Leave this part out, as `backup --check` names it. Repeat this option for each part, and give the same on all machines.
+    /// Leave this part out, as `backup --check` names it. `queues` accepts the loss of their messages. Repeat this option for each part, and give the same on all machines.
     #[arg(long, value_name = "PART")]
     skip: Vec<String>,
     /// Divide the pool `default`, or POOL, into N shards: a multiple of its number in the backup. Repeat this option
@@ -184,7 +187,7 @@ impl RestoreCommand {
         };
         let mut skip = self.skip.clone();
         if let Description::Cluster(_, contents) = description {
-            skip.retain(|name| !contents.left_out.contains(name));
+            skip.retain(|name| name != QUEUES && !contents.left_out.contains(name));
         }
         if let Some(unknown) = skip.iter().find(|name| !optional.contains(&name.as_str())) {
             let known = match &*optional {
@@ -224,9 +227,10 @@ impl RestoreCommand {
             return Err(format!("{defects}: give --skip for the parts that it may lack, or --accept-loss"));
         }
         match description {
+            _ if self.skip.iter().any(|name| name == QUEUES) => Ok(()),
             Description::Cluster(_, contents) if !contents.queues.is_empty() => {
                 let queues = printable(&contents.queues.join(", "));
-                Err(format!("it lacks the unconfirmed messages of {queues}: give --accept-loss"))
+                Err(format!("it lacks the unconfirmed messages of {queues}: give --skip {QUEUES}"))
             }
             Description::Cluster(..) | Description::Map(_) => Ok(()),
         }

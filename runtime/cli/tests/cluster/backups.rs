@@ -83,7 +83,7 @@ fn a_backup_names_a_queue_with_messages_and_its_restore_needs_that_accepted() {
     });
     cluster.move_aside("old");
     cluster.ends(RESTORE, false, lacking);
-    cluster.ends(&format!("{RESTORE} --accept-loss"), true, lacking);
+    cluster.ends(&format!("{RESTORE} --skip queues"), true, lacking);
 }
 
 #[test]

@@ -124,7 +124,7 @@ pub(crate) fn warn_of_gaps(description: &Description) {
     if !queues.is_empty() {
         let queues = printable(&queues.join(", "));
         warn(&format!(
-            "the backup lacks the unconfirmed messages of {queues}, so a restore needs --accept-loss"
+            "the backup lacks the unconfirmed messages of {queues}, so a restore needs --skip queues"
         ));
     }
     // A backup with losses names them as one more part.
