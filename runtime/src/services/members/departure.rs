@@ -8,7 +8,6 @@ use synod_transport::PeerName;
 use tokio::time::{Instant, sleep};
 
 use crate::address::node_id;
-use crate::node::Service;
 use crate::services::kv::{Consistency, KvError};
 use crate::services::members::handle::Cluster;
 use crate::services::members::rows;
@@ -37,13 +36,6 @@ pub enum DepartureError {
     #[error("the first map: {0}")]
     Map(#[from] KvError),
 }
-
-/// A node with this service leaves at its start if the cluster lists it as removed. Any other node joins again.
-#[doc(hidden)]
-#[derive(Debug)]
-pub struct StaysRemoved;
-
-impl Service for StaysRemoved {}
 
 impl Cluster {
     /// Lets a running member leave. It gives its duties to others, and then ends. Gives the member as it is now; asking again does no harm.

@@ -35,7 +35,7 @@ mod view_history;
 
 #[doc(hidden)]
 pub use crate::services::cluster_facts::NodeDelays;
-pub use departure::{DepartureError, StaysRemoved};
+pub use departure::DepartureError;
 pub use failure_detector::{FailureDetector, TrustChange};
 pub(crate) use founded_services::{FOUNDER_KEYS, holders_of_services};
 pub use handle::Cluster;
@@ -51,6 +51,8 @@ pub(crate) use saved_members::remembered_members;
 pub use status::ClusterStatus;
 #[doc(hidden)]
 pub use synod_protocols::repair::SlowCause;
+#[doc(hidden)]
+pub use tasks::announcer::StaysRemoved;
 pub(crate) use tasks::identification::IDENTITY_KEY;
 pub use upgrade::UpgradeError;
 pub use view::{ClusterMember, MemberState, View};

@@ -6,9 +6,8 @@ use std::time::Duration;
 use synod_protocols::Timestamp;
 use tokio::time::{sleep, timeout};
 
-use crate::node::{Node, Profile};
+use crate::node::{Node, Profile, Service};
 use crate::services::kv::{Consistency, KvError};
-use crate::services::members::departure::StaysRemoved;
 use crate::services::members::local_view::LocalView;
 use crate::services::members::rows::{self, MEMBERS_MAX};
 use crate::services::members::server::ask;
@@ -22,6 +21,13 @@ const RESET_AFTER: Duration = Duration::from_secs(600);
 const FULL_RETRY_DELAY: Duration = Duration::from_secs(10);
 /// How often a node with broken links checks whether its address has changed.
 const ADDRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A node with this service leaves at its start if the cluster lists it as removed. Any other node joins again.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct StaysRemoved;
+
+impl Service for StaysRemoved {}
 
 /// What is to be done about a node's row.
 #[derive(Debug, PartialEq, Eq)]
