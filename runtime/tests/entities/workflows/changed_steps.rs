@@ -67,6 +67,19 @@ fn a_forced_resume_takes_the_new_step() {
     assert_eq!((effects(&mut run).as_str(), run.status()), ("e1 e9 e2", WorkflowStatus::Done(())));
 }
 
+/// Each deploy stands for another replay of a loop over a `HashMap`.
+#[test]
+fn a_forced_resume_goes_on_although_each_replay_has_another_order() {
+    let mut run = start(|flow| Box::pin(async move { follow(&flow, "e1 wait e2 e3").await }));
+    deploy(&mut run, "e2 e1 wait e3");
+    assert_pauses_before(&run, "e2", "e1");
+    assert!(run.pause_reason().unwrap().contains("HashMap"));
+    EDIT.set("e3 e2 e1 wait");
+    run.force_resume().unwrap();
+    run.signal("wait", ()).unwrap();
+    assert_eq!((effects(&mut run).as_str(), run.status()), ("e1 e3 e2", WorkflowStatus::Done(())));
+}
+
 #[test]
 fn removed_and_swapped_steps_and_steps_behind_the_last_effect_do_not_pause() {
     for (edit, expected) in [

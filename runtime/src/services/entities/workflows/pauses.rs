@@ -13,6 +13,8 @@ use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
 pub(super) const PROGRAM_CHANGED: &str = "the program has changed, and";
 /// How the reason begins for a pause at a step that follows a cancel. The same requests end it.
 const CANCELLED: &str = "it was cancelled, and";
+/// How the risk begins that a step is an earlier one under a new name.
+pub(super) const NEW_STEP: &str = "the new step";
 /// How the advice in those reasons begins. Its rest differs between releases.
 const ADVICE: &str = ": deploy one that";
 const UNKNOWN_STATE: &str = "it cannot read a state in the signal";
@@ -46,7 +48,10 @@ impl Execution {
         let cure = "keeps the old code for old runs with flow.patched, or resume with --force";
         let reason = shortened(format!("{PROGRAM_CHANGED} {risk}{ADVICE} {cure}"));
         let accepted = self.history.run.resumed_from.as_deref().and_then(contradiction_in);
-        if accepted == contradiction_in(&reason) {
+        // Each replay of a loop over a `HashMap` meets this risk at another step.
+        let is_other_order =
+            risk.starts_with(NEW_STEP) && accepted.is_some_and(|it| it.trim_start().starts_with(NEW_STEP));
+        if is_other_order || accepted == contradiction_in(&reason) {
             self.task = None;
             return self.record(HistoryEntry::ErrorSkipped);
         }

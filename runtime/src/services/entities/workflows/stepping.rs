@@ -21,7 +21,7 @@ use crate::services::entities::workflow_steps::pending::{
 use crate::services::entities::workflow_steps::step_record::{StepChange, StepResult};
 use crate::services::entities::workflows::decision::{StepDecision, StepStart, cancel_for, decide};
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
-use crate::services::entities::workflows::pauses::PROGRAM_CHANGED;
+use crate::services::entities::workflows::pauses::{NEW_STEP, PROGRAM_CHANGED};
 use crate::services::entities::workflows::replay::ReplayNote;
 use crate::services::entities::workflows::task::TaskPoll;
 use crate::telemetry::TraceSpan;
@@ -295,7 +295,8 @@ impl Execution {
         let task = self.task.as_ref()?;
         let steps = task.scope.steps.borrow();
         let (name, earlier) = task.replay.possible_rename(&self.history, &steps)?;
-        Some(format!("the new step {name:?} would begin before the replay has reached step {earlier:?}"))
+        let risk = format!("{NEW_STEP} {name:?} would begin before the replay has reached step {earlier:?}");
+        Some(format!("{risk} (a loop over a HashMap causes this without a deploy)"))
     }
 
     /// The function gets the error only when no other step runs, but it drops the attempt at once.
