@@ -149,8 +149,10 @@ impl Site {
             Cluster::join(&node).await.unwrap();
         }
         node.reach_pools();
-        // Tests replace the kinds of a pool by unrelated ones.
-        node.waive_changes(WaivedChanges::All);
+        if pools.is_empty() {
+            // The test hosts a pool itself, and may replace its kinds by unrelated ones.
+            node.waive_changes(WaivedChanges::All);
+        }
         for pool in pools.iter().filter(|pool| pool.founders.contains(&name)) {
             pool.host(&node).await.expect("the pool is hosted");
         }

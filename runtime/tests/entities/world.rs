@@ -45,8 +45,10 @@ pub(crate) struct World {
     /// What a host has besides ledgers and purses when it starts.
     kinds: Rc<RefCell<Kinds>>,
     on_start: Rc<RefCell<Option<StartHook>>>,
-    /// Most tests replace a program by an unrelated one, so hosts waive the changes that a program has to accept.
+    /// Many tests replace a program by an unrelated one. From the second program on, hosts waive these changes.
     waived: Rc<Cell<Option<WaivedChanges>>>,
+    /// How many programs the test has deployed.
+    programs: Rc<Cell<usize>>,
     raft: RaftConfig,
     /// Whether the hosts pause their writes for a backup.
     can_pause: bool,
@@ -175,6 +177,7 @@ impl World {
             kinds,
             on_start: Rc::default(),
             waived: Rc::new(Cell::new(Some(WaivedChanges::All))),
+            programs: Rc::default(),
             raft,
             can_pause,
             nodes,
@@ -188,7 +191,7 @@ impl World {
             }
             Layout::Shards(shards) => world.shards = shards,
             Layout::Kinds { kinds, entry_bytes_max } => {
-                world.kinds.replace(*kinds);
+                world.deploy(*kinds);
                 world.log.segment_bytes = 17 << 20;
                 world.raft.max_uncommitted_bytes = entry_bytes_max;
             }
@@ -209,6 +212,7 @@ impl World {
     /// Hosts have these kinds from their next start on.
     pub(crate) fn deploy(&self, kinds: Kinds) {
         self.kinds.replace(kinds);
+        self.programs.update(|count| count + 1);
     }
 
     /// From their next start on, hosts waive only these changes.
@@ -224,7 +228,7 @@ impl World {
     /// Kills all hosts and starts them again, with other kinds if there are some.
     pub(crate) async fn restart(&self, kinds: Option<Kinds>) {
         self.hosts.iter().for_each(|name| self.kill(name));
-        kinds.into_iter().for_each(|kinds| *self.kinds.borrow_mut() = kinds);
+        kinds.into_iter().for_each(|kinds| self.deploy(kinds));
         for name in self.hosts {
             self.start(name).await;
         }
@@ -293,7 +297,7 @@ impl World {
             let kinds =
                 self.kinds.borrow().clone().with::<Ledger, Ledgers>("ledger").with::<Purse, Purses>("purse");
             let kinds = budgeted(kinds, self.simulation.seed());
-            if let Some(waived) = self.waived.get() {
+            if let Some(waived) = self.waived.get().filter(|_| self.programs.get() > 1) {
                 node.waive_changes(waived);
             }
             node.host_entities(self.hosts, kinds.open_to_clients("ledger"), options)

@@ -78,6 +78,8 @@ pub(crate) struct Outside {
     pub(crate) branches: BTreeMap<String, Vec<Step>>,
     /// The steps of a later version of the program, in place of those in the arguments.
     pub(crate) program: Option<Vec<Step>>,
+    /// Whether the steps that follow a cancel are taken with `without_cancel`.
+    pub(crate) goes_on_after_cancel: bool,
     /// Every so many attempts fails. Zero for none.
     pub(crate) failing: usize,
     /// Makes each result differ from that of any other attempt.
@@ -139,8 +141,12 @@ impl Job {
         let _function = outside.lock().functions.clone();
         let program = outside.lock().program.clone();
         let mut results = Vec::new();
+        let mut own = workflow.clone();
         for step in program.unwrap_or(steps) {
-            let result = take(&workflow, step, &results).await;
+            let result = take(&own, step, &results).await;
+            if result.contains("cancelled") && outside.lock().goes_on_after_cancel {
+                own = workflow.without_cancel();
+            }
             results.push(result);
         }
         Ok(results)

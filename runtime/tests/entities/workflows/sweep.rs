@@ -75,8 +75,10 @@ async fn story(world: World, moves: bool) -> [usize; 3] {
         vec![step("race-ask", Ask("bob".into())), step("race-call", Call), step("race-sleep", Sleep(15))];
     outside.lock().branches.extend([("join".to_owned(), joined), ("race".to_owned(), racing)]);
     outside.lock().failing = 7;
-    // Its function goes on after an error, and only a lax run then takes further steps.
-    world.restart(Some(kinds(&outside, WorkflowOptions::default()).with_lax_workflow_starts())).await;
+    // The function goes on after an error. Only the lax runs of earlier releases need not say so after a cancel.
+    let (is_lax, kinds) = (seed % 2 == 0, kinds(&outside, WorkflowOptions::default()));
+    outside.lock().goes_on_after_cancel = !is_lax;
+    world.restart(Some(if is_lax { kinds.with_lax_workflow_starts() } else { kinds })).await;
     let (site, pace) = (Site { world, outside }, Duration::from_millis(if moves { 1_500 } else { 400 }));
     let faults = async {
         if moves {
