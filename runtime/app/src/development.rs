@@ -14,7 +14,6 @@ use synod::node::{NodeConfig, Override};
 use synod::protocols::small_code::SortCold;
 use synod::protocols::vec_map::VecMap;
 use synod::transport::PeerName;
-use ureq::Agent;
 
 use crate::app::App;
 use crate::cli::ends::stop_requests_with;
@@ -26,12 +25,11 @@ use crate::cli::processes::{
 use crate::cli::table::printable;
 use crate::microservice::Microservice;
 use crate::process::NodeOptions;
-use crate::readiness_probe::{Readiness, probe_readiness};
+use crate::readiness_probe::{Readiness, probe_readiness, waived_changes};
 use crate::settings::Source;
 use crate::trial_copy::open_copy;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a node may be unready before the reason is shown, unless its program is refused.
 const SLOW_START: Duration = Duration::from_secs(15);
 /// How long a killed node stays down, so that you see the cluster work without it.
@@ -442,16 +440,4 @@ fn voters(services: &[Microservice], places: &[Place]) -> Vec<Place> {
     let mut ranked: Vec<_> = ranks.zip(places).collect();
     ranked.sort_cold_by_key(|(rank, _)| *rank);
     ranked.into_iter().take(VOTERS).map(|(_, place)| place.clone()).collect()
-}
-
-/// The changes with which only a node for development starts. It has logged them too, so a node that does not answer has none.
-fn waived_changes(address: SocketAddr) -> Vec<String> {
-    let agent = Agent::config_builder().proxy(None).timeout_global(Some(STATUS_TIMEOUT)).build().new_agent();
-    let read = || {
-        let text =
-            agent.get(format!("http://{address}/status")).call().ok()?.body_mut().read_to_string().ok()?;
-        let mut status: Value = serde_json::from_str(&text).ok()?;
-        serde_json::from_value(status.pointer_mut("/services/waived_changes")?.take()).ok()
-    };
-    read().unwrap_or_default()
 }

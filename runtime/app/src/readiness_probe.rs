@@ -1,15 +1,14 @@
-//! Asks `/readyz` of a node of the development cluster, and reads why it is not ready.
+//! Asks a node of the development cluster over HTTP whether it is ready, and with which changes it has started.
 
-use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde_json::Value;
+use ureq::Agent;
+use ureq::http::StatusCode;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// A node that catches up answers after about a second.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-const ANSWER_BYTES_MAX: u64 = 64 << 10;
 
 pub(crate) enum Readiness {
     Ready,
@@ -22,12 +21,10 @@ pub(crate) enum Readiness {
 }
 
 pub(crate) fn probe_readiness(address: SocketAddr) -> Readiness {
-    let answer = ask(address).unwrap_or_default();
-    let Some((head, body)) = answer.split_once("\r\n\r\n") else { return Readiness::Silent };
-    if head.split(' ').nth(1) == Some("200") {
+    let Some((status, body)) = get(address, "readyz") else { return Readiness::Silent };
+    if status == StatusCode::OK {
         return Readiness::Ready;
     }
-    let body: Value = serde_json::from_str(body).unwrap_or_default();
     match body["error"].as_str() {
         Some(reason) if body["program_refused"] == true => Readiness::Refused(reason.to_owned()),
         Some(reason) => Readiness::Waiting(reason.to_owned()),
@@ -35,12 +32,20 @@ pub(crate) fn probe_readiness(address: SocketAddr) -> Readiness {
     }
 }
 
-fn ask(address: SocketAddr) -> io::Result<String> {
-    let mut stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
-    stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
-    let request = format!("GET /readyz HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes())?;
-    let mut answer = String::new();
-    stream.take(ANSWER_BYTES_MAX).read_to_string(&mut answer)?;
-    Ok(answer)
+/// The changes with which only a node for development starts. It has logged them too, so a node that does not answer has none.
+pub(crate) fn waived_changes(address: SocketAddr) -> Vec<String> {
+    let read = || {
+        let (_, mut status) = get(address, "status")?;
+        serde_json::from_value(status.pointer_mut("/services/waived_changes")?.take()).ok()
+    };
+    read().unwrap_or_default()
+}
+
+/// A body that is not JSON gives null.
+fn get(address: SocketAddr, path: &str) -> Option<(StatusCode, Value)> {
+    let config = Agent::config_builder().proxy(None).http_status_as_error(false);
+    let agent = config.timeout_global(Some(ANSWER_TIMEOUT)).build().new_agent();
+    let mut answer = agent.get(format!("http://{address}/{path}")).call().ok()?;
+    let body = serde_json::from_reader(answer.body_mut().as_reader()).unwrap_or_default();
+    Some((answer.status(), body))
 }
