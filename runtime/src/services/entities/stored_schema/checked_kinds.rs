@@ -78,10 +78,6 @@ pub(crate) fn mark_of(kind: &str) -> SchemaNode {
     SchemaNode::new(&format!("{kind} checked"), FORM, Vec::new())
 }
 
-pub(crate) fn is_mark(tree: &SchemaNode) -> bool {
-    tree.form == FORM && tree.parts.is_empty()
-}
-
 /// A hash of each schema of a kind, and one of the answers in its facts.
 fn versions_of(kind: &str, trees: &[SchemaNode]) -> Vec<u64> {
     let mut hashes = Vec::new();

@@ -124,12 +124,6 @@ pub(super) fn name_of_facts(schema: &SchemaNode) -> String {
     format!("{} {:016x}", schema.name, stable_hash(schema.to_string().as_bytes()))
 }
 
-/// A tree as release 0.4.0 wrote it.
-pub(crate) fn without_code(mut tree: SchemaNode) -> SchemaNode {
-    tree.parts.retain(|it| it.name != CODE);
-    tree
-}
-
 /// The facts of an answer are below those of its message.
 fn place_of(path: &str) -> Place {
     match Role::of(path) {

@@ -6,10 +6,9 @@ use std::path::Path;
 use crate::services::entities::kinds::lax_rules::refuse_lax;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::stored_schema::accepted_changes::AcceptedChanges;
-use crate::services::entities::stored_schema::checked_kinds::{is_mark, mark_of};
+use crate::services::entities::stored_schema::checked_kinds::mark_of;
 use crate::services::entities::stored_schema::comparison::compare_schemas;
 use crate::services::entities::stored_schema::difference::DifferenceClass;
-use crate::services::entities::stored_schema::kind_facts::{is_facts, without_code};
 use crate::services::entities::stored_schema::role::is_machine;
 use crate::services::entities::stored_schema::schema_rows::text_of;
 use crate::wire::SchemaNode;
@@ -68,13 +67,7 @@ pub(crate) fn compare_with_file(
         // A test that passes hides the output of `eprintln!`.
         let _unshown = writeln!(std::io::stderr(), "{}: {difference}", file.display());
     }
-    let is_of_earlier_release = stored.iter().eq(own.iter().filter(|it| !is_facts(it) && !is_machine(it)))
-        || stored.iter().cloned().eq(own.iter().filter(|it| !is_mark(it)).cloned().map(without_code));
-    match std::fs::write(file, updated) {
-        // Release 0.3.0 wrote neither facts nor machines, and 0.4.0 neither marks nor code. Their files may be in a checkout that is read-only.
-        Err(_) if is_of_earlier_release && file.exists() => Ok(()),
-        written => written.map_err(|error| format!("cannot write the schema: {error}")),
-    }
+    std::fs::write(file, updated).map_err(|error| format!("cannot write the schema: {error}"))
 }
 
 /// A missing file has none.
