@@ -50,7 +50,7 @@ pub(crate) fn admit(
     match access {
         BackupAccess::Anybody => Ok(()),
         BackupAccess::Loopback if origin::is_forwarded(request) => Err(Fault::Forbidden(format!(
-            "this node {does} from its own machine only, and a proxy has passed this request on ({key})"
+            "this node {does} from its own machine only, and a proxy has passed this request on: set http.tokens, and {key} to \"anybody\""
         ))),
         BackupAccess::Loopback if near => origin::check_host(request, &config.names),
         BackupAccess::Loopback => {

@@ -20,7 +20,7 @@ use crate::routing::HttpError;
 use crate::state::gateway_state::GatewayState;
 
 const PATCH_BYTES_MAX: usize = 2 << 20;
-const NOT_REBUILT: &str = "a rebuild may change its state, and cannot do so after a patch: run `synod entities rebuild` first, or give --without-rebuild";
+const NOT_REBUILT: &str = "a rebuild may change its state, and cannot do so after a patch: run `synod entities rebuild` first, or give --without-rebuild (without_rebuild=true)";
 
 /// A reply and a dry run show stored data.
 fn admit_reader(request: &HttpRequest, state: &GatewayState) -> Result<(), Fault> {

@@ -168,7 +168,8 @@ impl<S: StateMachine> Replicated<S> {
     }
 
     /// Answers a query from this node's state as it is; with the last index it reflects. At a witness that is the initial one. Where the state
-    /// machine has panicked, it may hold half of the command at which it did.
+    /// machine has panicked, it may hold half of the command at which it did. It cannot fail, so it also answers from a replica whose
+    /// program was refused. Such a node is not ready.
     #[must_use]
     pub fn query_stale(&self, query: S::Query) -> (S::Answer, LogIndex) {
         self.replica.ask_stale(query)

@@ -24,7 +24,7 @@ impl Node {
     ///
     /// In a cluster, the handle works once the first map answers. The map records that the service exists, so that members that lose
     /// their disks do not found it again. It also stores the types. If this program would misread the data, the replica ends, the node
-    /// does not become ready, and the handle refuses all calls.
+    /// does not become ready, and each call of the handle that can fail does so.
     ///
     /// A replica starts once in the life of a process. Wait for it to the end, which takes long after a long log: where this future is
     /// dropped before, the replica may run, but nobody gets a handle to it until the process starts anew.

@@ -196,7 +196,7 @@ impl PointReader<'_> {
             ""
         };
         Err(Failure::new(format!(
-            "{}: {} would lack all writes since the full backup {}: give --accept-loss{own_command}",
+            "{}: {} would lack all writes since the full backup {}: restore that backup by its name, or give --accept-loss{own_command}",
             self.location.path.display(),
             stale.join(", "),
             point.base

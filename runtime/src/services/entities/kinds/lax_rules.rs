@@ -16,7 +16,7 @@ use crate::wire::{FieldPresence, JsonDirection, JsonForm, SchemaBuilder, SchemaN
 
 const ERRORS: &str = "a method that returns Err changes nothing, so call keep_changes_on_error() where it has to; \
     `?` on its refused transaction applies your From for HttpError";
-const WORKFLOWS: &str = "in a new workflow, every step after a cancel fails, so refund or clean up with flow.without_cancel(); \
+const WORKFLOWS: &str = "in a new workflow, a step after a cancel does not run, so refund or clean up with flow.without_cancel(); \
     a `change` that returns Err changes nothing, unless it calls keep_changes_on_error()";
 const COLLECTIONS: &str = "name in `collections(…)` each collection that code outside its impl block uses";
 const KEYS: &str = "a key that would sort wrongly is refused, so write each collection and index in a test";

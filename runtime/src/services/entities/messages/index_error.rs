@@ -41,7 +41,7 @@ pub enum IndexError {
     Unavailable(String),
     /// The index has no keys for an entity, or `load` has no answer from one. [`allow_partial`](crate::services::entities::IndexQuery::allow_partial) accepts that.
     #[error(
-        "the result would leave out {}: mend or erase it (see `synod status`), or query with `allow_partial`",
+        "the result would leave out {}: mend or erase it (see `synod status`), or query with `allow_partial` (--allow-partial)",
         .id.as_ref().map_or_else(|| "an entity".to_owned(), |id| format!("the entity {id:?}"))
     )]
     #[non_exhaustive]

@@ -258,7 +258,7 @@ impl Terms {
             ),
             FactChange::OtherDefault | FactChange::VaryingDefault => say(
                 "its default for serde has changed, which changes stored values that lack the field",
-                "keep the old default",
+                "keep the old default, which has to be a constant",
             ),
             FactChange::HiddenDefault => say(
                 "one program leaves its default out, so the two cannot be compared",

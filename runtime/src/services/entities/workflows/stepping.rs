@@ -296,7 +296,7 @@ impl Execution {
         let steps = task.scope.steps.borrow();
         let (name, earlier) = task.replay.possible_rename(&self.history, &steps)?;
         let risk = format!("{NEW_STEP} {name:?} would begin before the replay has reached step {earlier:?}");
-        Some(format!("{risk} (a loop over a HashMap causes this without a deploy)"))
+        Some(format!("{risk} (a loop over a HashMap causes this without a deploy, and needs a BTreeMap)"))
     }
 
     /// The function gets the error only when no other step runs, but it drops the attempt at once.
