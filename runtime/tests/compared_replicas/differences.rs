@@ -192,6 +192,9 @@ fn an_acknowledgement_admits_one_change_of_update_and_is_needed_only_once() {
         assert_eq!(bank.deposit(1, 10).await, 18);
         assert_eq!(bank.alarms().await, NO_ALARMS);
         bank.deploy("a", WITH_FEE).await;
+        assert_eq!(bank.deposit(1, 10).await, 27);
+        sleep(CHECK_TIME).await;
+        assert_ne!(bank.deploy_differing("a", PLAIN).await, reason, "the next change has its own entry");
         assert_ne!(bank.deploy_differing("a", PLAIN_WITH_STALE_ENTRY).await, reason);
     });
 }

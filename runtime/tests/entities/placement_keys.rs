@@ -56,7 +56,8 @@ fn a_host_that_adds_removes_or_renames_a_key_is_refused_unless_it_keeps_the_earl
             let refusal = Pool { kinds, ..POOL }.host(&node).await.unwrap_err().to_string();
             assert!(refusal.contains("a placement key cannot change"), "{refusal}");
         }
-        for (kinds, has_problem) in [(&["plain", "plain@shop"][..], false), (&["plain@shop"], true)] {
+        const BOTH: &[&str] = &["plain", "plain@shop", "till@shop", "safe@shop"];
+        for (kinds, has_problem) in [(BOTH, false), (&BOTH[1..], true)] {
             site.kill("a");
             site.start_all(&[Pool { kinds, ..POOL }]).await;
             let problems = site.node("a").problems().await;

@@ -224,6 +224,22 @@ fn a_state_machine_on_chosen_nodes_has_the_same_guard() {
 }
 
 #[test]
+fn no_command_leaves_a_chosen_node_while_the_first_map_is_down() {
+    let mut nodes = Vec::from(["a", "b", "c"].map(|name| (name, chosen::<First> as MakeApp)));
+    nodes.push(("voter", || App::new("test")));
+    run(&["voter"], &nodes, async |site| {
+        for name in ["a", "b", "c"] {
+            site.cluster.node(name).await;
+        }
+        site.cluster.kill("voter");
+        site.deploy("c", chosen::<Swapped>).await;
+        assert!(!site.cluster.node("c").await.service::<ChosenBank<Swapped>>().unwrap().is_paid);
+        let own = site.cluster.node("a").await.service::<ChosenBank<First>>().unwrap();
+        assert_eq!(own.bank.query_here((), DEADLINE).await.unwrap().0.balances, [10, 190]);
+    });
+}
+
+#[test]
 fn no_command_leaves_a_node_before_its_program_is_compared() {
     run(&["a"], &[("a", FIRST), ("b", FIRST)], async |site| {
         site.pay::<First>("b").await.unwrap();

@@ -132,11 +132,14 @@ fn a_node_writes_and_reads_over_slow_links() {
 #[test]
 fn a_cursor_from_before_a_restore_is_refused() {
     with_rooms(1, async |world| {
+        // The backup has the log of followed keys, so the revisions of both cursors are equal.
+        room(&world, "one").post(6).deadline(TIMEOUT).await.unwrap();
+        assert_eq!(next(&mut room(&world, "one").posts(None).follow()).await.rows, [(1, 6)]);
         let backup = back_up(&world.node("writer"), ClusterBackupOptions::default()).await.unwrap();
         let cursor_after = async |world: &World, post| {
             room(world, "one").post(post).deadline(TIMEOUT).await.unwrap();
             let mut read = room(world, "one").posts(None).follow();
-            assert_eq!(next(&mut read).await.rows, [(1, post)]);
+            assert_eq!(next(&mut read).await.rows, [(1, 6), (2, post)]);
             read.cursor().to_string()
         };
         let lost = cursor_after(&world, 7).await;

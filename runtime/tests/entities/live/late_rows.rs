@@ -159,6 +159,23 @@ fn a_resumed_read_ends_only_if_it_has_missed_a_row() {
 }
 
 #[test]
+fn the_keys_of_a_deleted_or_erased_entity_make_no_later_key_late() {
+    on_one_node(async |node| {
+        for (id, removal) in [("deleted", Delete), ("erased", Erase)] {
+            drop(follower(&node, id).await);
+            make(&node, id, Put(&[1_000])).await;
+            make(&node, id, removal).await;
+            let cursor = follower(&node, id).await.cursor();
+            for time in 21..40 {
+                board(&node, id).put(0, vec![time]).await.unwrap();
+            }
+            let mut read = board(&node, id).all().follow().after(cursor);
+            assert_eq!(next_times(&mut read).await, Some(Vec::from_iter(21..40)), "{id}");
+        }
+    });
+}
+
+#[test]
 fn a_read_of_a_prefix_ends_only_for_its_own_keys() {
     on_one_node(async |node| {
         let (mut all, board) = (follower(&node, "one").await, board(&node, "one"));
