@@ -7,7 +7,7 @@ use synod::services::entities::StepReport;
 
 use super::cancel_rules::{broken_cancel_rule, earliest_end_ms, may_record_call};
 use super::generator::{DEPLOY_MS, Scenario};
-use super::interpreter::{Interpreter, Path};
+use super::interpreter::{Interpreter, Path, Visit};
 use super::program::{Action, Attempts, Case, Edit, Form, Mode, id_in, original_name, statements};
 use super::record::{
     End, Inspection, Record, Run, Seen, SentSignal, is_exhaustion, is_limit, new_and_unreached_step,
@@ -289,7 +289,7 @@ impl Checker<'_> {
             };
             require(was_resumed, "a deploy changes no winner", race)?;
             let deciding = new.visits.iter().find(|visit| visit.left == *time && visit.seen.is_some());
-            let had_lost = deciding.and_then(|it| old.last_visit(&it.name)).is_some_and(|it| it.is_dropped());
+            let had_lost = deciding.is_some_and(|visit| had_lost(old, new, visit));
             require(!had_lost, "a recorded loser never wins", race)?;
         }
         Ok(())
@@ -342,6 +342,16 @@ impl Checker<'_> {
         }
         Ok(())
     }
+}
+
+/// Whether the first version dropped this visit of the second. A step that is entered once more afterwards begins anew.
+fn had_lost(old: &Path, new: &Path, visit: &Visit) -> bool {
+    let count = |visits: &[Visit], until| {
+        visits.iter().filter(|it| it.name == visit.name && it.entered <= until).count()
+    };
+    let is_further_entry =
+        visit.is_reentry && count(&new.visits, visit.entered) > count(&old.visits, usize::MAX);
+    !is_further_entry && old.last_visit(&visit.name).is_some_and(Visit::is_dropped)
 }
 
 /// The number of results that an operator saw, if the run began with exactly those.
