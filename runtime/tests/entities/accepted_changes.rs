@@ -130,6 +130,24 @@ version!(renamed_and_changed {
     }
 } event!(Moved { from: u32, to: u32 }, #[serde(rename = "closed")] Ended););
 
+version!(with_refund {
+    fn apply(&mut self, event: Event) {
+        match event {
+            Event::Paid(cents) | Event::Tipped(cents) => self.cents += cents,
+            Event::Refunded(cents) => self.cents -= cents,
+        }
+    }
+} event!(Tipped(u32), Refunded(u32)););
+version!(merged {
+    fn apply(&mut self, event: Event) {
+        match event {
+            Event::Paid(cents) => self.cents += cents,
+        }
+    }
+} #[derive(Serialize, Deserialize)]
+  #[serde(rename_all = "snake_case")]
+  pub(crate) enum Event { #[serde(alias = "tipped", alias = "refunded")] Paid(u32) });
+
 /// The paths of the changes that a program would have to accept.
 fn altered(old: &Kinds, new: &Kinds) -> Vec<String> {
     classes(&file_of(old), new)
@@ -151,6 +169,7 @@ fn a_changed_arm_alters_stored_data() {
     assert_alters!(first => fee, ["apply/Paid"]);
     assert_alters!(first => swapped_and_capped, ["apply", "apply/Moved", "apply/Paid"]);
     assert_alters!(first => renamed_and_changed, ["apply/Closed"]);
+    assert_alters!(with_refund => merged, ["apply/Refunded"]);
 }
 
 #[test]

@@ -120,6 +120,8 @@ fn changed_code(history: &[KindVersion<'_>], schema: &SchemaNode, own: &SchemaNo
         } else if !new_arms.is_empty() && new_arms.iter().all(|arm| arm.form != old.form) {
             // The variant may have a new name in Rust, and other code.
             compare(path_of(old), &old.form, &String::from_iter(new_arms.iter().map(|it| it.form.as_str())));
+        } else if let Some(arm) = arm_of_alias(schema, own, &old.name) {
+            compare(path_of(old), &old.form, &arm.form);
         }
     }
     changed
@@ -132,15 +134,31 @@ fn arm_for<'a>(apply: &'a SchemaNode, variants: &str) -> Option<&'a SchemaNode> 
     paths.find_map(|path| apply.part(path))
 }
 
-/// Whether an event of a kind has this variant at any depth.
-fn has_event(schema: &SchemaNode, variant: &str) -> bool {
-    let mut events = schema.parts.iter().filter(|it| matches!(Role::of(&it.name), Role::Event(_)));
-    events.any(|event| has_variant(event, &letters_of(variant)))
+/// The arm of the variant that has taken the last of these variants as an alias.
+fn arm_of_alias<'a>(schema: &SchemaNode, apply: &'a SchemaNode, variants: &str) -> Option<&'a SchemaNode> {
+    let has_name = |aliases: &str, path: &str| {
+        let variant = letters_of(path.rsplit('/').next().unwrap_or_default());
+        aliases.split('|').any(|alias| letters_of(alias) == variant)
+    };
+    let shares_variant = |arm: &&SchemaNode| {
+        has_any_event(schema, &|aliases| has_name(aliases, variants) && has_name(aliases, &arm.name))
+    };
+    apply.parts.iter().find(shares_variant)
 }
 
-fn has_variant(node: &SchemaNode, letters: &str) -> bool {
-    let is_variant = |part: &SchemaNode| node.base() == "enum" && letters_of(&part.name) == letters;
-    node.parts.iter().any(|part| is_variant(part) || has_variant(part, letters))
+fn has_event(schema: &SchemaNode, variant: &str) -> bool {
+    has_any_event(schema, &|name| letters_of(name) == letters_of(variant))
+}
+
+/// Whether an event of a kind has a variant with such a name, at any depth.
+fn has_any_event(schema: &SchemaNode, is_wanted: &dyn Fn(&str) -> bool) -> bool {
+    let mut events = schema.parts.iter().filter(|it| matches!(Role::of(&it.name), Role::Event(_)));
+    events.any(|event| has_variant(event, is_wanted))
+}
+
+fn has_variant(node: &SchemaNode, is_wanted: &dyn Fn(&str) -> bool) -> bool {
+    let is_variant = |part: &SchemaNode| node.base() == "enum" && is_wanted(&part.name);
+    node.parts.iter().any(|part| is_variant(part) || has_variant(part, is_wanted))
 }
 
 /// Equal for a name in Rust and each name that serde's `rename_all` makes of it.
