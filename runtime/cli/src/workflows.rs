@@ -101,7 +101,7 @@ struct ResumeArguments {
     /// With --all: only those of this kind of entities.
     #[arg(long, conflicts_with = "workflow")]
     kind: Option<String>,
-    /// Go on although the program still contradicts the history. That may skip a compensation.
+    /// Go on although the program still contradicts the history. That may repeat a payment, or skip a compensation.
     #[arg(long)]
     force: bool,
 }

@@ -41,8 +41,8 @@ const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::f
 /// The pauses of a host that has no copy of the first map, and so is not told of a new schema.
 const SCHEMA_POLLS: Backoff = Backoff::between(Duration::from_secs(5), Duration::from_secs(10));
 /// Follows a refusal, which compares types and reads no data.
-const WITHOUT_DATA: &str =
-    ". If no such data exists, send `DELETE /admin/entities/schemas?kind=KIND` and restart this node";
+const WITHOUT_DATA: &str = ". If no such data exists, send `DELETE /admin/entities/schemas?kind=KIND` with the name of the kind, and restart this node. \
+    The cluster then forgets the earlier programs, and may refuse a roll-back";
 
 /// The kinds that a host wants for its pool.
 pub(crate) struct KindClaim {

@@ -224,7 +224,9 @@ impl Terms {
             ),
             LackingField::UnlistedParameter => say(
                 "this program lacks it, and refuses a call that has a value for it",
-                &format!("list it in {removed}"),
+                &format!(
+                    "keep its name with #[serde(rename)] if you renamed it, or drop its values by listing it in {removed}"
+                ),
             ),
             LackingField::Listed => say("it is removed, and its values are dropped", ""),
             LackingField::Kept => say(

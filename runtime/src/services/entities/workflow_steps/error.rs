@@ -191,7 +191,7 @@ pub enum WorkflowError {
     Killed,
     /// The program still contradicts the workflow's history, or does not say what a step does after its cancel. It stays paused.
     #[error(
-        "the program still contradicts the workflow's history: deploy one that fits, or resume with --force"
+        "the cause of the workflow's pause remains: deploy a program that does what its reason says, or resume with --force"
     )]
     NeedsForce,
     /// The caller of an HTTP request is above its share of running workflows or kept answers. Nothing was started.
