@@ -187,6 +187,52 @@ fn a_shortened_loser_does_not_overtake_a_borrowed_winner() {
     assert_eq!(effects(&mut run), "in time");
 }
 
+#[test]
+fn a_timeout_around_a_race_does_not_hide_its_shortened_loser() {
+    let mut run = start(|flow| {
+        Box::pin(async move {
+            let race = async {
+                let mut paid = pin!(flow.signal::<()>("paid", 9 * HOUR));
+                let week = async {
+                    flow.sleep("week", HOUR).await?;
+                    follow(&flow, "wait").await
+                };
+                if matches!(select(&mut paid, pin!(week)).await, Either::Right(_)) {
+                    drop(paid.await);
+                }
+            };
+            select(pin!(race), pin!(flow.sleep("timeout", 99 * HOUR))).await;
+            flow.sleep("rest", HOUR).await
+        })
+    });
+    run.advance(HOUR).unwrap();
+    run.signal("paid", ()).unwrap();
+    deploy(&mut run, " ");
+    assert!(run.pause_reason().is_some_and(|it| it.contains("a race")), "{:?}", run.status());
+}
+
+#[test]
+fn the_step_behind_a_removed_loser_does_not_overtake_a_reordered_winner() {
+    let mut run = start(|flow| {
+        Box::pin(async move {
+            let mut work = pin!(follow(&flow, "e1 e2"));
+            let waits = async {
+                if EDIT.get().is_empty() {
+                    flow.sleep("long", HOUR).await?;
+                }
+                flow.sleep("short", HOUR / 3_600).await
+            };
+            if matches!(select(&mut work, pin!(waits)).await, Either::Right(_)) {
+                work.await?;
+            }
+            flow.sleep("rest", HOUR).await
+        })
+    });
+    deploy(&mut run, "e2 e1");
+    let _is_paused = run.advance(HOUR / 60);
+    assert!(run.pause_reason().is_some_and(|it| it.contains("wins a race")), "{:?}", run.status());
+}
+
 /// Each edit removes the end of the first item, which then ends before the second has had its race.
 async fn pack(flow: Flow, end: &'static str) -> Result<(), StepError> {
     let first = async {

@@ -93,6 +93,8 @@ struct RaceEvidence {
     has_old_loser: bool,
     /// It dropped another step.
     has_new_loser: bool,
+    /// The cause of each step that it dropped.
+    loser_causes: Vec<usize>,
     /// An earlier function took that step's result, or the winner had no rival then, or the loser's branch may have won.
     is_overturned: bool,
 }
@@ -189,6 +191,9 @@ impl Replay {
         let mut seen =
             RaceEvidence { is_doubtful: std::mem::take(&mut self.is_offer_early), ..RaceEvidence::default() };
         for observation in observed {
+            if let Observation::Dropped { cause, .. } = observation {
+                seen.loser_causes.push(cause);
+            }
             match observation {
                 Observation::Taken(_) if !history.run.is_observed => {}
                 Observation::Taken(name) => {
@@ -231,10 +236,9 @@ impl Replay {
         {
             self.unrecorded.push_back((winner.clone(), ReplayNote::Followed(successor)));
         }
-        if !seen.has_old_loser
-            && !seen.has_new_loser
-            && seen.winner.as_ref().is_some_and(|winner| self.has_rival_ended(winner, history, steps))
-        {
+        let is_new = seen.winner.as_ref().is_some_and(|it| history.trail_of(it).taken.is_none());
+        seen.is_doubtful |= is_new && self.holds_winner_of_removed_loser(history, steps);
+        if self.has_rival_ended(&seen, history, steps) {
             seen.is_doubtful = true;
             seen.is_overturned = true;
         }
@@ -364,13 +368,26 @@ impl Replay {
         }
     }
 
-    /// Whether a recorded winner, which has dropped nothing this time, had beaten a branch that now ends before it.
-    fn has_rival_ended(&self, winner: &str, history: &WorkflowHistory, steps: &PendingSteps) -> bool {
-        let Some(rank) = history.trail_of(winner).taken.filter(|it| it.position > history.skippable) else {
-            return false;
+    /// Whether a recorded winner had beaten a branch that now ends before it. It may still drop other steps, such as a timeout.
+    fn has_rival_ended(&self, seen: &RaceEvidence, history: &WorkflowHistory, steps: &PendingSteps) -> bool {
+        let rank = seen.winner.as_ref().and_then(|winner| history.trail_of(winner).taken);
+        let Some(rank) = rank.filter(|it| it.position > history.skippable) else { return false };
+        let goes_on = |result: usize| {
+            let mut before_losers = seen.loser_causes.iter().flat_map(|cause| steps.results_before(*cause));
+            steps.descends_from(result) || before_losers.any(|number| number == result)
         };
         let mut missed = self.missed_successors.iter();
-        missed.any(|(name, result)| history.trail_of(name).lost_to == rank && !steps.descends_from(*result))
+        missed.any(|(name, result)| history.trail_of(name).lost_to == rank && !goes_on(*result))
+    }
+
+    /// Whether a recorded winner waits for its result, and no entered step leads to its loser. A new result may then end that branch.
+    fn holds_winner_of_removed_loser(&self, history: &WorkflowHistory, steps: &PendingSteps) -> bool {
+        self.open_races(history).filter(|loser| !steps.by_name.contains_key(*loser)).any(|loser| {
+            let rank = history.trail_of(loser).lost_to;
+            let is_earlier = |name: &String| history.trail_of(name).taken.is_some_and(|it| it < rank);
+            self.unreached.get(&rank).is_some_and(|winner| steps.by_name.contains_key(winner))
+                && !steps.by_name.keys().any(is_earlier)
+        })
     }
 
     /// Whether the branch of a new loser with this cause has left its recorded path while the winner's branch was under way.
