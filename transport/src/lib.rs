@@ -21,6 +21,7 @@
 mod backoff;
 mod config;
 pub mod contract;
+mod crypto_provider;
 mod duplicate_links;
 mod error;
 mod flush_thread;
@@ -44,6 +45,7 @@ pub use contract::{
     BulkReceiver, BulkSender, CloseReason, FlushThread, Link, LinkError, Receiver, Refusal, RenewError,
     Transport, TransportError, Undelivered,
 };
+pub use crypto_provider::crypto_provider;
 pub use error::StartError;
 pub use framing::decoder::Frames;
 pub use framing::writer::FrameWriter;

@@ -68,7 +68,7 @@ async fn compared_methods(
     // With all of its path skipped, the request matches the empty pattern.
     request.match_info_mut().reset();
     let length = request.match_info().as_str().len();
-    request.match_info_mut().skip(u16::try_from(length).unwrap_or(u16::MAX));
+    request.match_info_mut().skip_bytes(length);
     let (request, response) = next.call(request).await?.into_parts();
     let list = response.headers().get(ALLOW).and_then(|it| it.to_str().ok());
     let methods = list.into_iter().flat_map(|list| list.split(", ")).map(str::to_owned).collect();

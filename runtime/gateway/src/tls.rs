@@ -4,14 +4,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{RootCertStore, ServerConfig};
-use synod::transport::{Certificate, TransportError, pem};
+use synod::transport::{Certificate, TransportError, crypto_provider, pem};
 
 use crate::config::Credential;
 
@@ -46,7 +45,7 @@ pub fn server_tls(certificate: &Path, key: &Path) -> Result<(ServerConfig, Certi
 
 /// TLS 1.2 and 1.3.
 pub(crate) fn config(own: Arc<dyn ResolvesServerCert>, clients: Arc<dyn ClientCertVerifier>) -> ServerConfig {
-    ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
         .with_safe_default_protocol_versions()
         .expect("the provider has the default versions")
         .with_client_cert_verifier(clients)
@@ -64,7 +63,7 @@ pub(crate) fn server(credential: &Credential) -> Result<Https, TlsError> {
         .map(clients_of)
         .transpose()?
         .unwrap_or_else(WebPkiClientVerifier::no_client_auth);
-    let key = CertifiedKey::from_der(chain, private, &default_provider()).map_err(|error| at(key, error))?;
+    let key = CertifiedKey::from_der(chain, private, &crypto_provider()).map_err(|error| at(key, error))?;
     let authorities = client_authority.as_deref().map(certificates).transpose()?;
     let client_authorities = authorities.map(|(_, contents)| contents).unwrap_or_default();
     Ok(Https { key: Arc::new(key), clients, certificate, client_authorities })
@@ -100,7 +99,7 @@ fn clients_of(authority: &Path) -> Result<Arc<dyn ClientCertVerifier>, TlsError>
     if roots.is_empty() {
         return Err(at(authority, "the authority has expired"));
     }
-    WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::new(default_provider()))
+    WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::new(crypto_provider()))
         .allow_unauthenticated()
         .build()
         .map_err(|error| at(authority, error))

@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
@@ -16,7 +15,7 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, ServerConfig, Sign
 use synod::Node;
 use synod::node::{Problem, ProblemKind, Service};
 use synod::telemetry::Metrics;
-use synod::transport::{Certificate, pem};
+use synod::transport::{Certificate, crypto_provider, pem};
 
 use crate::boxed_spawn::spawn_boxed;
 use crate::config::Credential;
@@ -215,6 +214,6 @@ impl ClientCertVerifier for ReloadingTls {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        default_provider().signature_verification_algorithms.supported_schemes()
+        crypto_provider().signature_verification_algorithms.supported_schemes()
     }
 }

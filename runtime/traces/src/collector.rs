@@ -20,8 +20,8 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter};
 use prost::Message;
-use rustls::crypto::ring::default_provider;
 use synod::retry::Backoff;
+use synod::transport::crypto_provider;
 use ureq::Agent;
 use ureq::http::{HeaderMap, Uri};
 use ureq::tls::{RootCerts, TlsConfig};
@@ -65,7 +65,7 @@ impl CollectorClient {
         let requests = &options.requests;
         let roots = requests.authorities.as_deref().map_or(RootCerts::WebPki, RootCerts::new_with_certs);
         // Otherwise ureq takes the default provider of the process, which belongs to the program.
-        let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(Arc::new(default_provider()));
+        let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(Arc::new(crypto_provider()));
         let tls = tls.root_certs(roots).client_cert(requests.client.clone()).build();
         Ok(Self {
             agent: config.tls_config(tls).timeout_global(requests.timeout.or(Some(TIMEOUT))).build().into(),

@@ -11,6 +11,7 @@ use rustls::ffdhe_groups::FfdheGroup;
 use rustls::{Error, NamedGroup, PeerMisbehaved};
 
 use super::shared_rng::SharedRng;
+use crate::crypto_provider::crypto_provider;
 
 /// The number of the key exchange that is none: of those for private use.
 const NO_SECRET: NamedGroup = NamedGroup::Unknown(0xFE5D);
@@ -26,7 +27,7 @@ pub(crate) fn provider(seed: u64) -> CryptoProvider {
     CryptoProvider {
         kx_groups: vec![Box::leak(Box::new(NoSecret { rng }))],
         secure_random: rng,
-        ..rustls::crypto::ring::default_provider()
+        ..crypto_provider()
     }
 }
 
@@ -114,7 +115,7 @@ mod tests {
 
     #[test]
     fn a_real_end_and_a_simulated_one_have_no_key_exchange_in_common() {
-        let real = rustls::crypto::ring::default_provider;
+        let real = crypto_provider;
         assert_eq!(meeting(provider(1), provider(2)), Ok(()));
         assert_eq!(meeting(real(), real()), Ok(()));
         for (client, server) in [(real(), provider(1)), (provider(1), real())] {

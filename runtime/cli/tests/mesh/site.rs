@@ -159,7 +159,8 @@ impl Site {
         roots.add_parsable_certificates(
             CertificateDer::pem_slice_iter(self.read("mesh.pem").as_bytes()).flatten(),
         );
-        let builder = ClientConfig::builder().with_root_certificates(roots);
+        let builder = ClientConfig::builder_with_provider(synod::transport::crypto_provider().into());
+        let builder = builder.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
         let config = match PrivateKeyDer::from_pem_slice(pem.as_bytes()) {
             Ok(key) => builder
                 .with_client_auth_cert(

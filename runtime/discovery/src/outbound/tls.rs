@@ -4,10 +4,10 @@ use std::io;
 use std::sync::Arc;
 
 use rustls::client::WebPkiServerVerifier;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{CertificateError, ClientConfig, RootCertStore};
+use synod::transport::crypto_provider;
 
 use crate::outbound::verifier::{InstanceVerifier, is_authority};
 
@@ -49,14 +49,14 @@ pub fn failure_reason(error: &io::Error) -> String {
 fn verifier(authority: Option<&str>) -> Result<InstanceVerifier, String> {
     let public = || Ok((RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() }, Vec::new()));
     let (roots, authorities) = authority.map_or_else(public, authorities)?;
-    let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), default_provider().into())
+    let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), crypto_provider().into())
         .build()
         .expect("there is at least one root");
     Ok(InstanceVerifier { standard, authorities, accepts_all: false })
 }
 
 fn config_with(verifier: InstanceVerifier) -> ClientConfig {
-    ClientConfig::builder_with_provider(default_provider().into())
+    ClientConfig::builder_with_provider(crypto_provider().into())
         .with_safe_default_protocol_versions()
         .expect("the provider has the default versions")
         .dangerous()

@@ -6,7 +6,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rustls::client::Resumption;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{PrivateKeyDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -14,6 +13,7 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use synod::address::stable_hash;
+use synod::transport::crypto_provider;
 use tokio_rustls::TlsAcceptor;
 
 use crate::mesh::certificate::{ServiceCertificate, certificates, host_name};
@@ -35,7 +35,7 @@ impl MeshIdentity {
         let certificate = ServiceCertificate::parse(&chain[0]).ok_or("the certificate names no service")?;
         let mut store = RootCertStore::empty();
         certificates(roots)?.into_iter().try_for_each(|root| store.add(root))?;
-        let (store, provider) = (Arc::new(store), Arc::new(default_provider()));
+        let (store, provider) = (Arc::new(store), Arc::new(crypto_provider()));
         let verifier =
             WebPkiClientVerifier::builder_with_provider(store.clone(), provider.clone()).build()?;
         let mut server = ServerConfig::builder_with_provider(provider.clone())

@@ -51,7 +51,7 @@ pub(crate) async fn connect(
 ) -> TlsStream<TcpStream> {
     let mut roots = RootCertStore::empty();
     roots.add(trusted.clone()).unwrap();
-    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let config = ClientConfig::builder_with_provider(Arc::new(synod::transport::crypto_provider()));
     let mut config = config
         .with_safe_default_protocol_versions()
         .unwrap()

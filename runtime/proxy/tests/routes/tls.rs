@@ -32,7 +32,7 @@ pub(super) fn acceptor(change: impl FnOnce(&mut rcgen::CertificateParams)) -> (T
     let signing_key = rcgen::KeyPair::generate().unwrap();
     let made = rcgen::CertifiedKey { cert: params.self_signed(&signing_key).unwrap(), signing_key };
     let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
-    let mut config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let mut config = ServerConfig::builder_with_provider(Arc::new(synod::transport::crypto_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

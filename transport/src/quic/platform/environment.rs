@@ -8,6 +8,7 @@ use std::io;
 use std::net::UdpSocket;
 use std::sync::Arc;
 
+use crate::crypto_provider::crypto_provider;
 use crate::quic::platform::local_runtime::LocalRuntime;
 use crate::quic::platform::readiness::Readiness;
 use crate::quic::platform::socket::OsSocket;
@@ -90,7 +91,7 @@ impl Environment {
 impl TlsEnvironment {
     /// The operating system's clock and chance.
     pub(crate) fn real() -> Self {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(crypto_provider());
         Self { provider, clock: Arc::new(DefaultTimeProvider) }
     }
 }

@@ -17,6 +17,7 @@ use rustls::{
 };
 
 use crate::contract::TransportError;
+use crate::crypto_provider::crypto_provider;
 use crate::identity::{Certificate, Identity, Revoked, Subject, Trusted};
 use crate::peer::{PeerName, Role};
 
@@ -136,7 +137,7 @@ impl PeerVerifier {
 pub fn acceptable(identity: &Identity) -> Result<(), TransportError> {
     let (certificate, intermediates) =
         identity.chain.split_first().expect("a parsed chain has a first certificate");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(crypto_provider());
     let (algorithms, now) = (provider.signature_verification_algorithms.all, UnixTime::now());
     ParsedCertificate::try_from(certificate)
         .and_then(|parsed| {

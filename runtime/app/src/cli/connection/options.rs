@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use rustls::crypto::ring::default_provider;
+use synod::transport::crypto_provider;
 use ureq::Agent;
 use ureq::config::{Config, ConfigBuilder};
 use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
@@ -182,7 +182,7 @@ pub(crate) fn trusting(path: &Path) -> Result<TlsConfig, Failure> {
 /// It names its provider. Otherwise ureq takes the default of the process, which belongs to the program.
 pub(crate) fn trusting_roots(roots: RootCerts) -> TlsConfig {
     TlsConfig::builder()
-        .unversioned_rustls_crypto_provider(Arc::new(default_provider()))
+        .unversioned_rustls_crypto_provider(Arc::new(crypto_provider()))
         .root_certs(roots)
         .build()
 }

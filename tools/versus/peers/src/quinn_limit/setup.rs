@@ -55,6 +55,7 @@ pub(crate) async fn connect(whereabouts: &str) -> Result<Connection, Failure> {
 }
 
 fn provider() -> Arc<CryptoProvider> {
+    #[allow(deprecated, reason = "synod uses ring too")]
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
