@@ -467,7 +467,7 @@ fn a_clients_requests_take_effect_exactly_once_while_leaders_die_and_are_served_
             let slowest = Rc::new(RefCell::new(Duration::ZERO));
             let longest = slowest.clone();
             let requests = as_client(&cluster.simulation, "client", move |client| async move {
-                // Two handles of one client have sessions of their own.
+                // Two handles of one client share their sessions.
                 let handle = || client.remote::<Counter>("counter", NAMES).expect("a handle");
                 let counters = [handle(), handle()];
                 let kv = client.remote_kv("kv", NAMES).expect("a handle");

@@ -104,6 +104,48 @@ fn workers_of_the_same_node_come_first_and_then_the_least_busy() {
 }
 
 #[test]
+fn a_handle_for_each_request_uses_all_workers() {
+    run(9, |world| async move {
+        let names = || world.node("b").names().expect("there is a cluster");
+        let ask = async |choice| {
+            let pool = names().group::<Resizing>("resize").await.expect("the map answers");
+            pool.ask(choice, Resize, TIMEOUT).await.expect("a worker answers")
+        };
+        for name in ["a", "c", "b"] {
+            let node = world.node(name);
+            node.workers::<Resizing, _>("resize", 2, move || Resizer(name.to_owned()))
+                .await
+                .expect("they work");
+            ask(Choice::Idle).await;
+        }
+        for choice in [Choice::Idle, Choice::RoundRobin] {
+            let mut all = futures_util::future::join_all((0..6).map(|_| ask(choice))).await;
+            all.sort_unstable();
+            assert_eq!(all, ["a", "a", "b", "b", "c", "c"], "{choice:?}");
+        }
+    });
+}
+
+#[test]
+fn a_new_handle_needs_no_read_and_shows_the_members_of_its_node() {
+    run(9, |world| async move {
+        let node = world.node("b");
+        let names = node.names().expect("there is a cluster");
+        let mut members = Vec::new();
+        for number in 0..3 {
+            let (spawned, reference) = clerk(&node, number).await;
+            node.join_group("clerks", &reference).await.expect("the map answers");
+            members.push(spawned);
+            let group = names.group::<Counter>("clerks").await.expect("the map answers");
+            assert_eq!(group.present().len(), members.len());
+        }
+        assert!(names.group::<Counter>("clerks").now_or_never().is_some());
+        sleep(Duration::from_secs(21)).await;
+        assert!(names.group::<Counter>("clerks").now_or_never().is_none(), "an unused follower ends");
+    });
+}
+
+#[test]
 fn a_name_belongs_to_one_actor_and_goes_with_it() {
     run(1, |world| async move {
         let (a, b, c) = (world.node("a"), world.node("b"), world.node("c"));

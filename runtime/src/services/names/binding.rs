@@ -12,6 +12,7 @@ use crate::node::{Node, Service};
 use crate::services::locks::{Claim, Leaseholder};
 use crate::services::names::error::NameError;
 use crate::services::names::row::{NameLocation, note};
+use crate::services::names::shared_followers::SharedFollowers;
 
 /// The names of this node's actors by their local keys. Dropping a sender deletes the row.
 #[derive(Default)]
@@ -86,6 +87,7 @@ impl Node {
         let row = BindingRow { holder: Leaseholder::of(self)?, key: place.key(actor), note: note(actor) };
         let incarnation = system.incarnation();
         let Some(claim) = row.holder.claim(&row.key, &row.note).await? else { return Ok(false) };
+        SharedFollowers::of(self).note_binding();
         let (keeps, unbound) = oneshot::channel();
         bindings.insert(local, keeps);
         let (ending, actor) = (system.clone(), system.bind(actor));

@@ -13,7 +13,7 @@ pub enum Choice<'a> {
     RoundRobin,
     /// Any.
     Random,
-    /// The one with the fewest requests that were sent by the same handle and are not answered; of equals one on this node.
+    /// The one with the fewest requests that were sent from this node and are not answered. Among equals, one on this node.
     Idle,
     /// The same for the same key. When a member comes or goes, only the keys that it gets or had move (rendezvous hashing).
     Key(&'a [u8]),

@@ -22,12 +22,19 @@ use crate::services::rows::Changes;
 /// The pause after the names could not be read, and between two attempts of a request.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The actors that have a name. It follows them: use one for as long as you ask them.
+/// The actors that have a name. It follows them as they come and go.
+///
+/// All handles of one name on a node share their turn and their counts of open requests, so you can get one for each request.
 pub struct NamedActors<I> {
     present: watch::Receiver<Arc<[ActorRef<I>]>>,
-    turn: AtomicU64,
     here: PeerName,
-    /// How many requests each has not answered.
+    load: Arc<GroupLoad<I>>,
+}
+
+/// The requests that one node has sent to the actors of a name.
+pub(super) struct GroupLoad<I> {
+    turn: AtomicU64,
+    /// How many requests each actor has not answered.
     busy: Mutex<HashMap<ActorRef<I>, usize>>,
 }
 
@@ -65,16 +72,33 @@ impl<I: Interface> Drop for InFlightGuard<'_, I> {
     }
 }
 
+impl<I> GroupLoad<I> {
+    pub(super) fn new(first_turn: u64) -> Self {
+        Self { turn: AtomicU64::new(first_turn), busy: Mutex::default() }
+    }
+}
+
+impl<I> Clone for NamedActors<I> {
+    fn clone(&self) -> Self {
+        Self { present: self.present.clone(), here: self.here.clone(), load: self.load.clone() }
+    }
+}
+
 impl<I: Interface> NamedActors<I> {
     /// Reads which actors have the name, and follows the changes from there on.
-    pub(super) async fn follow(system: &ActorSystem, map: &Kv, place: NameLocation) -> Result<Self, KvError> {
+    pub(super) async fn follow(
+        system: &ActorSystem,
+        map: &Kv,
+        place: NameLocation,
+        load: Arc<GroupLoad<I>>,
+    ) -> Result<Self, KvError> {
         let changes = Changes::of(system, map, &place.prefix());
         let (sender, present) = watch::channel(place.read(system, map).await?.into());
         let work = update(system.clone(), map.clone(), place, changes, sender);
         let seed = system.env().seed;
         system.core.run(seed as usize, work);
         let here = system.name().clone();
-        Ok(Self { present, turn: AtomicU64::new(seed), here, busy: Mutex::default() })
+        Ok(Self { present, here, load })
     }
 
     /// Those that have the name now.
@@ -97,10 +121,10 @@ impl<I: Interface> NamedActors<I> {
     /// One of those that have the name now.
     #[must_use]
     pub fn choose(&self, choice: Choice<'_>) -> Option<ActorRef<I>> {
-        let busy = self.busy.lock();
+        let busy = self.load.busy.lock();
         let load =
             |actor: &ActorRef<I>| (busy.get(actor).copied().unwrap_or_default(), *actor.node() != self.here);
-        choice.of(&self.present.borrow(), self.turn.fetch_add(1, Ordering::Relaxed), load).cloned()
+        choice.of(&self.present.borrow(), self.load.turn.fetch_add(1, Ordering::Relaxed), load).cloned()
     }
 
     /// Asks one of them. While nobody has the name, the request waits. What is known to have had no effect is sent again, to another one if need be,
@@ -124,11 +148,11 @@ impl<I: Interface> NamedActors<I> {
         let send = move |actor: ActorRef<I>| {
             let message = message.clone();
             async move {
-                let _in_flight = InFlightGuard::on(&actor, &self.busy);
+                let _in_flight = InFlightGuard::on(&actor, &self.load.busy);
                 actor.ask(message).deadline(until.saturating_duration_since(Instant::now())).await
             }
         };
-        let pauses = Backoff::between(PAUSE, PAUSE).pauses(self.turn.load(Ordering::Relaxed));
+        let pauses = Backoff::between(PAUSE, PAUSE).pauses(self.load.turn.load(Ordering::Relaxed));
         Retry::new(until, pauses).run(chooser, send).await
     }
 }

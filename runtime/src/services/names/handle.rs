@@ -1,24 +1,30 @@
 //! [`ActorNames`]: finds actors by their names in the cluster, from a node or a client.
 
+use std::sync::Arc;
+
 use crate::actor::{ActorRef, ActorSystem, Interface};
 use crate::node::Node;
 use crate::services::kv::Kv;
 use crate::services::names::error::NameError;
 use crate::services::names::follower::NamedActors;
 use crate::services::names::row::NameLocation;
+use crate::services::names::shared_followers::SharedFollowers;
 
 /// The names of a cluster's actors. Clones are the same.
 #[derive(Clone)]
 pub struct ActorNames {
     system: ActorSystem,
     map: Kv,
+    followers: Arc<SharedFollowers>,
 }
 
 impl ActorNames {
     /// The names as a client finds them. `map` is the cluster's first map, which has to be open to clients.
+    ///
+    /// Keep it or a clone of it, because its handles share their state through it.
     #[must_use]
-    pub const fn new(system: ActorSystem, map: Kv) -> Self {
-        Self { system, map }
+    pub fn new(system: ActorSystem, map: Kv) -> Self {
+        Self { system, map, followers: Arc::default() }
     }
 
     /// The actor that was registered under this name by this interface. Asks the first map only.
@@ -34,15 +40,15 @@ impl ActorNames {
     /// # Errors
     /// [`NameError::Map`].
     pub async fn actor<I: Interface>(&self, name: &str) -> Result<NamedActors<I>, NameError> {
-        Ok(NamedActors::follow(&self.system, &self.map, NameLocation::Actor(name.to_owned())).await?)
+        Ok(self.followers.handle(&self.system, &self.map, NameLocation::Actor(name.to_owned())).await?)
     }
 
-    /// The members of a group, now and later.
+    /// The members of a group, now and later. A change on another node shows a moment later, also in a new handle.
     ///
     /// # Errors
     /// [`NameError::Map`].
     pub async fn group<I: Interface>(&self, name: &str) -> Result<NamedActors<I>, NameError> {
-        Ok(NamedActors::follow(&self.system, &self.map, NameLocation::Group(name.to_owned())).await?)
+        Ok(self.followers.handle(&self.system, &self.map, NameLocation::Group(name.to_owned())).await?)
     }
 }
 
@@ -52,6 +58,7 @@ impl Node {
     /// # Errors
     /// [`NameError::NoCluster`].
     pub fn names(&self) -> Result<ActorNames, NameError> {
-        Ok(ActorNames::new(self.system().clone(), self.cluster()?.map().clone()))
+        let map = self.cluster()?.map().clone();
+        Ok(ActorNames { system: self.system().clone(), map, followers: SharedFollowers::of(self) })
     }
 }

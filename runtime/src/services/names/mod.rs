@@ -10,6 +10,7 @@ mod error;
 mod follower;
 mod handle;
 mod row;
+mod shared_followers;
 mod workers;
 
 #[doc(hidden)]

@@ -15,7 +15,7 @@ pub(super) const GROUPS: &str = "synod/names/groups/";
 const REFERENCE_BYTES: usize = 256;
 
 /// Where the actors of one name stand.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum NameLocation {
     /// One actor has the name.
     Actor(String),

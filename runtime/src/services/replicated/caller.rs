@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::cluster::Capability;
 use crate::overload::PossibleEffect;
 use crate::services::replicated::audience::Audience;
+use crate::services::replicated::client_state::ClientState;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::local::replica::Replica;
 use crate::services::replicated::membership::change::Change;
@@ -63,10 +64,9 @@ impl<S: StateMachine> Caller<S> {
         Self { origin: CallerOrigin::Member { me, replica, members }, forward, pool: SessionPool::new(seed) }
     }
 
-    /// Requests of one who has no replica and knows who has. There has to be at least one member.
-    pub(crate) fn client(members: Vec<NodeId>, forward: Arc<dyn Forward>, seed: u64) -> Self {
-        let origin = CallerOrigin::Client(Arc::new(LeaderCache::new(members)));
-        Self { origin, forward, pool: SessionPool::new(seed) }
+    /// Requests of a node or client without a replica.
+    pub(crate) fn client(state: ClientState) -> Self {
+        Self { origin: CallerOrigin::Client(state.leader), forward: state.forward, pool: state.sessions }
     }
 
     /// Executes a command once, however often it has to be sent.

@@ -7,6 +7,7 @@
 mod audience;
 mod backup;
 mod caller;
+mod client_state;
 mod control_entry;
 mod digests;
 mod error;

@@ -23,6 +23,7 @@ use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::caller::Caller;
+use crate::services::replicated::client_state::ClientState;
 use crate::services::replicated::digests::Digests;
 use crate::services::replicated::handle::{Replicated, Start};
 use crate::services::replicated::hosting::backup_parts::part_of_service;
@@ -273,6 +274,8 @@ impl Node {
     /// A replicated state machine that other nodes run: for clients, and for nodes that are no members of it. The members have to
     /// be peers of this node, and have opened the service if this is a client.
     ///
+    /// All handles of this node with the same name and members share their sessions and the known leader.
+    ///
     /// # Errors
     /// [`ServiceError`]. Whether the members can be reached shows at the first request.
     pub fn remote<S: StateMachine>(
@@ -286,12 +289,14 @@ impl Node {
             return Err(ServiceError::Settings("no members".into()));
         }
         let (system, replicas) = (self.system(), self.replicas());
-        // Each handle has sessions of its own, however many a node makes for one service.
-        let number = replicas.remotes.fetch_add(1, Ordering::Relaxed);
-        let label = stable_hash(name.as_bytes()) ^ self.id().0.rotate_left(32) ^ number;
-        let seed = Prng::fork(system.env().seed, label).next_u64();
-        let forwarder = ActorForwarder::new(system.clone(), name, members).sharing(replicas.refs.clone());
-        Ok(Caller::client(ids, Arc::new(forwarder), seed))
+        let state = replicas.clients.of(name, &ids, || {
+            let number = replicas.remotes.fetch_add(1, Ordering::Relaxed);
+            let label = stable_hash(name.as_bytes()) ^ self.id().0.rotate_left(32) ^ number;
+            let seed = Prng::fork(system.env().seed, label).next_u64();
+            let forwarder = ActorForwarder::new(system.clone(), name, members).sharing(replicas.refs.clone());
+            ClientState::new(ids.clone(), Arc::new(forwarder), seed)
+        });
+        Ok(Caller::client(state))
     }
 
     /// The name of this node's log, if it replaces one that was damaged or lost.

@@ -19,6 +19,7 @@ use crate::address::{MachineId, node_id};
 use crate::boxed_join::join_all;
 use crate::node::{BackupError, BackupPart, CopySet, DataCheck, Drain, KV, Problem, Service};
 use crate::services::replicated::audience::Audience;
+use crate::services::replicated::client_state::ClientStates;
 use crate::services::replicated::error::ReplicaError;
 use crate::services::replicated::hosting::backup_parts::{VARIANT, part_of_service, service_of_part};
 use crate::services::replicated::hosting::catch_up::CatchUp;
@@ -64,7 +65,8 @@ pub(crate) struct Replicas {
     pub(crate) refs: ServerRefs,
     pub(crate) rosters: Interner<BTreeMap<NodeId, PeerName>>,
     pub(crate) settings: Interner<Config>,
-    /// How many handles of services on other nodes were made.
+    pub(crate) clients: ClientStates,
+    /// How many states of clients were created. Each draws other sessions.
     pub(crate) remotes: AtomicU64,
     /// The services that are open to clients.
     open: BTreeSet<String>,
@@ -103,6 +105,7 @@ impl Replicas {
             refs,
             rosters: Interner::default(),
             settings: Interner::default(),
+            clients: ClientStates::default(),
             remotes: AtomicU64::new(0),
             open,
             own_name: system.name().as_str().into(),

@@ -11,6 +11,7 @@ use synod_protocols::{ClientId, LogIndex, LogTime, NodeId, Outcome, Term};
 
 use crate::driver::{Frozen, Host};
 use crate::services::replicated::caller::Caller;
+use crate::services::replicated::client_state::ClientState;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::local::host::ReplicaHost;
 use crate::services::replicated::local::shared::SharedReplica;
@@ -103,7 +104,7 @@ impl<const BLANK: bool> Forward for Forgetful<BLANK> {
 /// Adds one, and gives what the caller is told and the sum.
 async fn add<const BLANK: bool>() -> (Result<u64, ReplicaError>, u64) {
     let leader = Arc::new(Forgetful::<BLANK>::new());
-    let caller = Caller::<Sum<BLANK>>::client(vec![NodeId(1)], leader.clone(), 7);
+    let caller = Caller::<Sum<BLANK>>::client(ClientState::new(vec![NodeId(1)], leader.clone(), 7));
     (caller.execute(&(1, None), Duration::from_secs(5)).await, leader.sum())
 }
 
@@ -117,7 +118,7 @@ async fn a_retry_whose_session_was_forgotten_is_refused_and_does_not_take_effect
 #[tokio::test(start_paused = true)]
 async fn a_command_at_which_a_member_of_an_earlier_version_would_stop_is_not_sent() {
     let leader = Arc::new(Forgetful::<true>::new());
-    let caller = Caller::<Sum<true>>::client(vec![NodeId(1)], leader.clone(), 7);
+    let caller = Caller::<Sum<true>>::client(ClientState::new(vec![NodeId(1)], leader.clone(), 7));
     let tag = SessionTag { client: ClientId(9), sequence: 1 };
     let (command, deadline) = ((1, Some(())), Duration::from_secs(5));
     let refused = [
