@@ -23,9 +23,9 @@ pub(crate) use encoding::codec_error::Unwritten;
 pub use encoding::codec_error::{DecodeError, EncodeError};
 pub(crate) use encoding::decoder::Decoder;
 pub(crate) use encoding::gather::{FIELD_BYTES_MIN, Gathered};
+pub(crate) use encoding::json_features::SpeltNumbers;
 #[doc(hidden)]
 pub use encoding::json_features::{HAS_ARBITRARY_PRECISION, JSON_NUMBER, json_integer, normalize_json};
-pub(crate) use encoding::json_features::{SpeltNumbers, round_json};
 pub(crate) use encoding::json_reading::{from_hex, whole_number};
 pub(crate) use encoding::kept_fields::with_unknown_fields;
 pub(crate) use encoding::map_order::{in_order_of, unordered_hash};
@@ -65,8 +65,11 @@ pub(crate) use json::answer::{AnswerType, JsonAnswer, encode_answer};
 pub(crate) use json::codec::{JsonCodec, JsonRefusal, marked_as_json};
 #[doc(hidden)]
 pub use json::codec::{with_argument, with_literal_text};
+pub(crate) use json::input::parser::{OBJECTS_MAX, TOO_MANY, VALUES_MAX};
+pub(crate) use json::input::postgres::iso_time;
+pub(crate) use json::input::tree::Input;
 pub(crate) use json::signal::{check_arguments, decode_any_json};
-pub(crate) use json::stored::{ProgramValue, StoredJson, missing_field};
+pub(crate) use json::stored::{ProgramValue, StoredJson};
 pub(crate) use json::untyped::widened;
 pub(crate) use json_schema::builder::SchemaBuilder;
 pub(crate) use json_schema::declared::JsonDirection;

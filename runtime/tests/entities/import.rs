@@ -532,23 +532,27 @@ fn a_bad_line_is_refused_with_its_field() {
 
 #[test]
 fn the_type_of_its_field_decides_what_a_cell_means() {
-    let columns = |collection, header: &[&str]| ImportColumns::new(&kinds(), "guest", collection, header);
+    let kinds = kinds();
+    let columns = |collection, header: &[&str]| ImportColumns::new(&kinds, "guest", collection, header, &[]);
+    let line = |columns: &ImportColumns, cells: &[Option<&str>]| {
+        ImportCheck::new(&kinds).row(columns, cells).map(|it| it.unwrap().text)
+    };
     let states = columns(None, &["ID", " Mail", "age", "is_vip", "tags", ""]).unwrap();
     assert_eq!(
-        states.line(&[Some("01"), Some("007"), Some(" 007"), Some("t"), None, None]).unwrap(),
+        line(&states, &[Some("01"), Some("007"), Some(" 007"), Some("t"), None, None]).unwrap(),
         r#"{"id":"01","kind":"guest","state":{"age":7,"is_vip":true,"mail":"007","tags":null}}"#
     );
     for age in ["1.000", "1,000", "12.0"] {
-        let error = states.line(&[Some("1"), None, Some(age), None, Some("[]"), None]).unwrap_err();
+        let error = line(&states, &[Some("1"), None, Some(age), None, Some("[]"), None]).unwrap_err();
         assert!(error.starts_with("state.age: it takes an integer") && error.contains(age), "{error}");
     }
-    assert_eq!(states.line(&[Some("1")]).unwrap_err(), "it has 1 cells, and the header has 6");
+    assert_eq!(line(&states, &[Some("1")]).unwrap_err(), "it has 1 cells, and the header has 6");
     assert!(columns(None, &["id", "agee"]).is_err_and(|error| error.contains("\"agee\"")));
     assert_eq!(states.check_complete(), Ok(()));
     assert_eq!(columns(None, &["id", "state"]).unwrap().check_complete(), Ok(()));
     let error = columns(None, &["id", "mail", "age"]).unwrap().check_complete().unwrap_err();
     assert!(error.ends_with("add is_vip, tags"), "{error}");
     let rows = columns(Some("stays"), &["id", "key", "value"]).unwrap();
-    let row = checked(&rows.line(&[Some("ann"), Some("5"), Some("[1, 2]")]).unwrap()).unwrap();
+    let row = line(&rows, &[Some("ann"), Some("5"), Some("[1, 2]")]).unwrap();
     assert!(row.contains(r#""key":["5"],"kind":"guest","value":[1,2]"#), "{row}");
 }

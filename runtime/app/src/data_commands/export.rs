@@ -71,7 +71,7 @@ impl ExportCommand {
             for entity in &report.inexact {
                 note(format!("{}: an import would refuse or change one of its values", printable(entity)));
             }
-            report.duplicates.iter().for_each(|it| warn(&printable(it)));
+            report.duplicates.iter().chain(&report.refused).for_each(|it| warn(&printable(it)));
             report.failures.iter().for_each(|it| note(printable(it)));
         }
         if report.left_out.contains_key(DAMAGED) {

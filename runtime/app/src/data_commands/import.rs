@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::json;
-use synod::services::entities::{ImportCheck, ImportColumns, ImportSpool, Kinds};
+use synod::services::entities::{ImportCheck, ImportColumns, ImportFieldType, ImportSpool, Kinds};
 
 use crate::app::App;
 use crate::backup_check::limit_panic_messages;
@@ -15,7 +15,7 @@ use crate::cli::connection::Connection;
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print, print_json, warn};
 use crate::cli::table::{printable, shortened};
-use crate::data_commands::source::{ImportSource, LINE_BYTES_MAX};
+use crate::data_commands::source::{ImportSource, LINE_BYTES_MAX, SourceLine};
 use crate::data_commands::table_rows::{Escaping, TableDialect};
 use crate::data_commands::upload::{ImportUpload, spool_failure};
 
@@ -37,6 +37,12 @@ pub(crate) struct ImportCommand {
     /// The CSV has rows of this collection. Its header also has `key`.
     #[arg(long, value_name = "NAME", requires = "kind")]
     collection: Option<String>,
+    /// Leave out these columns of the CSV.
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', requires = "kind")]
+    skip_columns: Vec<String>,
+    /// The types of fields inside serde's `flatten`, such as zip=text,flags=bool[]. You need this only if a refusal asks for it.
+    #[arg(long, value_name = "FIELD=TYPE,…", value_delimiter = ',')]
+    field_type: Vec<ImportFieldType>,
     /// PostgreSQL's COPY has written the file in its text format, with \N and other escapes.
     #[arg(long)]
     postgres_text: bool,
@@ -111,8 +117,12 @@ impl ImportCommand {
         let table = table.map_err(|reason| unfit(format!("{}: {reason}", source.number)))?;
         let (mut good, mut bad, mut spooled) = (0_u64, 0_u64, io::Result::Ok(()));
         let mut spools = <[ImportSpool; 3]>::default();
-        let mut visit = |number: u64, line: Result<&str, String>| {
-            let reason = match line.and_then(|line| check.line(line)) {
+        let mut visit = |number: u64, line: Result<SourceLine<'_>, String>| {
+            let checked = line.and_then(|line| match line {
+                SourceLine::Json(text) => check.line(text),
+                SourceLine::Row(columns, cells) => check.row(columns, cells),
+            });
+            let reason = match checked {
                 Ok(Some(line)) if line.text.len() > LINE_BYTES_MAX => {
                     "its JSON has more than 8 MiB".to_owned()
                 }
@@ -125,9 +135,6 @@ impl ImportCommand {
                     return;
                 }
                 Ok(None) => return,
-                Err(reason) if self.kind.is_some() && reason.contains(": missing field `") => {
-                    format!("{reason}, which has no default: give it a column, and fill its cell")
-                }
                 Err(reason) => reason,
             };
             bad += 1;
@@ -196,16 +203,18 @@ impl ImportCommand {
         if let Some(kind) = &self.kind {
             let (dialect, names) = source.read_header()?;
             let borrowed = Vec::from_iter(names.iter().map(String::as_str));
-            let columns = ImportColumns::new(kinds, kind, self.collection.as_deref(), &borrowed)?;
+            let columns =
+                ImportColumns::new(kinds, kind, self.collection.as_deref(), &borrowed, &self.skip_columns)?;
             if self.overwrite {
                 columns.check_complete()?;
             }
+            header = columns.field_names();
             table = Some((dialect, columns));
-            header = names;
         }
         if self.overwrite {
             check.guard_omitted_fields(header);
         }
+        check.name_field_types(self.field_type.clone());
         if self.allow_duplicates {
             check.allow_duplicates();
         }

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use serde::de::IgnoredAny;
 use synod::services::entities::ImportColumns;
 
-use crate::cli::csv_row::first_field;
+use crate::cli::csv_row::{Field, first_field};
 use crate::data_commands::table_rows::{Escaping, TableDialect, unescaped};
 
 pub(super) const LINE_BYTES_MAX: usize = 8 << 20;
@@ -25,8 +25,21 @@ const UNREAD_FORMATS: [(&[u8], &str); 8] = [
     (b"PGDMP", "it is a dump of PostgreSQL: write each table with COPY and CSV HEADER"),
 ];
 
-/// Takes the number of a line, and its JSON or the reason why it has none.
-pub(super) type LineVisitor<'a> = &'a mut dyn FnMut(u64, Result<&str, String>);
+/// Ends the data of `COPY`, in each of its formats.
+const END_MARK: &str = "\\.";
+/// The ids of a spreadsheet's last row that has sums, in small letters.
+const TOTALS: [&str; 6] = ["total", "totals", "grand total", "sum", "summe", "gesamt"];
+const NOT_UTF8: &str = "it is not UTF-8: save the file as UTF-8, or convert it with `iconv`";
+const HAS_NUL: &str = "it has the character NUL: remove that, or convert the file to UTF-8 if it is UTF-32";
+
+/// Takes the number of a line, and its content or the reason why it has none.
+pub(super) type LineVisitor<'a> = &'a mut dyn FnMut(u64, Result<SourceLine<'_>, String>);
+
+pub(super) enum SourceLine<'a> {
+    Json(&'a str),
+    /// `None` is an empty cell without quotes.
+    Row(&'a ImportColumns, &'a [Option<&'a str>]),
+}
 
 /// After an error of its methods, the rest of the file cannot be read.
 pub(super) struct ImportSource<'a> {
@@ -90,14 +103,20 @@ impl<'a> ImportSource<'a> {
         }
         self.fits_text_format &= !self.row().starts_with(r#"{"export""#);
         while has_line {
+            if is_quoted && self.escaping == Escaping::Usual && has_odd_quotes(self.row()) {
+                self.append_to_quote()?;
+            }
             let row = self.row();
             if self.escaping == Escaping::PostgresText {
-                visit(self.number, unescaped(row).as_deref().map_err(String::clone));
+                visit(self.number, unescaped(row).as_deref().map(SourceLine::Json).map_err(String::clone));
             } else if is_quoted {
                 let cell = first_field(row, '\n');
-                visit(self.number, cell.as_ref().map(|it| &*it.0.text).map_err(String::clone));
+                visit(
+                    self.number,
+                    cell.as_ref().map(|it| SourceLine::Json(&it.0.text)).map_err(String::clone),
+                );
             } else {
-                visit(self.number, Ok(row));
+                visit(self.number, Ok(SourceLine::Json(row)));
                 if self.fits_text_format && row.contains('\\') {
                     self.fits_text_format = unescaped(row).is_ok_and(|text| is_json(&text));
                     self.first_escape.get_or_insert(self.number);
@@ -128,8 +147,9 @@ impl<'a> ImportSource<'a> {
         columns: &ImportColumns,
         visit: LineVisitor<'_>,
     ) -> Result<(), String> {
+        let (mut rows, mut totals) = (0_u64, None);
         while self.advance()? {
-            if self.escaping == Escaping::Usual {
+            if self.escaping == Escaping::Usual && self.row().contains('"') {
                 self.close_quotes(dialect)?;
             }
             let fields = dialect.split(self.row()).map_err(|(_, reason)| reason)?;
@@ -138,10 +158,10 @@ impl<'a> ImportSource<'a> {
             }
             let cells =
                 fields.iter().map(|it| (it.quoted || !matches!(&*it.text, "" | "\\N")).then_some(&*it.text));
-            match columns.line(&Vec::from_iter(cells)) {
-                Ok(line) => visit(self.number, Ok(line.as_str())),
-                Err(reason) => visit(self.number, Err(reason)),
-            }
+            visit(self.number, Ok(SourceLine::Row(columns, &Vec::from_iter(cells))));
+            let id = columns.id_column().and_then(|at| fields.get(at));
+            rows += 1;
+            totals = id.filter(|it| rows > 1 && is_total(it)).map(|it| (self.number, it.text.to_string()));
             let has_null = fields.iter().any(|it| !it.quoted && it.text == "\\N");
             let has_escapes = fields.iter().any(|it| dialect.may_have_escapes(it));
             self.first_null = self.first_null.or(has_null.then_some(self.number));
@@ -150,34 +170,48 @@ impl<'a> ImportSource<'a> {
                 self.fits_text_format = dialect.fits_text_format(self.row());
             }
         }
+        if let Some((number, id)) = totals {
+            visit(
+                number,
+                Err(format!("it seems to be a row of totals: remove it, or put the id {id} in quotes")),
+            );
+        }
         Ok(())
     }
 
     /// Adds lines while the row ends inside quotes.
     fn close_quotes(&mut self, dialect: TableDialect) -> Result<(), String> {
-        let is_odd = |text: &str| text.matches('"').count() % 2 == 1;
-        while dialect.split(self.row()).is_err_and(|(at, _)| is_odd(&self.row()[at..])) {
-            loop {
-                let start = self.text.len();
-                if !self.append()? {
-                    return Ok(());
-                }
-                if is_odd(&self.text[start..]) {
-                    break;
-                }
+        while dialect.split(self.row()).is_err_and(|(at, _)| has_odd_quotes(&self.row()[at..])) {
+            if !self.append_to_quote()? {
+                break;
             }
         }
         Ok(())
     }
 
+    /// Adds lines up to one that closes an open quote. Gives `false` at the end of the file.
+    fn append_to_quote(&mut self) -> Result<bool, String> {
+        loop {
+            let start = self.text.len();
+            let has_line = self.append()?;
+            if !has_line || has_odd_quotes(&self.text[start..]) {
+                return Ok(has_line);
+            }
+        }
+    }
+
     /// Goes to the next line that is not blank, if there is one.
     fn advance(&mut self) -> Result<bool, String> {
+        let mut has_ended = false;
         loop {
             self.text.clear();
             self.number = self.lines_read + 1;
             let has_line = self.append()?;
-            if !has_line || !self.row().trim().is_empty() {
-                return Ok(has_line);
+            match self.row() {
+                END_MARK => has_ended = true,
+                row if has_line && row.trim().is_empty() => {}
+                _ if has_line && has_ended => return Err(format!("it follows the end mark {END_MARK}")),
+                _ => return Ok(has_line),
             }
         }
     }
@@ -188,9 +222,11 @@ impl<'a> ImportSource<'a> {
         if line.len() > room {
             return Err("the line has more than 8 MiB, or a quote that does not end".to_owned());
         }
+        self.text += str::from_utf8(&line).map_err(|_| NOT_UTF8)?;
         // UTF-32 and binary files have zeros.
-        let text = str::from_utf8(&line).ok().filter(|text| !text.contains('\0'));
-        self.text += text.ok_or("it is not UTF-8: save the file as UTF-8, or convert it with `iconv`")?;
+        if line.contains(&0) {
+            return Err(HAS_NUL.to_owned());
+        }
         self.lines_read += 1;
         Ok(!line.is_empty())
     }
@@ -225,6 +261,14 @@ impl<'a> ImportSource<'a> {
     fn row(&self) -> &str {
         self.text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n'])
     }
+}
+
+fn has_odd_quotes(text: &str) -> bool {
+    text.matches('"').count() % 2 == 1
+}
+
+fn is_total(id: &Field<'_>) -> bool {
+    !id.quoted && TOTALS.iter().any(|it| it.eq_ignore_ascii_case(id.text.trim_end_matches(':')))
 }
 
 fn is_json(text: &str) -> bool {

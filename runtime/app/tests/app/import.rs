@@ -61,6 +61,10 @@ impl Customer {
     }
 }
 
+/// The value of `--field-type` for a firm.
+const FIRM_TYPES: &str = "name=text,note=text,big=integer,active=bool,balance=decimal,ratio=float,score=float,joined=time,\
+    seen=time,born=time,tags=text[],grid=integer[],flags=bool[],fees=decimal[],logins=time[],meta=json,photo=bytes";
+
 /// The same fields, whose types no schema shows.
 #[derive(Default, Serialize, Deserialize)]
 struct Firm {

@@ -131,6 +131,8 @@ mod workflows;
 mod write_gate;
 
 #[doc(hidden)]
+pub use crate::wire::json::input::field_type::ImportFieldType;
+#[doc(hidden)]
 pub use crate::wire::json::untyped::json_of;
 pub use admin::failed_sends::FailedSends;
 pub use admin::feed_pages::FeedPage;

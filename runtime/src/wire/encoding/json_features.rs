@@ -40,28 +40,20 @@ impl Drop for SpeltNumbers {
 ///
 /// A number with more digits than an `f64` has keeps them, because a `Value` may take it.
 pub fn normalize_json(value: &mut Value) {
-    normalize(value, F64_DIGITS_MAX);
-}
-
-/// The same for numbers of any length.
-pub(crate) fn round_json(value: &mut Value) {
-    normalize(value, usize::MAX);
-}
-
-fn normalize(value: &mut Value, digits_max: usize) {
     match value {
         Value::Number(number) if HAS_ARBITRARY_PRECISION => {
             let mantissa =
                 number.to_string().split(['e', 'E']).next().unwrap_or_default().replace(['-', '.'], "");
-            if let Some(rounded) = rounded(number).filter(|_| mantissa.trim_matches('0').len() <= digits_max)
+            if let Some(rounded) =
+                rounded(number).filter(|_| mantissa.trim_matches('0').len() <= F64_DIGITS_MAX)
             {
                 *number = rounded;
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(|it| normalize(it, digits_max)),
+        Value::Array(items) => items.iter_mut().for_each(normalize_json),
         Value::Object(fields) => {
             fields.sort_keys();
-            fields.values_mut().for_each(|it| normalize(it, digits_max));
+            fields.values_mut().for_each(normalize_json);
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }

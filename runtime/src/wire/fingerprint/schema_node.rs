@@ -81,6 +81,14 @@ impl SchemaNode {
         self.base() == "struct" && self.visitor.contains(DERIVED_VISITOR)
     }
 
+    /// The type inside its options and newtypes.
+    pub(crate) fn unwrapped(&self) -> &Self {
+        self.parts
+            .first()
+            .filter(|_| matches!(self.base(), "option" | "newtype"))
+            .map_or(self, Self::unwrapped)
+    }
+
     /// The part that has one of these names.
     pub(crate) fn part(&self, names: &str) -> Option<&Self> {
         self.parts.iter().find(|part| names.split('|').any(|name| part.has_name(name)))

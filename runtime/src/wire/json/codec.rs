@@ -209,7 +209,7 @@ fn pair_forms<'a>(readable: &'a [u8], binary: &'a [u8], forms: &mut BTreeMap<&'a
 }
 
 /// The path of the innermost part that has this address.
-pub(super) fn path_to(value: &[u8], address: usize) -> String {
+fn path_to(value: &[u8], address: usize) -> String {
     let has = |part: &[u8]| address.wrapping_sub(part.as_ptr().addr()) < part.len();
     let step = if is_map(value) {
         let entry = entries(value).find(|(key, part)| has(key) || has(part));

@@ -6,6 +6,7 @@ pub(crate) mod answer;
 mod buffered;
 pub(crate) mod codec;
 mod hidden_bytes;
+pub(crate) mod input;
 pub(crate) mod signal;
 pub(crate) mod stored;
 mod type_guessing;

@@ -1,6 +1,7 @@
 //! [`StoredJson`]: the strict JSON of a state or row. Such a type has no `Wire`, and so no schema for a `JsonCodec`.
 
 use std::any::{Any, TypeId};
+use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::{Bytes, BytesMut};
@@ -9,17 +10,21 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::wire::encoding::codec::{Encodable, encode_body, encode_named_in};
-use crate::wire::encoding::json_features::{HAS_ARBITRARY_PRECISION, round_json};
 use crate::wire::encoding::json_reading::JsonReading;
 use crate::wire::encoding::map_order::unordered_hash;
 use crate::wire::encoding::probe::Rewriter;
 use crate::wire::encoding::scan::{check, check_nesting, has_hollow, parts};
 use crate::wire::encoding::tokens::{Scalar, Token, Tokens};
-use crate::wire::encoding::unknown_fields::{is_alike, unknown_name};
+use crate::wire::encoding::unknown_fields::unknown_name;
 use crate::wire::encoding::value_error::Error;
 use crate::wire::encoding::value_reader::ValueReader;
 use crate::wire::form::JsonForm;
-use crate::wire::json::codec::{MEMORY_BYTES_MAX, path_to, reader_of};
+use crate::wire::json::codec::{MEMORY_BYTES_MAX, reader_of};
+use crate::wire::json::input::exactness::{check_exact, convert_as_written, is_kept};
+use crate::wire::json::input::parser::OBJECTS_MAX;
+use crate::wire::json::input::reader::read_input;
+use crate::wire::json::input::refusal::InputError;
+use crate::wire::json::input::tree::Input;
 use crate::wire::json::type_guessing::guessed_forms;
 use crate::wire::json::untyped::{append_json, json_of, sorted_fields};
 
@@ -27,6 +32,7 @@ use crate::wire::json::untyped::{append_json, json_of, sorted_fields};
 const BUFFER_BYTES: usize = 256;
 /// A larger value is not searched for unknown fields. No entity can store it, and its JSON could take a hundred times the memory.
 const SEARCHED_BYTES_MAX: usize = 2 << 20;
+const UNWRITTEN: &str = ": its type cannot write it";
 
 /// A value of a program's type.
 pub(crate) trait ProgramValue: Encodable + Any {}
@@ -34,19 +40,22 @@ pub(crate) trait ProgramValue: Encodable + Any {}
 impl<T: Serialize + Any> ProgramValue for T {}
 
 type ReadProgramValue = fn(&mut ValueReader<'_>) -> Result<Box<dyn ProgramValue>, Error>;
+type ReadInput = fn(&mut Input<'_>, &Cell<usize>) -> Result<Box<dyn ProgramValue>, InputError>;
 
 /// Its methods run the program's serde, which may panic.
 #[derive(Clone, Copy)]
 pub(crate) struct StoredJson {
     type_id: TypeId,
     decode: ReadProgramValue,
+    read_input: ReadInput,
     pub(crate) rewriter: Rewriter,
 }
 
 impl StoredJson {
     pub(crate) fn of<T: Serialize + DeserializeOwned + 'static>() -> Self {
         let decode: ReadProgramValue = |reader| Ok(Box::new(T::deserialize(reader)?));
-        Self { type_id: TypeId::of::<T>(), decode, rewriter: Rewriter::of::<T>() }
+        let read_input: ReadInput = |input, room| Ok(Box::new(read_input::<T>(input, room)?));
+        Self { type_id: TypeId::of::<T>(), decode, read_input, rewriter: Rewriter::of::<T>() }
     }
 
     pub(crate) fn is_of<T: 'static>(self) -> bool {
@@ -66,65 +75,11 @@ impl StoredJson {
         append_json(&readable, out).map(|()| has_hollow)
     }
 
-    /// The encoded value. It refuses a field that the type ignores, unless that is `removed`. An error begins with `name` and the path.
-    pub(crate) fn read(self, name: &str, json: &Value, removed: &[&str]) -> Result<Bytes, String> {
-        let read = self.read_as_spelt(name, json, removed);
-        if read.is_ok() || !HAS_ARBITRARY_PRECISION {
-            return read;
-        }
-        // A `Value` keeps the digits of `1.50`, but an `f64` takes it only as `1.5`.
-        let mut rounded = json.clone();
-        round_json(&mut rounded);
-        self.read_as_spelt(name, &rounded, removed)
-    }
-
-    fn read_as_spelt(self, name: &str, json: &Value, removed: &[&str]) -> Result<Bytes, String> {
-        let packed = encode_body(json);
-        let value = match self.read_packed(&packed) {
-            Ok(value) => value,
-            Err(error) => self.read_guessed(&packed).ok_or_else(|| format!("{name}{error}"))?,
-        };
-        let unwritten = || format!("{name}: its type cannot write it");
-        let readable = readable(&*value).ok_or_else(unwritten)?;
-        let encoded =
-            encode_named_in(BytesMut::with_capacity(readable.len()), &*value, None).ok_or_else(unwritten);
-        if is_alike(&packed, &readable) {
-            return encoded;
-        }
-        if encoded.as_ref().is_ok_and(|it| it.len() > SEARCHED_BYTES_MAX) {
-            return encoded;
-        }
-        let written = json_of(&readable).map_err(|_| unwritten())?;
-        if json.is_null() && written.is_object() {
-            return Err(format!("{name}: it is null, and its type needs an object"));
-        }
-        let rewrite = |packed: &[u8]| Some(encode_body(&Self::write(&*self.read_packed(packed).ok()?)?.0));
-        if written != *json
-            && let Some(unknown) = unknown_name(&packed, removed, &encode_body(&written), rewrite)
-        {
-            return Err(format!("{name}: its type has no field or variant {unknown:?}"));
-        }
-        encoded
-    }
-
-    /// The path and the reason, if the type cannot decode some JSON in any guessed form. Unlike `read`, it accepts unknown fields.
-    pub(crate) fn refusal(self, json: &Value) -> Option<String> {
-        let is_fitting =
-            |refusal: &Option<String>| refusal.as_ref().is_none_or(|it| missing_field(it).is_some());
-        let find = || {
-            let packed = encode_body(json);
-            let refusal = self.read_packed(&packed).err();
-            if is_fitting(&refusal) || check_nesting(&packed).is_err() {
-                return refusal;
-            }
-            guessed_forms(&packed)
-                .iter()
-                .map(|it| self.read_packed(it).err())
-                .find(is_fitting)
-                .unwrap_or(refusal)
-        };
-        catch_unwind(AssertUnwindSafe(find))
-            .unwrap_or_else(|_| Some(": the code of its type panicked".to_owned()))
+    /// The encoded value. It leaves `given` in the forms that the type has read. An error begins with `name` and the path.
+    ///
+    /// It refuses a value that the type would change, and a field that the type ignores, unless that is `removed`.
+    pub(crate) fn read(self, name: &str, given: &mut Input<'_>, removed: &[&str]) -> Result<Bytes, String> {
+        self.read_exactly(given, removed).map_err(|reason| format!("{name}{reason}"))
     }
 
     /// Whether `read` takes the JSON of a value, and gives the same value in at most `bytes_max`.
@@ -138,10 +93,13 @@ impl StoredJson {
             if encoded.len() > bytes_max {
                 return Some(false);
             }
-            if (value as &dyn Any).type_id() == self.type_id && readable == encoded && is_plain(&encoded) {
+            let is_own = (value as &dyn Any).type_id() == self.type_id;
+            if is_own && encoded.len() < OBJECTS_MAX && readable == encoded && is_plain(&encoded) {
                 return Some(true);
             }
-            let back = self.read("", &json_of(&readable).ok()?, &[]).ok()?;
+            let mut text = Vec::new();
+            append_json(&readable, &mut text)?;
+            let back = self.read_exactly(&mut Input::parse(str::from_utf8(&text).ok()?).ok()?, &[]).ok()?;
             Some(has_hollow || back == encoded || unordered_hash(&back) == unordered_hash(&encoded))
         };
         matches!(catch_unwind(AssertUnwindSafe(compare)), Ok(Some(true)))
@@ -152,41 +110,59 @@ impl StoredJson {
         (self.decode)(&mut ValueReader::new(encoded, MEMORY_BYTES_MAX)).ok()
     }
 
-    fn read_packed(self, json: &[u8]) -> Result<Box<dyn ProgramValue>, String> {
-        check_nesting(json).map_err(|error| format!(": it is {error}"))?;
-        let reading = JsonReading::new(JsonForm::Strict, json);
-        let mut reader = reader_of(json, &reading, MEMORY_BYTES_MAX);
-        let error = match (self.decode)(&mut reader) {
-            Ok(value) => return Ok(value),
-            Err(error) => error.to_string(),
-        };
-        // The reader has then passed the part at fault.
-        let is_past = error.starts_with("missing field")
-            || (reading.is_buffering.get() && !error.starts_with("unknown variant"));
-        let path = if is_past { String::new() } else { path_to(json, reader.tokens.address() - 1) };
-        let reason = if error.starts_with("wrong msgpack marker") {
-            "its type does not take this value"
-        } else {
-            &error
-        };
-        Err(format!("{path}: {reason:.300}"))
+    fn read_exactly(self, given: &mut Input<'_>, removed: &[&str]) -> Result<Bytes, String> {
+        let value = self.read_value(given)?;
+        let readable = readable(&*value).ok_or(UNWRITTEN)?;
+        let encoded =
+            encode_named_in(BytesMut::with_capacity(readable.len()), &*value, None).ok_or(UNWRITTEN)?;
+        if encoded.len() > SEARCHED_BYTES_MAX {
+            return Ok(encoded);
+        }
+        check_nesting(&readable).map_err(|error| format!(": it is {error}"))?;
+        if is_kept(given, &readable) {
+            return Ok(encoded);
+        }
+        let written = json_of(&readable).map_err(|_| UNWRITTEN)?;
+        if convert_as_written(given, &written) {
+            return self.read_exactly(given, removed);
+        }
+        let rewrite = |packed: &[u8]| Some(encode_body(&Self::write(&*self.read_packed(packed)?)?.0));
+        if let Some(unknown) = unknown_name(&encode_body(&*given), removed, &encode_body(&written), rewrite) {
+            return Err(format!(": its type has no field or variant {unknown:?}"));
+        }
+        check_exact(given, &written, None, removed).map(|()| encoded)
     }
 
-    /// A guess counts only if it gives the same JSON.
-    fn read_guessed(self, packed: &[u8]) -> Option<Box<dyn ProgramValue>> {
-        check_nesting(packed).ok()?;
-        guessed_forms(packed).iter().find_map(|form| {
-            let value = self.read_packed(form).ok()?;
+    fn read_value(self, given: &mut Input<'_>) -> Result<Box<dyn ProgramValue>, String> {
+        let error = loop {
+            match (self.read_input)(given, &Cell::new(MEMORY_BYTES_MAX)) {
+                Ok(value) => return Ok(value),
+                Err(error) if error.missing.is_some_and(|name| given.fill_blank(name)) => {}
+                Err(error) => break error,
+            }
+        };
+        self.read_exported(given)
+            .ok_or_else(|| error.explained(given, &|input, room| (self.read_input)(input, room).err()))
+    }
+
+    /// Inside `flatten`, `tag` and `untagged`, serde cannot read all forms that an export writes. Another form counts only if it gives the same JSON.
+    fn read_exported(self, given: &Input<'_>) -> Option<Box<dyn ProgramValue>> {
+        let packed = encode_body(given);
+        let packed = (packed.len() <= SEARCHED_BYTES_MAX).then(|| encode_body(&given.to_value()))?;
+        check_nesting(&packed).ok()?;
+        guessed_forms(&packed).iter().find_map(|form| {
+            let value = self.read_packed(form)?;
             let written = Self::write(&*value)?.0;
             // Hashed sets and maps have another order each time.
-            (unordered_hash(&encode_body(&written)) == unordered_hash(packed)).then_some(value)
+            (unordered_hash(&encode_body(&written)) == unordered_hash(&packed)).then_some(value)
         })
     }
-}
 
-/// The field whose absence is the reason for a [`StoredJson::refusal`].
-pub(crate) fn missing_field(refusal: &str) -> Option<&str> {
-    refusal.strip_prefix(": missing field `")?.strip_suffix('`')
+    fn read_packed(self, json: &[u8]) -> Option<Box<dyn ProgramValue>> {
+        check_nesting(json).ok()?;
+        let reading = JsonReading::new(JsonForm::Strict, json);
+        (self.decode)(&mut reader_of(json, &reading, MEMORY_BYTES_MAX)).ok()
+    }
 }
 
 /// Whether JSON can hold an encoded value without any conversion.
@@ -213,7 +189,6 @@ mod tests {
     use std::time::Duration;
 
     use serde::Deserialize;
-    use serde_json::json;
 
     use super::*;
 
@@ -290,7 +265,11 @@ mod tests {
         let (json, mut changed, mut refused) = (StoredJson::of::<Buffered>(), 0, 0);
         for bits in 0..7 << 7 {
             let value = buffered(bits);
-            let read = json.read("state", &StoredJson::write(&value).unwrap().0, &[]);
+            let read = json.read(
+                "state",
+                &mut Input::from_value(&StoredJson::write(&value).unwrap().0).unwrap(),
+                &[],
+            );
             let back = read.map(|it| crate::wire::decode::<Buffered>(&it, usize::MAX).unwrap());
             let is_same = format!("{back:?}") == format!("Ok({value:?})");
             assert_eq!(json.is_exact(&value, usize::MAX), is_same, "{value:?} became {back:?}");
@@ -299,16 +278,6 @@ mod tests {
             refused += usize::from(back.is_err());
         }
         assert!(changed > 0 && refused > 0);
-    }
-
-    /// `read_packed` recognises three errors by the words of serde and rmp-serde.
-    #[test]
-    fn the_wording_of_an_error_decides_its_path_and_reason() {
-        let parts = |json| StoredJson::of::<Parts>().read("state", &json, &[]).unwrap_err();
-        assert_eq!(parts(json!({ "text": "a" })), "state: missing field `float`");
-        assert_eq!(parts(json!({ "float": [] })), "state.float: its type does not take this value");
-        let unknown = StoredJson::of::<Internal>().read("state", &json!({ "type": "Half" }), &[]);
-        assert_eq!(unknown.unwrap_err(), "state.type: unknown variant `Half`, expected `Whole` or `Hashed`");
     }
 
     #[test]

@@ -3,14 +3,17 @@
 use std::collections::HashSet;
 use std::fmt;
 use std::net::IpAddr;
+use std::path::Path;
 
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserializer, Serializer};
 use serde_json::json;
 use synod::prelude::*;
+use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::{Collection, ExportFilter, ImportCheck, ImportMode, PatchMode, RebuildMode};
 
 use super::{export, import, kinds, run};
+use crate::entities::backup::back_up;
 use crate::entities::world::TIMEOUT;
 
 const READINGS: Collection<u8, Reading> = Collection::new("readings");
@@ -136,6 +139,38 @@ fn an_export_names_values_that_would_not_come_back() {
         node.entities_of::<Sensor>().unwrap().get("good").connect().await.unwrap();
         let (_, report) = export(&world, ExportFilter::of_entity("sensor", "good")).await;
         assert_eq!(json!(report.left_out), json!({ "exact forms of values": 1 }));
+    });
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(transparent)]
+struct IndexedSensor(Sensor);
+
+#[entity("sensor", strict)]
+impl IndexedSensor {
+    fn apply(&mut self, _: f64) {}
+
+    pub(super) fn room(&self) -> u8 {
+        self.0.room
+    }
+
+    #[index]
+    pub(super) fn by_room(&self) -> String {
+        "room".repeat(10 * usize::from(self.0.room))
+    }
+}
+
+#[test]
+fn an_export_names_a_state_whose_index_key_is_too_long() {
+    run(0, async |world, node| {
+        let line = |room: u8| json!({ "kind": "sensor", "id": room, "state": { "room": room, "seen": {} } });
+        assert_eq!(import(&world, &format!("{}\n{}", line(1), line(200)), ImportMode::Keep).await.written, 2);
+        let backup = back_up(&node, ClusterBackupOptions::default()).await.unwrap();
+        let (kinds, filter) = (Kinds::default().entity::<IndexedSensor>(), ExportFilter::default());
+        let report =
+            kinds.export_backup("default", (&mut &backup[..], Path::new("file")), &filter, &mut Vec::new());
+        let reason = ImportCheck::new(&kinds).line(&line(200).to_string()).unwrap_err();
+        assert_eq!(report.unwrap().refused, [format!("an import would refuse sensor/200: {reason}")]);
     });
 }
 

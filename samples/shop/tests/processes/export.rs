@@ -165,6 +165,18 @@ fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
         save(table.as_bytes());
         assert_eq!(site.json(&format!("{check} --backslash-null"))["checked"], 2, "{table}");
     }
+    for (file, options) in [
+        ("id,pieces,note\na,1,x\nb,2,y\n", " --skip-columns Note"),
+        ("id,pieces\na,1\nb,2\n\\.\n", ""),
+        ("id\tpieces\na\t1\nb\t2\n\\.\n", " --postgres-text"),
+        ("id,pieces\na,1\n\"Total\",1\n", ""),
+    ] {
+        save(file.as_bytes());
+        assert_eq!(site.json(&format!("{check}{options}"))["checked"], 2, "{file}");
+    }
+    // `json_agg` writes line breaks, and COPY keeps them inside the quotes.
+    save(b"\"{\"\"kind\"\":\"\"stock\"\", \n\"\"id\"\":1,\n\"\"state\"\":{\"\"pieces\"\":1,\"\"price\"\":1}}\"\n");
+    assert_eq!(site.json("import file --check")["checked"], 1);
     let table = "\u{feff}id\tpieces\r\nĊ😀\t1\r\nb\t2";
     let orders: [fn(u16) -> [u8; 2]; 2] = [u16::to_le_bytes, u16::to_be_bytes];
     for order in orders {
@@ -181,6 +193,11 @@ fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
     refuses(b"id,pieces\n\"a\nb\",1\nc,1.000\n", check, "file:4: state.pieces");
     refuses(b"id,pieces\n\"a,1\nb,2\n", check, "file:2: the quote before");
     refuses(b"id,pieces\nK\xF6ln,1\n", check, "file:2: it is not UTF-8");
+    refuses(b"id,pieces\na\0b,1\n", check, "file:2: it has the character NUL");
+    refuses(b"id,pieces\na,1\nb,2\nTotal,3\n\n", check, "file:4: it seems to be a row of totals");
+    refuses(b"id,pieces\na,1\n\\.\nb,2\n", check, "file:4: it follows the end mark");
+    refuses(b"id,note\n", check, "give --skip-columns");
+    refuses(b"id,pieces\n", &format!("{check} --skip-columns note"), "no column of the header");
     refuses(b"i\0d\0\n\0a", check, "file:2: cannot read it: its UTF-16");
     refuses(br#"{"kind":"stock","id":"a","number":1,"event":2}"#, "import file --check", "histories: 1");
     refuses(b"Stock in May\nid,pieces\n", check, "file:1: CSV has to begin with a header");

@@ -4,7 +4,7 @@ use std::fs;
 
 use synod_testkit::{PostgresFolder, TIMEOUT};
 
-use super::Site;
+use super::{FIRM_TYPES, Site};
 
 const TABLE: &str = r#"
     CREATE TYPE plan AS ENUM ('free', 'paid');
@@ -68,10 +68,11 @@ async fn a_table_with_each_usual_type_comes_out_equal() {
                 "SET timezone = 'America/St_Johns'; COPY {source} TO '{}' {format}",
                 path.display()
             ));
-            assert!(
-                site.import(fs::read(&path).unwrap(), &options.replace("KIND", kind)),
-                "{kind}, {format}"
-            );
+            let mut options = options.replace("KIND", kind);
+            if kind == "firm" {
+                options += &format!(" --field-type {FIRM_TYPES}");
+            }
+            assert!(site.import(fs::read(&path).unwrap(), &options), "{kind}, {format}");
 
             fs::write(&path, site.export(&format!("--kind {kind}")).replace('\\', "\\\\")).unwrap();
             sql("DROP TABLE IF EXISTS exported; CREATE TABLE exported (line jsonb)");

@@ -1,16 +1,25 @@
 //! The check of an import gives each value exactly, or refuses it with its column and what to write.
 
 use serde_json::Value;
-use synod::services::entities::{ImportCheck, ImportColumns};
+use synod::services::entities::{CheckedLine, ImportCheck, ImportColumns};
 use synod_app::prelude::*;
 
-use super::{Customer, with_entities};
+use super::{Customer, FIRM_TYPES, with_entities};
 
 const KINDS: [&str; 2] = ["customer", "firm"];
 
-/// The state that a host would store for a line.
-fn state_of(kinds: &Kinds, line: &str) -> Result<Value, String> {
-    let checked = ImportCheck::new(kinds).line(line)?.unwrap().text;
+/// Gives one line or row to a check.
+type Feed<'a> = &'a dyn Fn(&mut ImportCheck<'_>) -> Result<Option<CheckedLine>, String>;
+
+/// The state that a host would store. A firm is checked again with the types of its fields if it is refused without them.
+fn state_of(kinds: &Kinds, kind: &str, feed: Feed<'_>) -> Result<Value, String> {
+    let mut checked = feed(&mut ImportCheck::new(kinds));
+    if checked.is_err() && kind == "firm" {
+        let mut check = ImportCheck::new(kinds);
+        check.name_field_types(FIRM_TYPES.split(',').map(|it| it.parse().unwrap()).collect());
+        checked = feed(&mut check);
+    }
+    let checked = checked?.unwrap().text;
     assert_eq!(
         ImportCheck::new(kinds).line(&checked).unwrap().unwrap().text,
         checked,
@@ -22,12 +31,20 @@ fn state_of(kinds: &Kinds, line: &str) -> Result<Value, String> {
 
 fn from_json(kinds: &Kinds, kind: &str, field: &str, json: &str) -> Result<Value, String> {
     let line = format!(r#"{{"kind":"{kind}","id":1,"state":{{"name":"n","{field}":{json}}}}}"#);
-    Ok(state_of(kinds, &line.replace(r#""name":"n","name""#, r#""name""#))?[field].clone())
+    let line = line.replace(r#""name":"n","name""#, r#""name""#);
+    Ok(state_of(kinds, kind, &|check| check.line(&line))?[field].clone())
 }
 
 fn from_cell(kinds: &Kinds, kind: &str, field: &str, cell: Option<&str>) -> Result<Value, String> {
-    let columns = ImportColumns::new(kinds, kind, None, &["id", field]).unwrap();
-    Ok(state_of(kinds, &columns.line(&[Some("1"), cell])?)?[field].clone())
+    let columns = ImportColumns::new(kinds, kind, None, &["id", field], &[]).unwrap();
+    Ok(state_of(kinds, kind, &|check| check.row(&columns, &[Some("1"), cell]))?[field].clone())
+}
+
+/// The JSON that is sent for one cell, without named types.
+fn sent_for(kinds: &Kinds, kind: &str, field: &str, cell: Option<&str>) -> Result<Value, String> {
+    let columns = ImportColumns::new(kinds, kind, None, &["id", field], &[]).unwrap();
+    let line = ImportCheck::new(kinds).row(&columns, &[Some("1"), cell])?.unwrap().text;
+    Ok(serde_json::from_str::<Value>(&line).unwrap()["state"][field].clone())
 }
 
 #[test]
@@ -120,6 +137,91 @@ fn a_cell_means_the_same_inside_flatten() {
     }
 }
 
+#[test]
+fn a_hidden_field_takes_a_plain_cell_and_asks_for_its_type_otherwise() {
+    let kinds = with_entities(Kinds::default());
+    for (field, cell, sent) in [
+        ("name", "Acme", json!("Acme")),
+        ("big", "7", json!(7)),
+        ("active", "true", json!(true)),
+        ("balance", "1.50", json!("1.50")),
+        ("grid", "[[1]]", json!([[1]])),
+    ] {
+        assert_eq!(sent_for(&kinds, "firm", field, Some(cell)), Ok(sent));
+    }
+    for (field, cell) in [
+        ("name", Some("7")),
+        ("name", Some("\"a\"")),
+        ("note", Some("null")),
+        ("active", Some("t")),
+        ("plan", None),
+    ] {
+        let reason = sent_for(&kinds, "firm", field, cell).unwrap_err();
+        assert!(reason.starts_with(&format!("state.{field}")) && reason.contains("--field-type"), "{reason}");
+    }
+}
+
+#[test]
+fn a_cell_with_bad_json_never_becomes_a_text() {
+    let kinds = with_entities(Kinds::default());
+    for (cell, cause) in [
+        (r#"{"plan": "free", "plan": "paid"}"#, "the same name \"plan\""),
+        (r#"[{"a": "\ud83c"}]"#, "half a character"),
+        (r#""\ud83c""#, "half a character"),
+        (r#"{"a": 1e400}"#, "too large"),
+        (r#"{"a": 1"#, "no JSON"),
+    ] {
+        for kind in KINDS {
+            let reason = from_cell(&kinds, kind, "meta", Some(cell)).unwrap_err();
+            assert!(reason.starts_with("state.meta") && reason.contains(cause), "{kind}: {reason}");
+        }
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Parcel {
+    label: Bytes,
+    weight: f64,
+    #[serde(deserialize_with = "borrowed")]
+    code: String,
+    inner: Option<Box<Parcel>>,
+    areas: Vec<String>,
+    #[serde(alias = "cost")]
+    price: rust_decimal::Decimal,
+}
+
+fn borrowed<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    <&str>::deserialize(deserializer).map(str::to_owned)
+}
+
+#[entity("parcel", strict)]
+impl Parcel {
+    fn apply(&mut self, (): ()) {}
+
+    pub(crate) fn weight(&self) -> f64 {
+        self.weight
+    }
+}
+
+#[test]
+fn the_forms_of_postgresql_count_at_any_depth() {
+    let kinds = Kinds::default().entity::<Parcel>();
+    let sent = |field: &str, cell: &str| sent_for(&kinds, "parcel", field, Some(cell));
+    let inner = sent("inner", r#"{"label": "\\x00ff", "weight": "-Infinity", "code": "a\"b"}"#);
+    assert_eq!(inner, Ok(json!({ "label": [0, 255], "weight": "-inf", "code": "a\"b" })));
+    assert_eq!(sent("inner", "null"), Ok(Value::Null));
+    assert!(sent("areas", "{(1,1),(0,0);(3,3),(2,2)}").is_err_and(|it| it.starts_with("state.areas")));
+}
+
+#[test]
+fn a_decimal_under_an_alias_keeps_its_digits_or_is_refused() {
+    let kinds = Kinds::default().entity::<Parcel>();
+    let sent = |digits: &str| sent_for(&kinds, "parcel", "cost", Some(digits));
+    assert_eq!(sent("1.234567890123456789"), Ok(json!("1.234567890123456789")));
+    assert!(sent("1.2345678901234567890123456789012").is_err_and(|it| it.contains("would round")));
+}
+
 /// Like the civil types of jiff, it reads a longer text and keeps its date.
 #[derive(Default, Serialize, Deserialize)]
 struct Invoice {
@@ -173,7 +275,7 @@ fn a_refusal_names_its_column_and_what_to_write() {
         ("plan", "gold", "`free` or `paid`"),
     ] {
         for kind in KINDS {
-            let reason = from_cell(&kinds, kind, field, Some(cell)).unwrap_err();
+            let reason = sent_for(&kinds, kind, field, Some(cell)).unwrap_err();
             assert!(
                 reason.starts_with(&format!("state.{field}")) && reason.contains(advice),
                 "{kind}: {reason}"

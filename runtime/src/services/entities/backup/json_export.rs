@@ -23,6 +23,7 @@ use crate::services::entities::keys::json::key_to_json;
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::messages::history::HISTORY_EXPIRY;
+use crate::services::entities::messages::transactions::REQUEST_BYTES_MAX;
 use crate::services::entities::name::{id_of, kind_of};
 use crate::services::entities::persistence::erasure::TOMBSTONES;
 use crate::services::entities::persistence::record::EntityRecord;
@@ -31,7 +32,7 @@ use crate::services::entities::pool::PoolName;
 use crate::services::entities::state_version::untagged;
 use crate::services::entities::stored_schema::declared::DeclaredKind;
 use crate::wire::json::untyped::json_of;
-use crate::wire::{ProgramValue, StoredJson, decode};
+use crate::wire::{Input, ProgramValue, StoredJson, decode};
 
 const EXAMPLES_MAX: usize = 10;
 /// Ends the name of a missing item that does not belong to entities, and so is no loss for an import.
@@ -69,6 +70,8 @@ pub struct ExportReport {
     pub inexact: Vec<String>,
     /// A sentence for each of the first entities that share a unique value with another.
     pub duplicates: Vec<String>,
+    /// A sentence for each of the first entities whose state an import would refuse for an index or a unique value.
+    pub refused: Vec<String>,
 }
 
 struct JsonExport<'a> {
@@ -328,6 +331,7 @@ impl JsonExport<'_> {
         };
         self.write(name, &fields, &*state, entity.unknown())?;
         self.check_unique(name, &*state);
+        self.check_keys(name, &*state);
         self.check_exact(name, json, &*state);
         self.report.states += 1;
         Ok(())
@@ -362,10 +366,10 @@ impl JsonExport<'_> {
         self.write(entity, &fields, &*value, unknown.as_deref())?;
         // An import takes the first type of the collection that reads the line.
         let imported = kind.definitions_of(collection).nth(1).and_then(|_| {
-            let written = StoredJson::write(&*value)?.0;
+            let written = Input::from_value(&StoredJson::write(&*value)?.0).ok()?;
             kind.definitions_of(collection).find(|it| {
                 (it.normal_key)(stored_key).is_ok()
-                    && it.json.read("", &written, kind.removed_names()).is_ok()
+                    && it.json.read("", &mut written.clone(), kind.removed_names()).is_ok()
             })
         });
         self.check_exact(entity, imported.map_or(json, |it| it.json), &*value);
@@ -434,6 +438,25 @@ impl JsonExport<'_> {
         let named = &mut self.report.inexact;
         if named.len() < EXAMPLES_MAX && !named.iter().any(|it| it == entity) {
             named.push(entity.to_owned());
+        }
+    }
+
+    fn check_keys(&mut self, entity: &str, state: &dyn Any) {
+        let mut reasons = Vec::new();
+        for index in self.kinds.indexes(kind_of(entity)) {
+            reasons.extend(index.keys_of(state).err().map(|(_, reason)| reason));
+        }
+        for unique in UniqueDefinition::declared(&self.kinds.settings, entity) {
+            match unique.value_of(state) {
+                Err(_) => reasons.push(format!("its unique value {} panicked", unique.name)),
+                Ok(Some(_)) if self.line.len() > REQUEST_BYTES_MAX => {
+                    reasons.push("a line with a unique value may have at most 256 KiB".to_owned());
+                }
+                Ok(_) => {}
+            }
+        }
+        if let Some(reason) = reasons.first().filter(|_| self.report.refused.len() < EXAMPLES_MAX) {
+            self.report.refused.push(format!("an import would refuse {entity}: {reason}"));
         }
     }
 

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use synod_macros::boxed;
 use synod_protocols::Outcome;
 use tokio::sync::Semaphore;
@@ -12,7 +11,6 @@ use crate::actor::{ActorSystem, EntityTarget};
 use crate::boxed_join::join_all;
 use crate::error::{AskError, Cause};
 use crate::services::entities::import::exchange::{BlockedState, can_move};
-use crate::services::entities::import::json_text::parse_line;
 use crate::services::entities::import::line::entity_of_line;
 use crate::services::entities::messages::import::{LineOutcome, PutLines};
 use crate::services::entities::messages::unique_values::ClaimAction;
@@ -20,6 +18,7 @@ use crate::services::entities::name::checked_name;
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::unique_values::imported::{ClaimHolder, TAKEN, find_holders, put_with_claims};
+use crate::wire::Input;
 
 /// Maximum number of rows in one turn, and of the bytes of their lines.
 const PAGE_MAX: (usize, usize) = (256, 256 << 10);
@@ -190,10 +189,11 @@ impl ImportCall<'_> {
 
 /// A state shares the unique values that its line lists, and takes the others.
 fn claim_actions(line: &str, claims: &[(String, String)]) -> Vec<ClaimAction> {
-    let line = if line.contains("\"shares\"") { parse_line(line).unwrap_or_default() } else { Value::Null };
+    let line = line.contains("\"shares\"").then(|| Input::parse(line).ok()).flatten();
+    let shares = line.map(|it| it["shares"].to_value()).unwrap_or_default();
     let mut actions = Vec::new();
     for (name, _) in claims {
-        let is_shared = line["shares"].as_array().is_some_and(|names| names.iter().any(|it| it == name));
+        let is_shared = shares.as_array().is_some_and(|names| names.iter().any(|it| it == name));
         actions.push(if is_shared { ClaimAction::Share } else { ClaimAction::Take });
     }
     actions
@@ -205,7 +205,7 @@ fn pages_of<'a>(lines: &'a str, report: &mut ImportReport) -> Vec<LinePage<'a>> 
         let head = match serde_json::from_str::<LineHead<'_>>(text) {
             Ok(head) => checked_name(head.kind, head.id).map(|entity| (entity, head.collection.is_some())),
             Err(_) => {
-                parse_line(text).and_then(|it| Ok((entity_of_line(&it)?, it.get("collection").is_some())))
+                Input::parse(text).and_then(|it| Ok((entity_of_line(&it)?, it.get("collection").is_some())))
             }
         };
         match (head, pages.last_mut()) {

@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::services::entities::backup::json_export::BESIDE_ENTITIES;
 use crate::services::entities::backup::seen_values::SeenValues;
 use crate::services::entities::history::declaration::{BASE_WARNING, DeclaredHistory};
-use crate::services::entities::import::json_text::parse_line;
+use crate::services::entities::import::columns::ImportColumns;
 use crate::services::entities::import::line::{
     LineTarget, LineValue, declared_kind, entity_of_line, read_line,
 };
@@ -16,7 +16,8 @@ use crate::services::entities::jobs::imported::{cancel_exported, stores_jobs};
 use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::name::kind_of;
-use crate::wire::{SchemaNode, TraceFn, trace_value};
+use crate::wire::json::input::field_type::ImportFieldType;
+use crate::wire::{Input, SchemaNode, TraceFn, trace_value};
 
 /// Maximum number of items outside entities that a warning names.
 const SKIPPED_MAX: usize = 100;
@@ -42,6 +43,7 @@ pub struct ImportCheck<'a> {
     columns: Option<Vec<String>>,
     /// Those of the types that such lines have had.
     schemas: Vec<(TraceFn, SchemaNode)>,
+    field_types: Vec<ImportFieldType>,
     has_exported_rows: bool,
     has_event_numbers: bool,
     /// For the user, if the lines so far may replace states.
@@ -79,6 +81,7 @@ impl<'a> ImportCheck<'a> {
             duplicates: None,
             columns: None,
             schemas: Vec::new(),
+            field_types: Vec::new(),
             has_exported_rows: false,
             has_event_numbers: false,
             overwrite_warning: None,
@@ -89,6 +92,11 @@ impl<'a> ImportCheck<'a> {
     /// Accepts states that have the same unique value.
     pub const fn allow_duplicates(&mut self) {
         self.duplicates = Some(0);
+    }
+
+    /// Gives these fields of each state or row their types.
+    pub fn name_field_types(&mut self, field_types: Vec<ImportFieldType>) {
+        self.field_types = field_types;
     }
 
     /// Makes each line list the fields that it omits, other than these columns. A host refuses to reset those.
@@ -119,11 +127,11 @@ impl<'a> ImportCheck<'a> {
     /// # Errors
     /// The field and the cause.
     pub fn line(&mut self, text: &str) -> Result<Option<CheckedLine>, String> {
-        let (kinds, mut line) = (self.kinds, parse_line(text)?);
+        let line = Input::parse(text)?;
         if line.get("kind").is_none() && line.get("export").is_some() {
-            return self.boundary(&line).map(|()| None);
+            return self.boundary(&line.to_value()).map(|()| None);
         }
-        if line.get("kind").is_none() && line["machine"].is_string() {
+        if line.get("kind").is_none() && line["machine"].as_str().is_some() {
             self.machines += 1;
             return Ok(None);
         }
@@ -132,14 +140,37 @@ impl<'a> ImportCheck<'a> {
             self.events += 1;
             return Ok(None);
         }
+        self.check_line(line)
+    }
+
+    /// Takes the next row of a table. `None` among the cells is an empty one without quotes.
+    ///
+    /// # Errors
+    /// The field and the cause.
+    pub fn row(
+        &mut self,
+        columns: &ImportColumns,
+        cells: &[Option<&str>],
+    ) -> Result<Option<CheckedLine>, String> {
+        self.check_line(columns.line(cells)?)
+    }
+
+    fn check_line(&mut self, mut line: Input<'_>) -> Result<Option<CheckedLine>, String> {
+        let kinds = self.kinds;
         if let Some(kind) = line["kind"].as_str().map(|kind| kinds.stored_name(kind).to_owned()) {
-            line["kind"] = kind.into();
+            line.insert("kind", Input::Text(kind.into()));
         }
         let entity = entity_of_line(&line)?;
         if stores_jobs(declared_kind(&kinds.settings, kind_of(&entity))?) {
             // Only a running job has rows.
             let Some(state) = line.get_mut("state") else { return Ok(None) };
-            self.running_jobs += u64::from(cancel_exported(state));
+            let mut job = state.to_value();
+            self.running_jobs += u64::from(cancel_exported(&mut job));
+            *state = Input::from_value(&job)?;
+        }
+        let content = if line.get("collection").is_some() { "value" } else { "state" };
+        if let Some(given) = line.get_mut(content) {
+            self.field_types.iter().try_for_each(|it| it.apply(content, given))?;
         }
         let (target, value) = read_line(&kinds.settings, &entity, &mut line)?;
         let shares = match &target {
@@ -151,14 +182,18 @@ impl<'a> ImportCheck<'a> {
         let is_duplicate = !shares.is_empty();
         for (name, list) in [("omitted", self.omitted(&line, &target, &value)), ("shares", shares)] {
             if !list.is_empty() {
-                line[name] = list.into();
+                line.insert(name, Input::List(list.into_iter().map(|it| Input::Text(it.into())).collect()));
             }
+        }
+        // A host lacks the named types, but it reads all that an export writes.
+        if !self.field_types.is_empty() {
+            line.insert(content, Input::from_value(&value.json_of(&value.encoded))?);
         }
         Ok(Some(CheckedLine {
             entity,
             is_row: matches!(target, LineTarget::Row(..)),
             is_duplicate,
-            text: serde_json::to_string(&line).map_err(|error| error.to_string())?,
+            text: line.to_json(),
         }))
     }
 
@@ -224,7 +259,7 @@ impl<'a> ImportCheck<'a> {
         Ok(shares)
     }
 
-    fn omitted(&mut self, line: &Value, target: &LineTarget<'_>, value: &LineValue) -> Vec<String> {
+    fn omitted(&mut self, line: &Input<'_>, target: &LineTarget<'_>, value: &LineValue) -> Vec<String> {
         let Some(columns) = &self.columns else { return Vec::new() };
         let (given, trace) = match target {
             LineTarget::State(types) => (&line["state"], Some(types.state)),
@@ -239,7 +274,7 @@ impl<'a> ImportCheck<'a> {
             })
         });
         let (schema, mut omitted) = (schema.map(|at| &self.schemas[at].1), Vec::new());
-        list_omitted((given, &value.json_of(&value.encoded)), schema, "", &mut omitted);
+        list_omitted((&given.to_value(), &value.json_of(&value.encoded)), schema, "", &mut omitted);
         omitted.retain(|field| !columns.iter().any(|it| it.trim().eq_ignore_ascii_case(&field[1..])));
         omitted
     }

@@ -1,25 +1,21 @@
-//! Finds the field of each column of a table, and makes lines of JSON from its rows.
+//! Finds the field of each column of a table, and makes lines from its rows.
 
-use serde_json::Value;
-
-use crate::services::entities::import::cell::spellings;
-use crate::services::entities::import::json_text::{OBJECTS_MAX, TOO_MANY, VALUES_MAX};
 use crate::services::entities::import::line::declared_kind;
-use crate::services::entities::import::spelling::{FieldSpellings, choose_fields, preferred};
 use crate::services::entities::kinds::registry::Kinds;
-use crate::wire::{SchemaNode, StoredJson, UNCHECKED, json_integer, trace_value};
+use crate::wire::{
+    FieldPresence, Input, OBJECTS_MAX, SchemaNode, TOO_MANY, UNCHECKED, VALUES_MAX, trace_value,
+};
 
 /// The header of a table with the states of one kind, or the rows of one collection.
 pub struct ImportColumns {
-    /// The fields that all lines share.
-    head: Value,
+    kind: String,
+    collection: Option<String>,
     /// `state` or `value`.
     content: &'static str,
     /// A column may have two roles, as an `id` that the state has too.
     roles: Vec<(usize, ColumnRole)>,
     width: usize,
     schema: SchemaNode,
-    json: StoredJson,
 }
 
 enum ColumnRole {
@@ -34,25 +30,34 @@ enum ColumnRole {
 }
 
 impl ImportColumns {
-    /// Finds the field of each column.
+    /// Finds the field of each column that is not `skipped`.
     ///
     /// # Errors
     /// The program lacks the kind or collection, or the header does not fit it.
-    pub fn new(kinds: &Kinds, kind: &str, collection: Option<&str>, header: &[&str]) -> Result<Self, String> {
-        let (declared, mut head) = (declared_kind(&kinds.settings, kinds.stored_name(kind))?, Value::Null);
+    pub fn new(
+        kinds: &Kinds,
+        kind: &str,
+        collection: Option<&str>,
+        header: &[&str],
+        skipped: &[String],
+    ) -> Result<Self, String> {
+        let declared = declared_kind(&kinds.settings, kinds.stored_name(kind))?;
         let (mut content, mut trace) = ("state", declared.present_version().1.state);
-        let mut json = declared.present_version().1.json;
-        head["kind"] = kind.into();
         if let Some(name) = collection {
-            let row = declared.definitions_of(name).find_map(|it| Some((it.rows.last()?.trace, it.json)));
-            (trace, json) =
-                row.ok_or_else(|| format!("the kind {kind:?} declares no collection {name:?}"))?;
-            (content, head["collection"]) = ("value", name.into());
+            let row = declared.definitions_of(name).find_map(|it| Some(it.rows.last()?.trace));
+            trace = row.ok_or_else(|| format!("the kind {kind:?} declares no collection {name:?}"))?;
+            content = "value";
+        }
+        if let Some(name) = skipped.iter().find(|name| !header.iter().any(|it| is_same_name(it, name))) {
+            return Err(format!("--skip-columns names {name:?}, which is no column of the header"));
         }
         let (schema, mut roles, mut parts) = (trace_value(content, trace), Vec::new(), 0);
         for (at, name) in header.iter().map(|name| name.trim()).enumerate() {
+            if skipped.iter().any(|it| is_same_name(it, name)) {
+                continue;
+            }
             let (field, lower) = (field_of(&schema, name), name.to_ascii_lowercase());
-            if !name.is_empty() && header[..at].iter().any(|it| it.trim().eq_ignore_ascii_case(name)) {
+            if !name.is_empty() && header[..at].iter().any(|it| is_same_name(it, name)) {
                 return Err(format!("two columns are called {name:?}"));
             }
             // The `id` in a row is not that of its entity.
@@ -74,13 +79,34 @@ impl ImportColumns {
                 _ if lower == content => Some(ColumnRole::Whole(schema.clone())),
                 // The schema escapes other names. The check of each line finds an unknown one.
                 _ if schema.base() == "struct" && name.is_ascii() && !name.contains(' ') => {
-                    return Err(format!("the {content} has no field for the column {name:?}"));
+                    return Err(format!(
+                        "the {content} has no field for the column {name:?}: rename it, or give --skip-columns"
+                    ));
                 }
                 _ => Some(ColumnRole::Field(name.to_owned(), SchemaNode::new(name, UNCHECKED, Vec::new()))),
             };
             roles.extend(role.into_iter().chain(field.filter(|_| is_shared)).map(|role| (at, role)));
         }
-        Ok(Self { head, content, roles, width: header.len(), schema, json })
+        let collection = collection.map(str::to_owned);
+        Ok(Self { kind: kind.to_owned(), collection, content, roles, width: header.len(), schema })
+    }
+
+    /// The place of the column `id`.
+    #[must_use]
+    pub fn id_column(&self) -> Option<usize> {
+        self.roles.iter().find(|it| matches!(it.1, ColumnRole::Id)).map(|it| it.0)
+    }
+
+    /// The names of the fields that have a column.
+    #[must_use]
+    pub fn field_names(&self) -> Vec<String> {
+        let mut names = Vec::new();
+        for (_, role) in &self.roles {
+            if let ColumnRole::Field(name, _) = role {
+                names.push(name.clone());
+            }
+        }
+        names
     }
 
     /// Checks that the table can replace stored values.
@@ -106,60 +132,82 @@ impl ImportColumns {
     }
 
     /// The line for a row of the table. `None` is an empty cell without quotes.
-    ///
-    /// # Errors
-    /// The row does not fit the header.
-    pub fn line(&self, cells: &[Option<&str>]) -> Result<String, String> {
+    pub(super) fn line<'a>(&'a self, cells: &[Option<&'a str>]) -> Result<Input<'a>, String> {
         if cells.len() != self.width {
             return Err(format!("it has {} cells, and the header has {}", cells.len(), self.width));
         }
         check_size(cells)?;
-        let (mut line, mut key, mut fields, mut whole) = (self.head.clone(), Vec::new(), Vec::new(), None);
+        let mut line = Input::Object(Vec::with_capacity(6));
+        let mut fields = Input::Object(Vec::with_capacity(cells.len()));
+        let (mut key, mut whole) = (Vec::new(), None);
         for (at, role) in &self.roles {
             let text = cells[*at].unwrap_or_default();
             match role {
                 ColumnRole::Id if text.is_empty() || text.trim() != text => {
                     return Err(format!("id: {text:?} is empty, or has spaces around it"));
                 }
-                ColumnRole::Id => line["id"] = text.into(),
+                ColumnRole::Id => line.insert("id", Input::Text(text.into())),
                 ColumnRole::EventNumber if text.trim().is_empty() => {}
-                ColumnRole::EventNumber => line["event_number"] = json_integer(text.trim()).into(),
-                ColumnRole::KeyPart => key.push(cells[*at].map_or(Value::Null, Value::from)),
+                ColumnRole::EventNumber => {
+                    line.insert("event_number", Input::integer(text.trim()).unwrap_or(Input::NULL))
+                }
+                ColumnRole::KeyPart => key.push(cells[*at].map_or(Input::NULL, |it| Input::Text(it.into()))),
                 ColumnRole::Field(name, node) => {
-                    let field = spellings(name, node, cells[*at]);
-                    fields.push(field.map_err(|reason| format!("{}.{name}: {reason:.200}", self.content))?);
+                    if let Some(field) = field_input(node, cells[*at]) {
+                        fields.insert(name.as_str(), field);
+                    }
                 }
                 ColumnRole::Whole(node) => {
-                    let value = spellings("", node, cells[*at]);
-                    whole = Some(value.map_err(|reason| format!("{}: {reason:.200}", self.content))?);
+                    let value = field_input(node, cells[*at]).filter(|it| !matches!(it, Input::Blank(_)));
+                    whole = Some(value.unwrap_or(Input::NULL));
                 }
                 ColumnRole::Unnamed if text.trim().is_empty() => {}
                 ColumnRole::Unnamed => return Err(format!("column {} has a value and no name", at + 1)),
             }
         }
-        let object = if whole.is_none() && fields.iter().any(FieldSpellings::has_choice) {
-            choose_fields(self.json, self.content, &fields)?
-        } else {
-            preferred(&fields)
-        };
-        if whole.is_some() && object.as_object().is_some_and(|it| it.keys().any(|name| name != "id")) {
+        if whole.is_some()
+            && fields.fields().iter().any(|it| it.0 != "id" && !matches!(it.1, Input::Blank(_)))
+        {
             return Err(format!(
                 "the column {:?} is the whole value, so no field may have one",
                 self.content
             ));
         }
         if !key.is_empty() {
-            line["key"] = Value::Array(key);
+            line.insert("key", Input::List(key));
         }
-        line[self.content] = match whole {
-            // The check of the line looks into an object, and names the field at fault.
-            Some(whole) if whole.has_choice() => {
-                whole.choose_whole(self.json).unwrap_or_else(|_| whole.first())
-            }
-            Some(whole) => whole.first(),
-            None => object,
-        };
-        Ok(line.to_string())
+        if let Some(name) = &self.collection {
+            line.insert("collection", Input::Text(name.into()));
+        }
+        line.insert("kind", Input::Text(self.kind.as_str().into()));
+        line.insert(self.content, whole.unwrap_or(fields));
+        Ok(line)
+    }
+}
+
+fn is_same_name(one: &str, other: &str) -> bool {
+    one.trim().eq_ignore_ascii_case(other.trim())
+}
+
+/// `None` leaves the field to its default. The schema decides on an empty cell, because a type asks for a form only after it has got the field.
+fn field_input<'a>(node: &SchemaNode, cell: Option<&'a str>) -> Option<Input<'a>> {
+    let text = cell.unwrap_or_default();
+    if !text.trim().is_empty() {
+        return Some(Input::Cell(text.into()));
+    }
+    let is_hidden = node.unwrapped().base() == UNCHECKED && node.presence != FieldPresence::Default;
+    let hidden = || cell.map_or(Input::BLANK, |it| Input::Text(it.into()));
+    empty_input(node, cell).or_else(|| is_hidden.then(hidden))
+}
+
+fn empty_input<'a>(node: &SchemaNode, cell: Option<&'a str>) -> Option<Input<'a>> {
+    let text = cell.unwrap_or_default();
+    match node.base() {
+        "option" => Some(cell.and_then(|_| empty_input(node.parts.first()?, cell)).unwrap_or(Input::NULL)),
+        "newtype" => empty_input(node.parts.first()?, cell),
+        "text" if !node.is_custom() => Some(Input::Text(text.into())),
+        "char" if !text.is_empty() => Some(Input::Text(text.into())),
+        _ => None,
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde_json::Value;
 
-use crate::wire::{ProgramValue, StoredJson, encode_named, entries, is_map, text, unordered_hash};
+use crate::wire::{Input, ProgramValue, StoredJson, encode_named, entries, is_map, text, unordered_hash};
 
 /// Maximum number of shown differences.
 const SHOWN_MAX: usize = 100;
@@ -48,13 +48,13 @@ impl PresentValue {
     }
 
     /// Adds the fields that `given` lacks, at its top level.
-    pub(super) fn complete(&self, given: &mut Value) -> Result<(), String> {
+    pub(super) fn complete(&self, given: &mut Input<'_>) -> Result<(), String> {
         if let Some(loss) = &self.loss {
             return Err(format!("the patch would lose {loss}, which only --replace gives up"));
         }
-        if let (Some(given), Some(present)) = (given.as_object_mut(), self.json.as_object()) {
-            for (name, value) in present {
-                given.entry(name.as_str()).or_insert_with(|| value.clone());
+        for (name, value) in self.json.as_object().into_iter().flatten() {
+            if given.get(name).is_none() {
+                given.insert(name.clone(), Input::from_value(value)?);
             }
         }
         Ok(())

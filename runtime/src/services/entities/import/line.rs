@@ -7,10 +7,6 @@ use serde_json::Value;
 
 use crate::services::entities::collections::stored_form::{KEY_BYTES_MAX, row_key};
 use crate::services::entities::entity::EVENT_BYTES_MAX;
-use crate::services::entities::import::exact_value::{read_exactly, written_for};
-use crate::services::entities::import::json_text::{literal_of, without_literals};
-use crate::services::entities::import::postgres::iso_time;
-use crate::services::entities::import::spelling::converted;
 use crate::services::entities::keys::json::key_from_json;
 use crate::services::entities::kinds::unique_definition::UniqueDefinition;
 use crate::services::entities::name::{checked_name, kind_of};
@@ -18,10 +14,13 @@ use crate::services::entities::repetition::equivalence::is_same_value;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::state_version::{StateVersion, VersionTypes};
 use crate::services::entities::stored_schema::declared::{CollectionDefinition, DeclaredKind};
-use crate::wire::{ProgramValue, StoredJson, in_order_of, is_alike, widen_header};
+use crate::wire::{Input, ProgramValue, StoredJson, in_order_of, is_alike, iso_time, widen_header};
 
 /// No event number may be larger, so that counting on never overflows.
 const EVENT_NUMBER_MAX: u64 = u64::MAX / 2;
+
+/// Gives another text for a part of a key, if it has one.
+type KeySpelling = fn(&Input<'_>) -> Option<String>;
 
 /// Where the value of a line goes.
 pub(super) enum LineTarget<'a> {
@@ -52,7 +51,7 @@ impl LineValue {
 
     /// The JSON of the same type's `encoded`, or null.
     pub(super) fn json_of(&self, encoded: &[u8]) -> Value {
-        written_for(self.json, encoded)
+        self.json.decoded(encoded).and_then(|it| StoredJson::write(&*it)).unwrap_or_default().0
     }
 
     /// JSON has sorted its maps, but a type such as `IndexMap` keeps an order.
@@ -69,11 +68,11 @@ impl LineValue {
     }
 }
 
-pub(super) fn entity_of_line(line: &Value) -> Result<String, String> {
+pub(super) fn entity_of_line(line: &Input<'_>) -> Result<String, String> {
     let kind = line["kind"].as_str().ok_or("it needs the field \"kind\", with a text")?;
     match &line["id"] {
-        Value::String(id) => checked_name(kind, id),
-        Value::Number(id) if !id.is_f64() => checked_name(kind, &id.to_string()),
+        Input::Text(id) => checked_name(kind, id),
+        id if Input::integer(&id.to_json()).is_some() => checked_name(kind, &id.to_json()),
         _ => Err("it needs the field \"id\", with a text or an integer".to_owned()),
     }
 }
@@ -89,21 +88,21 @@ pub(super) fn declared_kind<'a>(
         .ok_or_else(|| format!("this program has no kind {kind:?}, but {}", DeclaredKind::names(settings)))
 }
 
-/// Leaves the value in `line` in the spelling that its type has read.
+/// Leaves the value in `line` in the forms that its type has read.
 pub(super) fn read_line<'a>(
     settings: &'a EntitySettings,
     entity: &str,
-    line: &mut Value,
+    line: &mut Input<'_>,
 ) -> Result<(LineTarget<'a>, LineValue), String> {
     let (kind, is_row) = (declared_kind(settings, kind_of(entity))?, line.get("collection").is_some());
     let fields: &[&str] =
         if is_row { &["kind", "id", "collection", "key", "value"] } else { &["kind", "id", "state"] };
-    if let Some(missing) = fields.iter().find(|name| line.get(**name).is_none()) {
+    if let Some(missing) = fields.iter().find(|name| line.get(name).is_none()) {
         return Err(format!("it needs the field {missing:?}"));
     }
     let optional: &[&str] = if is_row { &["omitted"] } else { &["event_number", "omitted", "shares"] };
     let is_known = |name: &str| fields.contains(&name) || optional.contains(&name);
-    if let Some(other) = line.as_object().and_then(|it| it.keys().find(|name| !is_known(name))) {
+    if let Some((other, _)) = line.fields().iter().find(|it| !is_known(&it.0)) {
         return Err(format!("it has the unknown field {other:?}"));
     }
     if line.get("event_number").is_some() && event_number(line).is_none() {
@@ -113,13 +112,16 @@ pub(super) fn read_line<'a>(
     catch_unwind(AssertUnwindSafe(read)).unwrap_or_else(|_| Err("the code of its type panicked".to_owned()))
 }
 
-pub(super) fn event_number(line: &Value) -> Option<u64> {
-    line["event_number"].as_u64().filter(|it| *it <= EVENT_NUMBER_MAX)
+pub(super) fn event_number(line: &Input<'_>) -> Option<u64> {
+    line.get("event_number")?.to_json().parse::<u64>().ok().filter(|it| *it <= EVENT_NUMBER_MAX)
 }
 
-fn read_state<'a>(kind: &'a DeclaredKind, line: &mut Value) -> Result<(LineTarget<'a>, LineValue), String> {
+fn read_state<'a>(
+    kind: &'a DeclaredKind,
+    line: &mut Input<'_>,
+) -> Result<(LineTarget<'a>, LineValue), String> {
     let (version, types) = kind.present_version();
-    let encoded = read_exactly(types.json, "state", &mut line["state"], types.removed)?;
+    let encoded = types.json.read("state", line.get_mut("state").ok_or("it has no state")?, types.removed)?;
     Ok((LineTarget::State(types), LineValue::new("state", types.json, encoded, version)?))
 }
 
@@ -127,7 +129,7 @@ fn read_row<'a>(
     settings: &EntitySettings,
     kind: &'a DeclaredKind,
     entity: &str,
-    line: &mut Value,
+    line: &mut Input<'_>,
 ) -> Result<(LineTarget<'a>, LineValue), String> {
     let name = line["collection"].as_str().unwrap_or_default().to_owned();
     let conversions = DeclaredKind::conversions_of(settings, kind_of(entity));
@@ -137,40 +139,62 @@ fn read_row<'a>(
             step.target.name
         ));
     }
-    let read = |collection: &'a CollectionDefinition| -> Result<(LineTarget<'a>, LineValue, Value), String> {
-        let (key, mut given) = (key_of_line(collection, entity, line)?, line["value"].clone());
-        let encoded = read_exactly(collection.json, "value", &mut given, kind.removed_names())?;
+    let read = |collection: &'a CollectionDefinition, line: &mut Input<'_>| -> Result<_, String> {
+        let key = key_of_line(collection, entity, line)?;
+        let given = line.get_mut("value").ok_or("it has no value")?;
+        let encoded = collection.json.read("value", given, kind.removed_names())?;
         let value = LineValue::new("value", collection.json, encoded, collection.rows.len())?;
-        Ok((LineTarget::Row(collection, key), value, given))
+        Ok((LineTarget::Row(collection, key), value))
     };
-    // Several constants may share a name, each for some of the rows. One that needs no other spelling has precedence.
-    let mut found = Vec::from_iter(kind.definitions_of(&name).map(read));
-    if let Some(at) = found.iter().position(|it| it.as_ref().is_ok_and(|it| it.2 == line["value"])) {
+    let definitions = Vec::from_iter(kind.definitions_of(&name));
+    if let [only] = definitions[..] {
+        return read(only, line);
+    }
+    // Several constants may share a name, each for some of the rows. One that takes JSON as it stands has precedence.
+    let mut found = Vec::new();
+    for collection in definitions {
+        let mut copy = line.clone();
+        found.push(read(collection, &mut copy).map(|row| (row, copy)));
+    }
+    let json = (!line["value"].has_cells()).then(|| line.to_json());
+    if let Some(at) = found.iter().position(|it| it.as_ref().is_ok_and(|it| Some(it.1.to_json()) == json)) {
         found.swap(0, at);
     }
     let found = found.into_iter().reduce(Result::or);
-    let (target, value, given) =
-        found.unwrap_or_else(|| Err(format!("its kind declares no collection {name:?}")))?;
-    line["value"] = given;
-    Ok((target, value))
+    let (row, copy) = found.unwrap_or_else(|| Err(format!("its kind declares no collection {name:?}")))?;
+    *line = copy;
+    Ok(row)
 }
 
 /// The whole key of its row.
 pub(super) fn key_of_line(
     collection: &CollectionDefinition,
     entity: &str,
-    line: &Value,
+    line: &Input<'_>,
 ) -> Result<Bytes, String> {
-    let read = |key: &Value| key_from_json(key).and_then(|key| (collection.normal_key)(&key));
+    let read = |respell: KeySpelling| {
+        key_from_json(&key_json(&line["key"], respell)).and_then(|key| (collection.normal_key)(&key))
+    };
     // A key of any type can be given as a text, which keeps its digits.
-    let given = converted(&line["key"], |it| literal_of(it).map(Value::from));
-    let given = given.as_ref().unwrap_or(&line["key"]);
-    let key = read(given)
-        .or_else(|error| converted(given, iso_time).and_then(|it| read(&it).ok()).ok_or(error))
-        .or_else(|error| read(&without_literals(&line["key"])).or(Err(error)))
+    let key = read(changed_digits)
+        .or_else(|error| read(|it| iso_time(it.as_str()?)).or(Err(error)))
         .map_err(|error| format!("key: {error}"))?;
     if key.len() > KEY_BYTES_MAX {
         return Err("key: it has more than 1,024 bytes".to_owned());
     }
     Ok(row_key(entity, collection.name, &key))
+}
+
+/// The digits of a number that a float would write otherwise.
+fn changed_digits(part: &Input<'_>) -> Option<String> {
+    let Input::Digits(digits) = part else { return None };
+    let rounded = part.to_value().to_string();
+    (*digits != rounded).then(|| digits.to_string())
+}
+
+fn key_json(key: &Input<'_>, respell: KeySpelling) -> Value {
+    match key {
+        Input::List(parts) => parts.iter().map(|it| key_json(it, respell)).collect(),
+        part => respell(part).map_or_else(|| part.to_value(), Value::String),
+    }
 }

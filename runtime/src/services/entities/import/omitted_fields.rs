@@ -2,7 +2,6 @@
 
 use serde_json::Value;
 
-use crate::services::entities::import::cell::unwrapped;
 use crate::services::entities::import::difference::sorted_text;
 use crate::wire::SchemaNode;
 
@@ -17,7 +16,7 @@ pub(super) fn list_omitted(
     found: &mut Vec<String>,
 ) {
     let (Some(given), Some(written)) = (given.as_object(), written.as_object()) else { return };
-    let schema = schema.map(unwrapped).filter(|it| it.base() == "struct");
+    let schema = schema.map(SchemaNode::unwrapped).filter(|it| it.base() == "struct");
     let pointer = |name: &str| format!("{path}/{}", name.replace('~', "~0").replace('/', "~1"));
     for field in schema.iter().flat_map(|it| &it.parts) {
         if !given.keys().any(|name| field.has_name(&SchemaNode::escaped(name))) {

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::error::Cause;
 use crate::services::entities::collections::compatibility::mark_key;
@@ -13,7 +13,6 @@ use crate::services::entities::entity::{EntityTurn, encoded};
 use crate::services::entities::history::declaration::{BASE_WARNING, DeclaredHistory};
 use crate::services::entities::history::layout::span_without_history;
 use crate::services::entities::import::difference::{PresentValue, ShownChanges, sorted_text};
-use crate::services::entities::import::json_text::parse_line;
 use crate::services::entities::import::line::{
     LineTarget, LineValue, declared_kind, event_number, key_of_line, read_line,
 };
@@ -28,7 +27,7 @@ use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::shard_turn::ShardContext;
 use crate::services::entities::stored_schema::declared::DeclaredKind;
 use crate::services::entities::workflow_steps::pending::ChangeFn;
-use crate::wire::StoredJson;
+use crate::wire::{Input, StoredJson};
 
 /// An entity with so many rows, or bytes of them, is too large to be restored in one turn.
 const ROWS_MAX: (usize, usize) = (10_000, 2 << 20);
@@ -91,7 +90,7 @@ impl<'a> PatchPlan<'a> {
         }
         let (kind, mut lines) = (declared_kind(settings, kind_of(&turn.name))?, BTreeMap::new());
         for text in texts {
-            let line = parse_line(text)?;
+            let line = Input::parse(text)?;
             lines.insert(place_of(kind, &turn.name, &line)?, line);
         }
         let span = match (mode, lines.keys().next()) {
@@ -107,7 +106,8 @@ impl<'a> PatchPlan<'a> {
         let (mut present, mut checksum) = present_values(kind, turn, stored, span)?;
         for line in lines.values() {
             // A line has the id and the new value. Each reading of a backup gives a `HashSet` another order.
-            let text = if mode == PatchMode::Restore { sorted_text(line) } else { line.to_string() };
+            let text =
+                if mode == PatchMode::Restore { sorted_text(&line.to_value()) } else { line.to_json() };
             checksum = crc32c::crc32c_append(checksum, format!("{mode:?}{text}").as_bytes());
         }
         let mut plan = Self { version: format!("{}-{checksum:08x}", turn.event_number), ..Self::default() };
@@ -132,7 +132,7 @@ impl<'a> PatchPlan<'a> {
             if raised.is_some() || !before.as_ref().is_some_and(|it| value.equals(&it.encoded)) {
                 let (after, _) = StoredJson::write(&*value.typed).unwrap_or_default();
                 if let Some(before) = before.as_ref().filter(|_| mode == PatchMode::Merge) {
-                    before.check_visible(&value.encoded, &line[field], &after)?;
+                    before.check_visible(&value.encoded, &line[field].to_value(), &after)?;
                 }
                 plan.shown.compare(&label_of(&key), before.as_ref().map(|it| &it.json), Some(&after));
                 if let Some(loss) = before.and_then(|it| it.loss) {
@@ -183,11 +183,11 @@ impl<'a> PatchPlan<'a> {
     }
 }
 
-fn place_of(kind: &DeclaredKind, entity: &str, line: &Value) -> Result<Bytes, String> {
+fn place_of(kind: &DeclaredKind, entity: &str, line: &Input<'_>) -> Result<Bytes, String> {
     let Some(name) = line.get("collection") else { return Ok(Bytes::new()) };
     let definitions = kind.definitions_of(name.as_str().unwrap_or_default());
     let key = definitions.map(|it| key_of_line(it, entity, line)).reduce(Result::or);
-    key.unwrap_or_else(|| Err(format!("its kind declares no collection {name}")))
+    key.unwrap_or_else(|| Err(format!("its kind declares no collection {}", name.to_json())))
 }
 
 /// The state and the rows in `span`, with their checksum. The number of the last event would miss rows, rebuilds and deletions.

@@ -10,12 +10,12 @@ use crate::actor::EntityTarget;
 use crate::error::{AskError, Cause};
 use crate::services::entities::history::calls::RebuildMode;
 use crate::services::entities::import::calls::lasting_reason;
-use crate::services::entities::import::json_text::parse_line;
 use crate::services::entities::import::line::entity_of_line;
 use crate::services::entities::messages::import::{LineOutcome, PatchMode, PutLines};
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::unique_values::imported::put_with_claims;
+use crate::wire::Input;
 
 impl Entities {
     /// Patches an entity with lines of an export, and gives a report or the reason for a refusal. Without a version, it is a dry run.
@@ -33,7 +33,7 @@ impl Entities {
         limit: Duration,
     ) -> Result<Result<Value, String>, AskError> {
         let check = |text: &str| -> Result<String, String> {
-            let is_own = entity_of_line(&parse_line(text)?)? == name;
+            let is_own = entity_of_line(&Input::parse(text)?)? == name;
             if is_own { Ok(text.to_owned()) } else { Err("a line has another entity".to_owned()) }
         };
         let lines: Vec<String> = match lines.trim().split('\n').map(check).collect() {
@@ -54,7 +54,9 @@ impl Entities {
             answer = put_with_claims(self.system(), name, message(true), &claims, Vec::new()).await;
         }
         let mut result = match answer.map(|mut outcomes| outcomes.pop()) {
-            Ok(Some(LineOutcome::Compared(report))) => parse_line(&report),
+            Ok(Some(LineOutcome::Compared(report))) => {
+                serde_json::from_str::<Value>(&report).map_err(|it| it.to_string())
+            }
             Ok(Some(LineOutcome::Written)) => Ok(json!({ "differs": true })),
             Ok(Some(LineOutcome::Unchanged)) => Ok(json!({ "differs": false })),
             Ok(Some(LineOutcome::Refused(reason))) => Err(reason),

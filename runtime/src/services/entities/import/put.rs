@@ -3,13 +3,11 @@
 use std::any::Any;
 
 use bytes::Bytes;
-use serde_json::Value;
 
 use crate::error::Cause;
 use crate::services::entities::collections::compatibility::mark_key;
 use crate::services::entities::collections::stored_form::split_row_key;
 use crate::services::entities::entity::{EntityTurn, encoded};
-use crate::services::entities::import::json_text::parse_line;
 use crate::services::entities::import::line::{
     LineTarget, LineValue, declared_kind, event_number, read_line,
 };
@@ -26,7 +24,7 @@ use crate::services::entities::state_version::VersionTypes;
 use crate::services::entities::stored_schema::declared::CollectionDefinition;
 use crate::services::entities::turn_rows::RowFault;
 use crate::services::entities::workflow_steps::pending::ChangeFn;
-use crate::wire::encode_named;
+use crate::wire::{Input, encode_named};
 
 /// `present` is the encoded state, if the entity is stored.
 pub(crate) fn put_work(
@@ -39,7 +37,7 @@ pub(crate) fn put_work(
     Box::new(move |state: &mut dyn Any, turn: &mut EntityTurn| {
         let (settings, mut outcomes) = (turn.settings.clone(), Vec::new());
         for text in &put.lines {
-            let line = refusal.map_or_else(|| parse_line(text), |reason| Err(reason.to_owned()));
+            let line = refusal.map_or_else(|| Input::parse(text), |reason| Err(reason.to_owned()));
             let read = line.and_then(|mut line| Ok((read_line(&settings, &turn.name, &mut line)?, line)));
             let ((target, value), line) = match read {
                 Ok(read) => read,
@@ -85,11 +83,16 @@ pub(super) fn refusal_of(shard: ShardContext<'_>, entity: &str) -> Option<&'stat
 }
 
 /// Why a value does not replace the present one.
-fn obstacle(put: &PutLines, line: &Value, value: &LineValue, present: Option<&[u8]>) -> Option<LineOutcome> {
+fn obstacle(
+    put: &PutLines,
+    line: &Input<'_>,
+    value: &LineValue,
+    present: Option<&[u8]>,
+) -> Option<LineOutcome> {
     if value.equals(present?) {
         return Some(LineOutcome::Unchanged);
     }
-    if let Some(omitted) = line["omitted"].as_array()
+    if let Some(omitted) = line["omitted"].to_value().as_array()
         && let Some(field) = first_reset(omitted, &value.json_of(present?), &value.json_of(&value.encoded))
     {
         return Some(LineOutcome::Refused(format!(
@@ -135,7 +138,7 @@ fn put_row(
     put: &PutLines,
     collection: &CollectionDefinition,
     key: Bytes,
-    (line, value): (&Value, &LineValue),
+    (line, value): (&Input<'_>, &LineValue),
     turn: &mut EntityTurn,
 ) -> Result<LineOutcome, RowFault> {
     mark_key(turn, collection.name, collection.key)?;

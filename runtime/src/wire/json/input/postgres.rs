@@ -1,18 +1,16 @@
-//! Reads the texts in which PostgreSQL writes arrays, times, bytes and infinite floats. Whether a text means that depends on its field.
+//! Reads the texts in which PostgreSQL writes arrays, times and bytes. Whether a text means that depends on its field.
 
-use serde_json::Value;
-
-use crate::wire::from_hex;
+use crate::wire::encoding::json_reading::from_hex;
+use crate::wire::encoding::tokens::Scalar;
+use crate::wire::json::input::parser::VALUES_MAX;
+use crate::wire::json::input::tree::Input;
 
 /// No array of PostgreSQL has more.
 const DIMENSIONS_MAX: usize = 6;
 
-/// Each gives the JSON form of one sort of text, and `None` for all other values.
-pub(super) const CONVERSIONS: [fn(&Value) -> Option<Value>; 3] = [iso_time, bytes_of, infinity];
-
-/// The elements of `{a,"b c",NULL}` as texts and nulls.
-pub(super) fn array_of(mut rest: &str) -> Option<Value> {
-    let mut open = Vec::<Vec<Value>>::new();
+/// The elements of `{a,"b c",NULL}` as cells and nulls.
+pub(super) fn array_of(mut rest: &str) -> Option<Input<'static>> {
+    let mut open = Vec::<Vec<Input<'static>>>::new();
     loop {
         rest = rest.trim_start_matches(' ');
         if let Some(inside) = rest.strip_prefix('{').filter(|_| open.len() < DIMENSIONS_MAX) {
@@ -25,7 +23,7 @@ pub(super) fn array_of(mut rest: &str) -> Option<Value> {
             open.last_mut()?.push(take_element(&mut rest)?);
         }
         while let Some(after) = rest.strip_prefix('}') {
-            let array = Value::Array(open.pop()?);
+            let array = Input::List(open.pop()?);
             let Some(outer) = open.last_mut() else { return after.is_empty().then_some(array) };
             outer.push(array);
             rest = after;
@@ -35,16 +33,22 @@ pub(super) fn array_of(mut rest: &str) -> Option<Value> {
 }
 
 /// The bytes of `\x00ff`.
-pub(super) fn bytes_of(value: &Value) -> Option<Value> {
-    from_hex(value.as_str()?.strip_prefix("\\x")?).map(Value::from)
+pub(super) fn bytes_of(text: &str) -> Option<Input<'static>> {
+    let bytes = from_hex(text.strip_prefix("\\x").filter(|hex| hex.len() <= 2 * VALUES_MAX)?)?;
+    Some(Input::List(bytes.into_iter().map(|byte| Input::Scalar(Scalar::U64(byte.into()))).collect()))
 }
 
-fn take_element(rest: &mut &str) -> Option<Value> {
+fn take_element(rest: &mut &str) -> Option<Input<'static>> {
     let Some(inside) = rest.strip_prefix('"') else {
         let (word, after) = rest.split_at(rest.find([',', '}', '{', '"', '\\'])?);
         *rest = after;
         let word = Some(word.trim_end_matches(' ')).filter(|it| !it.is_empty())?;
-        return Some(if word.eq_ignore_ascii_case("null") { Value::Null } else { word.into() });
+        // In `{(1,1),(0,0);(3,3),(2,2)}`, an array of boxes, commas do not separate the elements.
+        if word.strip_prefix('(').is_some_and(|it| it.parse::<f64>().is_ok()) {
+            return None;
+        }
+        let is_null = word.eq_ignore_ascii_case("null");
+        return Some(if is_null { Input::NULL } else { Input::Cell(word.to_owned().into()) });
     };
     let (mut text, mut letters) = (String::new(), inside.chars());
     loop {
@@ -55,22 +59,16 @@ fn take_element(rest: &mut &str) -> Option<Value> {
         }
     }
     *rest = letters.as_str();
-    Some(text.into())
+    Some(Input::Cell(text.into()))
 }
 
 /// `2024-03-04 05:06:07+02` as `2024-03-04T05:06:07+02:00`.
-pub(super) fn iso_time(value: &Value) -> Option<Value> {
+pub(crate) fn iso_time(text: &str) -> Option<String> {
     const SHAPE: &str = "0000-00-00 00:00:00";
-    let text = value.as_str()?;
     let shape = text.get(..SHAPE.len())?.bytes().map(|it| if it.is_ascii_digit() { b'0' } else { it });
     let (date, time) = shape.eq(SHAPE.bytes()).then(|| text.split_once(' '))??;
     let has_only_hours = time.rfind(['+', '-']).is_some_and(|sign| time.len() - sign == 3);
-    Some(format!("{date}T{time}{}", if has_only_hours { ":00" } else { "" }).into())
-}
-
-fn infinity(value: &Value) -> Option<Value> {
-    let sign = value.as_str()?.strip_suffix("Infinity").filter(|sign| matches!(*sign, "" | "-"))?;
-    Some(format!("{sign}inf").into())
+    Some(format!("{date}T{time}{}", if has_only_hours { ":00" } else { "" }))
 }
 
 #[cfg(test)]
@@ -81,10 +79,12 @@ mod tests {
 
     #[test]
     fn an_array_has_its_elements_or_is_none() {
+        let array_of = |text: &str| array_of(text).map(|it| it.to_value());
         let texts = json!(["a b", "", null, "NULL", "q\"\\", "{x}", "é"]);
         assert_eq!(array_of(r#"{"a b","",NULL,"NULL","q\"\\","{x}",é}"#), Some(texts));
         assert_eq!(array_of("{{1,2},{3, 4}}"), Some(json!([["1", "2"], ["3", "4"]])));
         assert_eq!(array_of("{}"), Some(json!([])));
+        assert_eq!(array_of("{(1,1),(0,0);(3,3),(2,2)}"), None);
         for other in ["", "a", "{", "{a", "{a,}", "{,a}", "{a}}", "{a},", r#"{"a":1}"#, "[0:1]={1,2}"] {
             assert_eq!(array_of(other), None, "{other}");
         }

@@ -1,0 +1,171 @@
+//! Compares an [`Input`] with what its type writes for it. A decimal may round silently, and a date may drop its time.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use crate::wire::encoding::probe::{entries, is_empty, text};
+use crate::wire::encoding::scan::parts;
+use crate::wire::encoding::tokens::{Scalar, Token, Tokens};
+use crate::wire::json::input::postgres::bytes_of;
+use crate::wire::json::input::tree::{BlankField, Input, SAFE_DIGITS, is_long, normal};
+use crate::wire::json::input::wanted::HIDDEN;
+
+/// Whether each given part is in the encoded readable form. This is the usual case, and needs no further check.
+pub(crate) fn is_kept(given: &Input<'_>, written: &[u8]) -> bool {
+    match (given, Tokens::new(written).take()) {
+        (Input::Blank(field), _) => *field != BlankField::Unknown || is_empty(written),
+        (_, Some(Token::Scalar(Scalar::F32(number)))) if !number.is_finite() => false,
+        (Input::Scalar(_), Some(Token::Scalar(_))) => true,
+        (Input::Digits(digits), Some(Token::Scalar(Scalar::F32(_) | Scalar::F64(_)))) => !is_long(digits),
+        (Input::Text(text), Some(Token::Text(stored))) => {
+            text == stored || (time_parts(text) > 1 && time_parts(text) == time_parts(stored))
+        }
+        (Input::List(items), Some(Token::Array(length))) => {
+            items.len() == length as usize
+                && items.iter().zip(parts(written)).all(|(it, part)| is_kept(it, part))
+        }
+        (Input::Object(_), Some(Token::Map(_))) => {
+            let mut unseen = given.given_fields().count();
+            for (name, part) in entries(written) {
+                match text(name).and_then(|it| given.get(it)) {
+                    Some(field) if !is_kept(field, part) => return false,
+                    Some(Input::Blank(_)) | None => {}
+                    Some(_) => unseen = unseen.wrapping_sub(1),
+                }
+            }
+            unseen == 0
+        }
+        _ => false,
+    }
+}
+
+/// Gives a decimal its digits as a text, and bytes the values of `\x00ff`, where serde has hidden the type until it wrote itself.
+///
+/// Gives whether anything has changed.
+pub(crate) fn convert_as_written(given: &mut Input<'_>, written: &Value) -> bool {
+    let mut has_changed = false;
+    match (&mut *given, written) {
+        (Input::Object(fields), _) => {
+            fields.iter_mut().for_each(|(name, it)| has_changed |= convert_as_written(it, &written[&**name]));
+        }
+        (Input::List(items), _) => {
+            (0..).zip(items).for_each(|(at, it)| has_changed |= convert_as_written(it, item_at(written, at)));
+        }
+        (Input::Digits(digits), Value::String(text)) if normal(text).is_some() => {
+            *given = Input::Text(std::mem::take(digits));
+            has_changed = true;
+        }
+        (Input::Text(text), Value::Array(_)) => {
+            if let Some(bytes) = bytes_of(text) {
+                *given = bytes;
+                has_changed = true;
+            }
+        }
+        _ => {}
+    }
+    has_changed
+}
+
+/// Refuses a number or time that its type has changed, unless the type has asked for a float. An error begins with the path.
+///
+/// `listed` has the written numbers and times of the enclosing list, because a set has another order.
+pub(crate) fn check_exact(
+    given: &Input<'_>,
+    written: &Value,
+    listed: Option<&BTreeSet<String>>,
+    removed: &[&str],
+) -> Result<(), String> {
+    let is_listed = |text: &str| listed.is_some_and(|it| it.contains(text));
+    let (digits, may_round) = match given {
+        Input::Object(fields) => {
+            // The type writes a field that was given under an alias with another name.
+            let mut own = BTreeSet::new();
+            if listed.is_none() && given.given_fields().any(|it| written.get(&*it.0).is_none()) {
+                collect_numbers(written, &mut own);
+            }
+            for (name, field) in fields {
+                let checked = match written.get(&**name) {
+                    Some(stored) => check_exact(field, stored, listed, removed),
+                    None if removed.contains(&&**name) => Ok(()),
+                    None => check_exact(field, &Value::Null, listed.or(Some(&own)), removed),
+                };
+                checked.map_err(|it| format!(".{name:.64}{it}"))?;
+            }
+            return Ok(());
+        }
+        Input::List(items) => {
+            let mut own = BTreeSet::new();
+            if listed.is_none() && items.iter().any(|it| !matches!(it, Input::Scalar(Scalar::U64(_)))) {
+                collect_numbers(written, &mut own);
+            }
+            for (at, item) in items.iter().enumerate() {
+                check_exact(item, item_at(written, at), listed.or(Some(&own)), removed)
+                    .map_err(|it| format!("[{at}]{it}"))?;
+            }
+            return Ok(());
+        }
+        Input::Blank(BlankField::Unknown) if !is_empty_json(written) => {
+            return Err(format!(": its empty cell may mean None or the default {written:.60}; {HIDDEN}"));
+        }
+        Input::Text(text) if time_parts(text) > 1 => {
+            let stored = written.as_str().unwrap_or_default();
+            if (1..time_parts(text)).contains(&time_parts(stored)) && !is_listed(text) {
+                return Err(format!(
+                    ": its type would drop the end of {text:.60}; write it like {stored:.60}"
+                ));
+            }
+            return Ok(());
+        }
+        Input::Text(text) if text.len() > SAFE_DIGITS || text.contains('.') => {
+            let is_unseen = written.is_null() && text.len() > SAFE_DIGITS;
+            (text.to_string(), is_unseen || number_in(written).is_some())
+        }
+        Input::Digits(digits) => (digits.to_string(), is_long(digits) || is_infinite(written)),
+        Input::Scalar(Scalar::F64(number)) => (format!("{number:e}"), is_infinite(written)),
+        Input::Text(_) | Input::Scalar(_) | Input::Cell(_) | Input::Blank(_) => return Ok(()),
+    };
+    match normal(&digits).filter(|_| may_round) {
+        Some(number) if !is_listed(&number) && number_in(written).as_ref() != Some(&number) => {
+            Err(format!(": its type would round {digits:.60}; write fewer digits, or store it as a text"))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// A set may write fewer items than it has read, and all have one type.
+fn item_at(list: &Value, at: usize) -> &Value {
+    list.get(at).unwrap_or(&list[0])
+}
+
+fn is_empty_json(value: &Value) -> bool {
+    matches!(&*value.to_string(), "null" | "false" | "0" | "0.0" | "\"\"" | "[]" | "{}")
+}
+
+fn is_infinite(value: &Value) -> bool {
+    matches!(value.as_str(), Some("inf" | "-inf"))
+}
+
+/// How many of a date, a time and an offset a text has.
+fn time_parts(text: &str) -> usize {
+    match text.as_bytes() {
+        [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, _] => 1,
+        [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, _, b' ' | b'T', _, _, b':', rest @ ..] => {
+            2 + usize::from(rest.iter().any(|it| b"+-Z".contains(it)))
+        }
+        _ => 0,
+    }
+}
+
+fn collect_numbers(value: &Value, numbers: &mut BTreeSet<String>) {
+    match value {
+        Value::Array(items) => items.iter().for_each(|it| collect_numbers(it, numbers)),
+        Value::Object(fields) => fields.values().for_each(|it| collect_numbers(it, numbers)),
+        Value::String(text) if time_parts(text) > 1 => numbers.extend([text.clone()]),
+        _ => numbers.extend(number_in(value)),
+    }
+}
+
+fn number_in(value: &Value) -> Option<String> {
+    value.as_str().map_or_else(|| normal(&value.as_number()?.to_string()), normal)
+}
