@@ -7,13 +7,13 @@ use futures_util::future::join_all;
 use serde_json::Value;
 use synod::Node;
 use synod::wire::JsonForm;
-use synod_app::StaticFiles;
 
 use crate::document::error::Checked;
 use crate::document::route::{ProxyRoute, WeightedTarget};
 use crate::document::table::RouteTable;
 use crate::document::target::RouteTarget;
 use crate::routing::live_table::LiveTable;
+use crate::targets::file::files_of;
 use crate::targets::schemas::fetch;
 
 /// How often the routes in force are checked, so that a deploy shows.
@@ -82,10 +82,10 @@ fn absence(node: &Node, target: &RouteTarget, schemas: Option<&Value>) -> Option
             "to.actor: no actor {name} with the interface {interface} runs: correct it, or start it"
         ));
     }
-    let (RouteTarget::File(file), files) = (target, node.service::<StaticFiles>()) else { return None };
+    let RouteTarget::File(file) = target else { return None };
+    let files = files_of(node);
     let mut names = file.name.constant().into_iter().chain(file.fallback.clone());
-    let name =
-        names.find(|name| files.as_ref().and_then(|it| it.response(name, ("/", None), None)).is_none())?;
+    let name = names.find(|name| files.response(name, ("/", None), None).is_none())?;
     Some(format!("to.file: the program has no file {name}: correct it, or add it to App::files"))
 }
 

@@ -1,5 +1,7 @@
 //! Answers with one of the program's static files.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use hyper::{Method, Response, StatusCode};
 use percent_encoding::percent_decode_str;
@@ -20,18 +22,12 @@ pub(crate) fn serve(
     target: &FileTarget,
     variables: Variables<'_>,
 ) -> Result<Response<Body>, ProxyError> {
-    let only_client =
-        || variables.head.uri.path().ends_with("/synod.js").then(|| StaticFiles::new(&[]).into());
-    let files = node.service::<StaticFiles>().or_else(only_client).ok_or_else(|| {
-        ProxyError::new(StatusCode::BAD_GATEWAY, "no_files", "this program has no files: call App::files")
-    })?;
     let head = variables.head;
     check_spelling(table, Candidate::of(head))?;
     let header = |name: &str| head.headers.get_all(name).iter().filter_map(|it| it.to_str().ok()).collect();
     let (name, uri) = (target.name.text(variables)?, (head.uri.path(), head.uri.query()));
-    let found = files.answer(&name, target.fallback.as_deref(), uri, &header);
-    let found =
-        found.ok_or_else(|| ProxyError::new(StatusCode::NOT_FOUND, "no_file", "there is no such file"))?;
+    let found = files_of(node).answer(&name, target.fallback.as_deref(), uri, &header);
+    let found = found.ok_or_else(|| missing_file(node))?;
     if !matches!(head.method, Method::GET | Method::HEAD) {
         return Ok(ProxyError::wrong_method("GET, HEAD"));
     }
@@ -39,6 +35,18 @@ pub(crate) fn serve(
         found.headers.into_iter().fold(Response::builder(), |it, (name, value)| it.header(name, value));
     let response = response.status(found.status).body(Body::full(Bytes::from_static(found.body)));
     response.map_err(|error| ProxyError::bad_request("bad_path", error))
+}
+
+/// The files that routes can serve. A program without `App::files` has only `synod.js`.
+pub(crate) fn files_of(node: &Node) -> Arc<StaticFiles> {
+    node.service().unwrap_or_else(|| Arc::new(StaticFiles::new(&[])))
+}
+
+fn missing_file(node: &Node) -> ProxyError {
+    if node.service::<StaticFiles>().is_some() {
+        return ProxyError::new(StatusCode::NOT_FOUND, "no_file", "there is no such file");
+    }
+    ProxyError::new(StatusCode::BAD_GATEWAY, "no_files", "this program has no files: call App::files")
 }
 
 /// A file is found by its decoded name. With `allow_encoded_slashes`, `a%2Fb` must not pass the route of `a/b`.

@@ -427,9 +427,23 @@ fn a_stream_says_when_it_is_not_live_and_closes_for_another_node_or_cookie() {
 #[test]
 fn a_gateway_without_files_serves_the_client_for_browsers() {
     super::gateway::run(async |gateway| {
-        gateway.force("route = [{ name = 'client', path = '/synod.js', to.file = 'synod.js' }]").await;
-        let answer = Wire::connect(gateway.address, "GET /synod.js HTTP/1.0\r\n\r\n").await.rest().await;
-        assert_has(&answer, &["text/javascript", "export class Client"]);
+        let routes = "route = [{ name = 'client', path = '/synod.js', to.file = 'synod.js' }, \
+                      { name = 'renamed', path = '/client.js', to.file = 'synod.js' }, \
+                      { name = 'missing', path = '/app.js', to.file = 'app.js' }]";
+        gateway.force(routes).await;
+        let get = async |path: &str| {
+            Wire::connect(gateway.address, &format!("GET {path} HTTP/1.0\r\n\r\n")).await.rest().await
+        };
+        for path in ["/synod.js", "/client.js"] {
+            assert_has(&get(path).await, &["text/javascript", "export class Client"]);
+        }
+        assert_has(&get("/app.js").await, &["no_files"]);
+        let problems = async || format!("{:?}", gateway.node.problems().await);
+        synod_testkit::eventually("the routes are checked", async || {
+            problems().await.contains("has no file app.js")
+        })
+        .await;
+        assert!(!problems().await.contains("synod.js"));
     });
 }
 
