@@ -125,6 +125,46 @@ test("only the cursors of the last 100 reads that were not stopped are kept", as
   assert.deepEqual([names.length, names[0], names.at(-1), seen("Message")], [99, "after.50", "after.148", []]);
 });
 
+/** A socket that has lost a connection with more cursors than a URL takes. Later handshakes are accepted. */
+async function startWithManyCursors(t) {
+  const cursors = Array.from({ length: 100 }, (_, read) => [`read-${read}`, "c".repeat(100)]);
+  const started = await start(t);
+  started.connections[0].push(...cursors.map(([read, cursor]) => ({ read, data: 1, cursor }))).end();
+  await started.advance(750);
+  started.calls.length = 0;
+  return { cursors, ...started };
+}
+
+test("cursors that would make the URL too long go into a first message", async (t) => {
+  const { client, connections, cursors, calls, advance } = await startWithManyCursors(t);
+  assert.equal(connections[1].url, "ws://chat.test/a?b=1&after.*=message");
+  assert.deepEqual(JSON.parse(new TextDecoder().decode(connections[1].sent[0])), cursors);
+  assert.equal(client.send("early"), false);
+  connections[1].push({ cursors: "awaited" }, { read: "read-0", data: 2 });
+  await advance(0);
+  assert.deepEqual(calls, [["Open"], ["Live", true, "read-0"], ["Read", 2, "read-0"]]);
+  assert.equal(client.send("later"), true);
+});
+
+for (const [name, answer] of [
+  ["sends rows from the start", (it) => it.push({ read: "read-0", data: "repeated", cursor: "start" })],
+  ["refuses the binary message", (it) => it.end(1003)],
+]) {
+  test(`after a node of 0.4.0 that ${name}, both forms of the cursors are tried in turn`, async (t) => {
+    t.mock.method(Math, "random", () => 0.5);
+    const { client, connections, cursors, calls, advance } = await startWithManyCursors(t);
+    answer(connections[1]);
+    await advance(1100);
+    const query = [...new URL(connections[2].url).searchParams];
+    assert.deepEqual(query, [["b", "1"], ...cursors.map(([read, cursor]) => [`after.${read}`, cursor])]);
+    assert.deepEqual(calls, [["Close", { code: 1006, reason: "", status: 0, isFinal: false }], ["Open"]]);
+    assert.deepEqual([client.isOpen, connections[2].sent], [true, []]);
+    connections[2].end();
+    await advance(2100);
+    assert.equal(connections[3].url, connections[1].url);
+  });
+}
+
 test("a connection lives on heartbeats, and is replaced without them", async (t) => {
   const { connections, seen, advance } = await start(t);
   await advance(30_000);
@@ -163,6 +203,7 @@ const refusal = (status, headers) => ({ serve: (it) => it.end(), reply: new Resp
 
 for (const [name, server, status, pauses] of [
   ["is down", { serve: (it) => it.end() }, 0, [500, 1000, 2000, 4000, 4000, 4000]],
+  ["is down, and only `error` says so", { serve: (it) => it.dispatchEvent(new Event("error")) }, 0, [500, 1000]],
   ["refuses the login", refusal(401), 401, [500, 1000, 2000, 4000, 8000, 16_000, 16_000]],
   ["is full", refusal(503, { "Retry-After": "10" }), 503, [10_500, 11_000]],
   ["closes at once", { serve: (it) => it.accept().end(1011) }, 0, [500, 1000, 2000, 4000, 8000, 16_000]],

@@ -58,6 +58,9 @@
  * @property {string} reason
  * @property {number} status After a failed handshake, the status of a plain GET of the URL. Otherwise 0.
  * @property {boolean} isFinal Whether the socket stays closed until you call `reconnect`.
+ *
+ * @typedef {{ url: string, firstMessage?: BufferSource }} SocketTarget
+ * @typedef {{ code: number, reason: string, hadHandshake?: true, openedAt?: number }} ConnectionEnd
  */
 
 const JSON_TYPE = "application/json";
@@ -69,6 +72,7 @@ const CALL_MS = 60_000;
 const STABLE_MS = 10_000; // a connection that ends sooner counts as a failure, so the pauses grow
 const UNSENT_BYTES_MAX = 1 << 20;
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+const CURSORS_AWAITED = '{"cursors":"awaited"}';
 const LOST = { code: 1006, reason: "" };
 const NO_REPLY = { status: 0, retryMs: 0 };
 
@@ -384,11 +388,16 @@ export class Socket {
   /** @param {AbortSignal} signal */
   async #run(signal) {
     let pauseMs = 0;
+    let queryBytesMax = QUERY_BYTES_MAX;
     while (!signal.aborted) {
       const url = await this.#nextUrl(signal);
       if (signal.aborted) return;
-      const { code, reason, openedAt } = url ? await this.#connect(url, signal) : { ...LOST, openedAt: undefined };
-      const { status, retryMs } = url && openedAt === undefined ? await this.#probe(url, signal) : NO_REPLY;
+      const target = url && this.#withCursors(url, queryBytesMax);
+      const end = /** @type {ConnectionEnd} */ (target ? await this.#connect(target, signal) : LOST);
+      const { code, reason, openedAt, hadHandshake } = end;
+      // A node of release 0.4.0 takes cursors only in the query, which may pass if no proxy is in between.
+      queryBytesMax = hadHandshake && openedAt === undefined ? Infinity : QUERY_BYTES_MAX;
+      const { status, retryMs } = target && !hadHandshake ? await this.#probe(target.url, signal) : NO_REPLY;
       if (signal.aborted) return;
       this.#isFinal = isFinalCode(code);
       if (openedAt === undefined) this.#emit((to) => to.onClose?.({ code, reason, status, isFinal: false }));
@@ -400,14 +409,12 @@ export class Socket {
     }
   }
 
-  /** The URL with the cursors, unless the page's function fails or takes too long. @param {AbortSignal} signal */
+  /** The URL, unless the page's function fails or takes too long. @param {AbortSignal} signal */
   async #nextUrl(signal) {
     const watchdog = newWatchdog(signal, this.#options.silenceMs);
     try {
       const given = await Promise.race([this.#url(), aborted(watchdog.signal).then(() => Promise.reject())]);
-      const url = httpUrl(given);
-      for (const [name, { cursor }] of this.#reads) if (cursor) url.searchParams.set(`after.${name}`, cursor);
-      return url.href;
+      return httpUrl(given);
     } catch {
       return undefined;
     } finally {
@@ -416,32 +423,55 @@ export class Socket {
   }
 
   /**
-   * Completes when the connection ends, without waiting for a dead peer to confirm that.
-   * @param {string} url @param {AbortSignal} signal @returns {Promise<typeof LOST & { openedAt?: number }>}
+   * Puts the cursors into the query or, if that would be too long, into a first message.
+   * @param {URL} url @param {number} queryBytesMax @returns {SocketTarget}
    */
-  #connect(url, signal) {
+  #withCursors(url, queryBytesMax) {
+    const cursors = [...this.#reads].flatMap(([name, { cursor }]) => (cursor ? [{ name, cursor }] : []));
+    const whole = new URL(url);
+    for (const { name, cursor } of cursors) whole.searchParams.set(`after.${name}`, cursor);
+    if (cursors.length === 0 || whole.href.length <= queryBytesMax) return { url: whole.href };
+    url.searchParams.set("after.*", "message");
+    // It is binary, so that a node of release 0.4.0 does not hand it to the actor.
+    const firstMessage = new TextEncoder().encode(JSON.stringify(cursors.map((it) => [it.name, it.cursor])));
+    return { url: url.href, firstMessage };
+  }
+
+  /**
+   * Completes when the connection ends, without waiting for a dead peer to confirm that.
+   * @param {SocketTarget} target @param {AbortSignal} signal @returns {Promise<ConnectionEnd>}
+   */
+  #connect({ url, firstMessage }, signal) {
     const connection = new this.#options.WebSocket(url.replace(/^http/, "ws"));
     const watchdog = newWatchdog(signal, this.#options.silenceMs);
     const whileOpen = { signal: watchdog.signal };
-    const end = { ...LOST, openedAt: /** @type {number | undefined} */ (undefined) };
-    const onOpen = () => {
+    const end = /** @type {ConnectionEnd} */ ({ ...LOST });
+    const begin = () => {
+      this.#connection = connection;
       end.openedAt = Date.now();
-      watchdog.feed();
       this.#emit((to) => to.onOpen?.());
+    };
+    const onOpen = () => {
+      end.hadHandshake = true;
+      watchdog.feed();
+      if (firstMessage) connection.send(firstMessage);
+      else begin();
     };
     const onMessage = (/** @type {MessageEvent} */ { data }) => {
       watchdog.feed();
-      this.#receive(data);
+      if (end.openedAt !== undefined) this.#receive(data);
+      else if (data === CURSORS_AWAITED) begin();
+      else watchdog.stop(); // the node has begun its reads without the cursors
     };
     const onClose = (/** @type {CloseEvent} */ { code, reason }) => {
-      Object.assign(end, { code, reason });
+      if (end.openedAt !== undefined) Object.assign(end, { code, reason });
       watchdog.stop();
     };
-    this.#connection = connection;
     connection.addEventListener("open", onOpen, whileOpen);
     connection.addEventListener("message", onMessage, whileOpen);
     connection.addEventListener("close", onClose, whileOpen);
-    connection.addEventListener("error", () => {}); // the package ws throws without a listener
+    // Node.js 22 sends no `close` after a failed handshake. The listener stays, since the package ws throws without one.
+    connection.addEventListener("error", () => end.hadHandshake || watchdog.stop());
     return new Promise((done) => {
       watchdog.signal.addEventListener("abort", () => {
         connection.close(1000);

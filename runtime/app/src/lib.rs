@@ -88,6 +88,7 @@ mod backup_schedule;
 mod built_in;
 #[doc(hidden)]
 pub mod cli;
+mod client_address;
 mod command;
 mod data_commands;
 mod deployment;

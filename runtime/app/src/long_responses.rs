@@ -1,21 +1,24 @@
-//! Keeps responses without a known length from taking all connections of the program's port.
+//! Keeps responses without a known length from taking all connections of the program's port, and one client from taking all of theirs.
 
 use std::error::Error;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use actix_web::HttpResponse;
 use actix_web::body::{BodySize, BoxBody, MessageBody};
 use actix_web::dev::ServiceResponse;
 use actix_web::http::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use actix_web::http::{ConnectionType, StatusCode};
 use actix_web::web::{Bytes, Data};
+use actix_web::{HttpMessage, HttpRequest, HttpResponse};
+use synod::actor::{CallerShare, ShareCharge};
 use synod::services::Outcome;
+use synod::services::entities::Principal;
 use synod_gateway::{ConnectionLimit, HttpError};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Sleep, sleep};
 
+use crate::client_address::client_address;
 use crate::live::responder::EndlessBody;
 
 /// How long a stream may last without a permit. A compressed answer has no known length either, and ends at once.
@@ -26,8 +29,15 @@ struct LongBody {
     tenure: BodyTenure,
 }
 
+/// Why a long response gets no connection.
+#[derive(Clone, Copy)]
+pub(crate) enum NoRoom {
+    PortFull,
+    OverShare,
+}
+
 enum BodyTenure {
-    Admitted { _permit: OwnedSemaphorePermit },
+    Admitted { _permit: OwnedSemaphorePermit, _charge: Option<ShareCharge> },
     Until(Pin<Box<Sleep>>),
 }
 
@@ -38,12 +48,20 @@ pub(crate) fn limit(response: ServiceResponse) -> ServiceResponse {
     }
     // A simulated node has no connections.
     let Some(limit) = response.request().app_data::<Data<ConnectionLimit>>() else { return response };
-    let tenure = match limit.admit_long() {
-        Some(permit) => BodyTenure::Admitted { _permit: permit },
-        None if is_subscription(&response) => return refuse(response),
-        None => BodyTenure::Until(Box::pin(sleep(GRACE))),
+    let tenure = match admit(limit, response.request()) {
+        Ok(tenure) => tenure,
+        Err(cause) if is_subscription(&response) => return refuse(response, cause),
+        Err(_) => BodyTenure::Until(Box::pin(sleep(GRACE))),
     };
     response.map_body(|_, body| LongBody { body, tenure }.boxed())
+}
+
+fn admit(limit: &ConnectionLimit, request: &HttpRequest) -> Result<BodyTenure, NoRoom> {
+    let permit = limit.admit_long().ok_or(NoRoom::PortFull)?;
+    let caller = request.extensions().get::<Principal>().map(Principal::id);
+    let client = client_address(request).map(|address| CallerShare::at(address, caller.as_deref()));
+    let charge = client.map(|client| limit.admit_client(client).ok_or(NoRoom::OverShare)).transpose()?;
+    Ok(BodyTenure::Admitted { _permit: permit, _charge: charge })
 }
 
 fn is_subscription(response: &ServiceResponse) -> bool {
@@ -53,11 +71,11 @@ fn is_subscription(response: &ServiceResponse) -> bool {
     response.request().method().is_safe() && (has_events || is_upgrade)
 }
 
-fn refuse(response: ServiceResponse) -> ServiceResponse {
+fn refuse(response: ServiceResponse, cause: NoRoom) -> ServiceResponse {
     // A live read begins with its body. The handler of another stream may have begun its work.
     let is_live_read = response.response().extensions().contains::<EndlessBody>();
     let outcome = if is_live_read { Outcome::NotExecuted } else { Outcome::Unknown };
-    let mut refusal = refusal(outcome);
+    let mut refusal = refusal(cause, outcome);
     // A page of another origin needs these to read the refusal.
     for (name, value) in response.headers() {
         if name.as_str().starts_with("access-control-") {
@@ -68,12 +86,20 @@ fn refuse(response: ServiceResponse) -> ServiceResponse {
 }
 
 /// The answer of a port without room.
-pub(crate) fn refusal(outcome: Outcome) -> HttpResponse {
-    let error = HttpError::new(StatusCode::SERVICE_UNAVAILABLE, ConnectionLimit::REFUSAL);
-    let mut refusal = HttpResponse::from_error(error.with_outcome(outcome));
+pub(crate) fn refusal(cause: NoRoom, outcome: Outcome) -> HttpResponse {
+    let mut refusal = HttpResponse::from_error(HttpError::from(cause).with_outcome(outcome));
     refusal.head_mut().set_connection_type(ConnectionType::Close);
     refusal.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("5"));
     refusal
+}
+
+impl From<NoRoom> for HttpError {
+    fn from(cause: NoRoom) -> Self {
+        match cause {
+            NoRoom::PortFull => Self::new(StatusCode::SERVICE_UNAVAILABLE, ConnectionLimit::REFUSAL),
+            NoRoom::OverShare => Self::new(StatusCode::TOO_MANY_REQUESTS, ConnectionLimit::OVER_SHARE),
+        }
+    }
 }
 
 impl MessageBody for LongBody {

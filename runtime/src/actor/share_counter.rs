@@ -27,6 +27,9 @@ pub struct CallerShare {
     /// Hosts count only callers.
     #[serde(skip)]
     address: Option<u64>,
+    /// The client has chosen the caller's name, so it can make any number of callers.
+    #[serde(skip)]
+    is_unverified: bool,
 }
 
 /// The counts of one budget. Clones are the same.
@@ -66,7 +69,7 @@ impl CallerShare {
     }
 
     pub(crate) const fn of_hash(caller: u64) -> Self {
-        Self { caller, is_of_strict_route: false, address: None }
+        Self { caller, is_of_strict_route: false, address: None, is_unverified: false }
     }
 
     /// All anonymous clients of an address are one caller.
@@ -74,6 +77,14 @@ impl CallerShare {
     pub fn at(address: IpAddr, caller: Option<&str>) -> Self {
         let address = counted_address(address).to_string();
         Self { address: Some(!stable_hash(address.as_bytes())), ..Self::of(caller.unwrap_or(&address)) }
+    }
+
+    /// That of an anonymous client with a name that nothing has checked. It gets nothing once its address has its share.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unverified(address: IpAddr, name: &str) -> Self {
+        let caller = format!("{}\n{name}", counted_address(address));
+        Self { is_unverified: true, ..Self::at(address, Some(&caller)) }
     }
 }
 
@@ -85,7 +96,10 @@ impl ShareCounter {
         charge.admits(1, used, budget as u64).then_some(charge)
     }
 
-    pub(crate) fn charge(&self, owner: CallerShare, amount: u64) -> ShareCharge {
+    /// Counts `amount` for its owner, whatever its share is.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn charge(&self, owner: CallerShare, amount: u64) -> ShareCharge {
         let charge = ShareCharge { counter: self.clone(), owner, amount: AtomicU64::new(0) };
         charge.set(amount);
         charge
@@ -93,8 +107,9 @@ impl ShareCounter {
 }
 
 impl ShareCharge {
-    /// Raises it to at least `amount`, unless its owner would be above a share. A caller always gets its first unit.
-    pub(crate) fn admits(&self, amount: u64, used: u64, budget: u64) -> bool {
+    /// Raises it to at least `amount`, unless its owner would be above a share. A verified caller always gets its first unit.
+    #[doc(hidden)]
+    pub fn admits(&self, amount: u64, used: u64, budget: u64) -> bool {
         let (free, before) = (budget.saturating_sub(used), self.amount.load(Ordering::Relaxed));
         let (share, applies) = (free.min(budget / 2) / PARTS, free < budget / 2);
         if applies || amount > before {
@@ -113,7 +128,8 @@ impl ShareCharge {
         let counts = self.counter.0.lock();
         let (own, of_address) =
             (counts.of(self.owner.caller), self.owner.address.map_or(0, |it| counts.of(it)));
-        own > 1 && (own > most || of_address > CALLERS_PER_ADDRESS * counts.share)
+        let is_exempt = own <= 1 && !self.owner.is_unverified;
+        !is_exempt && (own > most.max(1) || of_address > CALLERS_PER_ADDRESS * counts.share)
     }
 
     pub(crate) fn set(&self, amount: u64) {

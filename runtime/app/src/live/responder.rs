@@ -11,6 +11,7 @@ use futures_util::{FutureExt, StreamExt};
 use synod::Node;
 use synod::services::entities::{LiveRead, Principal, RawLiveRead};
 
+use crate::client_address::client_address;
 use crate::http::HttpError;
 use crate::live::event_stream::{EVENT_HEADERS, EventRead, EventStream, check_names};
 use crate::live::permission::permitted;
@@ -80,10 +81,10 @@ impl Responder for LiveEvents {
         }
         let id = request.headers().get("last-event-id").map(HeaderValue::as_bytes);
         let extensions = request.extensions();
-        if let Some(peer) = request.peer_addr() {
+        if let Some(address) = client_address(request) {
             let reads = self.reads.iter_mut().filter_map(|it| it.read.as_mut().ok());
             for read in reads.chain(&mut self.permissions) {
-                read.count_for(peer.ip(), extensions.get::<Principal>());
+                read.count_for(address, extensions.get::<Principal>());
             }
         }
         let mut events = EventStream::new(self.reads, id, request.query_string());

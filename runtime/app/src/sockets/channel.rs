@@ -12,7 +12,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::Value;
-use synod::actor::CallRules;
+use synod::actor::{CallRules, CallerShare};
 use synod::node::Node;
 use synod::services::topics::Topic;
 
@@ -88,7 +88,7 @@ impl<T: ?Sized> Channel<T> {
     /// # Errors
     /// The node has its 50,000 channels.
     pub async fn present(&self) -> Result<BTreeMap<String, Value>, ChannelError> {
-        let handle = self.raw.open_handle()?;
+        let handle = self.raw.open_handle(None)?;
         handle.ready().await;
         Ok(handle.presence().parse())
     }
@@ -101,17 +101,17 @@ impl Socket {
     /// or is closed. It also gets the channel's presence. The first member on a node waits for a round trip, and at most a second.
     ///
     /// # Errors
-    /// The socket has its 100 channels, or the node its 50,000.
+    /// The socket has its 100 channels, the node its 50,000, or the client its share of those.
     pub async fn join<T: ?Sized>(&self, channel: &Channel<T>) -> Result<(), ChannelError> {
         channel.raw.join(self).await
     }
 
     /// Shows `user` with a value in the channel's presence, until [`Socket::leave`] or the socket's end. Call it again to change the value.
     ///
-    /// A user with several sockets has the latest value, and leaves with the last socket. The socket need not have joined.
+    /// A user with several sockets is one entry with the latest value, and leaves with the last socket. The socket need not have joined.
     ///
     /// # Errors
-    /// The user and the value have more than 1 KiB of JSON, the channel's presence is full, or as for [`Socket::join`].
+    /// The user and the value have more than 1 KiB of JSON, the channel's presence is full, the client has its share of it, or as for [`Socket::join`].
     pub fn appear<T: ?Sized>(
         &self,
         channel: &Channel<T>,
@@ -148,7 +148,7 @@ impl RawChannel {
     fn join<'a>(&'a self, socket: &'a Socket) -> BoxFuture<'a, Result<(), ChannelError>> {
         Box::pin(async move {
             let Some(channels) = socket.kept::<SocketChannels>(GUARD) else { return Ok(()) };
-            let (id, ready) = self.with_handle(&channels, |handle| (handle.id, handle.ready()))?;
+            let (id, ready) = self.with_handle(socket, &channels, |handle| (handle.id, handle.ready()))?;
             ready.await;
             // The socket may have left meanwhile.
             if let Some(handle) = channels.0.lock().iter().find(|handle| handle.id == id) {
@@ -162,7 +162,8 @@ impl RawChannel {
         CallRules::begin_write().map_err(|_| ChannelError::ReadOnly)?;
         let entry = PresenceEntry::new(user, value, self.node.env().clock.wall().as_micros() as u64)?;
         let Some(channels) = socket.kept::<SocketChannels>(GUARD) else { return Ok(()) };
-        self.with_handle(&channels, |handle| handle.appear(entry))?
+        socket.request().user.get_or_init(|| user.to_owned());
+        self.with_handle(socket, &channels, |handle| handle.appear(entry, socket.request().share()))?
     }
 
     fn leave(&self, socket: &Socket) {
@@ -174,6 +175,7 @@ impl RawChannel {
     /// Runs `work` with the socket's handle of this channel, which its first use opens.
     fn with_handle<R>(
         &self,
+        socket: &Socket,
         channels: &SocketChannels,
         work: impl FnOnce(&HubHandle) -> R,
     ) -> Result<R, ChannelError> {
@@ -184,14 +186,14 @@ impl RawChannel {
         if handles.len() >= SOCKET_CHANNELS_MAX {
             return Err(ChannelError::SocketFull);
         }
-        let handle = self.open_handle()?;
+        let handle = self.open_handle(socket.request().share())?;
         let result = work(&handle);
         handles.push(handle);
         Ok(result)
     }
 
-    fn open_handle(&self) -> Result<HubHandle, ChannelError> {
-        HubHandle::open(&self.node, &self.name, &self.topic)
+    fn open_handle(&self, client: Option<CallerShare>) -> Result<HubHandle, ChannelError> {
+        HubHandle::open(&self.node, &self.name, &self.topic, client)
     }
 }
 

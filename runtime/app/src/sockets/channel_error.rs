@@ -41,6 +41,8 @@ pub enum ChannelError {
     SocketFull,
     /// The node has its 50,000 channels.
     NodeFull,
+    /// Half of the channel's presence or of the node's channels is in use, and the socket's client has its share of the rest.
+    OverShare,
     /// The request may only read.
     ReadOnly,
 }
@@ -55,6 +57,7 @@ impl ChannelError {
             }
             Self::SocketFull => (StatusCode::BAD_REQUEST, Cause::TooLarge),
             Self::PresenceFull | Self::NodeFull => (StatusCode::SERVICE_UNAVAILABLE, Cause::MailboxFull),
+            Self::OverShare => (StatusCode::TOO_MANY_REQUESTS, Cause::MailboxFull),
             Self::ReadOnly => (StatusCode::FORBIDDEN, Cause::Denied),
         }
     }
@@ -89,6 +92,9 @@ impl fmt::Display for ChannelError {
             }
             Self::NodeFull => {
                 write!(f, "the node has its {NODE_CHANNELS_MAX} channels: connect to another node")
+            }
+            Self::OverShare => {
+                f.write_str("this client has its share of the presence or of the node's channels: close some sockets first")
             }
             Self::ReadOnly => {
                 f.write_str("this request may only read, so it cannot publish or appear in a channel")

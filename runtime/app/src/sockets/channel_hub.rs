@@ -10,6 +10,7 @@ use actix_web::web::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use synod::actor::{CallerShare, ShareCharge, ShareCounter};
 use synod::node::{Node, Service};
 use synod::services::topics::{PeerValues, SubscriberGuard, Topic};
 use synod::telemetry::Gauge;
@@ -42,6 +43,8 @@ struct State {
     /// Each with the number of its handles.
     open: BTreeMap<String, (Arc<ChannelHub>, usize)>,
     last_id: u64,
+    /// Counts each hub for the client that has opened it.
+    shares: ShareCounter,
 }
 
 struct ChannelHub {
@@ -52,13 +55,19 @@ struct ChannelHub {
     presence: Mutex<LocalPresence>,
     /// Counts the entries of all channels of the node.
     presence_entries: Gauge,
+    _share: Option<ShareCharge>,
     /// Ends the task of the presence.
     _running: oneshot::Sender<()>,
 }
 
 impl HubHandle {
     /// The first handle of a channel subscribes the node to its topic.
-    pub(crate) fn open(node: &Node, name: &str, topic: &Topic<Bytes>) -> Result<Self, ChannelError> {
+    pub(crate) fn open(
+        node: &Node,
+        name: &str,
+        topic: &Topic<Bytes>,
+        client: Option<CallerShare>,
+    ) -> Result<Self, ChannelError> {
         let hubs = ChannelHubs::of(node);
         let mut state = hubs.0.lock();
         state.last_id += 1;
@@ -67,7 +76,9 @@ impl HubHandle {
             if state.open.len() >= NODE_CHANNELS_MAX {
                 return Err(ChannelError::NodeFull);
             }
-            state.open.insert(name.to_owned(), (ChannelHub::start(node, id as usize, name, topic), 0));
+            let enter = |client| state.shares.enter(client, NODE_CHANNELS_MAX).ok_or(ChannelError::OverShare);
+            let share = client.map(enter).transpose()?;
+            state.open.insert(name.to_owned(), (ChannelHub::start(node, id as usize, name, topic, share), 0));
         }
         let (hub, handles) = state.open.get_mut(name).expect("the hub is open");
         *handles += 1;
@@ -90,9 +101,13 @@ impl HubHandle {
         self.hub.update_presence_soon();
     }
 
-    pub(crate) fn appear(&self, entry: PresenceEntry) -> Result<(), ChannelError> {
+    pub(crate) fn appear(
+        &self,
+        entry: PresenceEntry,
+        client: Option<CallerShare>,
+    ) -> Result<(), ChannelError> {
         let peers = self.hub.topic.peer_values().all();
-        if self.hub.presence.lock().set(self.id, entry, &peers)? {
+        if self.hub.presence.lock().set(self.id, entry, client, &peers)? {
             self.hub.presence_entries.inc();
         }
         self.hub.update_presence_soon();
@@ -136,7 +151,13 @@ impl ChannelHubs {
 impl Service for ChannelHubs {}
 
 impl ChannelHub {
-    fn start(node: &Node, place: usize, name: &str, topic: &Topic<Bytes>) -> Arc<Self> {
+    fn start(
+        node: &Node,
+        place: usize,
+        name: &str,
+        topic: &Topic<Bytes>,
+        share: Option<ShareCharge>,
+    ) -> Arc<Self> {
         let members = Arc::new(ChannelMembers::new(name));
         let receivers = members.clone();
         let (running, ended) = oneshot::channel();
@@ -147,6 +168,7 @@ impl ChannelHub {
             members,
             presence: Mutex::default(),
             presence_entries: SocketStatistics::of(node).presence_entries.clone(),
+            _share: share,
             _running: running,
         });
         let task = update_presence(Arc::downgrade(&hub), topic.peer_values().clone(), ended);

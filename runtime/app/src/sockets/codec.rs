@@ -47,7 +47,7 @@ pub(crate) struct WholeMessage {
 /// Decodes one direction of a connection.
 pub(crate) struct FrameDecoder {
     sender: FrameSender,
-    message_bytes_max: usize,
+    pub(crate) message_bytes_max: usize,
     /// The bytes of the next head that have arrived.
     head: Vec<u8>,
     frame: Option<OpenFrame>,

@@ -115,7 +115,7 @@ async fn serve(
         biased;
         cause = receiver.ended() => cause,
         () = stop_time => CloseCause::new(SERVICE_RESTART, NODE_STOPS),
-        cause = read_messages(socket.queue(), reader, dispatch, silence) => cause,
+        cause = read_messages(socket, reader, dispatch, silence) => cause,
     };
     let is_from_client = matches!(reader.stage(), InputStage::Closed | InputStage::Disconnected);
     if !is_from_client && !matches!(cause.code, NORMAL | SERVICE_RESTART) {
@@ -127,11 +127,13 @@ async fn serve(
 
 /// Reads one message ahead of the actor, so that a slow handler delays neither a pong nor the news of a close.
 async fn read_messages(
-    queue: &SendQueue,
+    socket: &Socket,
     reader: &mut MessageReader,
     dispatch: &mut MessageDispatch<'_>,
     silence: &Cell<ClientSilence>,
 ) -> CloseCause {
+    let queue = socket.queue();
+    let cursors = &socket.request().cursors;
     loop {
         let next = tokio::select! {
             biased;
@@ -143,6 +145,11 @@ async fn read_messages(
             Err(cause) => return cause,
         };
         match message.opcode {
+            Opcode::Text | Opcode::Binary if cursors.are_awaited() => {
+                if let Err(cause) = cursors.receive(&message.payload) {
+                    return cause;
+                }
+            }
             Opcode::Text | Opcode::Binary => {
                 queue.statistics().received.inc();
                 if let Err(cause) = dispatch.begin(message).await {

@@ -52,6 +52,7 @@ mod reader;
 mod reads;
 mod receiver;
 mod response;
+mod resume_cursors;
 #[cfg(feature = "sim")]
 mod sim_socket;
 mod socket;

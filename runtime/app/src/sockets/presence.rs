@@ -2,17 +2,20 @@
 //!
 //! Users and values are JSON text throughout, so a node passes on what another version of the program has written.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use actix_web::web::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use synod::actor::{CallerShare, ShareCharge, ShareCounter};
 use synod::wire::{Form, decode, encode};
 
 use crate::sockets::channel_error::{ChannelError, ENTRY_BYTES_MAX, PRESENCE_BYTES_MAX};
 
 /// What MessagePack adds to an entry, at most.
 const ENTRY_OVERHEAD_BYTES: usize = 16;
+/// The budget of the clients' shares, in entries of the largest size.
+const PLACES: u64 = (PRESENCE_BYTES_MAX / ENTRY_BYTES_MAX) as u64;
 
 /// One socket in a channel's presence. Nodes send each other arrays of these.
 #[derive(Clone, Serialize, Deserialize)]
@@ -23,13 +26,24 @@ pub(crate) struct PresenceEntry {
     value: String,
 }
 
-/// The entries of this node's sockets.
+/// The entries of this node's sockets. Peers and clients get only the latest of each user.
 #[derive(Default)]
 pub(crate) struct LocalPresence {
-    entries: BTreeMap<u64, PresenceEntry>,
+    /// By socket.
+    entries: BTreeMap<u64, ChargedEntry>,
+    /// The size and the socket of each entry, by user.
+    sizes: BTreeMap<String, BTreeSet<(usize, u64)>>,
+    /// The sum of each user's largest entry, because any entry becomes the latest when the later ones leave.
     bytes: usize,
+    shares: ShareCounter,
     latest_time: u64,
     has_changed: bool,
+}
+
+struct ChargedEntry {
+    entry: PresenceEntry,
+    /// One place for the socket's client.
+    charge: Option<ShareCharge>,
 }
 
 /// The users of all nodes, each once.
@@ -53,31 +67,37 @@ impl PresenceEntry {
 }
 
 impl LocalPresence {
-    /// Replaces a socket's entry. One that does not grow always fits. Returns whether it is the socket's first.
+    /// Replaces a socket's entry. One that adds no bytes always fits. Returns whether it is the socket's first.
     pub(crate) fn set(
         &mut self,
         id: u64,
         mut entry: PresenceEntry,
+        client: Option<CallerShare>,
         peers: &[Bytes],
     ) -> Result<bool, ChannelError> {
-        let bytes = self.bytes - self.entries.get(&id).map_or(0, PresenceEntry::bytes) + entry.bytes();
-        let peer_bytes: usize = peers.iter().map(Bytes::len).sum();
-        if bytes > self.bytes && bytes + peer_bytes > PRESENCE_BYTES_MAX {
-            return Err(ChannelError::PresenceFull);
+        let before = self.bytes;
+        let (earlier, charge) = match self.take(id) {
+            Some(ChargedEntry { entry, charge }) => (Some(entry), charge),
+            None => (None, client.map(|client| self.shares.charge(client, 0))),
+        };
+        if let Err(refusal) = admit(before, self.bytes + self.growth_by(&entry), peers, charge.as_ref()) {
+            if let Some(entry) = earlier {
+                self.put(id, ChargedEntry { entry, charge });
+            }
+            return Err(refusal);
         }
         entry.time = entry.time.max(self.latest_time + 1);
         self.latest_time = entry.time;
-        self.bytes = bytes;
         self.has_changed = true;
-        Ok(self.entries.insert(id, entry).is_none())
+        self.put(id, ChargedEntry { entry, charge });
+        Ok(earlier.is_none())
     }
 
     /// Returns whether the socket had an entry.
     pub(crate) fn remove(&mut self, id: u64) -> bool {
-        let Some(entry) = self.entries.remove(&id) else { return false };
-        self.bytes -= entry.bytes();
-        self.has_changed = true;
-        true
+        let had_entry = self.take(id).is_some();
+        self.has_changed |= had_entry;
+        had_entry
     }
 
     /// The value for peers, if it has changed since the last call. It is empty without entries.
@@ -92,9 +112,61 @@ impl LocalPresence {
         Some(encoded.freeze())
     }
 
+    /// The latest entry of each user.
     pub(crate) fn entries(&self) -> Vec<PresenceEntry> {
-        self.entries.values().cloned().collect()
+        let latest = self.sizes.values().filter_map(|sockets| {
+            sockets.iter().map(|(_, id)| &self.entries[id].entry).max_by_key(|entry| entry.time)
+        });
+        latest.cloned().collect()
     }
+
+    fn put(&mut self, id: u64, charged: ChargedEntry) {
+        let entry = &charged.entry;
+        self.bytes += self.growth_by(entry);
+        self.sizes.entry(entry.user.clone()).or_default().insert((entry.bytes(), id));
+        self.entries.insert(id, charged);
+    }
+
+    fn take(&mut self, id: u64) -> Option<ChargedEntry> {
+        let charged = self.entries.remove(&id)?;
+        let entry = &charged.entry;
+        let sockets = self.sizes.get_mut(&entry.user).expect("each entry has its size");
+        sockets.remove(&(entry.bytes(), id));
+        if sockets.is_empty() {
+            self.sizes.remove(&entry.user);
+        }
+        self.bytes -= self.growth_by(entry);
+        Some(charged)
+    }
+
+    /// The bytes by which an entry exceeds the largest one of its user.
+    fn growth_by(&self, entry: &PresenceEntry) -> usize {
+        let largest = self.sizes.get(&entry.user).and_then(BTreeSet::last);
+        entry.bytes().saturating_sub(largest.map_or(0, |(bytes, _)| *bytes))
+    }
+}
+
+/// Decides whether the entries of this node may go from `before` to `after` bytes, and charges the client its place.
+fn admit(
+    before: usize,
+    after: usize,
+    peers: &[Bytes],
+    charge: Option<&ShareCharge>,
+) -> Result<(), ChannelError> {
+    let mut used_bytes = 0;
+    if after > before {
+        let peer_bytes: usize = peers.iter().map(Bytes::len).sum();
+        if after + peer_bytes > PRESENCE_BYTES_MAX {
+            return Err(ChannelError::PresenceFull);
+        }
+        // The client may be doing the same at each peer, whose entries arrive late.
+        used_bytes = after + peer_bytes.max(after * peers.len());
+    }
+    let used = (used_bytes / ENTRY_BYTES_MAX) as u64;
+    if charge.is_some_and(|charge| !charge.admits(1, used, PLACES)) {
+        return Err(ChannelError::OverShare);
+    }
+    Ok(())
 }
 
 impl PresenceList {

@@ -18,8 +18,6 @@ struct State {
     /// The name of each read's task, and a number that no other read of the socket has had.
     open: Vec<(String, u64)>,
     last_number: u64,
-    /// The parameters of the query whose cursors are used up.
-    used_cursors: Vec<String>,
 }
 
 impl ReadTable {
@@ -66,15 +64,5 @@ impl ReadTable {
         if state.open.iter().any(|(_, other)| *other == number) {
             action();
         }
-    }
-
-    /// Says whether this is the first use.
-    pub(super) fn use_cursor(&self, parameter: &str) -> bool {
-        let mut state = self.0.lock();
-        let is_first = !state.used_cursors.iter().any(|used| used == parameter);
-        if is_first {
-            state.used_cursors.push(parameter.to_owned());
-        }
-        is_first
     }
 }

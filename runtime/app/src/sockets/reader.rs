@@ -30,6 +30,7 @@ pub(crate) struct MessageReader {
     chunk: Bytes,
     decoder: FrameDecoder,
     stage: InputStage,
+    message_bytes_max: usize,
     message_interval: Duration,
     /// When the messages so far would have ended at the allowed rate.
     paid_until: Instant,
@@ -66,11 +67,17 @@ impl MessageReader {
             chunk: Bytes::new(),
             decoder: FrameDecoder::new(FrameSender::Client, config.message_bytes_max),
             stage: InputStage::Open,
+            message_bytes_max: config.message_bytes_max,
             message_interval: config.message_interval,
             paid_until: Instant::now(),
             last_within_rate: Instant::now(),
             queue,
         }
+    }
+
+    /// Lets the first message have this size, if the configured one is smaller.
+    pub(crate) fn allow_first_message(&mut self, bytes: usize) {
+        self.decoder.message_bytes_max = self.message_bytes_max.max(bytes);
     }
 
     pub(crate) const fn stage(&self) -> InputStage {
@@ -90,6 +97,9 @@ impl MessageReader {
             sleep(pause).await;
         }
         let message = self.read(silence).await?;
+        if matches!(message.opcode, Opcode::Text | Opcode::Binary) {
+            self.decoder.message_bytes_max = self.message_bytes_max;
+        }
         let now = Instant::now();
         if pause.is_zero() || now > self.paid_until {
             self.last_within_rate = now;

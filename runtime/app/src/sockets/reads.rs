@@ -16,7 +16,7 @@ use synod_macros::boxed;
 use tokio::time::{sleep, timeout};
 
 use crate::http::{HttpError, HttpResult};
-use crate::live::event_stream::{RECONNECT_DELAY, check_names, query_pairs};
+use crate::live::event_stream::{RECONNECT_DELAY, check_names};
 use crate::live::permission::{next_refusal, withdrawal};
 use crate::live::read_failure::{ReadFailure, json_of};
 use crate::sockets::close::TRY_AGAIN_LATER;
@@ -39,6 +39,8 @@ struct ForwardedRead {
     read: RawLiveRead,
     /// Ends each of its cursors, and differs for another entity or name.
     tag: String,
+    /// Whether it begins at the cursor with which the client has connected. That counts only for the first read of its name.
+    may_resume: bool,
     /// After the last row that the client has, or that is in the queue.
     cursor: Option<RowCursor>,
     is_live: bool,
@@ -63,7 +65,7 @@ impl Socket {
     pub fn stop_forwarding(&self, name: &str) {
         let Some(table) = ReadTable::of(self) else { return };
         table.remove(self, &forwarding_task(name));
-        self.take_cursor(&table, name);
+        self.request().cursors.claim(name);
         self.send(&stop_frame(name));
     }
 
@@ -120,8 +122,7 @@ impl Socket {
         let bad_name = |rule: String| ReadFailure { status: 400, cause: "bad_value", error: rule.into() };
         check_names(&[name]).map_err(bad_name)?;
         let tag = format!("{:08x}", stable_hash([name, "/", read.entity_name()].concat().as_bytes()) as u32);
-        let cursor =
-            self.take_cursor(&table, name).map(|text| parse_cursor(&text, name, &tag)).transpose()?;
+        let may_resume = self.request().cursors.claim(name);
         let seed = self.queue().statistics().random_delay(BACKOFF.most).subsec_nanos();
         table.insert(&task, |number| {
             let forwarded = ForwardedRead {
@@ -131,7 +132,8 @@ impl Socket {
                 name: name.to_owned(),
                 read: self.counted(read),
                 tag,
-                cursor,
+                may_resume,
+                cursor: None,
                 is_live: true,
                 pauses: BACKOFF.pauses(seed.into()),
             };
@@ -139,17 +141,10 @@ impl Socket {
         })
     }
 
-    /// The cursor with which the client has connected. It counts only for the first read of its name.
-    fn take_cursor(&self, table: &ReadTable, name: &str) -> Option<String> {
-        let parameter = format!("after.{name}");
-        let (_, text) = query_pairs(&self.request().query).into_iter().find(|(key, _)| *key == parameter)?;
-        (!text.is_empty() && table.use_cursor(&parameter)).then_some(text)
-    }
-
     /// Counts the read's memory towards the shares of the client.
     fn counted(&self, mut read: RawLiveRead) -> RawLiveRead {
-        if let Some(peer) = self.request().peer {
-            read.count_for(peer, self.request().principal.get());
+        if let Some(address) = self.request().address {
+            read.count_for(address, self.request().principal.get());
         }
         read
     }
@@ -162,6 +157,10 @@ impl Socket {
 
 impl ForwardedRead {
     async fn run(mut self) {
+        if let Err(failure) = self.resume().await {
+            self.send(&failure_frame(&self.name, &failure));
+            return self.table.finish(&self.socket, self.number);
+        }
         while let Err(failure) = self.relay().await {
             self.socket.ready().await;
             self.send(&failure_frame(&self.name, &failure));
@@ -171,6 +170,14 @@ impl ForwardedRead {
             self.is_live = false;
             sleep(self.pauses.take()).await;
         }
+    }
+
+    async fn resume(&mut self) -> Result<(), ReadFailure> {
+        if self.may_resume {
+            let text = self.socket.request().cursors.cursor_of(&self.name).await;
+            self.cursor = text.map(|text| parse_cursor(text, &self.name, &self.tag)).transpose()?;
+        }
+        Ok(())
     }
 
     /// Opens the read at its cursor, and sends its updates until it fails or has closed the socket.

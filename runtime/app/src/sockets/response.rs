@@ -8,6 +8,7 @@ use actix_web::body::{BodySize, BoxBody, MessageBody};
 use actix_web::http::header::SEC_WEBSOCKET_ACCEPT;
 use actix_web::web::Bytes;
 use actix_web::{HttpRequest, HttpResponse, Responder};
+use synod::actor::ShareCharge;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::sockets::queue::SendQueue;
@@ -24,6 +25,7 @@ struct SocketBody {
     /// The server writes its buffer whenever the body is pending. So frames that wait together take one write.
     is_written: bool,
     _connection: Option<OwnedSemaphorePermit>,
+    _share: Option<ShareCharge>,
 }
 
 impl SocketResponse {
@@ -33,7 +35,16 @@ impl SocketResponse {
         queue: SendQueue,
         connection: Option<OwnedSemaphorePermit>,
     ) -> Self {
-        Self { accept_key, body: SocketBody { queue, is_written: false, _connection: connection } }
+        Self {
+            accept_key,
+            body: SocketBody { queue, is_written: false, _connection: connection, _share: None },
+        }
+    }
+
+    /// Counts the connection for its client. That lasts longer than the socket if the client does not read the close frame.
+    pub(crate) fn with_share(mut self, charge: Option<ShareCharge>) -> Self {
+        self.body._share = charge;
+        self
     }
 }
 

@@ -12,6 +12,7 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use serde::Serialize;
+use synod::actor::CallerShare;
 use synod::node::Node;
 use synod::services::entities::Principal;
 use tokio::sync::oneshot;
@@ -19,6 +20,7 @@ use tokio::sync::oneshot;
 use crate::sockets::close::INTERNAL_ERROR;
 use crate::sockets::frame::TextFrame;
 use crate::sockets::queue::SendQueue;
+use crate::sockets::resume_cursors::ResumeCursors;
 
 /// The handle of one WebSocket, from [`Upgrade::socket`](crate::sockets::Upgrade::socket). Clones are the same socket, on any thread.
 ///
@@ -28,11 +30,12 @@ pub struct Socket(Arc<SharedSocket>);
 
 /// What the upgrade's request says of the client.
 pub(crate) struct SocketRequest {
-    /// Without the question mark, and still encoded.
-    pub(crate) query: String,
-    pub(crate) peer: Option<IpAddr>,
+    pub(crate) cursors: ResumeCursors,
+    pub(crate) address: Option<IpAddr>,
     /// Set if the handler has taken a `SignedIn`.
     pub(crate) principal: OnceLock<Principal>,
+    /// The user of its first `appear`.
+    pub(crate) user: OnceLock<String>,
 }
 
 /// Ends its socket when it is dropped. The upgrade has it at first, and then the connection's task.
@@ -175,7 +178,23 @@ impl Socket {
 
 impl fmt::Debug for Socket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Socket").field("peer", &self.0.request.peer).finish_non_exhaustive()
+        f.debug_struct("Socket").field("address", &self.0.request.address).finish_non_exhaustive()
+    }
+}
+
+impl SocketRequest {
+    /// The caller who has signed in, or else all anonymous clients of the address.
+    pub(crate) fn share(&self) -> Option<CallerShare> {
+        let caller = self.principal.get().map(Principal::id);
+        Some(CallerShare::at(self.address?, caller.as_deref()))
+    }
+
+    /// As [`Self::share`], but anonymous users of one address count apart, so that one of them cannot lock out the others.
+    pub(crate) fn connection_share(&self) -> Option<CallerShare> {
+        match self.user.get().filter(|_| self.principal.get().is_none()) {
+            Some(user) => Some(CallerShare::unverified(self.address?, user)),
+            None => self.share(),
+        }
     }
 }
 

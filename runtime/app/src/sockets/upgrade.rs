@@ -11,7 +11,9 @@ use actix_web::{Error, FromRequest, HttpMessage, HttpRequest};
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use serde::de::DeserializeOwned;
-use synod::actor::{Accepts, ActorRef, CallRules, Invocation, Remote, RemoteMessage, Serves, SpawnError};
+use synod::actor::{
+    Accepts, ActorRef, CallRules, Invocation, Remote, RemoteMessage, Serves, ShareCharge, SpawnError,
+};
 use synod::node::Node;
 use synod::services::Outcome;
 use synod::services::entities::Principal;
@@ -19,15 +21,18 @@ use synod_gateway::ConnectionLimit;
 use synod_macros::boxed;
 use tokio::sync::OwnedSemaphorePermit;
 
+use crate::client_address::client_address;
 use crate::http::{HttpError, HttpResult};
-use crate::long_responses;
+use crate::long_responses::{self, NoRoom};
 use crate::sockets::config::SocketConfig;
 use crate::sockets::connection::SocketConnection;
+use crate::sockets::frame::TextFrame;
 use crate::sockets::handshake;
 use crate::sockets::queue::SendQueue;
 use crate::sockets::reader::MessageReader;
 use crate::sockets::receiver::{MessageReceiver, NODE_STOPS, ReceiveAnswer, start_actor};
 use crate::sockets::response::SocketResponse;
+use crate::sockets::resume_cursors::{AWAITED_FRAME, CURSORS_BYTES_MAX, ResumeCursors};
 use crate::sockets::socket::{Socket, SocketOwner, SocketRequest};
 use crate::sockets::statistics::SocketStatistics;
 use crate::token_end::TokenEnd;
@@ -65,7 +70,7 @@ impl Upgrade {
     /// For a parameter of the type `String`, write `|visitor: &VisitorRef, text: String| visitor.receive(text)`.
     ///
     /// # Errors
-    /// 403 if the request's token may only read, and 500 if the actor cannot start.
+    /// 403 if the request's token may only read, 429 if the client has its share of the node's sockets, and 500 if the actor cannot start.
     pub async fn accept<A, R, I, T, M>(
         self,
         actor: A,
@@ -91,6 +96,7 @@ impl Upgrade {
             let message = "a socket's actor may write, and the token may only read";
             return Err(HttpError::new(StatusCode::FORBIDDEN, message));
         }
+        let response = response.with_share(admit_client(&request, owner.0.request())?);
         let failure = |cause: String| {
             HttpError::new(
                 StatusCode::INTERNAL_SERVER_ERROR,
@@ -122,16 +128,23 @@ impl Upgrade {
         // Last, because a page asks by a plain `GET` why its handshake has failed.
         let accept_key = handshake::accept_key(request)?;
         let queue = SendQueue::new(config, SocketStatistics::of(node));
+        let mut reader = MessageReader::new(payload.take(), config, queue.clone());
+        let cursors = ResumeCursors::of_query(request.query_string());
+        if cursors.are_awaited() {
+            reader.allow_first_message(CURSORS_BYTES_MAX);
+            queue.push(&TextFrame::from_json(&[AWAITED_FRAME]));
+        }
         let client = SocketRequest {
-            query: request.query_string().to_owned(),
-            peer: request.peer_addr().map(|peer| peer.ip()),
+            cursors,
+            address: client_address(request),
             principal: OnceLock::new(),
+            user: OnceLock::new(),
         };
         Ok(Self {
             request: request.clone(),
             response: SocketResponse::new(accept_key, queue.clone(), connection),
-            owner: SocketOwner::new(node.get_ref().clone(), queue.clone(), client),
-            reader: MessageReader::new(payload.take(), config, queue),
+            owner: SocketOwner::new(node.get_ref().clone(), queue, client),
+            reader,
         })
     }
 }
@@ -149,8 +162,14 @@ impl FromRequest for Upgrade {
 fn admit(request: &HttpRequest) -> Result<Option<OwnedSemaphorePermit>, Error> {
     let Some(limit) = request.app_data::<Data<ConnectionLimit>>() else { return Ok(None) };
     let Some(permit) = limit.admit_long() else {
-        let refusal = long_responses::refusal(Outcome::NotExecuted);
+        let refusal = long_responses::refusal(NoRoom::PortFull, Outcome::NotExecuted);
         return Err(InternalError::from_response(ConnectionLimit::REFUSAL, refusal).into());
     };
     Ok(Some(permit))
+}
+
+/// Counts the connection towards its client's share of that limit. Only after the handler is it known who the client is.
+fn admit_client(request: &HttpRequest, client: &SocketRequest) -> Result<Option<ShareCharge>, NoRoom> {
+    let Some(limit) = request.app_data::<Data<ConnectionLimit>>() else { return Ok(None) };
+    client.connection_share().map(|share| limit.admit_client(share).ok_or(NoRoom::OverShare)).transpose()
 }

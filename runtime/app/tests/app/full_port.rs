@@ -33,7 +33,13 @@ fn start(setting: &str) -> (Program, SocketAddr, SocketAddr) {
 
 /// Reads no further than the status.
 fn open(app: SocketAddr, path: &str, status: u16) -> TcpStream {
-    let mut stream = http::send_raw(app, &format!("GET {path} HTTP/1.1\r\nhost: a\r\n\r\n")).unwrap();
+    open_from("192.0.2.1", app, path, status)
+}
+
+/// The same for this client of a proxy.
+fn open_from(client: &str, app: SocketAddr, path: &str, status: u16) -> TcpStream {
+    let request = format!("GET {path} HTTP/1.1\r\nhost: a\r\nx-forwarded-for: {client}\r\n\r\n");
+    let mut stream = http::send_raw(app, &request).unwrap();
     let mut line = [0; 12];
     stream.read_exact(&mut line).unwrap();
     assert_eq!(String::from_utf8_lossy(&line), format!("HTTP/1.1 {status}"));
@@ -47,7 +53,10 @@ fn streams_leave_room_for_short_requests_and_a_finding_says_so() {
     let is_reported = || http::get(operator, "/status/verdict").unwrap().contains("port_full");
     until("the node is ready", || http::get(operator, "/readyz"));
     assert!(!is_reported());
-    let _streams = ["/events", "/events", "/lines"].map(|path| open(app, path, 200));
+    let _streams = ["/events", "/lines"].map(|path| open(app, path, 200));
+    let refusal = std::io::read_to_string(open(app, "/events", 429)).unwrap();
+    assert!(refusal.contains("retry-after: 5") && refusal.contains("has its share"), "{refusal}");
+    let _last = open_from("192.0.2.2", app, "/events", 200);
     let refusal = std::io::read_to_string(open(app, "/events", 503)).unwrap();
     assert!(refusal.contains("retry-after: 5") && refusal.contains("too many open streams"), "{refusal}");
     let cut = std::io::read_to_string(open(app, "/lines", 200)).unwrap();

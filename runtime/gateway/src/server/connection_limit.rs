@@ -1,4 +1,4 @@
-//! Keeps a tenth of a port's connections free of long responses, and reports a port that is nearly full.
+//! Keeps a tenth of a port's connections free of long responses, shares the others among clients, and reports a port that is nearly full.
 //!
 //! The port's server enforces the limit itself.
 
@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 use synod::Node;
+use synod::actor::{CallerShare, ShareCharge, ShareCounter};
 use synod::node::{Problem, ProblemKind, Service};
 use synod::telemetry::Gauge;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -24,19 +25,33 @@ pub struct ConnectionLimit {
     open: Gauge,
     long: Arc<Semaphore>,
     last_refusal: Mutex<Option<Instant>>,
+    shares: ShareCounter,
+    last_share_refusal: Mutex<Option<Instant>>,
 }
 
 impl ConnectionLimit {
     /// The sentence for a client whose long response is refused.
     pub const REFUSAL: &'static str = "this node has too many open streams: try again, or use another node";
 
+    /// The sentence for a client that has its share of the long responses.
+    pub const OVER_SHARE: &'static str =
+        "this client has its share of the node's sockets and streams: close some first";
+
     /// Reports to this node. The server counts its connections in `open`, and takes their maximum from the key `setting`.
     #[must_use]
     pub fn start(node: &Node, setting: &'static str, connections_max: usize, open: Gauge) -> Arc<Self> {
         let long_max = (connections_max - connections_max.div_ceil(10)).clamp(1, Semaphore::MAX_PERMITS);
         let long = Arc::new(Semaphore::new(long_max));
-        let limit =
-            Arc::new(Self { setting, connections_max, long_max, open, long, last_refusal: Mutex::default() });
+        let limit = Arc::new(Self {
+            setting,
+            connections_max,
+            long_max,
+            open,
+            long,
+            last_refusal: Mutex::default(),
+            shares: ShareCounter::default(),
+            last_share_refusal: Mutex::default(),
+        });
         node.add_service(limit.clone());
         limit
     }
@@ -49,6 +64,20 @@ impl ConnectionLimit {
             tracing::warn!("{}", self.complaint());
         }
         permit
+    }
+
+    /// Counts a long response for its client until the charge is dropped. `None` if the client has its share.
+    #[must_use]
+    pub fn admit_client(&self, client: CallerShare) -> Option<ShareCharge> {
+        let charge = self.shares.enter(client, self.long_max);
+        if charge.is_none() && !is_recent(self.last_share_refusal.lock().replace(Instant::now())) {
+            tracing::warn!(
+                "a client has its share of a port's sockets and streams, and gets no more. If it is a proxy, \
+                 let it connect from a private address and send X-Forwarded-For, or raise `{}`",
+                self.setting
+            );
+        }
+        charge
     }
 
     fn complaint(&self) -> String {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde_json::Value;
+use synod_app::SimClient;
 use synod_app::prelude::*;
 use synod_app::sockets::{Channel, ChannelError, SimSocket, Socket, SocketResponse, Upgrade};
 use tokio::time::sleep;
@@ -251,5 +252,67 @@ fn what_exceeds_a_limit_is_refused_and_has_no_effect() {
         sleep(3 * SECOND).await;
         assert_eq!(socket.received(), ["SocketFull"]);
         assert_eq!(metric(&here, "synod_topics"), 100);
+    });
+}
+
+#[test]
+fn the_sockets_of_one_user_take_the_room_of_one_entry() {
+    run(6, &["a", "b"], app, async |cluster| {
+        let (here, there) = (cluster.node("a").await, cluster.node("b").await);
+        let mut bob = open(&cluster, "a", "/enter/bob").await;
+        let topic = there.topic::<Bytes>("synod/channel/the \"room\"").unwrap();
+        topic.set_value(Bytes::from(vec![0; 510 << 10]));
+        sleep(SECOND).await;
+        let elsewhere = SimClient::of(&here).with_header("x-forwarded-for", "192.0.2.1");
+        let mut tabs = Vec::new();
+        for letter in ["a", "b", "c", "d", "e"] {
+            let tab = elsewhere.socket(UNSEEN).await.unwrap();
+            appear(&tab, "ann", &letter.repeat(900));
+            sleep(SECOND).await;
+            tabs.push(tab);
+        }
+        appear(&bob, "bob", &"x".repeat(900));
+        let mut view = PresenceView::default();
+        assert_eq!(view.users_after(&settled(&mut bob).await), ["ann", "bob"]);
+        assert_eq!((&view.0["ann"], &view.0["bob"]), (&json!("e".repeat(900)), &json!("x".repeat(900))));
+
+        // An earlier value returns when the latest socket leaves, so it keeps its room.
+        appear(&tabs[4], "ann", "short");
+        let mut late = open(&cluster, "a", UNSEEN).await;
+        sleep(SECOND).await;
+        appear(&late, "cyd", &"x".repeat(900));
+        assert_eq!(settled(&mut late).await.last().unwrap(), "PresenceFull");
+        tabs.pop();
+        view.users_after(&settled(&mut bob).await);
+        assert_eq!(view.0["ann"], "d".repeat(900));
+    });
+}
+
+#[test]
+fn a_client_with_many_names_gets_only_its_share_of_a_presence() {
+    run(7, &["a", "b"], app, async |cluster| {
+        let (here, there) = (cluster.node("a").await, cluster.node("b").await);
+        let from = |address: &str| SimClient::of(&here).with_header("x-forwarded-for", address);
+        let mut first = from("192.0.2.1").socket("/enter/tab-0").await.unwrap();
+        let topic = there.topic::<Bytes>("synod/channel/the \"room\"").unwrap();
+        topic.set_value(Bytes::from(vec![0; 448 << 10]));
+        sleep(SECOND).await;
+        let mut tabs = Vec::new();
+        for name in ["tab-1", "tab-2", "tab-3"] {
+            tabs.push(from("192.0.2.1").socket(&format!("/enter/{name}")).await.unwrap());
+        }
+        assert_eq!(from("192.0.2.1").socket("/enter/tab-4").await.unwrap_err().code, 429);
+        let _bob = from("192.0.2.2").socket("/enter/bob").await.unwrap();
+
+        topic.set_value(Bytes::from(vec![0; 480 << 10]));
+        sleep(SECOND).await;
+        appear(&first, "tab-0", "a longer value");
+        assert_eq!(settled(&mut first).await.last().unwrap(), "OverShare");
+        assert_eq!(room(&here).present().await.unwrap()["tab-0"], "online");
+        tabs.clear();
+        sleep(SECOND).await;
+        appear(&first, "tab-0", "a longer value");
+        sleep(SECOND).await;
+        assert_eq!(room(&here).present().await.unwrap()["tab-0"], "a longer value");
     });
 }

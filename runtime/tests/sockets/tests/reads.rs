@@ -210,6 +210,35 @@ fn a_cursor_counts_only_for_its_own_read_and_only_once() {
 }
 
 #[test]
+fn cursors_in_the_first_message_resume_the_reads_that_wait_for_them() {
+    const PATH: &str = "/view/1?after.*=message";
+    run(1, &["n1"], app, async |cluster| {
+        let node = cluster.node("n1").await;
+        post(&node, 1, 3, 1).await;
+        let (_, cursor) = posts_up_to(3, &mut open(&cluster, "n1", "/view/1").await).await;
+        post(&node, 1, 3, 1).await;
+        // It is larger than any later message may be.
+        let padding = "0".repeat(100 << 10);
+        for (cursors, first) in [(json!([["other", padding], ["posts", cursor]]), 4), (json!([]), 5)] {
+            let mut socket = open(&cluster, "n1", PATH).await;
+            assert_eq!(settled(&mut socket).await, [json!({ "cursors": "awaited" })]);
+            socket.send(&cursors);
+            assert_eq!(posts_up_to(6, &mut socket).await.0, Vec::from_iter(first..=6_u64));
+            socket.send(&1);
+            assert_eq!(next(&mut socket).await["stopped"], true);
+            assert_eq!(posts_up_to(6, &mut socket).await.0, [5, 6], "a cursor counts once");
+            socket.send(&padding);
+            assert_eq!(socket.closed().await.code, 1009);
+        }
+        for wrong in [json!(1), json!(vec![["posts", "start"]; 101])] {
+            let mut socket = open(&cluster, "n1", PATH).await;
+            socket.send(&wrong);
+            assert_eq!(socket.closed().await.code, 1007);
+        }
+    });
+}
+
+#[test]
 fn a_follower_goes_on_after_a_failure_that_passes_and_ends_at_an_err() {
     run(1, &["n1"], app, async |cluster| {
         let node = cluster.node("n1").await;

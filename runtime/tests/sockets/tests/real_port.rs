@@ -6,9 +6,9 @@ use std::path::PathBuf;
 
 use clap::Parser;
 use synod_app::cli::processes::{Place, prepare};
-use synod_app::prelude::{Data, HttpResult, Node};
+use synod_app::prelude::{Data, HttpResult, Node, Path};
 use synod_app::process::{NodeOptions, run_node};
-use synod_app::sockets::{SocketResponse, Upgrade};
+use synod_app::sockets::{Channel, SocketResponse, Upgrade};
 use synod_gateway::token_hash;
 use synod_proxy::{Login, Proxy, SignedIn, set_default_routes};
 use synod_testkit::{Ports, Process, Signal, child_arguments, http, test_as_child, until};
@@ -44,6 +44,11 @@ async fn private(node: Data<Node>, _user: SignedIn, upgrade: Upgrade) -> HttpRes
     session(node, upgrade).await
 }
 
+async fn named(node: Data<Node>, user: Path<String>, upgrade: Upgrade) -> HttpResult<SocketResponse> {
+    upgrade.socket().appear(&Channel::<String>::open(&node, "room")?, &user, "online")?;
+    session(node, upgrade).await
+}
+
 #[test]
 #[ignore = "another test runs it as a process"]
 fn process() {
@@ -52,7 +57,8 @@ fn process() {
     let routes = format!(
         "route = [{{ name = 'all', path = '/{{*rest}}', methods = ['GET'], auth = 'none', to.addresses = ['{own}'] }}]"
     );
-    let app = app().get("/private", private).feature::<Login>().feature::<Proxy>();
+    let app =
+        app().get("/private", private).get("/named/{user}", named).feature::<Login>().feature::<Proxy>();
     let app = app.on_start(async move |node| Ok(set_default_routes(&node, &routes)?));
     assert!(run_node(app, config, options).is_ok());
 }
@@ -82,9 +88,14 @@ fn start(setting: &str) -> RunningNode {
 
 /// The connection after the head of the answer, and that head.
 fn handshake(address: SocketAddr, path: &str) -> (TcpStream, String) {
+    handshake_with(address, path, "")
+}
+
+/// `headers` are whole lines.
+fn handshake_with(address: SocketAddr, path: &str, headers: &str) -> (TcpStream, String) {
     let request = format!(
         "GET {path} HTTP/1.1\r\nhost: shop.test\r\norigin: https://shop.test\r\nauthorization: Bearer synod_1\r\n\
-         connection: Upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
+         {headers}connection: Upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
          sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
     );
     let mut stream = http::send_raw(address, &request).unwrap();
@@ -166,6 +177,36 @@ fn a_full_port_refuses_and_a_token_that_may_no_longer_write_ends_its_socket() {
     connect(node.own, "/session");
     let answer = || Some(handshake(node.own, "/private").1).filter(|it| !it.starts_with("HTTP/1.1 503"));
     assert!(until("the port has room", answer).starts_with("HTTP/1.1 403"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_user_and_no_address_takes_all_sockets_of_a_port() {
+    let node = start("listen.app_connections_max=200");
+    drop(connect(node.own, "/private"));
+    until("the first socket has ended", || {
+        http::get(node.operator, "/metrics").filter(|it| it.contains("synod_app_connections 0\n"))
+    });
+    let mut streams = Vec::new();
+    // Opens sockets from this address behind a proxy, until one is refused. `*` in the path stands for their number.
+    let mut fill = |address: &str, path: &str| {
+        for number in 0..200 {
+            let path = path.replace('*', &number.to_string());
+            let (stream, head) = handshake_with(node.own, &path, &format!("x-forwarded-for: {address}\r\n"));
+            if !head.starts_with("HTTP/1.1 101") {
+                assert!(head.starts_with("HTTP/1.1 429"), "{path}: {head}");
+                return number;
+            }
+            streams.push(stream);
+        }
+        panic!("{path} is never refused");
+    };
+    assert_eq!(fill("192.0.2.1", "/named/ann"), 90, "half of the 180 places");
+    assert_eq!(fill("192.0.2.1", "/named/bob"), 5, "a sixteenth of the rest");
+    assert_eq!(fill("192.0.2.1", "/named/user-*"), 6, "an address has four shares");
+    assert_eq!(fill("192.0.2.2", "/session"), 4);
+    assert_eq!(fill("192.0.2.1", "/private"), 1, "a login always gets one");
+    assert!(!http::get(node.operator, "/status/verdict").unwrap().contains("port_full"));
 }
 
 #[test]

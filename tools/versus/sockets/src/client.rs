@@ -2,14 +2,14 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use futures_util::{SinkExt, StreamExt, TryStreamExt, stream};
 use synod_app::prelude::serde_json::{self, Value};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{sleep, sleep_until, timeout};
 use tokio_tungstenite::tungstenite::Message;
@@ -21,6 +21,8 @@ use crate::Failure;
 /// A message is this mark and its number, in 100 bytes. No system's frames have the mark elsewhere.
 const MARK: char = '#';
 const DIGITS: usize = 99;
+/// Each socket has its own address of the loopback interface, from this one on.
+const FIRST_SOURCE: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 1);
 const HANDSHAKES_AT_A_TIME: usize = 64;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The random pause before a new connection, as the first one of `synod.js`.
@@ -155,7 +157,11 @@ impl Member {
             Protocol::Room => format!("rooms/{channel}?after.posts={}", self.cursor),
         };
         let handshake = async {
-            let stream = TcpStream::connect(address).await?;
+            // One address would get only its share of a node's sockets.
+            let source = Ipv4Addr::from_bits(FIRST_SOURCE.to_bits() + self.index as u32);
+            let unconnected = TcpSocket::new_v4()?;
+            unconnected.bind(SocketAddr::from((source, 0)))?;
+            let stream = unconnected.connect(address).await?;
             stream.set_nodelay(true)?;
             // Each read clears the whole buffer, which has 128 KiB by default.
             let config = WebSocketConfig::default().read_buffer_size(2048);
