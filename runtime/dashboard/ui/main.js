@@ -5,7 +5,7 @@ import { get, RequestError, setToken } from "./api.js";
 import { mount, redraw } from "./dom.js";
 import { actors } from "./pages/actors.js";
 import { consensus } from "./pages/consensus.js";
-import { entity } from "./pages/entity.js";
+import { collection, entity } from "./pages/entity.js";
 import { events } from "./pages/events.js";
 import { network } from "./pages/network.js";
 import { overview } from "./pages/overview.js";
@@ -25,6 +25,7 @@ const PAGES = [
   consensus,
   actors,
   entity,
+  collection,
   workflows,
   workflow,
   services,
@@ -35,6 +36,7 @@ const PAGES = [
 const INTERVAL_MS = 1000;
 /** Each request asks every member, so a large cluster is polled less often. */
 const INTERVAL_PER_NODE_MS = 20;
+const EXPENSIVE_INTERVAL_MS = 10_000;
 
 /** @type {Session} */
 const session = {
@@ -61,6 +63,8 @@ const session = {
 /** The number of the latest poll. Answers to earlier ones are dropped. */
 let round = 0;
 let timer = 0;
+/** When the content of the page was read. */
+let readMs = 0;
 
 function cancel() {
   clearTimeout(timer);
@@ -71,15 +75,17 @@ async function poll() {
   const mine = cancel();
   const { page, render } = session;
   const summary = get("/ui/api/overview");
-  const content = page.isSnapshot && render ? render : page.load(currentAddress().query, summary);
+  const kept = page.isExpensive && Date.now() - readMs < EXPENSIVE_INTERVAL_MS ? render : null;
+  const content = kept ?? page.load(currentAddress().query, summary);
   const results = await Promise.allSettled([summary, content]);
   if (mine !== round) return;
   const [first, second] = results;
   if (first.status === "fulfilled") session.overview = first.value;
   if (second.status === "fulfilled") session.render = second.value;
+  if (second.status === "fulfilled" && !kept) readMs = Date.now();
   const rejected = results.find((result) => result.status === "rejected");
   if (rejected) fail(rejected.reason);
-  else Object.assign(session, { failure: null, updatedMs: Date.now() });
+  else Object.assign(session, { failure: null, updatedMs: readMs });
   if (session.failure?.status !== 401 && !session.isPaused && !document.hidden) {
     timer = setTimeout(poll, Math.max(INTERVAL_MS, (session.overview?.nodes.length ?? 0) * INTERVAL_PER_NODE_MS));
   }
@@ -97,7 +103,7 @@ function fail(error) {
 function navigate() {
   const page = PAGES.find(({ name }) => name === currentAddress().page) ?? overview;
   const isOther = page !== session.page;
-  if (isOther || page.isSnapshot) session.render = null;
+  if (isOther || page.isExpensive) session.render = null;
   session.page = page;
   redraw();
   if (isOther) {

@@ -144,6 +144,8 @@ export interface VersionUse {
 
 export interface Stores extends Answer {
   stores: (Rate & { level: string | null; state: string | null; moving: boolean } & Record<StoreFigure, number>)[];
+  /** By store, and then by the node that reports. */
+  registers: Record<string, Record<string, { members: string[]; changing: boolean; votes: boolean }>>;
   caches: (Rate & { hit_ratio: Figure; total_hit_ratio: Figure; entries: number; bytes: number; evictions: number })[];
 }
 
@@ -151,6 +153,8 @@ type StoreFigure = "keys" | "hints" | "bytes" | "repairs";
 
 export interface Statuses extends Answer {
   services: Record<string, Record<string, unknown>>;
+  /** The services of the program. All others are part of synod. */
+  own: string[];
 }
 
 export interface Events extends Answer {
@@ -196,6 +200,16 @@ export interface ProxyRoute {
   targets: { target: string; percent: number }[];
 }
 
+export type Row = [key: unknown, value: unknown];
+
+export interface Collection {
+  name: string;
+  count: number;
+  /** Whether the count has stopped at its limit. */
+  more: boolean;
+  rows: Row[];
+}
+
 export interface Entity {
   shard: number;
   host: string | null;
@@ -203,7 +217,7 @@ export interface Entity {
   awake: boolean;
   state: unknown;
   error: string | null;
-  collections: unknown[];
+  collections: Collection[];
   reminders: unknown[];
   reminder_count: number;
   pending: unknown[];
@@ -322,6 +336,7 @@ export interface Routes {
   "/proxy/routes": { routes: ProxyRoute[] };
   "/admin/actors": ActorList;
   "/admin/entities/entity": Entity;
+  "/admin/entities/rows": { rows: Row[]; next: string | null };
   "/admin/entities/ids": { ids: string[]; next: string | null };
   "/admin/entities/schemas": {
     kinds: Record<string, { schemas: string[]; changes: { class: string; path: string; text: string }[] }>;

@@ -16,7 +16,7 @@ import { badge, hasFailed, separated, submitted, verdict } from "./parts.js";
  * @property {string} title
  * @property {string} question
  * @property {string} [parent] The page under which the navigation shows it.
- * @property {boolean} [isSnapshot] It is read once for each address, because its routes are expensive.
+ * @property {boolean} [isExpensive] It is read for each new address, and then only every ten seconds.
  * @property {(query: Record<string, string>, overview: Promise<Overview>) => Promise<Render>} load
  */
 /** @typedef {(overview: Overview) => Content} Render */
@@ -26,7 +26,7 @@ import { badge, hasFailed, separated, submitted, verdict } from "./parts.js";
  * @property {Overview | null} overview
  * @property {Render | null} render
  * @property {RequestError | null} failure Of the last poll.
- * @property {number | null} updatedMs The browser's time of the last complete poll.
+ * @property {number | null} updatedMs The browser's time at which the content of the last complete poll was read.
  * @property {boolean} isPaused
  * @property {() => void} togglePause
  * @property {(token: string | null) => void} useToken

@@ -284,6 +284,13 @@ impl Node {
         self.inner.services.statuses().await
     }
 
+    /// The names in earlier answers of [`Node::statuses`] that belong to the program's own services.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn own_service_names(&self) -> Vec<&'static str> {
+        self.inner.services.own_names()
+    }
+
     /// All services, in the order in which they were added.
     pub(crate) fn services(&self) -> Vec<Arc<dyn Service>> {
         self.inner.services.all()

@@ -107,6 +107,12 @@ pub trait Service: Any + Send + Sync {
         Box::pin(ready(None))
     }
 
+    /// The path of the service's type, whose crate says whether the service is the program's own.
+    #[doc(hidden)]
+    fn type_path(&self) -> &'static str {
+        std::any::type_name::<Self>()
+    }
+
     /// Moves data and duties away from the members that leave the cluster. Returns whether the service can do without this node.
     ///
     /// Every member calls it about once a second while the view has a leaving or removed member. Do one step and return, because the other
@@ -179,6 +185,8 @@ struct State {
     has_ended: bool,
     /// The result of the last call for problems, and when it ended.
     problems: Option<(Instant, Vec<Problem>)>,
+    /// The names under which services of the program have reported a status.
+    own_names: Vec<&'static str>,
 }
 
 impl Services {
@@ -278,10 +286,18 @@ impl Services {
     pub(super) async fn statuses(&self) -> BTreeMap<String, Value> {
         let report = |service: Arc<dyn Service>| async move {
             let (name, status) = timeout(REPORT_TIMEOUT, service.status()).await.ok()??;
+            let mut state = self.0.lock();
+            if !is_built_in(&*service) && !state.own_names.contains(&name) {
+                state.own_names.push(name);
+            }
             Some((name.to_owned(), status))
         };
         // Of two services with one name, the first counts.
         join_all(self.all().into_iter().rev().map(report)).await.into_iter().flatten().collect_map()
+    }
+
+    pub(super) fn own_names(&self) -> Vec<&'static str> {
+        self.0.lock().own_names.clone()
     }
 
     pub(super) fn announce_shutdown(&self) {
@@ -300,4 +316,9 @@ impl Services {
         self.0.lock().has_ended = true;
         self.all().iter().for_each(|service| service.end());
     }
+}
+
+/// Whether its type is in the crate `synod`, or in one such as `synod_app`.
+fn is_built_in(service: &dyn Service) -> bool {
+    service.type_path().split([':', '_']).next() == Some("synod")
 }

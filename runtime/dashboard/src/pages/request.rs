@@ -32,7 +32,7 @@ pub(super) struct PageRequest<'a> {
     pub(super) silent: RefCell<BTreeMap<String, Silence>>,
 }
 
-/// The status of each service, by node and then by service.
+/// The status of each service, by node and then by service. A node may also have the key `OWN_SERVICES`.
 pub(super) type NodeStatuses = VecMap<String, BTreeMap<String, Value>>;
 
 impl PageRequest<'_> {
@@ -60,7 +60,7 @@ impl PageRequest<'_> {
     }
 
     pub(super) async fn statuses(&self) -> NodeStatuses {
-        self.ask(Question::Statuses { bytes_max: self.share(STATUS_BYTES) }).await
+        self.ask(Question::Statuses { bytes_max: self.share(STATUS_BYTES), lists_own: true }).await
     }
 
     /// Each member's part of a total, but no less than a minimum.

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use synod_gateway::{HttpResult, redact_statuses};
 
 use super::figures::{ClusterFigures, rate_row};
-use super::request::PageRequest;
+use super::request::{NodeStatuses, PageRequest};
 use crate::recording::counts::NamedFigures;
 use crate::recording::subjects::Subject;
+use crate::reports::messages::OWN_SERVICES;
 
 pub(super) async fn traffic(request: &PageRequest<'_>) -> HttpResult<Value> {
     let mut figures =
@@ -59,12 +60,36 @@ pub(super) async fn stores(request: &PageRequest<'_>) -> HttpResult<Value> {
     };
     let stores: Value = figures.rows(Subject::Stores).iter().map(store).collect();
     let caches: Value = figures.rows(Subject::Caches).iter().map(cache).collect();
-    Ok(json!({ "stores": stores, "caches": caches, "hidden": figures.hidden, "omitted": figures.omitted }))
+    let mut registers = register_stores(&statuses);
+    let all = registers.len();
+    registers.retain(|name, _| request.may_see(Some(&format!("registers/{name}/"))));
+    Ok(json!({
+        "stores": stores,
+        "hidden": figures.hidden + all - registers.len(),
+        "registers": registers,
+        "caches": caches,
+        "omitted": figures.omitted,
+    }))
+}
+
+/// The reports of the nodes, by store of registers and then by node.
+fn register_stores(statuses: &NodeStatuses) -> Map<String, Value> {
+    let mut stores = Map::new();
+    for (node, services) in statuses {
+        for (name, report) in services.get("registers").and_then(Value::as_object).into_iter().flatten() {
+            stores.entry(name).or_insert(Value::Null)[node] = report.clone();
+        }
+    }
+    stores
 }
 
 pub(super) async fn statuses(request: &PageRequest<'_>) -> HttpResult<Value> {
     let mut services = BTreeMap::<String, BTreeMap<String, Value>>::new();
+    let mut own = Vec::new();
     for (node, mut statuses) in request.statuses().await {
+        if let Some(Value::Array(names)) = statuses.remove(OWN_SERVICES) {
+            own.extend(names);
+        }
         if !request.may_see_all_names() {
             redact_statuses(&mut statuses);
         }
@@ -72,7 +97,8 @@ pub(super) async fn statuses(request: &PageRequest<'_>) -> HttpResult<Value> {
             services.entry(service).or_default().insert(node.clone(), status);
         }
     }
-    Ok(json!({ "services": services }))
+    let own: Vec<&String> = services.keys().filter(|name| own.iter().any(|it| it == *name)).collect();
+    Ok(json!({ "services": services, "own": own }))
 }
 
 /// The nodes by the version of a document that a gauge shows there, from the newest down to `least`.

@@ -16,6 +16,8 @@ use crate::recording::subjects::Subject;
 
 /// The name of the actor on each node.
 pub(super) const ACTOR: &str = "synod/dashboard";
+/// The key in a report of statuses whose value lists the program's own services.
+pub(crate) const OWN_SERVICES: &str = "";
 
 /// The limits shrink with the number of members, so that all reports together stay small.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -32,7 +34,12 @@ pub(crate) enum Question {
     /// Gives a [`FigureReport`].
     Figures { subjects: Vec<Subject>, rows_max: usize },
     /// Gives the status of each service by its name.
-    Statuses { bytes_max: usize },
+    Statuses {
+        bytes_max: usize,
+        /// Whether the report also has [`OWN_SERVICES`]. Nodes of release 0.4.0 neither ask for that nor answer it.
+        #[serde(default)]
+        lists_own: bool,
+    },
     /// Gives a list of `ObservedEvent`.
     Events { kind: Option<EventKind>, count: usize },
     /// Gives a [`LoadReport`].

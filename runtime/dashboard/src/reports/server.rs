@@ -19,8 +19,8 @@ use synod::{Node, Remote};
 use tokio::time::timeout;
 
 use super::messages::{
-    ACTOR, AskDashboard, DashboardApi, FigureReport, GroupReport, HealthReport, LoadReport, Question,
-    ShardLoad,
+    ACTOR, AskDashboard, DashboardApi, FigureReport, GroupReport, HealthReport, LoadReport, OWN_SERVICES,
+    Question, ShardLoad,
 };
 use crate::recording::counts::NamedFigures;
 use crate::recording::recorder::Recorder;
@@ -67,7 +67,13 @@ async fn report(node: &Node, recorder: &Recorder, question: Question) -> serde_j
             let report: FigureReport = subjects.into_iter().map(of).collect_map();
             to_string(&report)
         }
-        Question::Statuses { bytes_max } => to_string(&fitted(recorder.statuses.read().await, bytes_max)),
+        Question::Statuses { bytes_max, lists_own } => {
+            let mut statuses = fitted(recorder.statuses.read().await, bytes_max);
+            if lists_own {
+                statuses.insert(OWN_SERVICES.to_owned(), node.own_service_names().into());
+            }
+            to_string(&statuses)
+        }
         Question::Events { kind, count } => to_string(&recorder.events.lock().last(kind, count)),
         Question::Load { rows_max } => to_string(&load(node, recorder, rows_max)),
     }

@@ -26,7 +26,10 @@ export function launch() {
   return chromium.launch({ executablePath, args, timeout: TIMEOUT_MS });
 }
 
-/** A tab with storage of its own. `errors` collects the console's errors, exceptions, and requests to other origins. */
+/**
+ * A tab with storage of its own, unless `browser` is a context.
+ * `errors` collects the console's errors, exceptions, and requests to other origins.
+ */
 export async function openTab(browser, origin, options = {}) {
   const page = await browser.newPage({ viewport: { width: 1280, height: 900 }, ...options });
   const errors = [];

@@ -68,6 +68,8 @@ describe("three nodes of the shop", () => {
       ["workflows", ".headline", "0 workflows are paused"],
       ["services", "td", "shop@node-3"],
       ["stores", ".headline", "no stores"],
+      ["stores", "[aria-label='Stores of registers'] tr", /default3 of 3/],
+      ["entity?kind=ordre&id=0", ".headline", /^ordre 0: it cannot wake: its host has no such kind\.$/],
       ["events", "td", "node-"],
       ["status", "h2", "registry"],
     ];
@@ -84,11 +86,42 @@ describe("three nodes of the shop", () => {
     await tab.show("actors");
     await tab.page.locator("a[href*='state=waiting']").click();
     await tab.sees(".headline", "0 workflows are waiting");
+    await tab.page.locator("nav").getByRole("link", { name: "Workflows" }).click();
+    await tab.sees(".headline", "0 workflows are paused");
     await tab.page.getByRole("link", { name: "Ended" }).click();
-    await tab.page.getByRole("link", { name: "order.Checkout" }).click();
+    const link = tab.page.getByRole("link", { name: "order.Checkout" });
+    for (const part of [link, tab.page.locator("td .badge")]) {
+      const { x, width } = await part.boundingBox();
+      assert.ok(x >= 0 && x + width <= 360, `${await part.innerText()} is out of view`);
+    }
+    await link.click();
     await tab.sees(".headline", "of order “0” is done");
     assert.equal(await tab.overflows(), false);
     assert.deepEqual(tab.errors, []);
+  });
+
+  test("an entity and the list of workflows are read again, and the header has the time of that", async (t) => {
+    const [entity, list] = [await tabAt(t, shop.operator("node-1")), await tabAt(t, shop.operator("node-1"))];
+    const signalOthers = (name) => ["node-2", "node-3"].map((node) => shop.signal(node, name));
+    let reads = 0;
+    list.page.on("request", (request) => request.url().includes("/admin/workflows?") && reads++);
+    await list.show("workflows?state=ended");
+    await list.sees(".headline", "1 workflow has ended");
+    const times = new Set();
+    for (let polls = 0; polls < 4; polls++) {
+      await list.page.waitForResponse(/overview$/);
+      times.add(/\d\d:\d\d:\d\d/.exec(await list.page.innerText(".source"))[0]);
+    }
+    assert.ok(times.size <= reads, `${reads} reads, and the header had ${[...times]}`);
+    await list.page.route("**/admin/workflows?*", (route) =>
+      route.fulfill({ json: { workflows: [], next: null, incomplete: [] } }),
+    );
+    await list.sees(".headline", "0 workflows have ended");
+
+    signalOthers("SIGSTOP");
+    await entity.page.goto(`${shop.operator("node-1")}/ui#entity?kind=order&id=0`);
+    await entity.sees(".verdict", /refused|does not answer/).finally(() => signalOthers("SIGCONT"));
+    await entity.sees(".headline", "order 0 has a stored state");
   });
 
   test("a name with a script is shown as text", async (t) => {
@@ -173,6 +206,8 @@ describe("three nodes of the shop", () => {
     await tab.sees("[data-node=node-3].critical", /down|no answer/);
     t.diagnostic(`the killed node was shown after ${Date.now() - start} ms`);
     await tab.sees(".findings", "node-3");
+    await tab.page.locator(".findings li", { hasText: "register store" }).getByRole("link").first().click();
+    await tab.sees("[aria-label='Stores of registers'] tr", /default2 of 3node-3/);
     await tab.show("network");
     await tab.sees(".headline", "node-3 is unreachable");
 

@@ -167,12 +167,13 @@ function traffic({ names, mark }) {
   };
 }
 
-function stores({ mark }) {
+function stores({ names, mark }) {
   const store = { level: "quorum", state: "ready", keys: 30_000, hints: 12, bytes: 9e6, moving: false, repairs: 7 };
   const cache = { hit_ratio: 0.93, total_hit_ratio: 0.9, entries: 1000, bytes: 64_000, evictions: 5 };
   return {
     stores: [{ ...rate(`carts${mark}`, 0), ...store }],
     caches: [{ ...rate(`prices${mark}`, 2), ...cache }],
+    registers: { [`flags${mark}`]: { [names[0]]: { members: names.slice(0, 3), changing: true, votes: true } } },
     hidden: 2,
   };
 }
@@ -180,7 +181,8 @@ function stores({ mark }) {
 function statuses({ names, mark }) {
   const byNode = (value) => Object.fromEntries(names.map((name, index) => [name, value(index)]));
   const tickets = byNode((index) => ({ drawn: index, [`printer${mark}`]: { state: `jammed${mark}`, trays: [1, 2] } }));
-  return { services: { proxy: byNode(() => ({ routes: 3 })), mesh: byNode(() => ({ domain: "shop" })), tickets } };
+  const services = { proxy: byNode(() => ({ routes: 3 })), mesh: byNode(() => ({ domain: "shop" })), tickets };
+  return { services, own: ["tickets"] };
 }
 
 function events({ names, now, mark }) {

@@ -1,14 +1,14 @@
-// The state of one entity, or the ids and the schema of a kind. They need the right to administer, and are read once.
+// The state and the collections of one entity, or the ids and the schema of a kind. They need the right to administer.
 
-import { addressOf } from "../address.js";
+import { addressOf, addressWith } from "../address.js";
 import { get, orRefusal, RequestError } from "../api.js";
 import { h } from "../dom.js";
-import { clock, count } from "../format.js";
+import { clock, count, plural } from "../format.js";
 import { empty, section, submitted, verdict } from "../parts.js";
 import { table } from "../table.js";
-import { valueView } from "../value.js";
+import { valueText, valueView } from "../value.js";
 
-/** @import { Entity, Routes } from "../routes.js" */
+/** @import { Collection, Entity, Routes, Row } from "../routes.js" */
 
 const IDS_PER_PAGE = 100;
 
@@ -18,7 +18,7 @@ export const entity = {
   parent: "actors",
   title: "Entity",
   question: "What is the state of one entity?",
-  isSnapshot: true,
+  isExpensive: true,
   async load(query) {
     const { kind, id, after } = query;
     const [{ pools }, content] = await Promise.all([
@@ -34,6 +34,27 @@ export const entity = {
       ),
       content,
       schema,
+    ];
+  },
+};
+
+/** @type {import("../shell.js").Page} */
+export const collection = {
+  name: "collection",
+  parent: "actors",
+  title: "Collection",
+  question: "Which rows does one collection of an entity have?",
+  isExpensive: true,
+  async load({ kind, id, collection, after }) {
+    const page = await orRefusal(get("/admin/entities/rows", { kind, id, collection, after }));
+    if (page instanceof RequestError) return () => adminRefusal(page);
+    const { rows, next } = page;
+    const place = next === null ? (after ? "The last" : "All") : after ? "The next" : "The first";
+    const owner = h("a", { href: addressOf("entity", { kind, id }) }, `${kind} ${id}`);
+    return () => [
+      verdict("info", `${place} ${plural(rows.length, "row")} of ${collection}.`, ["It belongs to ", owner, "."]),
+      rowTable(`Page of ${collection}`, rows),
+      next !== null && h("p", {}, h("a", { href: addressWith({ after: next }) }, "Further rows")),
     ];
   },
 };
@@ -76,7 +97,7 @@ export function adminRefusal({ status, message }) {
  */
 async function readOne(kind, id) {
   const found = await orRefusal(get("/admin/entities/entity", { kind, id }));
-  return found instanceof RequestError ? adminRefusal(found) : state(`${kind} ${id}`, found);
+  return found instanceof RequestError ? adminRefusal(found) : state(kind, id, found);
 }
 
 /**
@@ -114,23 +135,71 @@ async function readSchema(kind, pool) {
 }
 
 /**
- * @param {string} name
+ * @param {string} kind
+ * @param {string} id
  * @param {Entity} found
  */
-function state(name, found) {
+function state(kind, id, found) {
+  const name = `${kind} ${id}`;
   const place = `It belongs to shard ${found.shard} on ${found.host ?? "no host"}, and is ${found.awake ? "" : "not "}in memory.`;
   const details = [`${place} This was read at ${clock(Date.now())}.`, found.incomplete.join(" ")];
   const part = (/** @type {string} */ title, /** @type {unknown} */ value) =>
     section(title, "", h("div.card.scroll", {}, valueView(value)));
   return [
     found.error
-      ? verdict("critical", `${name} cannot wake: ${found.error}`, ...details)
+      ? verdict("critical", `${name}: ${found.error}.`, ...details)
       : verdict("info", found.stored ? `${name} has a stored state.` : `${name} has stored nothing.`, ...details),
     found.state !== null && part("State", found.state),
-    found.collections.length > 0 && part("Collections", found.collections),
-    found.reminder_count > 0 && part(`Reminders (${count(found.reminder_count)})`, found.reminders),
-    found.pending_count > 0 && part(`Pending messages (${count(found.pending_count)})`, found.pending),
+    found.collections.map((each) => firstRows(kind, id, each)),
+    found.reminder_count > 0 &&
+      part(`Reminders (${shareOf(found.reminders.length, found.reminder_count)})`, found.reminders),
+    found.pending_count > 0 &&
+      part(`Pending messages (${shareOf(found.pending.length, found.pending_count)})`, found.pending),
   ];
+}
+
+/**
+ * @param {number} shown
+ * @param {number} total
+ */
+function shareOf(shown, total) {
+  return shown < total ? `the first ${count(shown)} of ${count(total)}` : count(total);
+}
+
+/**
+ * @param {string} kind
+ * @param {string} id
+ * @param {Collection} collection
+ */
+function firstRows(kind, id, { name, count: total, more, rows }) {
+  const isWhole = !more && rows.length === total;
+  const all = `${more ? "at least " : ""}${plural(total, "row")}`;
+  return section(
+    `Collection ${name}`,
+    isWhole ? `It has ${all}.` : `The first ${count(rows.length)} of ${all}.`,
+    rowTable(`Rows of ${name}`, rows),
+    !isWhole && h("p", {}, h("a", { href: addressOf("collection", { kind, id, collection: name }) }, "Show all rows")),
+  );
+}
+
+/**
+ * @param {string} label
+ * @param {Row[]} rows
+ */
+function rowTable(label, rows) {
+  return table(
+    label,
+    rows,
+    [
+      { title: "Key", value: ([key]) => valueText(key), show: ([key]) => valueView(key) },
+      {
+        title: "Value",
+        value: ([, value]) => valueText(value),
+        show: ([, value]) => (value === null ? "empty, or larger than 4 KiB" : valueView(value)),
+      },
+    ],
+    { pageRows: rows.length },
+  );
 }
 
 /**

@@ -116,13 +116,15 @@ function finding({ kind, level, what, advice, since_ms, service, nodes }, nowMs)
   const concerned =
     nodes.some((name) => !what.includes(name)) && (advice === null ? `${service} at ${list(nodes)}` : list(nodes));
   const links = service === "network" && h("p", {}, h("a", { href: addressOf("network") }, "Show all links"));
+  const isAboutStore = service === "registers" || service === "stores";
+  const stores = isAboutStore && h("p", {}, h("a", { href: addressOf("stores") }, "Show the stores"));
   const isAboutLoad = kind === "overload" || kind === "slow_node";
   const load = isAboutLoad && h("p", {}, h("a", { href: addressOf("top") }, "Show where the time goes"));
   return h(
     "li",
     {},
     icon(level),
-    h("div", {}, h("p.what", {}, withCode(title)), detail && h("p", {}, withCode(detail)), links, load),
+    h("div", {}, h("p.what", {}, withCode(title)), detail && h("p", {}, withCode(detail)), links, stores, load),
     h("p.note", {}, [since, concerned].filter(Boolean).join(" · ")),
   );
 }

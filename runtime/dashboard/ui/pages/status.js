@@ -9,22 +9,6 @@ import { valueText, valueView } from "../value.js";
 
 /** @import { Overview } from "../routes.js" */
 
-/** The services of synod itself, which come after those of the program. */
-const BUILT_IN = new Map([
-  ["bft", "the Byzantine groups"],
-  ["calls", "calls to services by name"],
-  ["config", "the configuration centre"],
-  ["continuous_backup", "the continuous backup"],
-  ["dns", "the registry's DNS server"],
-  ["projections", "the read sides of entities"],
-  ["proxy", "the API gateway's routes"],
-  ["proxy_port", "the API gateway's port"],
-  ["registry", "the registry of services"],
-  ["stores", "the stores"],
-  ["topology", "the survey of the network"],
-  ["traces", "the export of traces"],
-]);
-
 /** @type {import("../shell.js").Page} */
 export const status = {
   name: "status",
@@ -33,25 +17,27 @@ export const status = {
   async load({ node }) {
     const data = await get("/ui/api/statuses", { node });
     const services = Object.entries(data.services);
-    services.sort(([a], [b]) => Number(BUILT_IN.has(a)) - Number(BUILT_IN.has(b)) || compareNames(a, b));
+    const own = new Set(data.own);
+    services.sort(([a], [b]) => Number(own.has(b)) - Number(own.has(a)) || compareNames(a, b));
     return (cluster) => [
       answer(
         services.map(([name]) => name),
+        data.own,
         cluster,
       ),
       gaps(data),
       h("div.choices", { key: "choices" }, nodeChoice(cluster.nodes, "Node", "all")),
-      services.map(([name, byNode]) => service(name, byNode)),
+      services.map(([name, byNode]) => service(name, own.has(name) ? "" : "Part of synod.", byNode)),
     ];
   },
 };
 
 /**
  * @param {string[]} names
+ * @param {string[]} own
  * @param {Overview} cluster
  */
-function answer(names, { findings }) {
-  const own = names.filter((name) => !BUILT_IN.has(name));
+function answer(names, own, { findings }) {
   const troubled = names.filter((name) => findings.some(({ service }) => service === name));
   return verdictOf(
     [
@@ -72,9 +58,10 @@ function answer(names, { findings }) {
 /**
  * Nodes that report the same share a row.
  * @param {string} name
+ * @param {string} explanation
  * @param {Record<string, unknown>} byNode
  */
-function service(name, byNode) {
+function service(name, explanation, byNode) {
   const reports = Object.entries(byNode).sort(([a], [b]) => compareNames(a, b));
   const rows = [...Map.groupBy(reports, ([, value]) => valueText(value))].map(([text, same]) => ({
     text,
@@ -83,7 +70,7 @@ function service(name, byNode) {
   }));
   return section(
     name,
-    BUILT_IN.has(name) ? `Part of synod: ${BUILT_IN.get(name)}.` : "",
+    explanation,
     table(
       `Status of ${name}`,
       rows,

@@ -1,4 +1,4 @@
-// The workflows of a pool by state, and the steps of one. The list asks every shard, so both are read once.
+// The workflows of a pool by state, and the steps of one. The list asks every shard.
 
 import { addressOf, addressWith } from "../address.js";
 import { get, orRefusal, RequestError } from "../api.js";
@@ -27,23 +27,36 @@ const LEVELS = { done: "ok", paused: "warning", failed: "critical", killed: "cri
 /** @type {import("../shell.js").Page} */
 export const workflows = {
   name: "workflows",
-  parent: "actors",
   title: "Workflows",
   question: "Which workflows run, wait, need an operator or have ended?",
-  isSnapshot: true,
-  async load({ pool, after, state = "paused" }) {
+  isExpensive: true,
+  async load({ pool: wanted, after, state = "paused" }) {
+    const pools = ((await get("/ui/api/entities")).pools ?? []).map(({ name }) => name);
+    const pool = wanted ?? (pools.includes("default") ? "default" : pools[0]);
     const page = await orRefusal(get("/admin/workflows", { state, pool, after, limit: ROWS_MAX }));
     if (page instanceof RequestError) return () => adminRefusal(page);
     const { workflows: rows, next, incomplete } = page;
     const details = [`This was read at ${clock(Date.now())}.`, incomplete.slice(0, 5).join(" ")];
     const isWhole = next === null && !after && incomplete.length === 0;
     const [one, many] = state === "ended" ? ["workflow has", "workflows have"] : ["workflow is", "workflows are"];
-    const headline = `${plural(rows.length, one, many)} ${state}${isWhole ? "" : " in this part of the list"}.`;
+    const place = pools.length > 1 ? ` in the pool ${pool}` : "";
+    const headline = `${plural(rows.length, one, many)} ${state}${place}${isWhole ? "" : ", in this part of the list"}.`;
     return () => [
       state === "paused" && rows.length > 0
         ? verdict("warning", headline, withCode(ADVICE), ...details)
         : verdict(state === "paused" && isWhole ? "ok" : "info", headline, ...details),
-      choice("State", "state", STATES, state),
+      h(
+        "div.choices",
+        { key: "choices" },
+        choice("State", "state", STATES, state),
+        pools.length > 1 &&
+          choice(
+            "Pool",
+            "pool",
+            pools.map((name) => [name, name]),
+            pool,
+          ),
+      ),
       rows.length > 0 && summaries(rows),
       next !== null && h("p", {}, h("a", { href: addressWith({ after: next }) }, "Further workflows")),
     ];
@@ -53,10 +66,10 @@ export const workflows = {
 /** @type {import("../shell.js").Page} */
 export const workflow = {
   name: "workflow",
-  parent: "actors",
+  parent: "workflows",
   title: "Workflow",
   question: "What has one workflow done, and what does it wait for?",
-  isSnapshot: true,
+  isExpensive: true,
   async load({ kind, entity, id }) {
     const found = await orRefusal(get("/admin/workflows/workflow", { kind, entity, id }));
     if (found instanceof RequestError) return () => adminRefusal(found);
@@ -70,6 +83,14 @@ export const workflow = {
 /** @param {WorkflowSummary[]} rows */
 function summaries(rows) {
   return table("Workflows by state", rows, [
+    // The first two fit a phone.
+    { title: "State", value: (row) => row.end ?? row.state, show: (row) => stateBadge(row.end ?? row.state) },
+    {
+      title: "Workflow",
+      value: (row) => row.workflow,
+      show: ({ kind, entity, id, workflow }) =>
+        h("a", { href: addressOf("workflow", { kind, entity, id }) }, workflow ?? "unreadable"),
+    },
     { title: "Kind", value: (row) => row.kind },
     {
       title: "Entity",
@@ -77,13 +98,6 @@ function summaries(rows) {
       show: ({ kind, entity }) => h("a", { href: addressOf("entity", { kind, id: entity }) }, entity),
     },
     { title: "Id", value: (row) => row.id },
-    {
-      title: "Workflow",
-      value: (row) => row.workflow,
-      show: ({ kind, entity, id, workflow }) =>
-        h("a", { href: addressOf("workflow", { kind, entity, id }) }, workflow ?? "unreadable"),
-    },
-    { title: "State", value: (row) => row.end ?? row.state, show: (row) => stateBadge(row.end ?? row.state) },
     { title: "Reason", value: (row) => row.reason },
     { title: "Started", value: (row) => row.started_ms, format: clock },
     { title: "Ended", value: (row) => row.ended_ms, format: clock },

@@ -143,9 +143,18 @@ impl fmt::Display for Role {
 
 /// Removes the statuses that name kinds, documents, stores or callees, for a client that may not read all of them.
 pub fn redact_statuses(services: &mut BTreeMap<String, serde_json::Value>) {
-    for service in
-        ["bft", "calls", "config", "jobs", "projections", "schemas", "set_aside", "stores", "waived_changes"]
-    {
+    for service in [
+        "bft",
+        "calls",
+        "config",
+        "jobs",
+        "projections",
+        "registers",
+        "schemas",
+        "set_aside",
+        "stores",
+        "waived_changes",
+    ] {
         services.remove(service);
     }
 }

@@ -9,7 +9,7 @@ use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use serde::Serialize;
 use synod::protocols::Outcome;
-use synod::services::entities::{Entities, ErasureError, InspectError, PlacementError};
+use synod::services::entities::{Entities, ErasureError, InspectError, PlacementError, RowCursor};
 
 use crate::fault::Fault;
 use crate::request::query::Query;
@@ -77,6 +77,19 @@ pub(crate) async fn entity(request: HttpRequest, state: Data<GatewayState>) -> R
     let pool = deadline.wait(pool_of(&state, &kind)).await??;
     let kind = stored_kind(&state, kind);
     Ok(answer(pool.inspect(&kind, &id, deadline.left()).await)?)
+}
+
+/// `GET /admin/entities/rows`
+pub(crate) async fn rows(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["kind", "id", "collection", "after", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let (kind, id) = (required(&query, "kind")?, required(&query, "id")?);
+    let collection = required(&query, "collection")?;
+    let after = query.text("after")?.map(|text| text.parse::<RowCursor>());
+    let after = after.transpose().map_err(HttpError::bad_request)?;
+    let pool = deadline.wait(pool_of(&state, &kind)).await??;
+    let kind = stored_kind(&state, kind);
+    Ok(answer(pool.inspect_rows(&kind, &id, &collection, after, deadline.left()).await)?)
 }
 
 /// `DELETE /admin/entities/entity`

@@ -91,7 +91,7 @@ fn of_a_map() -> [Route; 14] {
     ]
 }
 
-fn of_entity_admin() -> [Route; 18] {
+fn of_entity_admin() -> [Route; 19] {
     let forget = Right::admin("lets schemas be forgotten");
     let erase = Right::admin("lets entities be erased");
     let (inspect, change) = (Right::INSPECT, Right::admin("lets sends be retried or dropped"));
@@ -105,6 +105,7 @@ fn of_entity_admin() -> [Route; 18] {
         Route::new(GET, "/admin/entities/ids", inspect, entity_admin::ids),
         Route::new(GET, "/admin/entities/entity", inspect, entity_admin::entity),
         Route::new(DELETE, "/admin/entities/entity", erase, entity_admin::erase),
+        Route::new(GET, "/admin/entities/rows", inspect, entity_admin::rows),
         Route::new(GET, "/admin/entities/erasures", inspect, entity_admin::erasures),
         Route::new(POST, "/admin/entities/purge", erase, entity_admin::purge),
         Route::new(GET, "/admin/entities/history", inspect, entity_history::read),

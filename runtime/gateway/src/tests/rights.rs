@@ -133,6 +133,7 @@ async fn each_request_needs_its_rights() {
         ("DELETE /admin/entities/schemas?kind=cart", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/ids?kind=cart", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/entity?kind=cart&id=1", "", [403, 403, 403, 403, 503, 403]),
+        ("GET /admin/entities/rows?kind=cart&id=1&collection=a", "", [403, 403, 403, 403, 503, 403]),
         ("DELETE /admin/entities/entity?kind=a&id=b", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/erasures", "", [403, 403, 403, 403, 503, 403]),
         ("POST /admin/entities/claims?kind=a&name=b", "", [403, 403, 403, 403, 503, 403]),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use serde_json::{Map, Value, json};
 use synod_protocols::NodeId;
 use synod_protocols::paxos::registers::Standing;
 use synod_protocols::vec_map::VecMap;
@@ -87,6 +88,21 @@ impl Service for Stores {
     fn facts(&self) -> BoxFuture<'_, Vec<CopySet>> {
         let stores = self.stores.lock().clone();
         Box::pin(join_all(stores.into_iter().map(|(name, registers)| self.facts_of(name, registers))))
+    }
+
+    fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
+        let stores = self.stores.lock().clone();
+        Box::pin(async move {
+            let mut reports = Map::new();
+            for (name, registers) in stores {
+                let Ok(status) = registers.status().await else { continue };
+                let votes = status.standing == Some(Standing::Voter);
+                let report =
+                    json!({ "members": status.members, "changing": status.is_changing, "votes": votes });
+                reports.insert(name, report);
+            }
+            (!reports.is_empty()).then_some(("registers", Value::Object(reports)))
+        })
     }
 
     fn drain<'a>(&'a self, drain: &'a Drain) -> BoxFuture<'a, bool> {

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use synod::services::entities::{EntityKind, EntityOptions, Kinds, Live};
+use synod::services::entities::{Collection, EntityKind, EntityOptions, Kinds, Live};
 
 use super::node::Served;
+
+const PAPERS: Collection<u64, String> = Collection::new("papers");
 
 /// Not open to clients.
 #[derive(Default, Serialize, Deserialize)]
@@ -22,6 +24,12 @@ impl Safe {
 
     pub(crate) fn put(safe: &mut Live<Self>, coins: u64) {
         safe.persist(coins);
+    }
+
+    pub(crate) fn file(safe: &mut Live<Self>, papers: u64) {
+        for number in 0..papers {
+            PAPERS.put(safe, number, format!("paper {number}"));
+        }
     }
 
     /// Its send fails, because the message is for another kind.
@@ -79,10 +87,34 @@ async fn an_operator_inspects_a_closed_kind_and_retries_and_drops_its_send() {
 }
 
 #[actix_web::test]
+async fn an_operator_pages_through_a_collection() {
+    let directory = tempfile::tempdir().unwrap();
+    let served = Served::start(directory.path()).await;
+    served.node.finish_upgrade().await.unwrap();
+    let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+    served.node.host_entities(["only"], Kinds::default().entity::<Safe>(), options).await.unwrap();
+    for id in ["a", "b"] {
+        let safe = served.node.entities_of::<Safe>().unwrap().get(id);
+        safe.file(100).deadline(Duration::from_secs(20)).await.unwrap();
+    }
+    let page =
+        async |rest: &str| ask(&served, "GET", &format!("/rows?kind=safe&id=a&collection={rest}")).await;
+    let papers =
+        |first: u64| Value::from_iter((first..first + 50).map(|it| json!([it, format!("paper {it}")])));
+    let (_, first) = page("papers").await;
+    assert_eq!(first["rows"], papers(0));
+    let second = page(&format!("papers&after={}", first["next"].as_str().unwrap())).await;
+    assert_eq!(second, (200, json!({ "rows": papers(50), "next": null })));
+    assert_eq!(page("paper").await, (200, json!({ "rows": [], "next": null })));
+    assert_eq!(page("papers&after=x").await.0, 400);
+    served.stop().await;
+}
+
+#[actix_web::test]
 async fn all_are_admin_routes_and_refuse_a_foreign_host() {
     let directory = tempfile::tempdir().unwrap();
     let served = Served::start(directory.path()).await;
-    let reads = ["", "/ids", "/entity", "/sends"].map(|path| ("GET", path));
+    let reads = ["", "/ids", "/entity", "/rows", "/sends"].map(|path| ("GET", path));
     for (method, path) in reads.into_iter().chain([("DELETE", "/sends/0/1"), ("POST", "/sends/0/1/retry")]) {
         let path = format!("/admin/entities{path}");
         assert_eq!(

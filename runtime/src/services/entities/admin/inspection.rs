@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::Message;
+use bytes::Bytes;
 use futures_util::future::join;
 use serde_json::Value;
 use synod_macros::boxed;
@@ -18,10 +19,11 @@ use crate::services::entities::admin::reports::{
     RetryOutcome, ScheduledReminder,
 };
 use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;
+use crate::services::entities::collections::page::{RowCursor, RowPage};
 use crate::services::entities::keys::json::key_to_json;
 use crate::services::entities::messages::admin::{
-    AskEntity, AskIds, AskKinds, AskPending, KindSummary, MessageExcerpt, RetrySend, SendProgress,
-    ShardSends, StoredCollection, StoredReminder,
+    AskCollectionRows, AskEntity, AskIds, AskKinds, AskPending, KindSummary, MessageExcerpt, RetrySend,
+    SendProgress, ShardSends, StoredCollection, StoredReminder,
 };
 use crate::services::entities::messages::interfaces::ShardApi;
 use crate::services::entities::name::checked_name;
@@ -193,6 +195,32 @@ impl Entities {
             pool.add_pending(&mut report, outboxes, &entity.messages);
         }
         Ok(report)
+    }
+
+    /// Up to 50 rows of an entity's collection as JSON, in the order of their keys. A value is null if it is larger than 4 KiB.
+    ///
+    /// Call it on the [pool of the kind](Entities::pool_of). `after` is the `next` of the page before.
+    ///
+    /// # Errors
+    /// [`InspectError`] if the entity's shard does not answer within `limit`.
+    #[boxed]
+    pub async fn inspect_rows(
+        &self,
+        kind: &str,
+        id: &str,
+        collection: &str,
+        after: Option<RowCursor>,
+        limit: Duration,
+    ) -> Result<RowPage<Value, Value>, InspectError> {
+        let until = self.await_shard_count(limit).await?;
+        let entity = checked_name(kind, id).map_err(InspectError::Invalid)?;
+        let shard = shard_of(entity.as_bytes(), self.placements().shards());
+        let after = after.and_then(|cursor| cursor.last).map(Bytes::from);
+        let ask = AskCollectionRows { entity, collection: collection.to_owned(), after };
+        let page = self.ask_host(shard, ask, until).await?;
+        let last = page.rows.last().filter(|_| page.has_more);
+        let next = last.map(|(key, _)| RowCursor { last: Some(key.to_vec()), era: None, revision: None });
+        Ok(RowPage { rows: collection_report(page).rows, next })
     }
 
     /// Repeats a send that keeps failing now, and waits for the result. `shard` and `number` are those of [`Entities::failed_sends`].

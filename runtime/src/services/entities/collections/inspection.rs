@@ -1,13 +1,13 @@
-//! Reads the first rows of an entity's collections for an operator. It needs no code of the program.
+//! Reads the rows of an entity's collections for an operator. It needs no code of the program.
 
 use std::io;
 
 use bytes::Bytes;
 
 use crate::services::entities::collections::stored_form::{row_key, split_row_key};
-use crate::services::entities::messages::admin::StoredCollection;
+use crate::services::entities::messages::admin::{AskCollectionRows, StoredCollection};
 use crate::services::entities::persistence::rows::block::SortedRow;
-use crate::services::entities::persistence::rows::keys::RowSpan;
+use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
 use crate::services::entities::persistence::rows::scan::{RowScan, RowView};
 use crate::services::entities::state_version::untagged;
 
@@ -16,6 +16,8 @@ const COLLECTIONS_MAX: usize = 20;
 const COUNTED_MAX: (usize, usize) = (10_000, 4 << 20);
 /// Maximum number of rows that are shown, and of the bytes of each value.
 const SHOWN_MAX: (usize, usize) = (10, 4 << 10);
+/// Maximum number of rows in a page of one collection.
+const PAGE_ROWS_MAX: usize = 50;
 
 /// The first collections by name. Blocks.
 pub(crate) fn stored_collections(view: &RowView, entity: &str) -> io::Result<Vec<StoredCollection>> {
@@ -35,6 +37,19 @@ pub(crate) fn stored_collections(view: &RowView, entity: &str) -> io::Result<Vec
         });
     }
     Ok(all)
+}
+
+/// One page of a collection. Its `count` is that of the page. Blocks.
+pub(crate) fn stored_page(view: &RowView, ask: AskCollectionRows) -> io::Result<StoredCollection> {
+    let key_of = |key: &[u8]| row_key(&ask.entity, &ask.collection, key);
+    let mut span = RowSpan::of_prefix(&key_of(&[]));
+    if let Some(last) = &ask.after {
+        span = span.after(&key_of(last), RowOrder::Ascending);
+    }
+    let scan = RowScan { rows_max: PAGE_ROWS_MAX + 1, bytes_max: COUNTED_MAX.1, ..RowScan::all(span) };
+    let found = view.read(&[], &scan)?;
+    let rows: Vec<_> = found.rows.iter().take(PAGE_ROWS_MAX).map(excerpt_of).collect();
+    Ok(StoredCollection { name: ask.collection, count: rows.len() as u64, has_more: found.is_full, rows })
 }
 
 fn excerpt_of((key, value): &SortedRow) -> (Bytes, Option<Bytes>) {

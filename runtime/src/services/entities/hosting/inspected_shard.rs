@@ -14,12 +14,13 @@ use synod_protocols::shard::transaction::OutboxTraffic;
 use synod_protocols::small_code::{CollectMap, SortCold};
 
 use crate::services::entities::admin::inspection::PAGE_MAX;
-use crate::services::entities::collections::inspection::stored_collections;
+use crate::services::entities::collections::inspection::{stored_collections, stored_page};
 use crate::services::entities::hosting::region::{HostContext, Region, RegionHandler};
 use crate::services::entities::indexes::layout::stored_index_keys;
 use crate::services::entities::messages::admin::{
-    AskEntity, AskFailedSends, AskIds, AskKinds, AskPending, DropSend, KindSummary, MessageExcerpt,
-    RetrySend, SendProgress, SendState, ShardIds, ShardSends, StoredEntity, StoredReminder, StoredSend,
+    AskCollectionRows, AskEntity, AskFailedSends, AskIds, AskKinds, AskPending, DropSend, KindSummary,
+    MessageExcerpt, RetrySend, SendProgress, SendState, ShardIds, ShardSends, StoredCollection, StoredEntity,
+    StoredReminder, StoredSend,
 };
 use crate::services::entities::messages::transactions::traffic_of;
 use crate::services::entities::name::{id_of, kind_of};
@@ -139,6 +140,19 @@ impl RegionHandler<AskEntity> for Region {
                 }
             };
             pages.on_reader(read).await
+        })
+    }
+}
+
+impl RegionHandler<AskCollectionRows> for Region {
+    type Result = ResponseFuture<Option<StoredCollection>>;
+
+    fn handle(&mut self, ask: AskCollectionRows) -> Self::Result {
+        let (is_current, journal, pages) = (self.is_current(), self.journal.clone(), self.host.pages.clone());
+        Box::pin(async move {
+            is_current.await.then_some(())?;
+            let rows = journal.inspect(|journal| journal.row_view().clone());
+            pages.on_reader(move || stored_page(&rows, ask).ok()).await?
         })
     }
 }

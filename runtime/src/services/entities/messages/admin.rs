@@ -81,6 +81,16 @@ pub(crate) struct StoredCollection {
     pub(crate) rows: Vec<(Bytes, Option<Bytes>)>,
 }
 
+/// Asks for the rows of an entity's collection that follow the encoded key `after`. Release 0.4.0 does not know it.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<StoredCollection>")]
+#[wire(id = "synod.entities.CollectionRows")]
+pub(crate) struct AskCollectionRows {
+    pub(crate) entity: String,
+    pub(crate) collection: String,
+    pub(crate) after: Option<Bytes>,
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]
 pub(crate) struct StoredReminder {
     pub(crate) name: String,

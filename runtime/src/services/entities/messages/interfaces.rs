@@ -3,7 +3,7 @@
 use synod_macros::interface;
 
 use crate::services::entities::messages::admin::{
-    AskEntity, AskFailedSends, AskIds, AskKinds, AskPending, DropSend, RetrySend,
+    AskCollectionRows, AskEntity, AskFailedSends, AskIds, AskKinds, AskPending, DropSend, RetrySend,
 };
 use crate::services::entities::messages::backup::{MarkCut, TakeCutStep};
 use crate::services::entities::messages::delivery::{
@@ -49,7 +49,7 @@ interface!(
     pub(crate) ShardApi = "synod.entities" {
         Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica, AskGatewayAccess,
         AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient, AskFeed, AskIntents,
-        AskIndex, AskIndexForClient, PollWatches,
+        AskIndex, AskIndexForClient, PollWatches, AskCollectionRows,
         AskWorkflows, AskWorkflow, BundleRequest, AskErasures, AskHistory, VerifySnapshot, AskJson, MarkCut,
         AskClaimed
     }

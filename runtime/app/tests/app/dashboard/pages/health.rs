@@ -302,6 +302,7 @@ fn a_programs_service_shows_its_problem_since_it_began_and_its_slow_status() {
         assert_eq!(page(&node, "statuses").await["silent"], json!([]), "a slow service silences no node");
         let statuses = until(&node, "statuses?node=thin", 5, |it| !it["services"]["tickets"].is_null()).await;
         assert_eq!(statuses["services"]["tickets"], json!({ "thin": { "name": "<script>" } }));
+        assert_eq!(page(&node, "statuses").await["own"], json!(["tickets"]));
 
         tickets.backlog.store(0, Ordering::Relaxed);
         until(&node, "overview", 2, |it| it["verdict"] == "ok").await;
