@@ -37,7 +37,7 @@ function startOffers() {
   find("select").append(...CATEGORIES.map((name) => element("option", name)));
   find("#sell").onclick = () => dialog.showModal();
   find("#cancel").onclick = () => dialog.close();
-  onSubmit("#offer", async (field) => {
+  onSubmit(find("#offer"), async (field) => {
     const id = newKey();
     const category = CATEGORIES.find((name) => name === field("category")) ?? "Art";
     const item = { title: field("item"), category, euros: Number(field("euros")), seconds: Number(field("seconds")) };

@@ -21,10 +21,10 @@ export function element(tag, ...children) {
 
 /**
  * Runs one submission of a form at a time, and shows its error.
- * @param {string} selector @param {(field: (name: string) => string) => Promise<void>} submit
+ * @param {HTMLElement} element @param {(field: (name: string) => string) => Promise<void>} submit
  */
-export function onSubmit(selector, submit) {
-  const form = /** @type {HTMLFormElement} */ (find(selector));
+export function onSubmit(element, submit) {
+  const form = /** @type {HTMLFormElement} */ (element);
   const [button, output] = [find("[type=submit]", form), find("output", form)];
   form.onsubmit = async (event) => {
     event.preventDefault();

@@ -22,7 +22,8 @@ async function submit({ page }, form, fields) {
 }
 
 async function signIn(node, account, name) {
-  const user = { name, origin: cluster.gateway(node), ...(await openTab(browser, cluster.gateway(node))) };
+  const [origin, context] = [cluster.gateway(node), await browser.newContext()];
+  const user = { name, origin, context, ...(await openTab(context, origin)) };
   await user.page.goto(`${user.origin}/?trial=${cluster.trial}#lot=${LOT}`);
   await submit(user, "#sign-in", { account });
   return user;
@@ -167,10 +168,80 @@ test("a visitor needs the secret to sign in, and a late cookie signs the open pa
   await submit(visitor, "#sign-in", { account: "ann" });
   await visitor.sees("#sign-in output", "needs its secret");
   await visitor.sees("#bids li", "€160");
-  await visitor.page.context().addCookies(await ann.page.context().cookies());
+  await visitor.page.context().addCookies((await ann.context.cookies()).filter((it) => it.httpOnly));
   await visitor.sees("#name", ann.name);
   assert.deepEqual(await visitor.page.locator("#bids li").allTextContents(), history);
   await visitor.page.close();
+});
+
+test("a window bids only for the user that it shows", async () => {
+  const join = async (user, nickname) => {
+    await submit(user, "#join", { nickname });
+    await user.sees("#name", nickname);
+  };
+  const first = await signIn("node-1", "cyd", "Cyd");
+  await join(first, "Cyd");
+  const second = await openTab(first.context, bob.origin);
+  await second.page.goto(`${bob.origin}/?trial=${cluster.trial}#lot=${LOT}`);
+  await second.page.click("#sign-out");
+  await first.sees("#sign-in", "Sign in");
+  await submit(second, "#sign-in", { account: "dee" });
+  await join(second, "Dee");
+  await first.sees("#name", "Dee");
+
+  // A login service changes the cookie without the page.
+  const bids = [];
+  first.page.on("request", (sent) => sent.method() === "PUT" && bids.push(sent.url()));
+  // New cards would open the live reads again, and so show the change before the bid.
+  await first.page.locator("#lots li").nth(5).waitFor();
+  await first.page.locator("#lots li[hidden]").first().waitFor({ state: "detached" });
+  await first.context.addCookies((await bob.context.cookies()).filter((it) => it.httpOnly));
+  await submit(first, "#bid", { euros: 900 });
+  await first.sees("#name", bob.name);
+  assert.deepEqual(bids, []);
+  await first.context.close();
+});
+
+test("each lot has its own form, and an unknown one is named", async () => {
+  const choose = async (lot) => {
+    await bob.page.evaluate((lot) => location.assign(`#lot=${lot}`), lot);
+    await bob.page.locator(`#lots [aria-current=true][href$="=${lot}"]`).waitFor();
+    await bob.page.locator("#bid").waitFor();
+  };
+  const form = async () => [await bob.page.inputValue("#bid input"), await bob.page.textContent("#bid output")];
+  const other = (await request(bob, "GET", "/api/lots")).body.entries.find(({ id }) => id !== LOT).id;
+  await choose(LOT);
+  let held;
+  const isSent = new Promise((done) => {
+    held = done;
+  });
+  await bob.page.route("**/bids/*", held);
+  await submit(bob, "#bid", { euros: 3 });
+  const route = await isSent;
+  await choose(other);
+  assert.deepEqual(await form(), ["", ""]);
+  await Promise.all([bob.page.waitForResponse(/bids\//), route.continue()]);
+  await bob.page.unrouteAll();
+  assert.deepEqual(await form(), ["", ""]);
+  await choose(LOT);
+  await bob.sees("#bid output", "Your bid is too low.");
+  assert.equal(await bob.page.inputValue("#bid input"), "3");
+
+  for (const lot of ["nope", ".."]) {
+    await bob.page.goto(`${bob.origin}/#lot=${lot}`);
+    await bob.sees("#no-lot", `There is no lot “${lot}”.`);
+  }
+  await choose(LOT);
+  assert.equal(await bob.page.isVisible("#no-lot"), false);
+});
+
+test("the dashboard takes none of synod's services for the program's own", async () => {
+  const dashboard = await openTab(browser, cluster.operator("node-1"));
+  await dashboard.show("status");
+  for (const name of ["live_reads", "login", "registers"])
+    await dashboard.sees("section", new RegExp(`^${name}Part of synod`));
+  await dashboard.sees(".verdict", "A service of your own appears here");
+  await dashboard.page.close();
 });
 
 test("a page says that its node is cut off, and is live again afterwards", async () => {

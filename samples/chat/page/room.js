@@ -1,7 +1,8 @@
 // One room: its socket, and what the page shows of it.
 
 import { element, find, personElement, postElement, timeOf } from "./dom.js";
-import { newKey, socket } from "./synod.js";
+import * as outbox from "./outbox.js";
+import { Client, newKey, socket } from "./synod.js";
 
 /**
  * @import { User } from "./dom.js"
@@ -12,14 +13,13 @@ import { newKey, socket } from "./synod.js";
 
 const POSTS_MAX = 500;
 const TYPING_MS = 2000;
-const NOT_SENT = "Not sent. Load the page again.";
-/** For each room, the texts that it has not confirmed, by their ids. @type {Map<string, Map<string, string>>} */
-const outboxes = new Map();
+/** The user of the page's first connection. @type {User | undefined} */
+let user;
 
 export class Room {
+  #name;
   #socket;
-  #outbox;
-  #user = /** @type {User | undefined} */ (undefined);
+  #closed = new AbortController();
   #previous = /** @type {Row | undefined} */ (undefined);
   #typists = /** @type {Map<string, { name: string, until: number }>} */ (new Map());
   #typedAt = 0;
@@ -27,17 +27,20 @@ export class Room {
 
   /** @param {string} name @param {(user?: User) => void} onUser Gets no user if the visitor has to sign in. */
   constructor(name, onUser) {
-    this.#outbox = outboxes.get(name) ?? new Map();
-    outboxes.set(name, this.#outbox);
-    clear();
+    this.#name = name;
+    showConnection(false);
+    this.#showOutbox();
+    outbox.changes.addEventListener("change", () => this.#showOutbox(), { signal: this.#closed.signal });
+    find("#older").onclick = () => this.#loadOlder();
     this.#socket = socket(`/rooms/${name}`, {
       onMessage: ({ Welcome, Confirmation }) => {
         if (Welcome) onUser(Welcome);
-        if (Welcome) this.#resend(Welcome);
-        if (Confirmation) this.#confirm(Confirmation.id, Confirmation.refusal);
+        if (Welcome) this.#begin(Welcome);
+        if (Confirmation) outbox.confirm(name, Confirmation.id, Confirmation.refusal);
       },
       onRead: (/** @type {{ rows: [number, Row][] }} */ { rows }) => {
-        for (const [, row] of rows) this.#showPost(row);
+        for (const [number, row] of rows) this.#showPost(number, row);
+        showOlderButton();
         find("#empty").hidden = this.#previous !== undefined;
       },
       onPublication: ({ Typing, Draft }) => {
@@ -53,8 +56,7 @@ export class Room {
       },
       onClose: ({ code, status }) => {
         showConnection(false);
-        // The node could not read a message, as after a deploy. Repeating it would close each new connection too.
-        if (code === 1007 || code === 1009) for (const id of this.#outbox.keys()) this.#confirm(id, NOT_SENT);
+        outbox.handleClose(name, code);
         if (status === 401) onUser();
       },
     });
@@ -62,10 +64,8 @@ export class Room {
 
   /** Keeps the text until the room has confirmed it. Gives false before the first connection. @param {string} text */
   say(text) {
-    if (!this.#user) return false;
-    const id = newKey();
-    this.#outbox.set(id, text);
-    this.#send(this.#user, id, text);
+    if (!user) return false;
+    outbox.submit({ room: this.#name, userId: user.id, id: newKey(), text }, this.#socket);
     this.#typedAt = 0;
     find("#log").scrollTop = 0;
     return true;
@@ -77,44 +77,59 @@ export class Room {
 
   close() {
     this.#socket.close();
+    this.#closed.abort();
     clearInterval(this.#timer);
+    outbox.dropRefused(this.#name);
+    for (const selector of ["#posts", "#drafts", "#unsent", "#people", "#typing"]) find(selector).replaceChildren();
+    find("#empty").hidden = true;
+    showOlderButton();
   }
 
-  /** The room stores a post once for its id, so a new connection repeats all open ones. @param {User} user */
-  #resend(user) {
-    if (this.#user && this.#user.id !== user.id) return location.reload();
-    this.#user = user;
-    for (const [id, text] of this.#outbox) this.#send(user, id, text);
+  /** @param {User} welcomed */
+  #begin(welcomed) {
+    if (user && user.id !== welcomed.id) return location.reload();
+    user = welcomed;
+    outbox.repeat(this.#name, user.id, this.#socket);
   }
 
-  /** @param {User} user @param {string} id @param {string} text */
-  #send(user, id, text) {
-    this.#socket.send({ Say: { id, text } });
-    const postId = `${user.id}/${id}`;
-    if (!shown(postId)) find("#unsent").append(Object.assign(postElement(user, text, "Sending…"), { id: postId }));
+  /** A confirmed post stays among the unsent ones until its row arrives. */
+  #showOutbox() {
+    for (const time of find("#unsent").querySelectorAll("time")) time.textContent = "Sent";
+    for (const { userId, id, text, refusal } of outbox.commandsOf(this.#name)) {
+      if (!text || userId !== user?.id) continue;
+      const postId = `${userId}/${id}`;
+      if (!shown(postId)) find("#unsent").append(Object.assign(postElement(user, text, ""), { id: postId }));
+      const post = shown(postId);
+      if (post?.parentElement !== find("#unsent")) continue;
+      post.classList.toggle("refused", refusal !== undefined);
+      find("time", post).textContent = refusal ?? "Sending…";
+    }
   }
 
-  /** @param {string} id @param {string | null} refusal */
-  #confirm(id, refusal) {
-    const post = shown(`${this.#user?.id}/${id}`);
-    this.#outbox.delete(id);
-    if (post?.parentElement !== find("#unsent")) return;
-    post.classList.toggle("refused", refusal !== null);
-    find("time", post).textContent = refusal ?? "Sent";
-  }
-
-  /** A stored post replaces its draft or its unsent form. @param {Row} row */
-  #showPost(row) {
-    const { id, author, text, is_notice } = row.post;
-    const post = Object.assign(postElement(author, text, timeOf(new Date(1000 * row.seconds))), { id });
-    const isSoon = row.seconds - (this.#previous?.seconds ?? 0) < 300;
-    post.classList.toggle("continued", author !== null && author.id === this.#previous?.post.author?.id && isSoon);
-    post.classList.toggle("notice", is_notice);
+  /** A stored post replaces its draft or its unsent form. @param {number} number @param {Row} row */
+  #showPost(number, row) {
+    this.#typists.delete(row.post.author?.id ?? "");
+    shown(row.post.id)?.remove();
+    find("#posts").append(rowElement(number, row, this.#previous));
     this.#previous = row;
-    this.#typists.delete(author?.id ?? "");
-    shown(id)?.remove();
-    find("#posts").append(post);
     if (find("#posts").childElementCount > POSTS_MAX) find("#posts li").remove();
+  }
+
+  async #loadOlder() {
+    const [number, button] = [firstNumber(), /** @type {HTMLButtonElement} */ (find("#older"))];
+    Object.assign(button, { textContent: "Loading…", disabled: true });
+    const rows = /** @type {[number, Row][] | undefined} */ (
+      await new Client()
+        .call("get", "/rooms/{room}/before/{number}", { path: { room: this.#name, number } })
+        .catch(() => undefined)
+    );
+    if (this.#closed.signal.aborted) return;
+    // New posts may have pushed the first one out meanwhile, which would leave a gap.
+    if (rows && number === firstNumber()) {
+      rows.reverse();
+      find("#posts").prepend(...rows.map(([number, row], index) => rowElement(number, row, rows[index - 1]?.[1])));
+    }
+    showOlderButton(rows ? undefined : "The older posts did not load. Try again");
   }
 
   /** Each draft has the whole text so far, so a lost one does not matter. @param {Draft} draft */
@@ -127,13 +142,16 @@ export class Room {
   /** @param {string} id */
   #addDraft(id) {
     const post = Object.assign(postElement(null, "", "Writing…"), { id });
-    post.append(Object.assign(element("button", "Stop"), { onclick: () => this.#socket.send({ Stop: { id } }) }));
+    const button = post.appendChild(element("button", "Stop"));
+    button.onclick = () => {
+      if (user) outbox.submit({ room: this.#name, userId: user.id, id }, this.#socket);
+      Object.assign(button, { textContent: "Stopping…", disabled: true });
+    };
     return find("#drafts").appendChild(post);
   }
 
   #showTypists() {
-    for (const [id, { until }] of this.#typists)
-      if (until < Date.now() || id === this.#user?.id) this.#typists.delete(id);
+    for (const [id, { until }] of this.#typists) if (until < Date.now() || id === user?.id) this.#typists.delete(id);
     const names = [...this.#typists.values()].map((it) => it.name);
     const sentence = `${new Intl.ListFormat("en").format(names)} ${names.length > 1 ? "are" : "is"} typing…`;
     find("#typing").textContent = names.length > 0 ? sentence : "";
@@ -143,10 +161,20 @@ export class Room {
 /** @param {string} id */
 const shown = (id) => document.getElementById(id);
 
-function clear() {
-  for (const selector of ["#posts", "#drafts", "#unsent", "#people", "#typing"]) find(selector).replaceChildren();
-  find("#empty").hidden = true;
-  showConnection(false);
+/** A room numbers its posts from 1. */
+const firstNumber = () => Number(document.querySelector("#posts li")?.getAttribute("value") ?? 1);
+
+function showOlderButton(textContent = "Show older posts") {
+  Object.assign(find("#older"), { textContent, disabled: false, hidden: firstNumber() === 1 });
+}
+
+/** @param {number} number @param {Row} row @param {Row | undefined} previous */
+function rowElement(number, { post: { id, author, text, is_notice }, seconds }, previous) {
+  const post = Object.assign(postElement(author, text, timeOf(new Date(1000 * seconds))), { id, value: number });
+  const isSoon = seconds - (previous?.seconds ?? 0) < 300;
+  post.classList.toggle("continued", author !== null && author.id === previous?.post.author?.id && isSoon);
+  post.classList.toggle("notice", is_notice);
+  return post;
 }
 
 /** @param {boolean} isLive */

@@ -15,5 +15,6 @@ pub fn app() -> App {
             config.route("/sign-in", web::to(trial_sign_in));
         })
         .get("/rooms/{room}", visitor::enter)
+        .get("/rooms/{room}/before/{number}", visitor::older_posts)
         .get("/{file:.*}", synod_app::static_file)
 }

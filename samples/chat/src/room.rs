@@ -10,6 +10,9 @@ use crate::assistant;
 
 const POSTS: Collection<u64, StoredPost> = Collection::new("posts");
 const TEXT_CHARS_MAX: usize = 1000;
+/// How many earlier posts a page gets at a time.
+pub const HISTORY_POSTS: usize = 50;
+const MENTION: &str = "@assistant";
 
 #[derive(Clone, Wire, Serialize, Deserialize)]
 pub struct User {
@@ -62,12 +65,17 @@ impl Room {
         POSTS.range(..).page(room, 100)
     }
 
+    /// The posts before the one with this number, the latest first.
+    pub fn posts_before(room: &Live<Self>, number: u64) -> RowPage<u64, StoredPost> {
+        POSTS.range(..number).descending().page(room, HISTORY_POSTS)
+    }
+
     /// Stores a post. If it is a question for the assistant, the same commit starts the answer.
     pub fn say(room: &mut Live<Self>, id: String, author: User, text: String) -> Result<(), String> {
         if text.trim().is_empty() || text.chars().count() > TEXT_CHARS_MAX {
             return Err(format!("A post has 1 to {TEXT_CHARS_MAX} characters."));
         }
-        let question = text.strip_prefix("@assistant").map(str::to_owned);
+        let question = question_in(&text).map(str::to_owned);
         let number = Self::append(room, Post { id, author: Some(author), text, is_notice: false });
         if let Some(question) = question {
             room.this().answer(question).send(&format!("answer-{number}"), room);
@@ -103,6 +111,13 @@ impl Room {
         room.persist(number);
         number
     }
+}
+
+/// The rest of a post whose first word is the mention, in any case.
+fn question_in(text: &str) -> Option<&str> {
+    let (start, rest) = text.split_at_checked(MENTION.len())?;
+    let is_longer_word = rest.starts_with(|next: char| next.is_alphanumeric() || next == '_' || next == '-');
+    (start.eq_ignore_ascii_case(MENTION) && !is_longer_word).then_some(rest)
 }
 
 pub fn channel_of(node: &Node, room: &str) -> Result<Channel<Activity>, ChannelError> {

@@ -5,10 +5,7 @@ use synod_app::prelude::*;
 use synod_app::sockets::{Channel, Socket, SocketResponse, Upgrade};
 use synod_proxy::SignedIn;
 
-use crate::room::{Activity, Room, RoomAnswer, RoomRef, User, channel_of};
-
-/// How many earlier posts a new page gets.
-const HISTORY_POSTS: usize = 50;
+use crate::room::{Activity, HISTORY_POSTS, Room, RoomAnswer, RoomRef, StoredPost, User, channel_of};
 
 /// What a page sends.
 #[derive(Wire, Serialize, Deserialize)]
@@ -19,7 +16,7 @@ pub enum Command {
         text: String,
     },
     Typing,
-    /// Stops the answer whose drafts have this id.
+    /// Stops the answer whose drafts have this id. The page repeats it in the same way.
     Stop {
         id: String,
     },
@@ -46,14 +43,11 @@ pub async fn enter(
     login: SignedIn,
     upgrade: Upgrade,
 ) -> HttpResult<SocketResponse> {
-    if room.len() > 32 || !room.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-')) {
-        return Err(HttpError::bad_request("a room's name has 1 to 32 small letters, digits and hyphens"));
-    }
+    let channel = channel_of(&node, &room)?;
+    let room = room_of(&node, &room)?;
     let caller = login.caller();
     let name = login.claim("name").map_or_else(|| caller.subject().to_owned(), String::from);
     let user = User { id: caller.id(), name };
-    let channel = channel_of(&node, &room)?;
-    let room = node.entities_of::<Room>()?.get(room.as_str());
 
     let socket = upgrade.socket();
     socket.send(&Reply::Welcome(user.clone()));
@@ -61,6 +55,23 @@ pub async fn enter(
     socket.appear(&channel, &user.id, &user.name)?;
     socket.forward("posts", room.posts().follow().tail(HISTORY_POSTS));
     upgrade.accept(Visitor { user, room, channel, socket }, VisitorRef::receive).await
+}
+
+/// The posts before those that a page has. They do not change, so they need no socket.
+pub async fn older_posts(
+    node: Data<Node>,
+    path: Path<(String, u64)>,
+    _login: SignedIn,
+) -> HttpResult<Json<Vec<(u64, StoredPost)>>> {
+    let (room, number) = path.into_inner();
+    Ok(Json(room_of(&node, &room)?.posts_before(number).await?.rows))
+}
+
+fn room_of(node: &Node, name: &str) -> HttpResult<RoomRef> {
+    if name.len() > 32 || !name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-')) {
+        return Err(HttpError::bad_request("a room's name has 1 to 32 small letters, digits and hyphens"));
+    }
+    Ok(node.entities_of::<Room>()?.get(name))
 }
 
 #[actor("visitor")]
@@ -90,9 +101,10 @@ impl Visitor {
 
     async fn stop_answer(&self, id: &str) -> Result<(), AskError> {
         match self.room.workflow::<RoomAnswer>(id).cancel().await {
-            Err(WorkflowError::Ask(error)) => Err(error),
+            Err(WorkflowError::Ask(error)) => return Err(error),
             // It has stopped, has ended by itself, or never existed.
-            _ => Ok(()),
+            _ => self.socket.send(&Reply::Confirmation { id: id.to_owned(), refusal: None }),
         }
+        Ok(())
     }
 }

@@ -16,7 +16,8 @@ before(async () => {
 after(() => Promise.all([browser?.close(), cluster?.stop()]));
 
 async function signIn(node, name) {
-  const user = { name, ...(await openTab(browser, cluster.app(node))) };
+  const context = await browser.newContext();
+  const user = { name, context, ...(await openTab(context, cluster.app(node))) };
   await user.page.goto(`${cluster.app(node)}/?trial=${cluster.trial}`);
   await user.page.fill("#nickname", name);
   await user.page.click("#sign-in [type=submit]");
@@ -112,7 +113,151 @@ test("a post whose answer is lost is repeated, and stored once", async () => {
   await say(eve, "And then this");
   await seeHistory(eve);
   assert.ok(isCut);
-  await eve.page.close();
+  await eve.context.close();
+});
+
+/** Gives a function that cuts all sockets of the page, and one that lets new ones through again. */
+async function withCuttableSockets({ page, sees }) {
+  const open = [];
+  let isCut = false;
+  await page.routeWebSocket(/rooms/, (socket) => {
+    if (isCut) return socket.close({ code: 1011 });
+    open.push(socket, socket.connectToServer());
+  });
+  await page.reload();
+  await sees("#connection", "Live");
+  const cut = async () => {
+    isCut = true;
+    await Promise.all(open.splice(0).map((socket) => socket.close({ code: 1011 })));
+    await sees("#connection", "Connecting");
+  };
+  const mend = () => {
+    isCut = false;
+  };
+  return { cut, mend };
+}
+
+test("an unsent post reaches its room after a change of the room, and after a reload", async () => {
+  await Promise.all([visit(ann, "node-1", "general"), visit(bob, "node-2", "general")]);
+  const eve = await signIn("node-3", "Eve");
+  const { cut, mend } = await withCuttableSockets(eve);
+  await cut();
+  await say(eve, "Written before I left");
+  await eve.page.click("#rooms a[href='#random']");
+  await eve.sees("#rooms .unsent", "general");
+  mend();
+  await seeHistory(ann, bob);
+  await eve.page.locator("#rooms .unsent").waitFor({ state: "detached" });
+  await eve.sees("#empty", "No posts yet");
+  await seesPeople(ann, ann, bob);
+
+  await visit(eve, "node-3", "general");
+  await cut();
+  await say(eve, "Written before a reload");
+  await eve.page.click("#rooms a[href='#random']");
+  await eve.page.reload();
+  await eve.sees("#rooms .unsent", "general");
+  mend();
+  await seeHistory(ann, bob);
+  await eve.context.close();
+});
+
+test("a stop while the page reconnects is repeated", async () => {
+  const eve = await signIn("node-3", "Eve");
+  await visit(eve, "node-3", "stops");
+  // The stop never reaches the node on its first connection. The test does not race the answer: it counts what is sent.
+  const stops = [];
+  await eve.page.routeWebSocket(/rooms/, (page) => {
+    const server = page.connectToServer();
+    page.onMessage((frame) => {
+      if (frame.includes("Stop") && stops.push(frame) === 1) page.close({ code: 1011 });
+      else server.send(frame);
+    });
+  });
+  await eve.page.reload();
+  await eve.sees("#connection", "Live");
+  await write(eve, "@Assistant what happens when a node dies?");
+  await eve.page.click("#drafts button");
+  await eve.page.locator("#posts .assistant").waitFor();
+  await eve.page.waitForFunction(() => sessionStorage.getItem("chat-outbox") === "[]");
+  assert.deepEqual(stops, Array(2).fill('{"Stop":{"id":"answer-1"}}'));
+  await eve.context.close();
+});
+
+test("a link to a room with a wrong name shows the rule, and takes no post", async () => {
+  for (const name of ["Team-A", "team_a", "büro"]) {
+    await ann.page.goto(`${cluster.app("node-1")}/#${name}`);
+    await ann.sees("#no-room", "1 to 32 small letters");
+    assert.deepEqual([await ann.page.isVisible("#text"), await ann.page.locator("#posts li").count()], [false, 0]);
+    await visit(ann, "node-1", "general");
+  }
+  await seeHistory(ann);
+});
+
+test("a text that is too long stays in the field, below the limit in words", async () => {
+  await ann.page.focus("#text");
+  await ann.page.keyboard.insertText("x".repeat(1503));
+  await ann.page.press("#text", "Enter");
+  await ann.sees("#composer output", "at most 1000 characters, and this one has 1503");
+  assert.equal((await ann.page.inputValue("#text")).length, 1503);
+  await say(ann, "😀".repeat(1000));
+  await seeHistory(ann, bob);
+  assert.equal(await ann.page.textContent("#composer output"), "");
+});
+
+test("older posts can be loaded, and the dashboard leads to all rows too", async () => {
+  const posts = Array.from({ length: 70 }, (_, index) => `Post ${index + 1}`);
+  const eve = await signIn("node-3", "Eve");
+  await visit(eve, "node-3", "long");
+  await eve.page.evaluate((posts) => {
+    for (const post of posts) {
+      document.querySelector("#text").value = post;
+      document.querySelector("#composer").requestSubmit();
+    }
+  }, posts);
+  await eve.sees("#posts li:last-child", "Post 70");
+  await eve.page.reload();
+  await eve.sees("#posts li:last-child", "Post 70");
+  assert.deepEqual(await eve.page.locator("#log .text").allTextContents(), posts.slice(20));
+  await eve.page.click("#older");
+  await eve.page.locator("#older").waitFor({ state: "hidden" });
+  assert.deepEqual(await eve.page.locator("#log .text").allTextContents(), posts);
+  await eve.context.close();
+
+  const dashboard = await openTab(browser, cluster.operator("node-1"), { viewport: { width: 360, height: 740 } });
+  const keys = async () => (await dashboard.page.locator("tbody td:first-child").allTextContents()).map(Number);
+  await dashboard.show("entity?kind=room&id=long");
+  await dashboard.sees("section", "The first 10 of 70 rows");
+  await dashboard.page.getByRole("link", { name: "Show all rows" }).click();
+  await dashboard.sees(".headline", "The first 50 rows of posts");
+  const first = await keys();
+  await dashboard.page.getByRole("link", { name: "Further rows" }).click();
+  await dashboard.sees(".headline", "The last 20 rows of posts");
+  assert.deepEqual(
+    [...first, ...(await keys())].map((key) => `Post ${key}`),
+    posts,
+  );
+  assert.deepEqual([await dashboard.overflows(), dashboard.errors], [false, []]);
+  await dashboard.page.close();
+});
+
+test("a sign-out reaches the other tabs, also at another port, and a blank name is refused in words", async () => {
+  const eve = await signIn("node-3", "Eve");
+  const others = [];
+  for (const node of ["node-3", "node-2"]) {
+    others.push(await openTab(eve.context, cluster.app(node)));
+    await visit(others.at(-1), node, "general");
+  }
+  await seesPeople(ann, ann, bob, eve);
+  await eve.page.click("#sign-out");
+  for (const tab of [eve, ...others]) await tab.sees("#sign-in", "Join the chat");
+  await seesPeople(ann, ann, bob);
+
+  await eve.page.goto(`${cluster.app("node-3")}/?trial=${cluster.trial}&again`);
+  await eve.page.fill("#nickname", "   ");
+  await eve.page.click("#sign-in [type=submit]");
+  await eve.sees("#sign-in output", "choose a name of 1 to 64");
+  await eve.context.close();
 });
 
 /** Ann is at the room's host, and Bob at another node. Bob goes on writing while `end` ends that host. */

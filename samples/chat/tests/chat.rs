@@ -61,6 +61,20 @@ fn an_answer_streams_until_it_ends_or_is_stopped() {
 }
 
 #[test]
+fn the_assistant_answers_only_to_its_own_name_in_any_case() {
+    run(1, &["n1"], async |cluster| {
+        let mut ann = connect(&cluster.node("n1").await, ANN, "help").await.unwrap();
+        for (text, posts) in
+            [("@Assistant hello", 2), ("@assistant, hi", 2), ("@assistants are fun", 1), ("@assistanß", 1)]
+        {
+            ann.send(&json!({ "Say": { "id": text, "text": text } }));
+            cluster.sleep(10 * SECOND).await;
+            assert_eq!(texts(&ann.received()).len(), posts, "{text}");
+        }
+    });
+}
+
+#[test]
 #[ignore = "slow"]
 fn no_post_is_lost_or_doubled_while_nodes_fail_and_stop() {
     const NODES: [&str; 3] = ["n1", "n2", "n3"];

@@ -49,12 +49,12 @@ pub(crate) async fn answer(
 
 fn name_in(body: &[u8]) -> Result<String, ProxyError> {
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
-    let name = body["name"].as_str().map(str::trim);
-    name.filter(|it| is_client_name(it) && it.chars().count() <= NAME_CHARS_MAX)
-        .map(str::to_owned)
-        .ok_or_else(|| {
-            let message =
-                format_args!("the JSON field name needs 1 to {NAME_CHARS_MAX} printable characters");
-            ProxyError::bad_request("bad_value", message)
-        })
+    let Some(name) = body["name"].as_str().map(str::trim) else {
+        return Err(ProxyError::bad_request("bad_value", "the body needs the JSON field name"));
+    };
+    if !is_client_name(name) || name.chars().count() > NAME_CHARS_MAX {
+        let message = format_args!("choose a name of 1 to {NAME_CHARS_MAX} printable characters");
+        return Err(ProxyError::bad_request("bad_value", message));
+    }
+    Ok(name.to_owned())
 }
