@@ -205,6 +205,10 @@ impl ImportCommand {
             let borrowed = Vec::from_iter(names.iter().map(String::as_str));
             let columns =
                 ImportColumns::new(kinds, kind, self.collection.as_deref(), &borrowed, &self.skip_columns)?;
+            let is_column = |name: &str| names.iter().any(|it| it.trim().eq_ignore_ascii_case(name));
+            if let Some(name) = self.field_type.iter().map(ImportFieldType::name).find(|it| !is_column(it)) {
+                return Err(format!("--field-type names {name:?}, which is no column of the header"));
+            }
             if self.overwrite {
                 columns.check_complete()?;
             }

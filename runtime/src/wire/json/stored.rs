@@ -147,6 +147,10 @@ impl StoredJson {
 
     /// Inside `flatten`, `tag` and `untagged`, serde cannot read all forms that an export writes. Another form counts only if it gives the same JSON.
     fn read_exported(self, given: &Input<'_>) -> Option<Box<dyn ProgramValue>> {
+        // A cell that its type has refused would be offered as a text.
+        if given.has_cells() {
+            return None;
+        }
         let packed = encode_body(given);
         let packed = (packed.len() <= SEARCHED_BYTES_MAX).then(|| encode_body(&given.to_value()))?;
         check_nesting(&packed).ok()?;

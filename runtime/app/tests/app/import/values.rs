@@ -179,6 +179,33 @@ fn a_cell_with_bad_json_never_becomes_a_text() {
 }
 
 #[derive(Default, Serialize, Deserialize)]
+struct Setting {
+    name: String,
+    value: Value,
+}
+
+#[entity("setting")]
+impl Setting {
+    fn apply(&mut self, (): ()) {}
+
+    pub(crate) fn name(&self) -> String {
+        self.name.clone()
+    }
+}
+
+/// Such a state looks like an enum with a tag and a content.
+#[test]
+fn a_cell_with_bad_json_is_refused_in_a_state_with_two_fields() {
+    let kinds = Kinds::default().entity::<Setting>();
+    let columns = ImportColumns::new(&kinds, "setting", None, &["id", "name", "value"], &[]).unwrap();
+    let row = |cell| ImportCheck::new(&kinds).row(&columns, &[Some("1"), Some("Ann"), Some(cell)]).map(drop);
+    assert_eq!(row(r#"{"plan": 1}"#), Ok(()));
+    for cell in [r#"{"plan": 1, "plan": 2}"#, r#""\ud83c""#, "hello"] {
+        assert!(row(cell).is_err_and(|it| it.starts_with("state.value")), "{cell}");
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Parcel {
     label: Bytes,

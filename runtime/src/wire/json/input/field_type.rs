@@ -38,6 +38,12 @@ impl FromStr for ImportFieldType {
 }
 
 impl ImportFieldType {
+    /// The name of the field.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     /// Converts its field of a value, or the whole value if that has no fields and is called `content`.
     pub(crate) fn apply(&self, content: &str, value: &mut Input<'_>) -> Result<(), String> {
         let Input::Object(fields) = value else {

@@ -83,9 +83,13 @@ impl<'a> Input<'a> {
         true
     }
 
-    /// Whether it is a cell, or a row of a table that no type has read yet.
+    /// Whether it has a cell that no type has read yet.
     pub(crate) fn has_cells(&self) -> bool {
-        matches!(self, Self::Cell(_)) || self.fields().iter().any(|it| matches!(it.1, Self::Cell(_)))
+        match self {
+            Self::Cell(_) => true,
+            Self::List(items) => items.iter().any(Self::has_cells),
+            _ => self.fields().iter().any(|it| it.1.has_cells()),
+        }
     }
 
     /// It rounds long numbers.
