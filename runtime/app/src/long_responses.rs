@@ -10,7 +10,7 @@ use actix_web::dev::ServiceResponse;
 use actix_web::http::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use actix_web::http::{ConnectionType, StatusCode};
 use actix_web::web::{Bytes, Data};
-use actix_web::{HttpMessage, HttpRequest, HttpResponse};
+use actix_web::{HttpMessage, HttpResponse};
 use synod::actor::{CallerShare, ShareCharge};
 use synod::services::Outcome;
 use synod::services::entities::Principal;
@@ -48,7 +48,7 @@ pub(crate) fn limit(response: ServiceResponse) -> ServiceResponse {
     }
     // A simulated node has no connections.
     let Some(limit) = response.request().app_data::<Data<ConnectionLimit>>() else { return response };
-    let tenure = match admit(limit, response.request()) {
+    let tenure = match admit(limit, &response) {
         Ok(tenure) => tenure,
         Err(cause) if is_subscription(&response) => return refuse(response, cause),
         Err(_) => BodyTenure::Until(Box::pin(sleep(GRACE))),
@@ -56,11 +56,16 @@ pub(crate) fn limit(response: ServiceResponse) -> ServiceResponse {
     response.map_body(|_, body| LongBody { body, tenure }.boxed())
 }
 
-fn admit(limit: &ConnectionLimit, request: &HttpRequest) -> Result<BodyTenure, NoRoom> {
+/// Only a subscription is refused for its client's share. Another stream would break off after its status.
+fn admit(limit: &ConnectionLimit, response: &ServiceResponse) -> Result<BodyTenure, NoRoom> {
+    let request = response.request();
     let permit = limit.admit_long().ok_or(NoRoom::PortFull)?;
     let caller = request.extensions().get::<Principal>().map(Principal::id);
     let client = client_address(request).map(|address| CallerShare::at(address, caller.as_deref()));
-    let charge = client.map(|client| limit.admit_client(client).ok_or(NoRoom::OverShare)).transpose()?;
+    let charge = match client.map(|client| limit.admit_client(client)) {
+        Some(None) if is_subscription(response) => return Err(NoRoom::OverShare),
+        charge => charge.flatten(),
+    };
     Ok(BodyTenure::Admitted { _permit: permit, _charge: charge })
 }
 

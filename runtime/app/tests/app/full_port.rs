@@ -67,6 +67,16 @@ fn streams_leave_room_for_short_requests_and_a_finding_says_so() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_download_of_a_client_above_its_share_gets_a_connection() {
+    let (_program, app, operator) = start("listen.app_connections_max=4");
+    until("the node is ready", || http::get(operator, "/readyz"));
+    let _streams = ["/events", "/events", "/lines"].map(|path| open(app, path, 200));
+    // Without a connection of its own, the download would have left the last one free.
+    open_from("192.0.2.2", app, "/events", 503);
+}
+
+#[test]
 #[cfg(target_os = "linux")]
 #[ignore = "slow"]
 fn a_client_that_reads_nothing_is_cut_and_a_quiet_stream_stays() {
