@@ -14,6 +14,8 @@ use synod_transport::{PeerName, Receiver, Role, Transport};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
+#[doc(hidden)]
+pub use crate::idle_time::TimeSkips;
 use crate::storage::{Disk, Worker};
 
 /// What a node takes from the world.
@@ -77,6 +79,12 @@ pub trait Clock: Send + Sync + 'static {
     /// How long to set a tokio timer so that this clock advances by `span`. The two differ only for a simulated clock that drifts.
     fn timer_delay(&self, span: Duration) -> Duration {
         span
+    }
+
+    /// Only the clock of a simulation skips idle time.
+    #[doc(hidden)]
+    fn time_skips(&self) -> Option<&TimeSkips> {
+        None
     }
 }
 

@@ -90,6 +90,7 @@
 //! | feature | adds |
 //! |---|---|
 //! | `sim` (default) | whole nodes in virtual time, for tests. `default-features = false` leaves it out, and shortens the build. |
+//! | `cron` | `Schedule::cron`, with all time zones |
 //! | `chrono`, `jiff`, `rust_decimal`, `time`, `uuid` | `Wire` for the types of that crate, so that they can be parameters and answers |
 //! | `bft`, `store` | the protocols of the crates `synod-bft` and `synod-store`, which turn these features on themselves |
 //!
@@ -107,6 +108,7 @@ pub mod cluster;
 pub mod driver;
 pub mod env;
 pub mod error;
+mod idle_time;
 mod inbound;
 mod log_throttle;
 pub mod node;

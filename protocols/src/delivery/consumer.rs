@@ -191,10 +191,28 @@ impl Consumer {
         }
     }
 
+    /// What was handed out cannot be read. It stays unconfirmed and is handed out again, but no other message waits for it.
+    pub(super) fn set_aside(&mut self, now: Timestamp, ticket: Ticket, effects: &mut RoleEffects) {
+        let Ticket { producer, stream: id, sequence, .. } = ticket;
+        if self.inbound(producer).is_some_and(|inbound| inbound.is_jobs) {
+            // Another consumer may be able to read it.
+            return self.take_back(now, ticket, effects);
+        }
+        if !self.in_hand.remove(&ticket) {
+            return effects.reached("set aside what is not in hand");
+        }
+        let stream = self.streams.get_mut(&producer).filter(|stream| stream.id == id);
+        if let Some(slot) = stream.and_then(|stream| stream.inbound.as_mut()?.in_hand(sequence)) {
+            slot.stage = HandlingState::SetAside(now.after(self.config.rest(u32::MAX)));
+        }
+        self.hand_out(now, effects);
+        self.owe(now, producer, effects);
+    }
+
     /// Does what is due.
     pub(super) fn tick(&mut self, now: Timestamp, effects: &mut RoleEffects) {
         let long_ago =
-            |inbound: &InboundChannel| inbound.waiting() > 0 && self.config.expires_at(inbound.heard) <= now;
+            |inbound: &InboundChannel| inbound.has_pending() && self.config.expires_at(inbound.heard) <= now;
         for stream in self.streams.values_mut() {
             if stream.inbound.as_ref().is_some_and(long_ago) {
                 effects.reached("a producer was silent for too long");

@@ -43,13 +43,25 @@ impl ReceivedMessage {
         matches!(self.stage, HandlingState::Waiting(_))
     }
 
+    /// When it may be handed out. `is_blocked` says whether an earlier message has to go first, and is updated for the next one.
+    fn due_at(&self, in_order: bool, is_blocked: &mut bool) -> Option<Timestamp> {
+        match self.stage {
+            HandlingState::Waiting(from) => (!std::mem::replace(is_blocked, in_order)).then_some(from),
+            HandlingState::SetAside(from) => Some(from),
+            HandlingState::InHand | HandlingState::Back | HandlingState::Done => None,
+        }
+    }
+
     /// Whether somebody else may have it.
     fn is_spare(&self, now: Timestamp) -> bool {
         match self.stage {
             HandlingState::Waiting(from) => {
                 (!self.stays && self.attempts == 0) || now.since(from) >= STICKY_PERIOD
             }
-            HandlingState::InHand | HandlingState::Back | HandlingState::Done => false,
+            HandlingState::SetAside(_)
+            | HandlingState::InHand
+            | HandlingState::Back
+            | HandlingState::Done => false,
         }
     }
 }
@@ -59,6 +71,8 @@ impl ReceivedMessage {
 pub(super) enum HandlingState {
     /// It is to be handed out, not before this.
     Waiting(Timestamp),
+    /// As `Waiting`, for a message that cannot be read. It is outside the order, and takes no room from later ones.
+    SetAside(Timestamp),
     /// The handler has it.
     InHand,
     /// It is not done, and the producer is to have it back.
@@ -141,19 +155,19 @@ impl InboundChannel {
 
     /// The first message that is to be handed out by now. Where order counts, it is the first that is not with the handler.
     pub(super) fn due(&mut self, now: Timestamp, in_order: bool) -> Option<&mut ReceivedMessage> {
-        let mut waiting = self.slots.iter_mut().filter(|slot| slot.is_waiting());
-        let is_due =
-            |slot: &&mut ReceivedMessage| matches!(slot.stage, HandlingState::Waiting(from) if from <= now);
-        if in_order { waiting.next().filter(is_due) } else { waiting.find(is_due) }
+        let mut is_blocked = false;
+        self.slots.iter_mut().find(|slot| slot.due_at(in_order, &mut is_blocked).is_some_and(|at| at <= now))
     }
 
     /// When the next message may be handed out, which may have been.
     pub(super) fn deadline(&self, in_order: bool) -> Option<Timestamp> {
-        let mut waiting = self.slots.iter().filter_map(|slot| match slot.stage {
-            HandlingState::Waiting(from) => Some(from),
-            HandlingState::InHand | HandlingState::Back | HandlingState::Done => None,
-        });
-        if in_order { waiting.next() } else { waiting.min() }
+        let mut is_blocked = false;
+        self.slots.iter().filter_map(|slot| slot.due_at(in_order, &mut is_blocked)).min()
+    }
+
+    /// Whether a message is still to be handed out.
+    pub(super) fn has_pending(&self) -> bool {
+        self.deadline(false).is_some()
     }
 
     /// The message with this number, if the handler has it and it came over this channel.
@@ -209,7 +223,7 @@ impl InboundChannel {
         let (mut beyond, mut back): (Vec<(u64, u64)>, _) = (Vec::new(), Vec::new());
         for (place, slot) in (self.confirmed.0 + 1..).zip(&self.slots) {
             match (slot.stage, beyond.last_mut()) {
-                (HandlingState::Waiting(_) | HandlingState::InHand, _) => {}
+                (HandlingState::Waiting(_) | HandlingState::SetAside(_) | HandlingState::InHand, _) => {}
                 (HandlingState::Back, _) => back.push((place, slot.attempts)),
                 (HandlingState::Done, Some((_, last))) if *last + 1 == place => *last = place,
                 (HandlingState::Done, _) => beyond.push((place, place)),

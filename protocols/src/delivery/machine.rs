@@ -192,6 +192,9 @@ impl Delivery {
             Command::Return(ticket) => {
                 self.with_consumer(|consumer| consumer.take_back(now, ticket, effects))
             }
+            Command::SetAside(ticket) => {
+                self.with_consumer(|consumer| consumer.set_aside(now, ticket, effects))
+            }
         };
         effects.reply(token, reply);
     }

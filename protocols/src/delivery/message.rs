@@ -138,6 +138,8 @@ pub enum Command {
     Confirm(Ticket),
     /// What was handed out is not done: hand it out again, after a while.
     Return(Ticket),
+    /// What was handed out cannot be read. As `Return`, but later messages of an ordered queue do not wait for it.
+    SetAside(Ticket),
 }
 
 /// What tells a message that was handed out.
@@ -203,7 +205,7 @@ pub enum Refusal {
 /// News for this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// Here is a message for the handler, which owes `Confirm` or `Return`.
+    /// Here is a message for the handler, which owes `Confirm`, `Return` or `SetAside`.
     Hand {
         /// What tells it from others.
         ticket: Ticket,

@@ -562,6 +562,28 @@ fn handed(effects: &[Effect<Delivery>]) -> Vec<Ticket> {
 }
 
 #[test]
+fn a_message_that_is_set_aside_stays_unconfirmed_and_holds_up_no_other() {
+    let mut bench = Bench::new(Recovered::default());
+    bench.ask(Command::Produce(ProducerOptions { order: Order::Sequential, ..JOBS }));
+    let options = ConsumerOptions { ahead: 1, bytes: 100, in_hand: 1 };
+    bench.ask(Command::Consume(options));
+    let first = handed(&bench.ask(send(b"one")))[0];
+    bench.ask(send(b"two"));
+    let second = handed(&bench.ask(Command::SetAside(first)))[0];
+    assert_eq!(second.sequence, Sequence(2));
+    assert_eq!(handed(&bench.ask(Command::Confirm(second))), []);
+    let mut again = Vec::new();
+    for _ in 0..20 {
+        bench.now = bench.now.after(Duration::from_millis(500));
+        again.extend(handed(&bench.step(Input::Timeout)));
+    }
+    assert_eq!(again, [first]);
+    bench.ask(Command::SetAside(first));
+    bench.ask(Command::Retire);
+    assert_eq!(handed(&bench.ask(Command::Consume(options)))[0].sequence, Sequence(1));
+}
+
+#[test]
 fn a_job_that_is_given_back_goes_back_to_its_producer_and_holds_up_no_other() {
     let mut bench = Bench::new(Recovered::default());
     let options = ConsumerOptions { ahead: 64, bytes: 100, in_hand: 1 };

@@ -3,6 +3,7 @@
 //! Not between nodes: a request for the leader is forwarded by whoever drives the machine.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -48,6 +49,8 @@ pub enum Command {
     Status,
     /// Wait for the leader's word if this machine sleeps: somebody could not reach it. Answered with [`Reply::Status`] at once.
     Wake,
+    /// Advance the log time, because a simulation skips idle time. Only a leader does. Answered with [`Reply::Status`] at once.
+    SkipTime(Duration),
     /// Campaign without waiting for the election timeout; answered with [`Reply::Status`] at once.
     Campaign,
 }

@@ -275,6 +275,7 @@ impl Raft {
                 | Command::Transfer { .. }
                 | Command::ChangeMembers { .. }
                 | Command::Wake
+                | Command::SkipTime(_)
                 | Command::Campaign => true,
             },
             Input::Timeout => self.timers.next_deadline().is_some_and(|deadline| deadline <= now),

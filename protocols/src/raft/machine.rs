@@ -255,6 +255,10 @@ impl Raft {
             Command::Status | Command::Wake => {
                 out.reply_early(token, Reply::Status(Box::new(self.status())));
             }
+            Command::SkipTime(span) => {
+                self.skip_time(now, span);
+                out.reply_early(token, Reply::Status(Box::new(self.status())));
+            }
             Command::Campaign => {
                 self.on_election_timeout(now, out);
                 out.reply_early(token, Reply::Status(Box::new(self.status())));

@@ -77,6 +77,7 @@
 //! | `otlp` | the export of traces to an OpenTelemetry collector |
 //! | `dns` | a DNS server for the service registry |
 //! | `redis-scripts` | `EVAL` on the Redis port. It needs a C++ compiler. |
+//! | `cron` | `Schedule::cron`, with all time zones |
 //! | `chrono`, `jiff`, `rust_decimal`, `time`, `uuid` | `Wire` for the types of that crate, so that they can be parameters and answers |
 //!
 //! The manual, which comes with synod's source code, has a tutorial and describes how to operate a cluster.

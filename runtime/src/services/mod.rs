@@ -35,6 +35,7 @@ pub(crate) mod stopped_replica;
 pub mod topics;
 pub mod transient;
 pub mod verdict;
+mod work_monitor;
 
 pub use crate::driver::Frozen;
 pub use crate::node::{Drain, Service};

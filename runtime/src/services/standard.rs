@@ -14,6 +14,7 @@ use crate::services::replicated::Replicas;
 use crate::services::topics::TopicRegistry;
 use crate::services::transient::TransientRouter;
 use crate::services::verdict::show_verdict;
+use crate::services::work_monitor::WorkMonitor;
 
 /// Starts them, and goes on with what they left on the disk.
 pub(crate) async fn start_all(node: &Node, open: BTreeSet<String>) {
@@ -21,6 +22,7 @@ pub(crate) async fn start_all(node: &Node, open: BTreeSet<String>) {
     node.add_service(Replicas::start(system, open));
     resume_pins(node);
     DiskMonitor::start(node, node.replicas());
+    node.add_service(WorkMonitor::start(system));
     node.add_service(Queues::start(system));
     node.add_service(TopicRegistry::start(system));
     node.add_service(TransientRouter::start(system));

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use synod_protocols::Timestamp;
 use tokio::time::Instant;
 
-use crate::env::Clock;
+use crate::env::{Clock, TimeSkips};
 use crate::overload::ThreadTurn;
 
 /// The first of January 2026, from which the wall clock of every simulation starts.
@@ -25,6 +25,8 @@ struct Stretch {
     /// What the clock showed at the start.
     reading: Duration,
     rate_ppm: u32,
+    /// The sum of all steps of the wall clock.
+    stepped_seconds: i64,
 }
 
 /// The clock of a simulated process.
@@ -32,12 +34,15 @@ pub(crate) struct SimClock {
     machine: MachineClock,
     /// What the machine's clock showed when the process started.
     origin: Duration,
+    skips: Arc<TimeSkips>,
 }
 
 impl MachineClock {
     /// An exact clock of a simulation that began at this moment.
     pub(crate) fn new(beginning: Instant) -> Self {
-        Self(Arc::new(Mutex::new(Stretch { start: beginning, reading: Duration::ZERO, rate_ppm: EXACT })))
+        let stretch =
+            Stretch { start: beginning, reading: Duration::ZERO, rate_ppm: EXACT, stepped_seconds: 0 };
+        Self(Arc::new(Mutex::new(stretch)))
     }
 
     /// Lets it run this much faster than virtual time from now on. Its reading does not jump.
@@ -45,7 +50,13 @@ impl MachineClock {
         let rate_ppm = EXACT.checked_add_signed(ppm).filter(|rate| *rate > 0);
         let rate_ppm = rate_ppm.expect("a clock has to advance: give a drift above -1,000,000 ppm");
         let reading = self.reading();
-        *self.0.lock() = Stretch { start: Instant::now(), reading, rate_ppm };
+        let mut stretch = self.0.lock();
+        *stretch = Stretch { start: Instant::now(), reading, rate_ppm, ..*stretch };
+    }
+
+    /// Sets the wall clock forward or back. Monotonic time does not change.
+    pub(crate) fn step(&self, seconds: i64) {
+        self.0.lock().stepped_seconds += seconds;
     }
 
     fn reading(&self) -> Duration {
@@ -56,8 +67,8 @@ impl MachineClock {
 
 impl SimClock {
     /// The clock of a process that starts now.
-    pub(crate) fn new(machine: MachineClock) -> Self {
-        Self { origin: machine.reading(), machine }
+    pub(crate) fn new(machine: MachineClock, skips: Arc<TimeSkips>) -> Self {
+        Self { origin: machine.reading(), machine, skips }
     }
 }
 
@@ -76,7 +87,12 @@ impl Clock for SimClock {
     }
 
     fn wall(&self) -> Duration {
-        EPOCH + self.machine.reading()
+        let epoch_seconds = EPOCH.as_secs().saturating_add_signed(self.machine.0.lock().stepped_seconds);
+        Duration::from_secs(epoch_seconds) + self.machine.reading() + self.skips.skipped()
+    }
+
+    fn time_skips(&self) -> Option<&TimeSkips> {
+        Some(&self.skips)
     }
 
     fn timer_delay(&self, span: Duration) -> Duration {

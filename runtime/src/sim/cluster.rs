@@ -211,6 +211,11 @@ impl<T: Clone + 'static> SimCluster<T> {
         self.simulation.drift(&self.peer(name), ppm);
     }
 
+    /// Sets a node's wall clock forward, or back with a negative number, as [`Simulation::step_clock`] does.
+    pub fn step_clock(&self, name: &str, seconds: i64) {
+        self.simulation.step_clock(&self.peer(name), seconds);
+    }
+
     /// Kills, pauses or cuts off one node after the other, as the seed decides. All clocks drift by up to 0.4 % meanwhile.
     ///
     /// When it returns, the network is healed, the clocks are exact, and the nodes that it struck are running or starting.
@@ -249,6 +254,16 @@ impl<T: Clone + 'static> SimCluster<T> {
     /// Lets virtual time pass.
     pub async fn sleep(&self, time: Duration) {
         sleep(time).await;
+    }
+
+    /// Lets time pass, and skips the idle stretches. Reminders, timers of workflows and schedules come in order, each at its time.
+    ///
+    /// It advances the wall clocks and the log time of shards from one such timer to the next. Each costs about ten seconds of
+    /// [`sleep`](Self::sleep). Nothing is skipped while a scheduled run, a workflow's call or an entity's send is under way.
+    ///
+    /// Other timers see only the time that is not skipped: those of tokio, actors and state machines, and leases.
+    pub async fn skip(&self, time: Duration) {
+        self.simulation.skip(time).await;
     }
 
     /// The simulation below, for further faults and their tally.

@@ -15,6 +15,7 @@ mod process;
 mod recovery;
 mod seeds;
 mod simulation;
+mod skip;
 mod spawner;
 #[doc(hidden)]
 pub mod study;

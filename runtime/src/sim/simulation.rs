@@ -18,13 +18,14 @@ use synod_transport::PeerName;
 use tokio::time::{Instant, sleep};
 
 use crate::address::{node_id, stable_hash};
-use crate::env::{Clock, Env};
+use crate::env::{Clock, Env, TimeSkips};
 use crate::sim::clock::{MachineClock, SimClock};
 use crate::sim::disk_speed::DiskSpeed;
 use crate::sim::network::{Medium, NetworkBackend, SimNetwork};
 use crate::sim::network_faults::{Datagrams, NetworkFaults};
 use crate::sim::outcome::Outcome;
 use crate::sim::process::Process;
+use crate::sim::skip::skip_idle_time;
 use crate::sim::spawner::{LocalSpawner, SpawnSender};
 use crate::sim::trace::Trace;
 use crate::sim::wake_delay::WakeDelay;
@@ -50,6 +51,7 @@ struct SimulationInner {
     hub: NetworkBackend,
     trace: Trace,
     beginning: Instant,
+    skips: Arc<TimeSkips>,
     /// How long the program may take, if it says so.
     limit: Cell<Option<Duration>>,
     state: RefCell<State>,
@@ -143,7 +145,8 @@ impl Simulation {
         let weather = NetworkFaults::new(rng, &names);
         let hub = NetworkBackend::new(medium, Prng::fork(seed, 2).next_u64(), &weather, &trace, &names);
         let (beginning, limit, state) = (Instant::now(), Cell::default(), RefCell::default());
-        let inner = SimulationInner { seed, names, weather, hub, trace, beginning, limit, state };
+        let skips = Arc::default();
+        let inner = SimulationInner { seed, names, weather, hub, trace, beginning, skips, limit, state };
         Self { inner: Rc::new(inner) }
     }
 
@@ -211,7 +214,8 @@ impl Simulation {
         let wake_delay = state.wake_delays.entry(name.clone(), Default::default).clone();
         let speed = state.speeds.entry(name.clone(), Default::default).clone();
         let (entrance, door) = SpawnSender::new();
-        let clock = Arc::new(SimClock::new(state.clock(name, self.inner.beginning)));
+        let clock =
+            Arc::new(SimClock::new(state.clock(name, self.inner.beginning), self.inner.skips.clone()));
         let watch = clock.clone();
         let env = Env {
             clock,
@@ -329,6 +333,18 @@ impl Simulation {
             state.faults.inject(FaultKind::ClockDrift);
         }
         self.inner.trace.record("drift", &format!("{name} {ppm}"));
+    }
+
+    /// Sets a machine's wall clock forward, or back with a negative number. The step outlasts restarts, and changes no timer or lease.
+    pub fn step_clock(&self, name: &PeerName, seconds: i64) {
+        self.inner.state.borrow_mut().clock(name, self.inner.beginning).step(seconds);
+        self.inner.trace.record("clock step", &format!("{name} {seconds}"));
+    }
+
+    /// Lets time pass quickly, as [`SimCluster::skip`](crate::sim::SimCluster::skip) does.
+    pub async fn skip(&self, time: Duration) {
+        self.inner.trace.record("skip", &format!("{time:?}"));
+        skip_idle_time(&self.inner.skips, time).await;
     }
 
     /// The speed of a machine's disk. On a slow one, snapshots of megabytes take as long as those of gigabytes.

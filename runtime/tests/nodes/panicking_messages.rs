@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use serde::Deserializer;
 use synod::prelude::*;
-use synod::services::queues::ReceiveError;
 use synod::sim::simulate;
 use tokio::time::{sleep, timeout};
 
@@ -106,8 +105,7 @@ fn a_queue_keeps_a_message_that_panics_and_goes_on_once_it_is_confirmed() {
         }
         let receiver = node.reliable_receiver::<Fragile>("fragile", ReceiverOptions::one_at_a_time()).await;
         let mut receiver = receiver.expect("opened");
-        let Err(ReceiveError::Unreadable { raw, .. }) = receiver.next().await else { panic!("it was read") };
-        raw.confirm();
+        receiver.next_or_unreadable().await.expect("delivered").expect_err("it panics").raw.confirm();
         assert_eq!(*receiver.next().await.expect("delivered"), SOUND);
     });
 }

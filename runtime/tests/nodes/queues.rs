@@ -399,8 +399,8 @@ fn a_message_that_cannot_be_read_is_kept_until_somebody_can() {
         let first = sender.send("one".to_owned()).await.expect("accepted");
         {
             let receiver = node.reliable_receiver::<u64>(QUEUE, ReceiverOptions::one_at_a_time()).await;
-            let error = receiver.expect("opened").next().await.expect_err("it is no number");
-            assert!(matches!(error, ReceiveError::Unreadable { .. }));
+            let error = receiver.expect("opened").next_or_unreadable().await.expect("delivered");
+            assert_eq!(error.expect_err("it is no number").raw.sequence(), first);
         }
         let receiver = node.reliable_receiver::<String>(QUEUE, ReceiverOptions::one_at_a_time()).await;
         let mut receiver = receiver.expect("opened");
@@ -408,6 +408,70 @@ fn a_message_that_cannot_be_read_is_kept_until_somebody_can() {
         assert_eq!((&**delivered, delivered.sequence(), delivered.stream()), ("one", first, sender.stream()));
         delivered.confirm();
         sender.confirmed(first).await.expect("confirmed");
+    });
+}
+
+async fn problems(node: &Node) -> String {
+    node.problems().await.iter().map(|problem| problem.text.as_str()).collect()
+}
+
+#[test]
+fn later_messages_pass_an_unreadable_one_which_is_reported_until_a_receiver_reads_it() {
+    for options in [SenderOptions::in_order(), SenderOptions::jobs()] {
+        simulate(2, &["a"], |simulation| async move {
+            let name = simulation.names()[0].clone();
+            let node = start(&simulation, &name, simulation.boot(&name)).await;
+            let sender = node.reliable_sender::<i64>(QUEUE, options).await.expect("opened");
+            let unreadable = sender.send(-1).await.expect("accepted");
+            // More than a receiver takes ahead.
+            for number in 0..100 {
+                sender.send(number).await.expect("accepted");
+            }
+            let receiver = node.reliable_receiver::<u64>(QUEUE, ReceiverOptions::one_at_a_time()).await;
+            let mut receiver = receiver.expect("opened");
+            for number in 0..100 {
+                let delivered = receiver.next().await.expect("delivered");
+                assert_eq!(*delivered, number);
+                delivered.confirm();
+            }
+            timeout(Duration::from_secs(45), receiver.next()).await.expect_err("nothing readable is left");
+            assert!(problems(&node).await.contains("the queue orders has set aside"));
+            assert_eq!(node.statuses().await["queues"]["unreadable"][0]["sequence"], unreadable.0);
+
+            drop(receiver);
+            let receiver = node.reliable_receiver::<i64>(QUEUE, ReceiverOptions::one_at_a_time()).await;
+            let mut receiver = receiver.expect("opened");
+            let delivered = receiver.next().await.expect("delivered");
+            assert_eq!(*delivered, -1);
+            delivered.confirm();
+            sleep(Duration::from_secs(35)).await;
+            assert_eq!(problems(&node).await, "");
+        });
+    }
+}
+
+#[test]
+fn a_queue_is_reported_while_nothing_is_confirmed_or_a_message_keeps_failing() {
+    simulate(2, &["a"], |simulation| async move {
+        let name = simulation.names()[0].clone();
+        let node = start(&simulation, &name, simulation.boot(&name)).await;
+        let options = SenderOptions::jobs().overdue_after(Duration::from_secs(100));
+        node.reliable_sender::<u64>(QUEUE, options).await.expect("opened").send(1).await.expect("accepted");
+        sleep(Duration::from_secs(90)).await;
+        assert_eq!(problems(&node).await, "");
+        sleep(Duration::from_secs(20)).await;
+        assert!(problems(&node).await.contains("the queue orders is overdue"));
+        assert!(node.metrics().render().contains("synod_work_failing{service=\"queues\",name=\"orders\"} 1"));
+
+        let receiver = node.reliable_receiver::<u64>(QUEUE, ReceiverOptions::one_at_a_time()).await;
+        let mut receiver = receiver.expect("opened");
+        for _ in 0..6 {
+            drop(receiver.next().await.expect("delivered"));
+        }
+        assert!(problems(&node).await.contains("keeps dropping"));
+        receiver.next().await.expect("delivered").confirm();
+        sleep(Duration::from_secs(35)).await;
+        assert_eq!(problems(&node).await, "");
     });
 }
 

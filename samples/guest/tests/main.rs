@@ -1,5 +1,6 @@
 //! The tests that need further features of tokio, serde_json and synod: `cargo test -p guest --features full`.
 
+mod cron;
 mod foreign_json;
 mod foreign_keys;
 mod foreign_types;

@@ -25,6 +25,15 @@ impl Raft {
         self.arm_tick(now);
     }
 
+    /// Advances the log time, and records it in an empty entry.
+    pub(crate) fn skip_time(&mut self, now: Timestamp, span: Duration) {
+        if self.is_leader() && self.space {
+            self.clock = (self.log_time(now).after(span), now);
+            self.append(now, Body::Noop);
+            self.arm_tick(now);
+        }
+    }
+
     /// Waits for the log time of the next empty entry.
     pub(crate) fn arm_tick(&mut self, now: Timestamp) {
         self.timers.clear(Timer::Tick);

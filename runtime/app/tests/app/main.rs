@@ -4,6 +4,8 @@
 
 #[cfg(feature = "sim")]
 mod changed_machines;
+#[cfg(feature = "sim")]
+mod clocks;
 mod dashboard;
 #[cfg(feature = "sim")]
 mod declared;

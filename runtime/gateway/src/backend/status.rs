@@ -149,6 +149,7 @@ pub fn redact_statuses(services: &mut BTreeMap<String, serde_json::Value>) {
         "config",
         "jobs",
         "projections",
+        "queues",
         "registers",
         "schemas",
         "set_aside",

@@ -130,10 +130,7 @@ impl From<SendError> for HttpError {
 
 impl From<ReceiveError> for HttpError {
     fn from(error: ReceiveError) -> Self {
-        match error {
-            ReceiveError::Ended => unavailable(error),
-            ReceiveError::Unreadable { .. } => internal(error),
-        }
+        unavailable(error)
     }
 }
 

@@ -47,6 +47,8 @@ struct State {
     was_active: bool,
     /// Whether the actor has taken a message since the last [`Mailbox::take_moving_backlog`].
     has_advanced: bool,
+    /// How often the actor has taken messages. It wraps around.
+    advances: u8,
     closed: Option<Cause>,
     /// Not there before there was one.
     known: Option<Box<MailboxSenders>>,
@@ -288,6 +290,11 @@ impl Mailbox {
         if mem::take(&mut state.has_advanced) { state.messages } else { 0 }
     }
 
+    /// A number that changes when the actor takes messages.
+    pub(crate) fn advances(&self) -> u8 {
+        self.state.lock().advances
+    }
+
     /// The actor waits for its restart, and is idle unless it has messages.
     pub(crate) fn park(&self, task: &Waker) {
         self.state.lock().waker = Some(task.clone());
@@ -375,6 +382,7 @@ impl State {
         }
         let Spent { messages, bytes, from } = spent;
         self.has_advanced = true;
+        self.advances = self.advances.wrapping_add(1);
         self.messages -= messages as u32;
         self.bytes -= bytes;
         if let Some(line) = self.line() {

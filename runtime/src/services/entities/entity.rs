@@ -312,7 +312,7 @@ impl<E: Entity> Live<'_, E> {
         self.set_reminder(name, millis(after), None, &message);
     }
 
-    /// As [`Live::remind`], at a date as [`Live::now`] counts. A date in the past is due at once.
+    /// As [`Live::remind`], at a date as [`Live::now`] counts. It never comes before that date, and a date in the past is due at once.
     pub fn remind_at<M>(&mut self, name: &str, at: SystemTime, message: M)
     where
         E: Receive<M>,

@@ -114,6 +114,8 @@ pub(crate) struct ShardContext<'a> {
     pub(crate) number: u32,
     /// The number of shards in its pool.
     pub(crate) shards: u32,
+    /// The sender of the shard's messages to itself, such as reminders.
+    pub(crate) own_sender: u64,
     pub(crate) system: &'a ActorSystem,
     pub(crate) kinds: &'a Kinds,
     pub(crate) journal: &'a Replicated<Journal>,

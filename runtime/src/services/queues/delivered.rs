@@ -16,7 +16,6 @@ use crate::services::queues::end::QueueEnd;
 #[must_use = "dropped without being confirmed, a message comes again"]
 pub struct Delivered<M> {
     message: M,
-    attempt: u32,
     hold: DeliveryGuard,
 }
 
@@ -24,17 +23,25 @@ pub struct Delivered<M> {
 struct DeliveryGuard {
     end: Arc<QueueEnd>,
     ticket: Ticket,
-    is_done: bool,
+    attempt: u32,
+    outcome: DeliveryOutcome,
+}
+
+enum DeliveryOutcome {
+    Dropped,
+    /// With the reason.
+    Unreadable(String),
+    Confirmed,
 }
 
 impl<M> Delivered<M> {
     pub(super) fn new(end: Arc<QueueEnd>, ticket: Ticket, attempt: u32, message: M) -> Self {
-        Self { message, attempt, hold: DeliveryGuard { end, ticket, is_done: false } }
+        Self { message, hold: DeliveryGuard { end, ticket, attempt, outcome: DeliveryOutcome::Dropped } }
     }
 
     /// It is done, and does not come again to a receiver that lives. Call this after its effects are where they have to be.
     pub fn confirm(mut self) {
-        self.hold.is_done = true;
+        self.hold.outcome = DeliveryOutcome::Confirmed;
     }
 
     /// The node of the sender.
@@ -59,17 +66,20 @@ impl<M> Delivered<M> {
     /// How often it was given back: what has an order by this receiver, a job by any, since its sender's process started.
     #[must_use]
     pub fn attempt(&self) -> u32 {
-        self.attempt
+        self.hold.attempt
     }
 
-    /// The same delivery with another view of its message.
-    pub(super) fn try_map<N, E>(
-        self,
+    /// The same delivery with another view of its message. If that fails, dropping the delivery sets it aside.
+    pub(super) fn try_map<N, E: fmt::Display>(
+        mut self,
         view: impl FnOnce(&M) -> Result<N, E>,
     ) -> Result<Delivered<N>, (Self, E)> {
         match view(&self.message) {
-            Ok(message) => Ok(Delivered { message, attempt: self.attempt, hold: self.hold }),
-            Err(error) => Err((self, error)),
+            Ok(message) => Ok(Delivered { message, hold: self.hold }),
+            Err(error) => {
+                self.hold.outcome = DeliveryOutcome::Unreadable(error.to_string());
+                Err((self, error))
+            }
         }
     }
 }
@@ -94,7 +104,23 @@ impl<M: fmt::Debug> fmt::Debug for Delivered<M> {
 
 impl Drop for DeliveryGuard {
     fn drop(&mut self) {
-        let ticket = self.ticket;
-        self.end.tell(if self.is_done { Command::Confirm(ticket) } else { Command::Return(ticket) });
+        let Self { end, ticket, attempt, outcome } = self;
+        match outcome {
+            DeliveryOutcome::Dropped => {
+                end.health.note_dropped(*attempt);
+                end.tell(Command::Return(*ticket));
+            }
+            DeliveryOutcome::Unreadable(reason) => {
+                if end.health.note_unreadable(*ticket) {
+                    let Ticket { producer, stream, sequence, .. } = *ticket;
+                    tracing::warn!(
+                        queue = end.name, %producer, %stream, sequence = sequence.0, %reason,
+                        "a message cannot be read, and is set aside"
+                    );
+                }
+                end.tell(Command::SetAside(*ticket));
+            }
+            DeliveryOutcome::Confirmed => end.tell(Command::Confirm(*ticket)),
+        }
     }
 }

@@ -20,6 +20,7 @@ use crate::driver::{CommandError, DriverHandle};
 use crate::services::queue_error::QueueError;
 use crate::services::queues::catalog;
 use crate::services::queues::catalog::QueueCatalogEntry;
+use crate::services::queues::health::QueueHealth;
 use crate::services::queues::intake::SharedIntake;
 use crate::services::queues::meters::QueueMeters;
 use crate::services::queues::opening::Opening;
@@ -54,6 +55,7 @@ pub(crate) struct QueueEnd {
     pub(super) name: String,
     pub(super) core: Arc<Core>,
     pub(super) meters: QueueMeters,
+    pub(super) health: Arc<QueueHealth>,
     driver: DriverHandle<Delivery>,
     machine: MachineId,
     /// Room for messages and for bytes that the machine has and no sender has taken.
@@ -83,6 +85,7 @@ impl QueueEnd {
         intake: SharedIntake,
     ) -> Self {
         Self {
+            health: Arc::new(QueueHealth::new(&name, &meters)),
             name,
             core,
             meters,
@@ -117,6 +120,7 @@ impl QueueEnd {
             let end = end.upgrade().ok_or(CommandError::Stopped)?;
             match reply {
                 Reply::Producing { stream, unconfirmed, messages, bytes } => {
+                    end.health.set_overdue_after(options.overdue_time());
                     end.is_durable.store(options.0.durable, Ordering::Relaxed);
                     end.messages.add_permits(messages);
                     end.bytes.add_permits(bytes);

@@ -7,6 +7,7 @@
 mod catalog;
 mod delivered;
 mod end;
+mod health;
 mod host;
 mod intake;
 mod meters;
@@ -20,6 +21,6 @@ pub use crate::services::queue_error::{QueueError, SendError};
 pub use delivered::Delivered;
 pub(crate) use node::Queues;
 pub use options::{ReceiverOptions, SenderOptions};
-pub use receiver::{ReceiveError, ReliableReceiver};
+pub use receiver::{ReceiveError, ReliableReceiver, UnreadableMessage};
 pub use sender::ReliableSender;
 pub use synod_protocols::delivery::{Order, Sequence, StreamId};

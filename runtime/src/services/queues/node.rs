@@ -9,6 +9,7 @@ use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use synod_macros::boxed;
 use synod_protocols::Protocol;
 use synod_protocols::delivery::{Config, Delivery};
@@ -29,6 +30,7 @@ use crate::services::queues::opening::Opening;
 use crate::services::queues::options::{ReceiverOptions, SenderOptions};
 use crate::services::queues::receiver::ReliableReceiver;
 use crate::services::queues::sender::ReliableSender;
+use crate::services::work_monitor::WorkMonitor;
 use crate::storage::Log;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -78,6 +80,7 @@ impl Queues {
         &self,
         name: &str,
         log: &Log,
+        monitor: Arc<WorkMonitor>,
         driver: DriverHandle<Delivery>,
     ) -> BoxFuture<'static, Result<Arc<QueueEnd>, CreateError>> {
         let machine = MachineId::of(Delivery::NAME, name);
@@ -97,6 +100,7 @@ impl Queues {
         let name = name.to_owned();
         async move {
             driver.create(name, config, move || Box::new(host)).await?;
+            monitor.watch("queues", &end.name, end.health.clone());
             Ok(end)
         }
         .boxed()
@@ -110,6 +114,14 @@ impl Service for Queues {
             Problem::new("queues", format!("the drain waits for unconfirmed messages of {queue}: {advice}"))
         };
         Box::pin(ready(self.awaited.lock().iter().map(problem).collect()))
+    }
+
+    fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
+        Box::pin(async {
+            let unreadable: Vec<_> =
+                self.open_ends().await.iter().flat_map(|end| end.health.unreadable()).collect();
+            (!unreadable.is_empty()).then(|| ("queues", json!({ "unreadable": unreadable })))
+        })
     }
 }
 
@@ -193,7 +205,7 @@ impl Node {
             }
             ends.entry(name.to_owned()).or_default().clone()
         };
-        Ok(opening.get(|| queues.host(name, log, driver)).await?)
+        Ok(opening.get(|| queues.host(name, log, WorkMonitor::of(self), driver)).await?)
     }
 
     /// Delivers what earlier processes of this node accepted for durable queues, whether anybody opens those or not.

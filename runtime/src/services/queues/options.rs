@@ -1,12 +1,15 @@
 //! The settings of a queue's sender and receiver.
 
 use std::num::NonZeroU32;
+use std::time::Duration;
 
 use synod_protocols::delivery::{ConsumerOptions, Order, ProducerOptions};
 
+use crate::services::work_monitor::STALL_TIME;
+
 /// The settings of a sender. Start from [`SenderOptions::in_order`] or [`SenderOptions::jobs`]. Both keep the messages on the node's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SenderOptions(pub(super) ProducerOptions);
+pub struct SenderOptions(pub(super) ProducerOptions, Duration);
 
 impl SenderOptions {
     /// One receiver at a time gets everything, in order; when it has gone, another one goes on.
@@ -43,8 +46,18 @@ impl SenderOptions {
         self
     }
 
+    /// `synod status` reports the queue if messages wait, and none is confirmed for this long. Default one minute.
+    #[must_use]
+    pub const fn overdue_after(self, time: Duration) -> Self {
+        Self(self.0, time)
+    }
+
+    pub(super) const fn overdue_time(self) -> Duration {
+        self.1
+    }
+
     const fn of(order: Order) -> Self {
-        Self(ProducerOptions { order, durable: true, messages_max: 1024, bytes_max: 16 << 20 })
+        Self(ProducerOptions { order, durable: true, messages_max: 1024, bytes_max: 16 << 20 }, STALL_TIME)
     }
 }
 

@@ -34,18 +34,21 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Why there is no message.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum ReceiveError {
     /// The node is going down, or its disk has failed: nothing comes any more. Also in a request that may only read.
     #[error("the node is going down, or its disk has failed")]
     Ended,
-    /// A message came that is none of this type. Confirm it to go on without it; dropped, it comes again, perhaps to a later version.
-    #[error("a message cannot be read: {error}")]
-    Unreadable {
-        /// As it came.
-        raw: Box<Delivered<bytes::Bytes>>,
-        /// What is wrong with it.
-        error: DecodeError,
-    },
+}
+
+/// A message that is not of the receiver's type, from [`ReliableReceiver::next_or_unreadable`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct UnreadableMessage {
+    /// Its bytes. Confirm it to discard the message. If you drop it, the message is set aside.
+    pub raw: Delivered<bytes::Bytes>,
+    /// Why it cannot be read.
+    pub error: DecodeError,
 }
 
 impl<M: DeserializeOwned + Send + 'static> ReliableReceiver<M> {
@@ -66,9 +69,26 @@ impl<M: DeserializeOwned + Send + 'static> ReliableReceiver<M> {
 
     /// The next message. As many are handed out at a time as the options say: whoever keeps them waits for ever.
     ///
+    /// A message that cannot be read is set aside, and later ones pass it. It stays unconfirmed, so a later receiver gets it.
+    /// `synod status` reports it meanwhile.
+    ///
     /// # Errors
-    /// [`ReceiveError`]; after [`ReceiveError::Unreadable`] the next one may be readable.
+    /// [`ReceiveError`].
     pub async fn next(&mut self) -> Result<Delivered<M>, ReceiveError> {
+        loop {
+            if let Ok(delivered) = self.next_or_unreadable().await? {
+                return Ok(delivered);
+            }
+        }
+    }
+
+    /// As [`ReliableReceiver::next`], but also gives the messages that cannot be read, so that you can convert or discard them.
+    ///
+    /// # Errors
+    /// [`ReceiveError`].
+    pub async fn next_or_unreadable(
+        &mut self,
+    ) -> Result<Result<Delivered<M>, UnreadableMessage>, ReceiveError> {
         CallRules::begin_write().or(Err(ReceiveError::Ended))?;
         let PendingDelivery { ticket, attempt, payload } = loop {
             let hand = self.hands.recv().await.ok_or(ReceiveError::Ended)?;
@@ -81,14 +101,15 @@ impl<M: DeserializeOwned + Send + 'static> ReliableReceiver<M> {
         // References in it belong to this node.
         let mut decoder = Decoder::new(self.end.core.clone());
         let limit = self.end.core.settings.limits.message_bytes_max;
-        raw.try_map(|payload| decoder.decode_guarded(payload, limit)).map_err(|(raw, error)| {
+        let decoded = raw.try_map(|payload| decoder.decode_guarded(payload, limit));
+        Ok(decoded.map_err(|(raw, error)| {
             self.end.meters.unreadable.inc();
-            ReceiveError::Unreadable { raw: Box::new(raw), error }
-        })
+            UnreadableMessage { raw, error }
+        }))
     }
 
     /// Lets an actor of this node handle the messages, until it stops: within a second of that, another receiver has room. What cannot be read
-    /// is logged and kept for later.
+    /// is set aside, as by [`ReliableReceiver::next`].
     pub fn hand_to(mut self, actor: Recipient<Delivered<M>>) {
         let core = self.end.core.clone();
         let place = stable_hash(self.end.name.as_bytes()) as usize;
@@ -102,11 +123,6 @@ impl<M: DeserializeOwned + Send + 'static> ReliableReceiver<M> {
                 let Ok(next) = next else { continue };
                 match next {
                     Ok(delivered) => actor.do_send(delivered),
-                    Err(ReceiveError::Unreadable { raw, error }) => {
-                        let (producer, stream, sequence) = (raw.producer(), raw.stream(), raw.sequence());
-                        let (queue, bytes) = (&self.end.name, raw.len());
-                        tracing::warn!(queue, %producer, ?stream, ?sequence, bytes, %error, "a message is kept that cannot be read");
-                    }
                     Err(ReceiveError::Ended) => return,
                 }
             }

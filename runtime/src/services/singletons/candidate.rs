@@ -12,12 +12,13 @@ use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::locks::{Leaseholder, Ownership};
 use crate::services::singletons::election::{InstanceEnd, campaign, until_resigning};
+use crate::services::singletons::health::SingletonHealth;
 use crate::services::singletons::instance::Instance;
 
 /// What a node needs to run the actor, again and again.
 struct Candidate<F> {
     holder: Arc<Leaseholder>,
-    name: String,
+    health: Arc<SingletonHealth>,
     make: Arc<Mutex<F>>,
 }
 
@@ -32,14 +33,15 @@ impl Node {
     /// [`Ownership::token`] with each write to a storage outside the cluster, and [`Ownership::fence`] with each one to the first map.
     ///
     /// # Errors
-    /// [`ServiceError::Settings`] on a node that was started without a cluster.
+    /// [`ServiceError::Settings`] if the node has no cluster, or has a job or singleton of this name.
     pub fn singleton<A, F>(&self, name: &str, make: F) -> Result<(), ServiceError>
     where
         A: Remote,
         F: FnMut(&Scope, &Ownership) -> A + Send + 'static,
     {
         let (holder, make) = (Leaseholder::of(self)?, Arc::new(Mutex::new(make)));
-        let candidate = Candidate { holder, name: name.to_owned(), make };
+        let health = SingletonHealth::register(self, "singleton", name)?;
+        let candidate = Candidate { holder, health, make };
         let run = move || drop(spawn_boxed(candidate.run()));
         self.env().spawner.start_at(stable_hash(name.as_bytes()) as usize, Box::new(run));
         Ok(())
@@ -53,13 +55,14 @@ impl<F> Candidate<F> {
         A: Remote,
         F: FnMut(&Scope, &Ownership) -> A + Send + 'static,
     {
-        let (node, name) = (self.holder.system.name(), self.name.as_str());
-        campaign(&self.holder, name, async |ownership: &Ownership| {
+        let (node, name) = (self.holder.system.name(), self.health.name.as_str());
+        campaign(&self.holder, &self.health, async |ownership: &Ownership| {
             // The row is released when this returns, so the actor has ended by then.
             match self.begin(ownership).await {
                 Ok(mut instance) => {
                     tracing::info!(%node, name, token = ownership.token(), "the singleton runs here");
                     let scope = instance.scope.clone();
+                    self.health.note_actor(scope.clone());
                     tokio::select! {
                         () = instance.ended() => {}
                         // Other nodes cannot reach it from the start of a shutdown.
@@ -95,7 +98,7 @@ impl<F> Candidate<F> {
             let _ = born.send(scope.clone());
             (make.lock())(scope, &ownership)
         };
-        self.holder.system.spawn(self.name.as_str(), factory).await?;
+        self.holder.system.spawn(self.health.name.as_str(), factory).await?;
         let scope = birth.recv().await;
         scope.map(Instance::new).ok_or_else(|| SpawnError::Panicked(type_name::<A>().to_owned()))
     }

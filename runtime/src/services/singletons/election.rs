@@ -11,7 +11,7 @@ use crate::node::Node;
 use crate::retry::Backoff;
 use crate::services::kv::{KvCause, KvError};
 use crate::services::locks::{Leaseholder, Ownership, Vacancy};
-use crate::services::singletons::failures::failure_counter;
+use crate::services::singletons::health::SingletonHealth;
 use crate::services::singletons::share::Share;
 
 /// The rows of singletons, by name.
@@ -41,13 +41,13 @@ pub(super) async fn until_resigning(holder: &Leaseholder) {
 /// Calls `run` each time this node becomes the owner, until the node shuts down. `run` returns once its instance has ended.
 pub(super) async fn campaign(
     holder: &Arc<Leaseholder>,
-    name: &str,
+    health: &SingletonHealth,
     mut run: impl AsyncFnMut(&Ownership) -> InstanceEnd,
 ) {
     // The lease outlives the instance.
     let _shutdown_guard = holder.shutdown_guard();
-    let offer = |node: Node| Some((Share::offer(&node)?, failure_counter(&node, name)));
-    let Some((share, failures)) = Node::around(&holder.system).and_then(offer) else { return };
+    let Some(share) = Node::around(&holder.system).and_then(|node| Share::offer(&node)) else { return };
+    let name = health.name.as_str();
     let mut pauses = BACKOFF.pauses(holder.system.env().seed ^ stable_hash(name.as_bytes()));
     let key = format!("{SINGLETONS}{name}");
     // After its own instance, a node does not wait for others to start.
@@ -76,10 +76,11 @@ pub(super) async fn campaign(
         let delay = match end {
             InstanceEnd::Orderly => RECLAIM_DELAY,
             InstanceEnd::Failed => {
-                failures.inc();
+                health.note_failure();
                 pauses.take()
             }
         };
+        health.note_end(delay);
         claim.release().await;
         drop(permit);
         known = Some(Vacancy::Left);

@@ -1,4 +1,4 @@
-//! Counts the failures of singletons and jobs.
+//! Counts the failures of singletons and jobs, and the runs that jobs skip.
 
 use std::any::Any;
 use std::sync::{Arc, OnceLock};
@@ -6,22 +6,40 @@ use std::sync::{Arc, OnceLock};
 use crate::node::{Node, Service};
 use crate::telemetry::{Counter, CounterFamily};
 
+/// The counters of one singleton or job.
 #[derive(Default)]
-struct SingletonFailures(OnceLock<CounterFamily>);
+pub(super) struct SingletonMeters {
+    pub(super) failures: Counter,
+    pub(super) skipped_runs: Counter,
+}
 
-impl Service for SingletonFailures {}
+#[derive(Default)]
+struct SingletonFamilies(OnceLock<[CounterFamily; 2]>);
 
-/// The counter of the singleton or job with this name.
-pub(super) fn failure_counter(node: &Node, name: &str) -> Counter {
-    if node.service::<SingletonFailures>().is_none() {
-        node.add_service(Arc::<SingletonFailures>::default());
+impl Service for SingletonFamilies {}
+
+impl SingletonMeters {
+    pub(super) fn of(node: &Node, name: &str) -> Self {
+        if node.service::<SingletonFamilies>().is_none() {
+            node.add_service(Arc::<SingletonFamilies>::default());
+        }
+        // Another thread may have added one at the same moment: the first counts.
+        let Some(families) = node.service::<SingletonFamilies>() else { return Self::default() };
+        let metrics = node.metrics();
+        let [failures, skipped_runs] = families.0.get_or_init(|| {
+            [
+                metrics
+                    .counters("synod_singleton_failures", "Failed singletons and attempts of jobs, by name"),
+                metrics
+                    .counters("synod_singleton_skipped_runs", "Due times of jobs that got no run, by name"),
+            ]
+        });
+        let labels = vec![("name", name.to_owned())];
+        Self {
+            failures: failures.get_or_create_owned(&labels),
+            skipped_runs: skipped_runs.get_or_create_owned(&labels),
+        }
     }
-    // Another thread may have added one at the same moment: the first counts.
-    let Some(failures) = node.service::<SingletonFailures>() else { return Counter::default() };
-    let family = failures.0.get_or_init(|| {
-        node.metrics().counters("synod_singleton_failures", "Failed singletons and attempts of jobs, by name")
-    });
-    family.get_or_create_owned(&vec![("name", name.to_owned())])
 }
 
 pub(super) fn panic_text(panic: &(dyn Any + Send)) -> &str {

@@ -5,13 +5,18 @@
 //! another node can own the row.
 
 mod candidate;
+#[cfg(feature = "cron")]
+mod cron;
 mod election;
 mod failures;
+mod health;
 mod instance;
 mod schedule;
 mod scheduler;
 mod share;
 mod task;
 
+#[cfg(feature = "cron")]
+pub use cron::CronError;
 pub use schedule::Schedule;
 pub use scheduler::ScheduledRun;

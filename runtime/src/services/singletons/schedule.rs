@@ -3,7 +3,14 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+#[cfg(feature = "cron")]
+use crate::services::singletons::cron::{CronCalendar, CronError};
+
 const DAY: Duration = Duration::from_secs(24 * 3600);
+/// A clock that is set back by less never repeats a run. Two nodes may differ by so much.
+const REWIND_MIN: Duration = Duration::from_secs(10);
+/// A clock that is set back by more always does, as in Vixie cron.
+const REWIND_ALWAYS: Duration = Duration::from_secs(3 * 3600);
 
 /// The times at which a job is due, by the wall clock of the node that runs it.
 ///
@@ -44,7 +51,22 @@ impl Schedule {
         Self::periodic(DAY, Duration::from_secs(u64::from(hour) * 3600 + u64::from(minute) * 60))
     }
 
-    /// Any calendar, such as that of a cron library. `next` gives the first time after its argument, or `None` if the schedule has ended.
+    /// At the times of a cron expression in a time zone, as in `Schedule::cron("30 2 * * MON-FRI", "Europe/Berlin")`. Needs the feature `cron`.
+    ///
+    /// The fields are minute, hour, day, month and weekday. A further field in front is the second.
+    ///
+    /// A fixed time is due once on each of its days. If summer time skips it, it is due at the end of the gap. If it occurs twice,
+    /// it is due the first time. An expression with `*` or `/` in its time of day follows the clock, also through a repeated hour.
+    ///
+    /// # Errors
+    /// The expression is malformed or never due, or the zone is unknown.
+    #[cfg(feature = "cron")]
+    pub fn cron(text: &str, zone: &str) -> Result<Self, CronError> {
+        let calendar = CronCalendar::parse(text, zone)?;
+        Ok(Self::by(move |time| calendar.after(time)))
+    }
+
+    /// Any calendar. `next` gives the first time after its argument, or `None` if the schedule has ended.
     #[must_use]
     pub fn by(next: impl Fn(SystemTime) -> Option<SystemTime> + Send + Sync + 'static) -> Self {
         Self { next: Arc::new(next) }
@@ -54,6 +76,20 @@ impl Schedule {
     #[must_use]
     pub fn after(&self, time: SystemTime) -> Option<SystemTime> {
         (self.next)(time)
+    }
+
+    /// The due times after `start`, up to and including `end`.
+    pub(super) fn between(&self, start: SystemTime, end: SystemTime) -> impl Iterator<Item = SystemTime> {
+        let next = move |time: &SystemTime| self.after(*time).filter(|next| next > time && *next <= end);
+        std::iter::successors(next(&start), next)
+    }
+
+    /// Whether a job that has run up to `covered` starts again from `now`, because the clock was set back.
+    ///
+    /// After a small step it waits instead, which repeats no run and leaves out at most one.
+    pub(super) fn is_rewound(&self, covered: SystemTime, now: SystemTime) -> bool {
+        let step = covered.duration_since(now).unwrap_or_default();
+        step > REWIND_ALWAYS || (step > REWIND_MIN && self.between(now, covered).nth(1).is_some())
     }
 
     /// `offset` is shorter than `period`.
@@ -69,6 +105,26 @@ impl Schedule {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_step_back_repeats_runs_only_if_waiting_would_stop_the_job() {
+        let covered = UNIX_EPOCH + 10 * DAY;
+        let (often, nightly) = (Schedule::every(Duration::from_secs(2)), Schedule::daily(0, 0));
+        for (schedule, seconds, is_rewound) in [
+            (&often, 0, false),
+            (&often, 10, false),
+            (&often, 11, true),
+            (&nightly, 3 * 3600, false),
+            (&nightly, 3 * 3600 + 1, true),
+        ] {
+            assert_eq!(
+                schedule.is_rewound(covered, covered - Duration::from_secs(seconds)),
+                is_rewound,
+                "{seconds}"
+            );
+        }
+        assert!(!often.is_rewound(covered, covered + DAY));
+    }
 
     #[test]
     fn the_next_time_is_strictly_later_and_aligned() {

@@ -11,22 +11,25 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use crate::cluster::Greetings;
-use crate::env::Clock;
+use crate::env::{Clock, TimeSkips};
 use crate::node::Node;
 use crate::retry::Backoff;
 use crate::services::error::ServiceError;
 use crate::services::kv::{Call, Compare, Consistency, Expect, Kv, Operation, Txn};
-use crate::services::locks::Ownership;
-use crate::services::singletons::failures::{failure_counter, panic_text};
+use crate::services::locks::{Leaseholder, Ownership};
+use crate::services::singletons::failures::panic_text;
+use crate::services::singletons::health::SingletonHealth;
 use crate::services::singletons::schedule::Schedule;
-use crate::telemetry::Counter;
+use crate::services::singletons::task::start_task;
 
 /// The rows of schedules, by name. Each holds nanoseconds since the Unix epoch, in decimal.
 const SCHEDULES: &str = "synod/names/schedules/";
 /// The pause after a request to the map failed.
 const RETRY: Duration = Duration::from_millis(200);
 /// Maximum time between two readings of the wall clock, which may be set meanwhile.
-const POLL_INTERVAL: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum number of skipped runs that are counted at once.
+const COUNTED_RUNS_MAX: usize = 10_000;
 /// The pauses between the attempts of one run.
 const BACKOFF: Backoff = Backoff::between(Duration::from_secs(1), Duration::from_secs(600));
 
@@ -45,13 +48,21 @@ struct Scheduler {
     key: String,
     schedule: Schedule,
     job: ScheduledJob,
-    failures: Counter,
+    health: Arc<SingletonHealth>,
     map: Kv,
     clock: Arc<dyn Clock>,
     greetings: Arc<Greetings>,
     ownership: Ownership,
     /// The row as this node last saw it.
     row: Expect,
+}
+
+/// Why a scheduler stops waiting.
+enum SchedulerWake {
+    /// The run of this time is due.
+    Due(SystemTime),
+    /// The schedule counts from this time instead. That is not stored, because the clock may be wrong only for a moment.
+    Restart(SystemTime),
 }
 
 impl ScheduledRun {
@@ -75,8 +86,11 @@ impl Node {
     /// A panic counts as an error of [`Node::try_schedule`].
     /// Times that pass during a run, a failover or a stop of all nodes become one late run, which is due at the first of them.
     ///
+    /// A job that keeps failing, or whose run outlasts the next due time by 30 s, is a problem in `synod status`. No run is cut short,
+    /// so give a job that can hang a timeout.
+    ///
     /// # Errors
-    /// [`ServiceError::Settings`] on a node that was started without a cluster.
+    /// [`ServiceError::Settings`] if the node has no cluster, or has a job or singleton of this name.
     pub fn schedule<F, T>(&self, name: &str, schedule: Schedule, mut job: F) -> Result<(), ServiceError>
     where
         F: FnMut(ScheduledRun) -> T + Send + 'static,
@@ -91,7 +105,7 @@ impl Node {
     /// the next run would be due before its next attempt.
     ///
     /// # Errors
-    /// [`ServiceError::Settings`] on a node that was started without a cluster.
+    /// [`ServiceError::Settings`] if the node has no cluster, or has a job or singleton of this name.
     pub fn try_schedule<F, T>(&self, name: &str, schedule: Schedule, mut job: F) -> Result<(), ServiceError>
     where
         F: FnMut(ScheduledRun) -> T + Send + 'static,
@@ -102,56 +116,118 @@ impl Node {
 
     fn schedule_erased(&self, name: &str, schedule: Schedule, job: ScheduledJob) -> Result<(), ServiceError> {
         let (map, clock) = (self.cluster()?.map().clone(), self.env().clock.clone());
-        let (key, failures) = (format!("{SCHEDULES}{name}"), failure_counter(self, name));
+        let holder = Leaseholder::of(self)?;
+        let health = SingletonHealth::register(self, "job", name)?;
+        let key = format!("{SCHEDULES}{name}");
         let greetings = self.system().core.greetings.clone();
-        self.singleton_task(name, move |ownership| {
+        start_task(holder, health.clone(), move |ownership| {
             let (key, schedule, map, clock) = (key.clone(), schedule.clone(), map.clone(), clock.clone());
-            let (job, failures, row) = (job.clone(), failures.clone(), Expect::Absent);
+            let (job, health, row) = (job.clone(), health.clone(), Expect::Absent);
             let greetings = greetings.clone();
-            Scheduler { key, schedule, job, failures, map, clock, greetings, ownership, row }.run().map(drop)
-        })
+            Scheduler { key, schedule, job, health, map, clock, greetings, ownership, row }.run().map(drop)
+        });
+        Ok(())
     }
 }
 
 impl Scheduler {
     /// Runs until the ownership is lost, or a run is given up.
     async fn run(mut self) -> Option<()> {
+        self.health.note_schedule();
         let mut covered = match self.read().await {
             Some(covered) => covered,
             None => self.write(self.now()).await?,
         };
-        while let Some(due) = self.schedule.after(covered) {
-            if due <= covered {
-                tracing::error!(
-                    key = self.key,
-                    "the schedule has ended: its function has to return a later time"
-                );
-                break;
-            }
-            let began = self.wait_until(due).await;
+        let mut from = covered;
+        loop {
+            let (due, now) = match self.wait(from, covered).await {
+                (SchedulerWake::Due(due), now) => (due, now),
+                (SchedulerWake::Restart(time), _) => {
+                    from = time;
+                    continue;
+                }
+            };
             let was_closed = self.greetings.is_closed();
-            let has_succeeded = !was_closed && self.attempts(due, self.schedule.after(began)).await;
+            let has_succeeded = !was_closed && self.run_once(due, now).await;
             // A closed cluster refuses the job's writes, so the run stays due.
             if was_closed || self.greetings.is_closed() {
                 sleep(RETRY).await;
                 continue;
             }
-            covered = self.write(began).await?;
+            covered = self.write(now).await?;
+            from = covered;
             if !has_succeeded {
                 // The cause may be this node, so another candidate gets the next run.
                 return None;
             }
         }
-        std::future::pending().await
+    }
+
+    /// Waits for the first due time after `from`. The job has run up to `covered`. Also gives the present time.
+    async fn wait(&self, from: SystemTime, covered: SystemTime) -> (SchedulerWake, SystemTime) {
+        let name = self.health.name.as_str();
+        let answer = self.schedule.after(from);
+        let due = answer.filter(|due| *due > from);
+        let is_faulty = due != answer;
+        if is_faulty {
+            tracing::error!(name, "the job has no next run: its schedule has to return a later time");
+        } else if due.is_none() {
+            tracing::warn!(name, "the job has no next run: its schedule has ended, or has a gap");
+        }
+        self.health.expect_within(Some(Duration::ZERO));
+        loop {
+            let now = self.now();
+            if from < covered && covered <= now {
+                return (SchedulerWake::Restart(covered), now);
+            }
+            if let Some(due) = due.filter(|due| *due <= now) {
+                return (SchedulerWake::Due(due), now);
+            }
+            if self.schedule.is_rewound(from, now) {
+                tracing::warn!(
+                    name,
+                    "the clock is behind the job's last run, so the job goes on from the present"
+                );
+                return (SchedulerWake::Restart(now), now);
+            }
+            if due.is_none() && now > from && self.schedule.after(now).is_some_and(|next| next > now) {
+                return (SchedulerWake::Restart(now), now);
+            }
+            if !is_faulty {
+                self.health.expect_within(Some(Duration::ZERO));
+            }
+            let left = due.and_then(|due| due.duration_since(now).ok()).unwrap_or(Duration::MAX);
+            if let Some(skips) = self.clock.time_skips() {
+                skips.announce(left);
+            }
+            sleep(self.clock.timer_delay(left.min(POLL_INTERVAL))).await;
+        }
+    }
+
+    /// One run for all times from `due` until `began`. Returns whether it has succeeded.
+    async fn run_once(&self, due: SystemTime, began: SystemTime) -> bool {
+        let _no_skips = self.clock.time_skips().map(TimeSkips::hold);
+        let skipped = self.schedule.between(due, began).take(COUNTED_RUNS_MAX).count();
+        if skipped > 0 {
+            self.health.meters.skipped_runs.inc_by(skipped as u64);
+            tracing::warn!(name = self.health.name, skipped, "the job is late, and skips runs");
+        }
+        let next = self.schedule.after(began);
+        self.health.expect_within(next.and_then(|next| next.duration_since(began).ok()));
+        let has_succeeded = self.attempts(due, next).await;
+        if has_succeeded {
+            self.health.note_success();
+        }
+        has_succeeded
     }
 
     /// Repeats a run until it succeeds. Gives `false` once a further attempt would delay the `next` run.
     async fn attempts(&self, due: SystemTime, next: Option<SystemTime>) -> bool {
-        let (name, mut pauses) = (&self.key[SCHEDULES.len()..], BACKOFF.pauses(self.ownership.token()));
+        let (name, mut pauses) = (self.health.name.as_str(), BACKOFF.pauses(self.ownership.token()));
         let due_seconds = due.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         for attempt in 1_u64.. {
             let Err(error) = self.attempt(due).await else { return true };
-            self.failures.inc();
+            self.health.note_failure();
             let pause = pauses.take();
             if attempt > 1 && next.is_some_and(|next| self.now() + pause >= next) {
                 tracing::error!(name, due_seconds, attempt, error, "the job failed, giving up this run");
@@ -168,17 +244,6 @@ impl Scheduler {
         match AssertUnwindSafe(async { start().await }).catch_unwind().await {
             Ok(result) => result.map_err(|error| error.to_string()),
             Err(panic) => Err(format!("it panicked: {}", panic_text(&*panic))),
-        }
-    }
-
-    /// Gives the time, which is `due` or later.
-    async fn wait_until(&self, due: SystemTime) -> SystemTime {
-        loop {
-            let now = self.now();
-            match due.duration_since(now) {
-                Ok(left) if !left.is_zero() => sleep(self.clock.timer_delay(left.min(POLL_INTERVAL))).await,
-                _ => return now,
-            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! A singleton that is a plain task, which is dropped when its node loses the ownership.
 
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 
 use futures_util::FutureExt;
 
@@ -10,6 +11,7 @@ use crate::services::error::ServiceError;
 use crate::services::locks::{Leaseholder, Ownership};
 use crate::services::singletons::election::{InstanceEnd, campaign, until_resigning};
 use crate::services::singletons::failures::panic_text;
+use crate::services::singletons::health::SingletonHealth;
 
 impl Node {
     /// Runs one instance of a task in the cluster: here, or on another node that calls this with the same name.
@@ -20,25 +22,36 @@ impl Node {
     /// A request that the task has sent may still arrive after the next instance began. See [`Node::singleton`] for fencing.
     ///
     /// # Errors
-    /// [`ServiceError::Settings`] on a node that was started without a cluster.
-    pub fn singleton_task<F, T>(&self, name: &str, mut task: F) -> Result<(), ServiceError>
+    /// [`ServiceError::Settings`] if the node has no cluster, or has a job or singleton of this name.
+    pub fn singleton_task<F, T>(&self, name: &str, task: F) -> Result<(), ServiceError>
     where
         F: FnMut(Ownership) -> T + Send + 'static,
         T: Future<Output = ()> + 'static,
     {
-        let (holder, place, name) = (Leaseholder::of(self)?, stable_hash(name.as_bytes()), name.to_owned());
-        let start = move || {
-            actix_rt::spawn(async move {
-                let (holder, name) = (&holder, name.as_str());
-                campaign(holder, name, async |ownership: &Ownership| {
-                    supervise(holder, name, ownership, async { task(ownership.clone()).await }).await
-                })
-                .await;
-            });
-        };
-        self.env().spawner.start_at(place as usize, Box::new(start));
+        let holder = Leaseholder::of(self)?;
+        start_task(holder, SingletonHealth::register(self, "singleton", name)?, task);
         Ok(())
     }
+}
+
+/// Makes the node a candidate for the task.
+pub(super) fn start_task<F, T>(holder: Arc<Leaseholder>, health: Arc<SingletonHealth>, mut task: F)
+where
+    F: FnMut(Ownership) -> T + Send + 'static,
+    T: Future<Output = ()> + 'static,
+{
+    let place = stable_hash(health.name.as_bytes());
+    let spawner = holder.system.env().spawner.clone();
+    let start = move || {
+        actix_rt::spawn(async move {
+            let (holder, name) = (&holder, health.name.as_str());
+            campaign(holder, &health, async |ownership: &Ownership| {
+                supervise(holder, name, ownership, async { task(ownership.clone()).await }).await
+            })
+            .await;
+        });
+    };
+    spawner.start_at(place as usize, Box::new(start));
 }
 
 async fn supervise(

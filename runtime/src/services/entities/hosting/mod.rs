@@ -42,5 +42,6 @@ mod turn_view;
 mod unread_errors;
 pub(crate) mod unrecorded_replies;
 mod waking;
+mod wall_clock;
 mod workflow_gauges;
 mod write_admission;

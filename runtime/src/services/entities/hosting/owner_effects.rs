@@ -61,7 +61,7 @@ impl Region {
         self.outbox = RegionOutbox::new(self.host.outbox_sender(self.settings.shard));
         self.renew_features();
         if self.tenure.is_some() {
-            self.redate();
+            self.adopt_wall_clock();
         }
         tracing::debug!(node = %self.host.system.name(), shard = self.settings.shard, tenure = ?self.tenure, "a tenure has begun or ended");
     }
@@ -167,6 +167,8 @@ impl Region {
                     self.backlog.has_deferred = true;
                 }
                 Want::Write(round) => {
+                    // A skip must not shorten the reminders that were set after it.
+                    self.follow_time_skips();
                     self.backlog.written(round.number);
                     let (tenure, changes, round) = (round.tenure.0, &round.changes, round.number);
                     let command = if self.host.system.is_upgrade_finished() {

@@ -271,7 +271,10 @@ impl Region {
         self.tick_feeds();
         self.prove_for_watches();
         self.open_indexes();
+        self.follow_wall_clock();
         self.scan_reminders();
+        self.announce_next_timer();
+        self.report_overdue_reminder();
         self.forget_delayed_senders();
         self.publish_metrics();
         self.report_unreadable_sends();

@@ -12,12 +12,14 @@ use synod_protocols::{LogTime, Timestamp};
 
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::erasure::TOMBSTONES;
-use crate::services::entities::persistence::far_reminders::{FAR_DELAY, FarReminder, far_name, is_far};
+use crate::services::entities::persistence::far_reminders::{FAR_DELAY, FarReminder, is_far};
 use crate::services::entities::persistence::outbox::later;
 use crate::services::entities::persistence::side_records::{FAR_REMINDERS, entity_of, split_owner};
 use crate::services::entities::persistence::table::run_scan::ScanLoss;
 use crate::services::entities::persistence::table::view::{ScannedRecord, TableView};
 
+/// The time between two scans: a third of the delay from which a reminder is far.
+pub(super) const INTERVAL: Duration = Duration::from_secs(10 * 60);
 /// A reminder that would be later than its date by more than this is set anew.
 pub(super) const LATENESS_MAX: Duration = Duration::from_secs(1);
 /// About how many bytes one step reads.
@@ -28,6 +30,14 @@ const STEP_BYTES: usize = 128 << 10;
 pub(crate) struct ReminderUpkeep {
     /// The last round that set reminders anew for their dates.
     pub(super) redated: u64,
+    /// The lowest offset of the wall clock from the monotonic one since that round.
+    pub(super) wall_offset: Duration,
+    /// After a step forward: the last round that may have counted from the earlier date.
+    pub(super) stepped: Option<u64>,
+    /// The skipped time of a simulation that the log time has followed.
+    pub(super) skipped: Duration,
+    /// The number of the oldest reminder that is due and not handled, and for how many ticks it has been that.
+    pub(super) oldest_due: Option<(u64, u32)>,
     pub(super) has_seen_far: bool,
     /// When the last scan ended.
     pub(super) ended: Option<Timestamp>,
@@ -43,9 +53,13 @@ pub(super) struct ReminderScan {
     pub(super) began_ms: u64,
     pub(super) is_reading: bool,
     pub(super) last: Option<String>,
-    /// Since that round: the records of reminders that were set or cancelled, deleted owners, and tombstones.
-    pub(super) changed: BTreeSet<String>,
+    /// Since that round.
+    pub(super) changed: ChangedReminders,
 }
+
+/// The reminders that some changes set or cancel. Holds the keys of single ones, deleted owners, and tombstones.
+#[derive(Default)]
+pub(super) struct ChangedReminders(BTreeSet<String>);
 
 /// The records of reminders that are due soon, where the scan continues, and whether it skipped unreadable ones.
 pub(super) type ScanStep = (Vec<(String, FarReminder)>, Option<String>, bool);
@@ -54,13 +68,10 @@ impl ReminderUpkeep {
     /// Call it with all changes that the owner gathers.
     pub(crate) fn note(&mut self, changes: &[ShardChange]) {
         for change in changes {
-            let ShardChange::Entity { name: owner, deed } = change else { continue };
+            let ShardChange::Entity { deed, .. } = change else { continue };
             self.has_seen_far |= matches!(deed, EntityAction::Remind { after_ms, .. } if is_far(*after_ms));
-            let Some(scan) = &mut self.running else { continue };
-            if matches!(deed, EntityAction::Delete) || owner.starts_with(TOMBSTONES) {
-                scan.changed.insert(owner.clone());
-            } else if let EntityAction::Remind { name, .. } | EntityAction::Forget(name) = deed {
-                scan.changed.extend(far_name(owner, name));
+            if let Some(scan) = &mut self.running {
+                scan.changed.note(change);
             }
         }
     }
@@ -68,10 +79,29 @@ impl ReminderUpkeep {
 
 impl ReminderScan {
     pub(super) fn is_outdated(&self, record: &str) -> bool {
-        let owner = split_owner(record).0;
-        [record, owner, &[TOMBSTONES, entity_of(owner)].concat()]
-            .iter()
-            .any(|name| self.changed.contains(*name))
+        let (owner, name) = split_owner(record);
+        self.changed.contains(owner, name)
+    }
+}
+
+impl ChangedReminders {
+    pub(super) fn note(&mut self, change: &ShardChange) {
+        let ShardChange::Entity { name: owner, deed } = change else { return };
+        if matches!(deed, EntityAction::Delete) || owner.starts_with(TOMBSTONES) {
+            self.0.insert(owner.clone());
+        } else if let EntityAction::Remind { name, .. } | EntityAction::Forget(name) = deed {
+            self.0.insert(Self::key(owner, name));
+        }
+    }
+
+    pub(super) fn contains(&self, owner: &str, name: &str) -> bool {
+        let tombstone = [TOMBSTONES, entity_of(owner)].concat();
+        self.0.contains(&Self::key(owner, name)) || self.0.contains(owner) || self.0.contains(&tombstone)
+    }
+
+    /// No owner has such a name, and no two reminders share it.
+    fn key(owner: &str, name: &str) -> String {
+        format!("{FAR_REMINDERS}{} {owner}{name}", owner.len())
     }
 }
 

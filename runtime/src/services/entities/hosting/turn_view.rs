@@ -30,6 +30,7 @@ impl ShardTurn for Region {
         ShardContext {
             number: self.settings.shard,
             shards: self.host.placements.shards(),
+            own_sender: self.own_sender,
             system: &self.host.system,
             kinds: &self.host.kinds,
             journal: &self.journal,

@@ -39,6 +39,9 @@ pub(crate) struct Outbox {
     /// The sampled spans from which messages in `sent` come. Only the owner reads them, and a snapshot leaves them out.
     #[serde(skip)]
     traces: BTreeMap<u64, TraceContext>,
+    /// The dates of the messages in `sent` that were reminders with one.
+    #[serde(skip)]
+    sent_dates: BTreeMap<u64, u64>,
 }
 
 /// An entity, and the name of one of its reminders.
@@ -51,7 +54,8 @@ pub(crate) struct ReminderNotes {
     fired: BTreeMap<u64, Option<String>>,
     /// The numbers of those that are not cancelled.
     standing: BTreeMap<ReminderKey, u64>,
-    /// Milliseconds since 1970, for reminders with a date.
+    /// Milliseconds since 1970, for reminders with a date. In a snapshot, sent ones have no entity, and their number as the name.
+    /// Release 0.4.0 ignores those.
     dates: SharedMap<ReminderKey, u64>,
     /// For each entity here, the last unanswered message to it from before a division of shards. Release 0.2.1 cannot read these.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -74,12 +78,21 @@ impl OutboxMessage {
 
 impl Outbox {
     /// Completes an outbox that was read from a snapshot.
-    pub(crate) fn restored(self, notes: ReminderNotes) -> Self {
-        Self { notes, bytes: self.sent.values().map(OutboxMessage::size).sum(), ..self }
+    pub(crate) fn restored(self, mut notes: ReminderNotes) -> Self {
+        let mut sent_dates = BTreeMap::new();
+        let keys = notes.dates.iter().map(|(key, _)| key);
+        for key in Vec::from_iter(keys.take_while(|key| key.0.is_empty()).cloned()) {
+            let number = key.1.parse::<u64>().ok().filter(|number| self.sent.contains_key(number));
+            sent_dates.extend(number.zip(notes.dates.remove(&key)));
+        }
+        Self { notes, sent_dates, bytes: self.sent.values().map(OutboxMessage::size).sum(), ..self }
     }
 
     /// Takes the part that a snapshot stores apart.
     pub(crate) fn take_notes(&mut self) -> ReminderNotes {
+        for (number, date_ms) in std::mem::take(&mut self.sent_dates) {
+            self.notes.dates.insert((String::new(), number.to_string()), date_ms);
+        }
         std::mem::take(&mut self.notes)
     }
 
@@ -110,6 +123,7 @@ impl Outbox {
         let Some(posted) = self.sent.remove(&number) else { return };
         self.bytes -= posted.size();
         self.traces.remove(&number);
+        self.sent_dates.remove(&number);
         if self.notes.inherited.get(&posted.to) == Some(&number) {
             self.notes.inherited.remove(&posted.to);
         }
@@ -143,6 +157,21 @@ impl Outbox {
         self.notes.dates.iter().filter_map(|(key, date_ms)| {
             self.reminders.get(key).map(|(due, posted)| (key, *due, posted, *date_ms))
         })
+    }
+
+    /// The date of a sent reminder, if that is later than `now_ms`. The log time reaches it early after a clock was set back.
+    pub(crate) fn future_date(&self, number: u64, now_ms: u64) -> Option<u64> {
+        self.sent_dates.get(&number).copied().filter(|date_ms| *date_ms > now_ms)
+    }
+
+    /// The name and the message of a sent reminder that is neither answered nor cancelled.
+    pub(crate) fn due_reminder(&self, number: u64) -> Option<(&str, &OutboxMessage)> {
+        self.notes.fired.get(&number)?.as_deref().zip(self.sent.get(&number))
+    }
+
+    /// The number of the oldest such reminder.
+    pub(crate) fn first_due_reminder(&self) -> Option<u64> {
+        self.notes.fired.iter().find(|(_, name)| name.is_some()).map(|(number, _)| *number)
     }
 
     /// Whether a sent reminder was cancelled; `None` for other messages.
@@ -247,7 +276,9 @@ impl Outbox {
                 // A side record's reminder goes to its entity, and is harmless when it comes too late.
                 let is_own = posted.to == key.0;
                 self.send(posted);
-                self.notes.dates.remove(&key);
+                if let Some(date_ms) = self.notes.dates.remove(&key) {
+                    self.sent_dates.insert(self.last, date_ms);
+                }
                 if !is_own {
                     continue;
                 }
@@ -325,6 +356,22 @@ mod tests {
 
     fn to(name: &str, message: u32) -> OutboxMessage {
         OutboxMessage { to: name.to_owned(), message, body: Bytes::new() }
+    }
+
+    #[test]
+    fn a_sent_reminder_keeps_its_date_in_a_snapshot_until_it_is_answered() {
+        let mut outbox = Outbox::default();
+        for (name, due) in [("soon", 1), ("late", 9)] {
+            outbox.remind("a", name.to_owned(), LogTime(due), to("a", 0));
+            outbox.date("a", name, 1000 * due);
+        }
+        outbox.expire(LogTime(1));
+        let notes = outbox.take_notes();
+        let mut outbox = outbox.restored(notes);
+        assert_eq!([999, 1000].map(|now_ms| outbox.future_date(1, now_ms)), [Some(1000), None]);
+        outbox.answered(1);
+        assert_eq!(outbox.future_date(1, 0), None);
+        assert_eq!(outbox.take_notes().dates.len(), 1);
     }
 
     #[test]

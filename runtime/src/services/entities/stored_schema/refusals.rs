@@ -58,6 +58,14 @@ impl RecentRefusals {
         self.note(text, SEND_PERIOD);
     }
 
+    pub(crate) fn note_overdue_reminder(&self, kind: &str) {
+        let text = format!(
+            "a reminder of the kind {kind:?} is overdue, because its handler keeps failing or waits for its turn: \
+             see the log and `synod entities sends`"
+        );
+        self.note(text, SEND_PERIOD);
+    }
+
     pub(crate) fn note_unknown_kind(&self, kind: &str) {
         let text = format!(
             "a send to the kind {kind:?} keeps failing, because no pool has that kind: \

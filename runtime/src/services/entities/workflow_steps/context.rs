@@ -183,7 +183,7 @@ impl<E: Entity> Workflow<E> {
         self.enter(name.into(), StepAction::Sleep(timer)).result().await.map(drop)
     }
 
-    /// Waits until a date on the host's clock.
+    /// Waits until a date on the host's clock, also if that clock is set meanwhile.
     ///
     /// # Errors
     /// The workflow was cancelled.

@@ -68,7 +68,10 @@ impl Executions {
         }
         let reply = match &mut execution {
             Some(it) if running.is_err() && it.replays_for(&operation) => Err(TurnRefusal::SetAside),
-            Some(execution) => execution.apply(operation, &env),
+            Some(execution) => match future_date(turn, request, env.now_ms) {
+                Some(date_ms) => Ok(execution.postpone_timer(&operation, date_ms, &env)),
+                None => execution.apply(operation, &env),
+            },
             // Its sender may not know the kind's pool yet.
             None if host.kinds.find(name.kind()).is_none() => return Err(Cause::Unsupported.into()),
             None => match self.create(turn, &name, (operation, share), &env) {
@@ -164,6 +167,16 @@ pub(crate) fn handle_step_ask(
             Ok(turn.reply(ask, SideTurn { changes, ..SideTurn::default() }))
         }
     }
+}
+
+/// The date of a timer that has come before it.
+fn future_date(turn: &dyn ShardTurn, request: SideMessage<'_>, now_ms: u64) -> Option<u64> {
+    let shard = turn.shard();
+    let MessageId { sender, number } = request.origin.id;
+    if sender != shard.own_sender {
+        return None;
+    }
+    shard.journal.inspect(|journal| journal.outbox().future_date(number, now_ms))
 }
 
 /// Tells a parent that its child does not start. Without a refusal, other work has the id.

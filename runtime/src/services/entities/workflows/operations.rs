@@ -81,6 +81,23 @@ impl Execution {
         Ok(WorkflowReply::Accepted)
     }
 
+    /// Sets a timer anew that has come before its date.
+    pub(super) fn postpone_timer(
+        &mut self,
+        timer: &WorkflowOperation,
+        date_ms: u64,
+        env: &ExecutionEnv<'_>,
+    ) -> WorkflowReply {
+        if let WorkflowOperation::Timer { nonce, step } = timer
+            && *nonce == self.history.nonce
+            && self.history.ended.is_none()
+            && matches!(self.history.state_of(step), StepState::Waiting(_))
+        {
+            self.remind(step, date_ms - env.now_ms, Some(date_ms));
+        }
+        WorkflowReply::Accepted
+    }
+
     /// Whether applying the operation runs the function.
     pub(super) fn replays_for(&self, operation: &WorkflowOperation) -> bool {
         matches!(operation, WorkflowOperation::Resume) && self.contradiction().is_some()

@@ -172,6 +172,11 @@ impl<S: StateMachine> Replica<S> {
         self.driver.tell(self.machine, Command::Wake);
     }
 
+    /// Advances the log time, if this replica leads. Only for a simulation.
+    pub(crate) fn skip_time(&self, span: std::time::Duration) {
+        self.driver.tell(self.machine, Command::SkipTime(span));
+    }
+
     pub(crate) async fn snapshot(&self) -> Result<LogIndex, ReplicaError> {
         match self.command(Command::Snapshot).await {
             Ok(Reply::SnapshotTaken { index }) => Ok(index),
