@@ -82,6 +82,7 @@
 //!
 //! The manual, which comes with synod's source code, has a tutorial and describes how to operate a cluster.
 
+mod abandoned_requests;
 mod actors;
 mod app;
 mod backup_check;

@@ -27,6 +27,7 @@ use synod_gateway::{
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
+use crate::abandoned_requests::RunningRequest;
 use crate::cli::failure::Failure;
 use crate::http::HttpError;
 use crate::long_responses;
@@ -129,6 +130,7 @@ impl Server {
             })
             // A small message of a socket or a live read must not wait for the client's delayed acknowledgement.
             .tcp_nodelay(true)
+            .h1_allow_half_closed(false)
             .disable_signals()
             .shutdown_timeout(GRACE_SECONDS);
         let server = match tls {
@@ -211,14 +213,16 @@ pub(crate) fn application(
             return ServingProbe::answer(node.clone(), request).left_future();
         }
         let span = request_span(&node, &request);
+        let connections = request.conn_data::<CountedConnection>().map(|it| it.0.clone());
+        let version = request.version();
         let answering = routes.call(request);
-        async move {
+        let traced = async move {
             let answering = pin!(answering);
             let mut answer = TraceSpan::around(span.as_ref(), answering).await?;
             end_request_span(span, &mut answer);
             Ok(answer)
-        }
-        .right_future()
+        };
+        RunningRequest::new(traced, version, connections, node.clone()).right_future()
     })
 }
 

@@ -39,6 +39,7 @@ use crate::cluster::{
 use crate::env::spawn_boxed;
 use crate::error::{AskError, Cause};
 use crate::log_throttle::LogThrottle;
+use crate::overload::InterfaceLoads;
 use crate::telemetry::TraceSampler;
 use crate::wire::{Gathered, Head, encode_body};
 
@@ -65,6 +66,7 @@ pub(crate) struct Core {
     /// The reasons that were logged for each message that this node could not read.
     unreadable: Mutex<LogThrottle>,
     pub(crate) outcomes: CallOutcomes,
+    pub(crate) interface_loads: InterfaceLoads,
     pub(crate) shutdown: ShutdownState,
     /// Where the next actor without a name goes.
     pub(crate) turn: AtomicUsize,
@@ -106,6 +108,7 @@ impl Core {
             counters,
             failures: ActorFailures::default(),
             outcomes: CallOutcomes::default(),
+            interface_loads: InterfaceLoads::default(),
             shutdown: ShutdownState::default(),
             turn: AtomicUsize::new(0),
             entity_router: EntityRouterSlot::new(),

@@ -146,7 +146,7 @@ impl<I: Interface> ActorRef<I> {
         M: RemoteMessage,
         I: Accepts<M>,
     {
-        Outgoing { message, key: key::<I>, position: <I as Accepts<M>>::POSITION }
+        Outgoing { message, key: key::<I>, position: <I as Accepts<M>>::POSITION, open_call: None }
     }
 }
 

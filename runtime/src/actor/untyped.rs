@@ -134,8 +134,15 @@ impl UntypedRef {
         let flow = session.flows.open(self.target.actor, window, Quarantine::Holds);
         let body = if rules == CallRules::default() { call.body } else { call.to_body() };
         let (to, mut message) = (Destination::new(self.target.clone(), Some(core.clone())), Verbatim(body));
-        let mut send =
-            RemoteSend { core, to: &to, session: &session, flow: &flow, agreed, message: &mut message };
+        let mut send = RemoteSend {
+            core,
+            to: &to,
+            session: &session,
+            flow: &flow,
+            agreed,
+            open_call: None,
+            message: &mut message,
+        };
         let request = send.ask(deadline).await?;
         request.await.map(ReplyBody::into_bytes)
     }

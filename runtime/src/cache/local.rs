@@ -13,6 +13,7 @@ use super::table::lifespan::Freshness;
 use super::table::store::CacheStore;
 use super::{CacheStatistics, LoadError, refresh, sweeper};
 use crate::actor::CallRules;
+use crate::overload::RequestMark;
 
 /// A bounded cache in the memory of this process, for any number of threads. Clones share the entries.
 ///
@@ -124,9 +125,12 @@ where
                 Some(_) => continue,
                 None => {}
             }
+            // A refusal concerns only this caller, so the next one finds no outcome.
+            let _slot =
+                self.store.loaders.enter().await.ok_or_else(|| LoadError::new("too many loaders wait"))?;
             let begun = self.store.options.time.now();
             let result = loader.await.map_err(LoadError::new);
-            if CallRules::has_refused_reader() {
+            if CallRules::has_refused_reader() || (result.is_err() && RequestMark::is_current_refused()) {
                 return result;
             }
             *load_lock =

@@ -7,7 +7,7 @@ use crate::overload::TURN;
 /// A machine takes no more commands than its application can apply in this time.
 const BACKLOG_TIME: Duration = Duration::from_millis(250);
 /// So many commands may always wait.
-const COMMANDS_MIN: u32 = 16;
+const COMMANDS_MIN: u32 = 4;
 /// The weight that earlier batches keep with each new one.
 const DECAY: f32 = 7.0 / 8.0;
 

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_protocols::Timestamp;
-use synod_transport::Peer;
+use synod_transport::{Peer, Role};
 
 use crate::actor::{AccountClosing, Core, Mailbox, PushedFrames, WindowUpdate};
 use crate::cluster::Session;
 use crate::error::{AskError, Cause};
+use crate::overload::CallWait;
 use crate::wire::{FrameRow, Grant, Head, Load, split_number};
 
 /// The messages of one batch by target, in the order in which the targets were first met.
@@ -74,6 +75,10 @@ fn push_with(
     if count == 0 {
         return;
     }
+    if mailbox.signals.is_behind() && session.peer().role == Role::Member && rows.iter().any(reports_overload)
+    {
+        mailbox.signals.note_overload(received);
+    }
     // Counted before, so that what is handled at once was counted.
     core.counters.waiting.inc_by(i64::from(count));
     let PushedFrames { opened, refused } = if core.shutdown.hides(&mailbox.offer) {
@@ -95,6 +100,12 @@ fn push_with(
         }
         refuse_all(core, session, mailbox.actor, refused, cause);
     }
+}
+
+/// Whether the sender of the row's last message finds its actor overloaded.
+fn reports_overload(row: &FrameRow) -> bool {
+    let Some(Ok((Head::Ask(_, call), _))) = row.last().map(Head::peek) else { return false };
+    call.reserved.and_then(|it| it.wait).is_some_and(|wait| CallWait::decode(wait).is_overloaded)
 }
 
 /// There are many accounts of this link: one that lies idle is closed.

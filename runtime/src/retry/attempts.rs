@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::error::{AskError, Outcome};
+use crate::overload::RequestMark;
 use crate::retry::backoff::Pauses;
 use crate::retry::resolver::Resolver;
 
@@ -92,6 +93,8 @@ impl Retry {
             self.outcome = Outcome::Unknown;
         }
         let is_safe = self.is_repeatable || self.outcome == Outcome::NotExecuted;
-        (is_safe && failure.is_passing()).then(|| self.pauses.take())
+        // A second attempt would not be the request's first call, so it could not be refused.
+        let is_refused = RequestMark::is_current_refused();
+        (is_safe && failure.is_passing() && !is_refused).then(|| self.pauses.take())
     }
 }

@@ -115,13 +115,13 @@ pub struct Call {
     pub reserved: Option<Box<Reserved>>,
 }
 
-/// What few messages carry. No version uses `sequence` and `epoch` yet.
+/// What few messages carry. No version uses `sequence` yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reserved {
     /// Position in the sender's stream to this target.
     pub sequence: Option<u64>,
-    /// The fencing epoch under which the caller believes the target to own what it owns.
-    pub epoch: Option<u64>,
+    /// Set for the first call of an HTTP request: its wait at the sender, and whether that finds an overload. Release 0.4.0 ignores it.
+    pub wait: Option<u64>,
     /// Trace and span of the caller (W3C Trace Context).
     pub trace: Option<(u128, u64)>,
 }
@@ -129,7 +129,7 @@ pub struct Reserved {
 const NAMED: u8 = 1;
 const DEADLINE: u8 = 1 << 1;
 const SEQUENCE: u8 = 1 << 2;
-const EPOCH: u8 = 1 << 3;
+const WAIT: u8 = 1 << 3;
 const TRACE: u8 = 1 << 4;
 const STREAM: u8 = 1 << 5;
 /// A large message is not taken; the cause follows.
@@ -138,7 +138,7 @@ const REFUSED: u8 = 1;
 const WINDOW: u8 = 1;
 const INITIAL: u8 = 1 << 1;
 const GONE: u8 = 1 << 2;
-const RESERVED: u8 = SEQUENCE | EPOCH | TRACE;
+const RESERVED: u8 = SEQUENCE | WAIT | TRACE;
 const CALL_FLAGS: u8 = NAMED | DEADLINE | RESERVED | STREAM;
 
 impl Head {
@@ -325,7 +325,7 @@ impl Reserved {
     fn flags(&self) -> u8 {
         let flag = |set: bool, flag: u8| if set { flag } else { 0 };
         flag(self.sequence.is_some(), SEQUENCE)
-            | flag(self.epoch.is_some(), EPOCH)
+            | flag(self.wait.is_some(), WAIT)
             | flag(self.trace.is_some(), TRACE)
     }
 
@@ -333,8 +333,8 @@ impl Reserved {
         if let Some(sequence) = self.sequence {
             out.put_u64_le(sequence);
         }
-        if let Some(epoch) = self.epoch {
-            out.put_u64_le(epoch);
+        if let Some(wait) = self.wait {
+            out.put_u64_le(wait);
         }
         if let Some((trace, span)) = self.trace {
             out.put_u128_le(trace);
@@ -346,7 +346,7 @@ impl Reserved {
         let has = |flag: u8| flags & flag != 0;
         Ok(Self {
             sequence: has(SEQUENCE).then(|| rest.long()).transpose()?,
-            epoch: has(EPOCH).then(|| rest.long()).transpose()?,
+            wait: has(WAIT).then(|| rest.long()).transpose()?,
             trace: has(TRACE).then(|| rest.trace()).transpose()?,
         })
     }
@@ -370,7 +370,7 @@ mod tests {
             named: true,
             deadline_ms: Some(0x100F_0E0D),
             stream: true,
-            reserved: Some(Box::new(Reserved { sequence: Some(1), epoch: Some(2), trace: Some((3, 4)) })),
+            reserved: Some(Box::new(Reserved { sequence: Some(1), wait: Some(2), trace: Some((3, 4)) })),
         }
     }
 

@@ -72,6 +72,17 @@ impl FrameRow {
         one.into_iter().chain(many.into_iter().flatten())
     }
 
+    /// The last message.
+    pub(crate) fn last(&self) -> Option<&[u8]> {
+        match self {
+            Self::One(frame) => Some(frame),
+            Self::Many(many) => {
+                let all = std::iter::successors(many.frames.at(many.start), |(_, end)| many.frames.at(*end));
+                all.last().map(|(frame, _)| frame)
+            }
+        }
+    }
+
     /// The memory in which the messages are.
     fn piece(&self) -> &Bytes {
         match self {

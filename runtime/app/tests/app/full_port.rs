@@ -1,13 +1,16 @@
 //! The limits of the program's port, on a process.
 
 use std::convert::Infallible;
+use std::future::ready;
 use std::io::Read;
 use std::net::{SocketAddr, TcpStream};
+use std::sync::Arc;
 
 use futures_util::stream::{pending, repeat};
 use synod_app::actix_web::HttpResponse;
 use synod_app::prelude::*;
 use synod_testkit::{http, until};
+use tokio::sync::Semaphore;
 
 use crate::process::Program;
 
@@ -15,7 +18,26 @@ type Chunk = Result<Bytes, Infallible>;
 
 pub(crate) fn with_streams(app: App) -> App {
     let chunk = || Chunk::Ok(Bytes::from_static(&[b'x'; 4096]));
+    // Each request to `/stuck` adds a permit when it begins, and another after `/release`.
+    let (steps, release) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
+    let (shown_steps, released) = (steps.clone(), release.clone());
+    let stuck = move || {
+        let (steps, released) = (steps.clone(), released.clone());
+        async move {
+            steps.add_permits(1);
+            drop(released.acquire().await);
+            steps.add_permits(1);
+            "released"
+        }
+    };
+    let release = move || {
+        release.close();
+        ready("done")
+    };
     app.get("/short", async || "done")
+        .get("/stuck", stuck)
+        .get("/release", release)
+        .get("/steps", move || ready(shown_steps.available_permits().to_string()))
         .get("/events", async || {
             HttpResponse::Ok().content_type("text/event-stream").streaming(pending::<Chunk>())
         })
@@ -84,6 +106,23 @@ fn a_client_that_reads_nothing_is_cut_and_a_quiet_stream_stays() {
     let _streams = ["/events", "/flood"].map(|path| open(app, path, 200));
     let has_one = |metrics: &String| metrics.contains("synod_app_connections 1\n");
     until("one connection is left", || http::get(operator, "/metrics").filter(has_one));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_client_that_leaves_frees_its_connection_and_its_handler_finishes() {
+    let (_program, app, operator) = start("listen.app_connections_max=4");
+    let expect_steps = |count: u32| {
+        until("the handlers go on", || http::get(app, "/steps").filter(|steps| *steps == count.to_string()));
+    };
+    for begun in 1..=10 {
+        let _client = http::send_raw(app, "GET /stuck HTTP/1.1\r\nhost: a\r\n\r\n").unwrap();
+        expect_steps(begun);
+    }
+    let has_none = |metrics: &String| metrics.contains("synod_app_connections 0\n");
+    until("no connection is left", || http::get(operator, "/metrics").filter(has_none));
+    http::get(app, "/release").unwrap();
+    expect_steps(20);
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use synod::error::{AskError, Cause, Outcome};
+use synod::overload::RequestMark;
 use synod::retry::AttemptError;
 use synod_gateway::HttpError;
 
@@ -163,7 +164,10 @@ impl Failure<AskError> {
             _ => error.is_passing(),
         };
         let is_error_answer = matches!(error.cause, Cause::Panicked | Cause::Unsupported | Cause::Decode);
-        let is_callers_fault = matches!(error.cause, Cause::Encode | Cause::TooLarge | Cause::Unbound);
+        // An actor that refuses the excess serves at its capacity, so it must not be ejected.
+        let is_excess = RequestMark::is_current_refused();
+        let is_callers_fault =
+            is_excess || matches!(error.cause, Cause::Encode | Cause::TooLarge | Cause::Unbound);
         Self {
             error: Some(error),
             kind: FailureKind {

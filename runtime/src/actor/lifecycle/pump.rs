@@ -2,6 +2,7 @@
 //!
 //! Between two turns the actor's timers, futures and its actix mailbox are polled, so that a flood starves nothing.
 //! An actor of the program also stops when the handlers of its thread have used up their time, and then waits for the thread's next turn.
+//! While such an actor is behind, an [`AskTriage`] decides about each ask. Otherwise a local message costs no reading of the clock of its own.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -12,6 +13,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{self, Poll, Waker, ready};
+use std::time::Duration;
 
 use actix::fut::{ActorFuture, WrapFuture};
 use actix::{Actor, ActorContext, ActorState, AsyncContext, Context};
@@ -28,12 +30,13 @@ use crate::actor::interface::Remote;
 use crate::actor::mailbox::ask_table::{AskEvent, AskId};
 use crate::actor::mailbox::item::{LocalItem, MailboxItem, RemoteRun, Spent};
 use crate::actor::mailbox::queue::Mailbox;
+use crate::actor::mailbox::triage::{AskTriage, WaitingAsk};
 use crate::actor::sending::remote_request::alone;
 use crate::cluster::Session;
 use crate::env::{Clock, spawn_boxed};
 use crate::error::{AskError, Cause};
-use crate::overload::ThreadTurn;
-use crate::wire::{Decoder, Head, Load, SharedSlice, split_number};
+use crate::overload::{CallWait, OverloadDetector, ThreadTurn};
+use crate::wire::{Call, Decoder, Head, Load, SharedSlice, split_number};
 
 /// How many messages are handled before others get their turn.
 const TURN: usize = 64;
@@ -62,6 +65,8 @@ struct PumpBuffers {
     decoder: Option<Decoder>,
     /// On whose link answers may be held back.
     answered: Option<Arc<Session>>,
+    /// There is one while the actor is behind.
+    triage: Option<Box<AskTriage>>,
 }
 
 /// The future.
@@ -82,6 +87,8 @@ struct PumpTurn<'a, A: Remote> {
     spent: Spent,
     /// The clock is read again when `left` has fallen to this.
     next_reading: usize,
+    /// Whether each message passes the triage.
+    is_behind: bool,
 }
 
 impl PumpSource {
@@ -118,6 +125,28 @@ impl PumpSource {
         &*self.core().settings.env.clock
     }
 
+    /// The terms of a local ask. `None` if its asker waits no more.
+    fn local_ask(&self, ask: AskId, handled: usize) -> Option<WaitingAsk> {
+        let (deadline, open_call) = self.mailbox().terms(ask)?;
+        let wait = open_call.and_then(|call| call.refusable_wait());
+        Some(self.waiting_ask(deadline.since(self.core().now()), wait, handled))
+    }
+
+    fn remote_ask(&self, call: &Call, received: Timestamp, handled: usize) -> WaitingAsk {
+        let waited = self.core().now().since(received);
+        let limit = call.deadline_ms.map_or(Duration::MAX, |left| Duration::from_millis(left.into()));
+        let wait = wait_of(call).map(|sent| CallWait { waited: sent.waited + waited, ..sent });
+        self.waiting_ask(limit.saturating_sub(waited), wait, handled)
+    }
+
+    /// `handled` counts the messages that the mailbox has not written off yet, with this one.
+    fn waiting_ask(&self, left: Duration, wait: Option<CallWait>, handled: usize) -> WaitingAsk {
+        let mailbox = self.mailbox();
+        let is_overloaded = mailbox.signals.is_overloaded(self.core().now());
+        let wait = wait.map(|wait| CallWait { is_overloaded: wait.is_overloaded || is_overloaded, ..wait });
+        WaitingAsk { left, wait, is_last: mailbox.queued() as usize <= handled }
+    }
+
     fn around(&self) -> DispatchContext<'_> {
         DispatchContext { core: self.core(), mailbox: self.mailbox(), open: &self.open }
     }
@@ -152,9 +181,18 @@ impl<A: Remote> ActorFuture<A> for Pump<A> {
         ready!(poll_pause(pause, task));
         // The node's own actors never wait for the program's.
         let next_reading = if mailbox.offer.is_of_the_node() { 0 } else { TURN };
+        let is_behind = next_reading > 0 && mailbox.signals.is_behind();
         let buffers = source.buffers.take();
-        let mut turn =
-            PumpTurn { source, kind, buffers, last: None, left: TURN, spent: Spent::default(), next_reading };
+        let mut turn = PumpTurn {
+            source,
+            kind,
+            buffers,
+            last: None,
+            left: TURN,
+            spent: Spent::default(),
+            next_reading,
+            is_behind,
+        };
         while !ctx.waiting() && turn.left > 0 {
             if mailbox.signals.take_stop() {
                 ctx.stop();
@@ -171,6 +209,9 @@ impl<A: Remote> ActorFuture<A> for Pump<A> {
                 if mailbox.signals.wants_stop() {
                     // It came before there was a waker to wake.
                     continue;
+                }
+                if turn.is_behind {
+                    turn.catch_up();
                 }
                 source.listening.set(true);
                 break;
@@ -256,6 +297,9 @@ impl<A: Remote> PumpTurn<'_, A> {
         self.count(item.size as usize);
         let table = &self.kind.tables[usize::from(item.interface)];
         let entry = &table[usize::from(item.message)];
+        if self.is_behind && !self.admit_local(entry.named_ask.id, item.ask) {
+            return Ok(());
+        }
         if let Some((ask, event)) = (entry.local)(actor, ctx, &self.source.around(), item)? {
             if self.is_empty() {
                 // It goes with the look for more.
@@ -286,6 +330,7 @@ impl<A: Remote> PumpTurn<'_, A> {
         if let Head::Ask(correlation, _) = &head
             && session.cancelled.take(*correlation)
         {
+            self.fall_behind();
             self.source.core().counters.cancelled.inc();
             return Ok(());
         }
@@ -293,6 +338,7 @@ impl<A: Remote> PumpTurn<'_, A> {
         if call.deadline_ms.is_some_and(|left| is_late(left, received, self.source.core().now())) {
             let error = AskError::not_executed(Cause::Timeout);
             self.source.core().refuse(session, &head, &body.keep(), error);
+            self.fall_behind();
             return Ok(());
         }
         let source = self.source;
@@ -300,9 +346,65 @@ impl<A: Remote> PumpTurn<'_, A> {
             source.core().refuse(session, &head, &body.keep(), AskError::not_executed(Cause::Unsupported));
             return Ok(());
         };
+        if (self.is_behind || call.reserved.is_some())
+            && let Err(cause) = self.admit_remote(entry.named_ask.id, &head, received)
+        {
+            source.core().refuse(session, &head, &body.keep(), AskError::not_executed(cause));
+            return Ok(());
+        }
         let decoder = &mut self.buffers.get_or_insert_default().decoder;
         let decoder = decoder.get_or_insert_with(|| Decoder::new(source.core().clone()));
         (entry.remote)(actor, ctx, &source.around(), decoder, RemoteDelivery { session, head, body })
+    }
+
+    /// Returns whether the message is to be handled. Otherwise its ask has failed.
+    #[cold]
+    fn admit_local(&mut self, id: &'static str, ask: Option<AskId>) -> bool {
+        let Some(ask) = ask else { return self.triage(id, None).is_ok() };
+        // Its entry drops an ask that is not awaited.
+        let Some(waiting) = self.source.local_ask(ask, self.spent.messages) else { return true };
+        let Err(cause) = self.triage(id, Some(waiting)) else { return true };
+        self.source.mailbox().tell(ask, AskEvent::Failed(AskError::not_executed(cause)));
+        false
+    }
+
+    #[inline(never)]
+    fn admit_remote(&mut self, id: &'static str, head: &Head, received: Timestamp) -> Result<(), Cause> {
+        let ask = match head {
+            Head::Ask(_, call) if self.is_behind || wait_of(call).is_some() => {
+                Some(self.source.remote_ask(call, received, self.spent.messages))
+            }
+            _ => None,
+        };
+        let wait = ask.and_then(|ask| ask.wait);
+        if wait.is_some_and(|it| it.is_overloaded || it.waited >= OverloadDetector::WAIT_OVERLOADED) {
+            self.fall_behind();
+        }
+        if self.is_behind { self.triage(id, ask) } else { Ok(()) }
+    }
+
+    fn triage(&mut self, id: &'static str, ask: Option<WaitingAsk>) -> Result<(), Cause> {
+        let now = self.source.clock().work_time();
+        self.buffers.get_or_insert_default().triage.get_or_insert_default().admit(id, ask, now)
+    }
+
+    /// An ask of another node has waited long.
+    #[cold]
+    fn fall_behind(&mut self) {
+        let mailbox = self.source.mailbox();
+        if !mailbox.offer.is_of_the_node() {
+            mailbox.signals.note_behind();
+            self.is_behind = true;
+        }
+    }
+
+    /// The mailbox is empty.
+    #[cold]
+    fn catch_up(&mut self) {
+        self.source.mailbox().signals.clear_behind();
+        if let Some(buffers) = &mut self.buffers {
+            buffers.triage = None;
+        }
     }
 
     fn is_empty(&self) -> bool {
@@ -399,6 +501,11 @@ fn poll_pause(pause: &mut Option<JoinHandle<()>>, task: &mut task::Context<'_>) 
 /// Whether the asker has given up before the message's turn came.
 fn is_late(left_ms: u32, received: Timestamp, now: Timestamp) -> bool {
     now.since(received).as_millis() > u128::from(left_ms)
+}
+
+/// The sender's part of the wait, if the ask is the first call of an HTTP request.
+fn wait_of(call: &Call) -> Option<CallWait> {
+    call.reserved.as_ref()?.wait.map(CallWait::decode)
 }
 
 fn entry_of<A: Actor<Context = Context<A>>>(kind: &ActorType<A>, number: u32) -> Option<&Entry<A>> {

@@ -4,12 +4,14 @@
 //! that a deadline has passed is the node's sweeper. Asks over a link stand in `cluster::Pending`.
 
 use std::num::NonZeroU32;
+use std::sync::Arc;
 use std::task::Waker;
 
 use synod_protocols::Timestamp;
 
 use super::local_message::LocalMessage;
 use crate::error::{AskError, Cause};
+use crate::overload::OpenCall;
 
 /// Names one ask of one mailbox, and never another one later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,6 +60,8 @@ pub(crate) struct Asker {
     /// `None` when it has been woken and has not looked since.
     task: Option<Waker>,
     event: Option<AskEvent>,
+    /// Set for the first call of an HTTP request.
+    open_call: Option<Arc<OpenCall>>,
 }
 
 impl AskTable {
@@ -68,7 +72,7 @@ impl AskTable {
             self.places.len() as u32 - 1
         });
         let vacant = &mut self.places[place as usize];
-        vacant.asker = Some(Asker { deadline, task: Some(task.clone()), event: None });
+        vacant.asker = Some(Asker { deadline, task: Some(task.clone()), event: None, open_call: None });
         let sooner = deadline != Timestamp::NEVER && self.due.is_none_or(|due| deadline < due);
         if sooner {
             self.due = Some(deadline);
@@ -79,6 +83,18 @@ impl AskTable {
     /// Whether its asker waits and nothing has become of it.
     pub(crate) fn holds(&mut self, ask: AskId) -> bool {
         self.find(ask).is_some_and(|asker| asker.event.is_none())
+    }
+
+    pub(crate) fn allow_refusal(&mut self, ask: AskId, open_call: &Arc<OpenCall>) {
+        if let Some(asker) = self.find(ask) {
+            asker.open_call = Some(open_call.clone());
+        }
+    }
+
+    /// The deadline of an ask whose asker still waits, and its call if that may be refused.
+    pub(crate) fn terms(&mut self, ask: AskId) -> Option<(Timestamp, Option<Arc<OpenCall>>)> {
+        let asker = self.find(ask).filter(|asker| asker.event.is_none())?;
+        Some((asker.deadline, asker.open_call.clone()))
     }
 
     /// Keeps what became of an ask until its asker looks, and gives whom to wake; gives it back when the asker has left or the ask has

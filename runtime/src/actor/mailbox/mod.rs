@@ -6,4 +6,5 @@ pub(crate) mod item;
 pub(crate) mod local_message;
 pub(crate) mod queue;
 pub(crate) mod signals;
+pub(crate) mod triage;
 pub(crate) mod window_accounts;

@@ -20,6 +20,7 @@ use crate::actor::offer::{MailboxLimits, Offer};
 use crate::actor::terminated::Reason;
 use crate::cluster::{Session, WaitQueue};
 use crate::error::Cause;
+use crate::overload::OpenCall;
 use crate::wire::{FrameRow, FrameRows};
 
 /// As many deliveries wait in the memory in which they came. An actor that keeps up has fewer before it.
@@ -174,6 +175,20 @@ impl Mailbox {
         !self.signals.has_abandoned_asks() || self.state.lock().known().asks.holds(ask)
     }
 
+    /// The ask is the first call of an HTTP request.
+    #[cold]
+    pub(crate) fn allow_refusal(&self, ask: AskId, open_call: &Arc<OpenCall>, now: Timestamp) {
+        if open_call.refusable_wait().is_some_and(|wait| wait.is_overloaded) {
+            self.signals.note_overload(now);
+        }
+        self.state.lock().known().asks.allow_refusal(ask, open_call);
+    }
+
+    /// As [`AskTable::terms`].
+    pub(crate) fn terms(&self, ask: AskId) -> Option<(Timestamp, Option<Arc<OpenCall>>)> {
+        self.state.lock().known().asks.terms(ask)
+    }
+
     /// Tells an asker what became of his ask.
     pub(crate) fn tell(&self, ask: AskId, event: AskEvent) {
         let told = self.state.lock().tell(Some((ask, event)));
@@ -189,6 +204,7 @@ impl Mailbox {
     pub(crate) fn expire(&self, now: Timestamp) -> Option<Timestamp> {
         let (late, due) = self.state.lock().known().asks.expire(now);
         if !late.is_empty() {
+            self.signals.note_behind();
             self.signals.note_abandoned_ask();
         }
         for (task, _unseen) in late {

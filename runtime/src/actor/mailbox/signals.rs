@@ -4,13 +4,15 @@
 //! Set from any thread and read by the actor's own. An actor to which nobody ever sent one keeps two words of them.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::task::Waker;
 
 use parking_lot::Mutex;
+use synod_protocols::Timestamp;
 
 use crate::actor::failures::DeclaredActor;
 use crate::actor::terminated::{BondEnded, Reason};
+use crate::overload::OverloadDetector;
 
 const STOP: u8 = 1;
 const KILL: u8 = 2;
@@ -18,6 +20,7 @@ const LEAVING: u8 = 4;
 const FALL: u8 = 8;
 const ABANDONED: u8 = 16;
 const OPEN_ANSWERS: u8 = 32;
+const BEHIND: u8 = 64;
 
 /// The signals to one actor.
 #[derive(Default)]
@@ -30,6 +33,8 @@ pub(crate) struct Signals {
 struct SentSignals {
     /// What the state holds, so that who looks for nothing takes no lock.
     flags: AtomicU8,
+    /// A [`Timestamp`]. Until then, the first calls of all nodes are refused if they have waited long.
+    overloaded_until: AtomicU64,
     state: Mutex<State>,
 }
 
@@ -123,6 +128,29 @@ impl Signals {
     /// Whether anybody ever has.
     pub(crate) fn has_abandoned_asks(&self) -> bool {
         self.with(ABANDONED).is_some()
+    }
+
+    /// Asks wait long for the actor. Until its mailbox is empty, it examines each one before it begins.
+    pub(crate) fn note_behind(&self) {
+        self.sent().flags.fetch_or(BEHIND, Ordering::Release);
+    }
+
+    pub(crate) fn clear_behind(&self) {
+        self.sent().flags.fetch_and(!BEHIND, Ordering::Release);
+    }
+
+    pub(crate) fn is_behind(&self) -> bool {
+        self.with(BEHIND).is_some()
+    }
+
+    /// An ask has come whose sender finds the actor overloaded. That also holds for the asks that wait already.
+    pub(crate) fn note_overload(&self, now: Timestamp) {
+        self.sent().overloaded_until.store(now.after(OverloadDetector::WINDOW).0, Ordering::Relaxed);
+        self.note_behind();
+    }
+
+    pub(crate) fn is_overloaded(&self, now: Timestamp) -> bool {
+        self.sent.get().is_some_and(|sent| now.0 < sent.overloaded_until.load(Ordering::Relaxed))
     }
 
     pub(crate) fn note_open_answers(&self) {

@@ -15,13 +15,15 @@ use tokio::time::timeout;
 
 use super::outgoing::Outgoing;
 use super::route::Destination;
+use crate::actor::catalogue::InterfaceKey;
+use crate::actor::core::Core;
 use crate::actor::mailbox::ask_table::{AskEvent, AskId};
 use crate::actor::mailbox::item::LocalItem;
 use crate::actor::mailbox::local_message::{LocalCall, known};
 use crate::actor::offer::is_of_the_node;
 use crate::actor::remote_message::RemoteMessage;
 use crate::error::{AskError, Cause};
-use crate::overload::{PossibleEffect, RequestMark};
+use crate::overload::{FirstCall, OpenCall, PossibleEffect, RequestMark};
 
 const AGAIN: &str = "an ask was awaited again after its answer";
 
@@ -31,6 +33,8 @@ pub struct Ask<M: RemoteMessage> {
     stage: AskStage<M>,
     deadline: Option<Duration>,
     effect: PossibleEffect,
+    /// Set for the first call of an HTTP request.
+    open_call: Option<Arc<OpenCall>>,
 }
 
 /// How far it has come.
@@ -56,7 +60,12 @@ struct PendingLocalAsk<M: RemoteMessage> {
 
 impl<M: RemoteMessage> Ask<M> {
     pub(crate) fn new(to: Arc<Destination>, outgoing: Outgoing<M>) -> Self {
-        Self { stage: AskStage::Open(to, outgoing), deadline: None, effect: PossibleEffect::NONE }
+        Self {
+            stage: AskStage::Open(to, outgoing),
+            deadline: None,
+            effect: PossibleEffect::NONE,
+            open_call: None,
+        }
     }
 
     /// Waits at most this long for the answer.
@@ -77,12 +86,15 @@ impl<M: RemoteMessage> Ask<M> {
         let limit = self.deadline.unwrap_or(core.settings.limits.ask_timeout);
         // The queue of a shard counts the calls to its entities.
         if const { !is_of_the_node(M::ID) } && to.entity().is_none() {
-            RequestMark::count_call();
+            if RequestMark::count_call().is_some() {
+                self.open_call = open_first_call(core, outgoing.key);
+            }
             if const { !M::IS_READ } {
                 self.effect = PossibleEffect::begin();
             }
         }
         let Some(local) = to.local(outgoing.key).map_err(failed)? else {
+            let outgoing = Outgoing { open_call: self.open_call.clone(), ..outgoing };
             self.stage = AskStage::Elsewhere(Box::pin(async move {
                 outgoing.ask(&to, limit).await.map_err(logged(&to, M::ID))
             }));
@@ -94,11 +106,15 @@ impl<M: RemoteMessage> Ask<M> {
         match local.mailbox.push_ask(item, core.deadline_nearly(limit), task.waker()) {
             Ok(entered) => {
                 core.expect(&local.mailbox, &entered);
+                if let Some(open_call) = &self.open_call {
+                    local.mailbox.allow_refusal(entered.ask, open_call, core.now());
+                }
                 self.stage = AskStage::Here(PendingLocalAsk::new(to, entered.ask));
                 Poll::Pending
             }
             Err((item, Cause::MailboxFull)) => {
-                self.stage = AskStage::Elsewhere(Box::pin(ask_or_wait::<M>(to, item, limit)));
+                self.stage =
+                    AskStage::Elsewhere(Box::pin(ask_or_wait::<M>(to, item, limit, self.open_call.clone())));
                 self.go_on(task)
             }
             Err((_, cause)) => Poll::Ready(Err(failed(AskError::not_executed(cause)))),
@@ -128,6 +144,9 @@ impl<M: RemoteMessage> Future for Ask<M> {
         };
         if answered.is_ready() {
             this.stage = AskStage::Over;
+            if let (Some(open_call), Poll::Ready(Err(error))) = (this.open_call.take(), &answered) {
+                open_call.note_error(*error, this.deadline);
+            }
         }
         if let Poll::Ready(Err(error)) = &answered {
             mem::replace(&mut this.effect, PossibleEffect::NONE).fail(error.outcome);
@@ -190,22 +209,38 @@ pub(super) async fn ask_or_wait<M: RemoteMessage>(
     to: Arc<Destination>,
     item: LocalItem,
     limit: Duration,
+    open_call: Option<Arc<OpenCall>>,
 ) -> Result<M::Result, AskError> {
-    let ask = enter_or_wait(&to, item, limit).await?;
+    let ask = enter_or_wait(&to, item, limit, open_call).await?;
     PendingLocalAsk::<M>::new(to, ask).await
 }
 
-async fn enter_or_wait(to: &Destination, item: LocalItem, limit: Duration) -> Result<AskId, AskError> {
+async fn enter_or_wait(
+    to: &Destination,
+    item: LocalItem,
+    limit: Duration,
+    open_call: Option<Arc<OpenCall>>,
+) -> Result<AskId, AskError> {
     let (core, local) = (to.core()?, to.settled().ok_or(AskError::not_executed(Cause::NoSuchActor))?);
     let id = item.call.id();
     let entering = local.mailbox.push_ask_or_wait(item, core.deadline(limit));
-    let entered = match timeout(limit, entering).await {
-        Ok(entered) => entered.map_err(|(_, cause)| cause),
-        Err(_) => Err(Cause::MailboxFull),
+    let entered = match timeout(limit, OpenCall::wait(open_call.as_deref(), Duration::MAX, entering)).await {
+        Ok(Some(entered)) => entered.map_err(|(_, cause)| cause),
+        Ok(None) | Err(_) => Err(Cause::MailboxFull),
     };
     let entered = entered.map_err(|cause| logged(to, id)(AskError::not_executed(cause)))?;
     core.expect(&local.mailbox, &entered);
+    if let Some(open_call) = &open_call {
+        local.mailbox.allow_refusal(entered.ask, open_call, core.now());
+    }
     Ok(entered.ask)
+}
+
+/// `None` unless the current request may be refused.
+#[inline(never)]
+fn open_first_call(core: &Core, key: fn() -> InterfaceKey) -> Option<Arc<OpenCall>> {
+    let call = FirstCall::before_effect()?;
+    Some(Arc::new(core.interface_loads.open(key().name, call)))
 }
 
 /// Logs the actor and the message, for which an error has no room. Asks of all types share this closure.

@@ -65,7 +65,7 @@ pub(crate) fn ask_encoded<M: RemoteMessage>(
         let to =
             call.to.clone().downcast::<Destination>().map_err(|_| AskError::not_executed(Cause::Unbound))?;
         let item = item_of::<M>(&to, &call)?;
-        let answer = ask_or_wait::<M>(to, item, call.limit).await?;
+        let answer = ask_or_wait::<M>(to, item, call.limit, None).await?;
         encoded(&answer, &call)
     })
 }

@@ -21,8 +21,10 @@ use crate::actor::mailbox::local_message::LocalCall;
 use crate::actor::mailbox::queue::Mailbox;
 use crate::actor::offer::is_of_the_node;
 use crate::actor::remote_message::{ErasedMessage, RemoteMessage, RemoteValue};
+use crate::address::stable_hash;
 use crate::cluster::{Agreement, Flow, ReplyBody, ReplyResult, Session};
 use crate::error::{AskError, Cause};
+use crate::overload::{FirstCall, OpenCall, RequestMark};
 use crate::wire::{Decoder, Verbatim, encode_named};
 
 /// A message that is sent as soon as it can be. In a box, for the sake of those that need not wait.
@@ -33,6 +35,8 @@ pub(crate) struct Outgoing<M: ?Sized> {
     pub(crate) key: fn() -> InterfaceKey,
     /// The message's position in the interface.
     pub(crate) position: u16,
+    /// Set for the first call of an HTTP request, if it goes to another node.
+    pub(crate) open_call: Option<Arc<OpenCall>>,
     pub(crate) message: M,
 }
 
@@ -60,7 +64,7 @@ impl<M: RemoteMessage> Outgoing<M> {
             return match local.mailbox.push(self.item(local.interface, None)) {
                 Ok(()) => Ok(None),
                 Err((item, Cause::MailboxFull)) => {
-                    Ok(Some(Box::pin(push_or_wait(&local.mailbox, item, limit))))
+                    Ok(Some(Box::pin(push_or_wait(core, &local.mailbox, item, limit))))
                 }
                 Err((_, cause)) => Err(AskError::not_executed(cause)),
             };
@@ -75,6 +79,7 @@ impl<M: RemoteMessage> Outgoing<M> {
     pub(crate) async fn ask(mut self, to: &Destination, limit: Duration) -> Result<M::Result, AskError> {
         match to.entity() {
             Some(entity) => entity.ask(self.message, limit).await,
+            None if self.open_call.is_some() => result(to, self.erased().ask_first(to, limit).await),
             None => result(to, self.erased().ask_remote(to, limit).await),
         }
     }
@@ -138,6 +143,22 @@ impl Outgoing<dyn ErasedMessage> {
         }
     }
 
+    /// Asks as the first call of an HTTP request, which the actor's node may refuse.
+    #[boxed]
+    async fn ask_first(&mut self, to: &Destination, limit: Duration) -> ReplyResult {
+        let core = to.core()?;
+        let deadline = core.deadline(limit);
+        if let Some(open) = &self.open_call {
+            open.call.note_receiver(receiver_hash(to));
+        }
+        let answer = self.ask_remote(to, limit).await;
+        let is_refused = matches!(answer, Err(error) if error == AskError::not_executed(Cause::MailboxFull));
+        if is_refused && self.open_call.take().is_some_and(|open| open.call.needs_repeat()) {
+            return self.ask_remote(to, deadline.since(core.now())).await;
+        }
+        answer
+    }
+
     async fn ask_remote(&mut self, to: &Destination, limit: Duration) -> ReplyResult {
         let core = to.core()?;
         let deadline = core.deadline(limit);
@@ -167,7 +188,8 @@ impl Outgoing<dyn ErasedMessage> {
         let core = to.core()?;
         let body = encode_named(&self.message, None).ok_or(AskError::not_executed(Cause::Encode))?;
         let message = Verbatim(RuledCall { rules, message: 0, body }.to_body());
-        let mut ruled = Outgoing { key: self.key, position: self.position, message };
+        let mut ruled =
+            Outgoing { key: self.key, position: self.position, open_call: self.open_call.clone(), message };
         let answer = Self::ask_or_wait(&mut ruled, core, to, deadline).await;
         let is_undecoded = matches!(answer, Err(error) if error == AskError::not_executed(Cause::Decode));
         if is_undecoded && rules.effect != CallEffect::ReadOnly {
@@ -204,7 +226,11 @@ impl Outgoing<dyn ErasedMessage> {
     ) -> Result<RemoteSend<'a>, AskError> {
         let agreed = agreement.messages.get(usize::from(self.position)).copied().flatten();
         let agreed = agreed.ok_or(AskError::not_executed(Cause::Unsupported))?;
-        Ok(RemoteSend { core, to, session, flow, agreed, message: &mut self.message })
+        let open_call = self.open_call.as_deref();
+        if open_call.is_none() {
+            RequestMark::note_later_message(|| receiver_hash(to));
+        }
+        Ok(RemoteSend { core, to, session, flow, agreed, open_call, message: &mut self.message })
     }
 }
 
@@ -221,11 +247,24 @@ fn result<R: RemoteValue>(to: &Destination, answer: ReplyResult) -> Result<R, As
 }
 
 /// Puts a message into a mailbox of this node as soon as there is room.
-async fn push_or_wait(mailbox: &Mailbox, item: LocalItem, limit: Duration) -> Result<(), AskError> {
-    match timeout(limit, mailbox.push_or_wait(item)).await {
-        Ok(pushed) => pushed.map_err(|(_, cause)| AskError::not_executed(cause)),
-        Err(_) => Err(AskError::not_executed(Cause::MailboxFull)),
+async fn push_or_wait(
+    core: &Core,
+    mailbox: &Mailbox,
+    item: LocalItem,
+    limit: Duration,
+) -> Result<(), AskError> {
+    let interface = mailbox.offer.interfaces[usize::from(item.interface)].name;
+    let first_call = FirstCall::after_effect().filter(|_| !is_of_the_node(interface));
+    let open_call = first_call.map(|call| core.interface_loads.open(interface, call));
+    match timeout(limit, OpenCall::wait(open_call.as_ref(), limit, mailbox.push_or_wait(item))).await {
+        Ok(Some(pushed)) => pushed.map_err(|(_, cause)| AskError::not_executed(cause)),
+        Ok(None) | Err(_) => Err(AskError::not_executed(Cause::MailboxFull)),
     }
+}
+
+fn receiver_hash(to: &Destination) -> u64 {
+    let (node, _, actor) = to.names();
+    stable_hash(node.as_str().as_bytes()) ^ actor
 }
 
 fn forget_lost(to: &Destination, error: AskError) {

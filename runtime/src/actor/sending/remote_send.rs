@@ -20,6 +20,7 @@ use crate::actor::dead_letter::DeadLetter;
 use crate::actor::remote_message::ErasedMessage;
 use crate::cluster::{Flow, LinkSendError, Parcel, ReplyFuture, Session, put_value};
 use crate::error::{AskError, Cause};
+use crate::overload::{CallWait, OpenCall};
 use crate::telemetry::TraceContext;
 use crate::wire::slice::slice_of_field;
 use crate::wire::{Agreed, Call, Form, Gathered, Head, Reserved, gather};
@@ -31,6 +32,8 @@ pub(crate) struct RemoteSend<'a> {
     pub(crate) session: &'a Arc<Session>,
     pub(crate) flow: &'a Arc<Flow>,
     pub(crate) agreed: Agreed,
+    /// Set for the first call of an HTTP request.
+    pub(crate) open_call: Option<&'a OpenCall>,
     /// Not shared, so that a message need not be `Sync`.
     pub(crate) message: &'a mut dyn ErasedMessage,
 }
@@ -120,6 +123,7 @@ impl RemoteSend<'_> {
         };
         let send = || {
             shorten(&mut head, until);
+            state_wait(&mut head, self.open_call);
             if large.is_none() {
                 match self.send_now(&head) {
                     Err(LinkSendError::TooLarge) => large = Some(self.body().map_err(unsent)?),
@@ -152,7 +156,8 @@ impl RemoteSend<'_> {
             self.core.sweep_at(deadline, self.session);
         }
         let deadline_ms = Some(millis(left));
-        let head = Head::Ask(waiting.correlation(), Call { deadline_ms, ..self.call() });
+        let mut head = Head::Ask(waiting.correlation(), Call { deadline_ms, ..self.call() });
+        state_wait(&mut head, self.open_call);
         Ok((RemoteRequest::new(waiting, self.to.actor()), head, entered.others))
     }
 
@@ -235,6 +240,13 @@ fn carrying(parent: TraceContext) -> Box<Reserved> {
 fn shorten(head: &mut Head, until: Instant) {
     if let Head::Ask(_, Call { deadline_ms: Some(left), .. }) = head {
         *left = (*left).min(millis(until.saturating_duration_since(Instant::now())));
+    }
+}
+
+/// Lets the actor's node refuse the first call of an HTTP request.
+fn state_wait(head: &mut Head, open_call: Option<&OpenCall>) {
+    if let (Head::Ask(_, call), Some(open_call)) = (head, open_call) {
+        call.reserved.get_or_insert_default().wait = open_call.refusable_wait().map(CallWait::encode);
     }
 }
 

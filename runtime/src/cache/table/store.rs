@@ -23,6 +23,7 @@ use crate::cache::loading::LoadLock;
 use crate::cache::options::LocalCacheOptions;
 use crate::cache::removal::{Removals, RemovedEntry};
 use crate::cache::statistics::Stripes;
+use crate::overload::LoaderLimit;
 
 /// The content of a cache.
 pub(crate) struct CacheStore<K, V> {
@@ -30,6 +31,7 @@ pub(crate) struct CacheStore<K, V> {
     pub(crate) rows: DashMap<K, StoredValue<V>, FixedState>,
     pub(crate) parts: Box<[CachePart<K, V>]>,
     pub(crate) counters: Stripes,
+    pub(crate) loaders: LoaderLimit,
     /// Whether entries have times. If not, reads and inserts do not look at the clock.
     pub(crate) is_timed: bool,
     /// Whether a task removes what has expired.
@@ -71,6 +73,7 @@ impl<K: Hash + Eq + Clone, V: Clone> CacheStore<K, V> {
             rows: DashMap::with_hasher_and_shard_amount(hasher, parts.max(2)),
             parts: (0..parts).map(part).collect(),
             counters: Stripes::new(cores),
+            loaders: LoaderLimit::default(),
             is_timed: options.expires(),
             is_swept: AtomicBool::new(false),
             options,

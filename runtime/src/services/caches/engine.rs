@@ -17,6 +17,7 @@ use tokio::sync::{Notify, oneshot, watch};
 use crate::actor::{ActorSystem, CallRules, Core};
 use crate::address::{node_id, stable_hash};
 use crate::env::Clock;
+use crate::overload::LoaderLimit;
 use crate::services::caches::error::CacheError;
 use crate::services::caches::meters::CacheMeters;
 use crate::services::caches::options::CacheOptions;
@@ -34,6 +35,7 @@ pub(super) struct CacheEngine {
     pub(super) number: u64,
     pub(super) options: CacheOptions,
     pub(super) meters: CacheMeters,
+    pub(super) loaders: LoaderLimit,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) core: Weak<Core>,
     /// Notified when messages wait, or a timer is due earlier.
@@ -89,6 +91,7 @@ impl CacheEngine {
             number,
             options,
             meters,
+            loaders: LoaderLimit::default(),
             clock: system.env().clock.clone(),
             core: Arc::downgrade(&system.core),
             has_work: Notify::new(),

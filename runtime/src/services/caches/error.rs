@@ -15,8 +15,8 @@ pub enum CacheError {
     /// The write was sent, and no answer came. It may have taken effect, or may still.
     #[error("the key's owner did not confirm the write in time")]
     Unknown,
-    /// Too many requests of this node wait for owners.
-    #[error("too many requests wait for other nodes")]
+    /// Too many requests of this node wait for owners or loaders.
+    #[error("too many requests wait for other nodes or for loaders")]
     Busy,
     /// A key or value exceeds its limit.
     #[error("a key has at most {KEY_BYTES_MAX} bytes, and a write {VALUE_BYTES_MAX}")]

@@ -17,6 +17,7 @@ use synod_protocols::coherence::{
 use tokio::time::{sleep, timeout};
 
 use crate::actor::CallRules;
+use crate::overload::RequestMark;
 use crate::services::caches::engine::CacheEngine;
 use crate::services::caches::error::CacheError;
 use crate::services::caches::value_format::{ValueFormat, decoded};
@@ -76,7 +77,9 @@ impl LoadQueues {
         // A later caller may have invalidated the key first. It asks the owner again.
         let earlier = queue.arrivals.load(Ordering::SeqCst);
         let result = acquire::<V>(engine, key, format, loader).await;
-        if !CallRules::has_refused_reader() {
+        // A refusal concerns only this caller.
+        let is_refused = result.is_err() && RequestMark::is_current_refused();
+        if !is_refused && !CallRules::has_refused_reader() {
             *last = Some(match &result {
                 Ok((stored, _)) => (earlier, Ok(stored.clone())),
                 Err(error) => (queue.arrivals.load(Ordering::SeqCst), Err(error.clone())),
@@ -128,7 +131,9 @@ async fn acquire<V: Serialize + DeserializeOwned>(
         pause = (pause * 3 / 2).min(PAUSE_MAX);
     };
     let mut ticket = LoadTicket { engine, key, stamp };
+    let slot = engine.loaders.enter().await.ok_or(CacheError::Busy)?;
     let result = timeout(time_limit, loader).await.unwrap_or(Err(CacheError::LoadTimeout));
+    drop(slot);
     let value = result
         .as_ref()
         .ok()

@@ -76,6 +76,7 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
     ///
     /// # Errors
     /// [`CacheError::Load`], [`CacheError::LoadTimeout`], [`CacheError::Encoding`], or [`CacheError::TooLarge`] for the key.
+    /// The first call of an HTTP request gets [`CacheError::Busy`] if the loaders are overloaded.
     pub async fn get_with<Q, E>(
         &self,
         key: &Q,

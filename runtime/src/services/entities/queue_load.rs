@@ -11,15 +11,11 @@ use synod_protocols::vec_map::VecMap;
 use tokio::time::Instant;
 
 use crate::actor::ActorSystem;
-use crate::overload::{OverloadDetector, QueueTrend};
+use crate::overload::{LoadJudge, OverloadDetector, QueueSample};
 use crate::telemetry::{Counter, Histogram, NodeLoad, PoolAsks, QueuedCalls};
 
 /// A backlog is over if its host has cut no bundle for so long.
 const BACKLOG_LIFETIME: Duration = Duration::from_secs(3);
-/// The open asks grow if they exceed their earlier peak by more than one in so many.
-const GROWTH_DIVISOR: usize = 50;
-/// One ask in so many may expire without an overload, as those of a caller with a short deadline do.
-const EXPIRY_DIVISOR: u64 = 50;
 /// The times of one ask in so many are measured. It is a prime, so that no step of a repeated request is always the one.
 const ASKS_PER_SAMPLE: u64 = 7;
 
@@ -80,20 +76,9 @@ pub(crate) struct ShardBacklog {
 #[derive(Default)]
 struct State {
     sums: QueueReport,
-    detector: OverloadDetector,
-    window: Option<LoadWindow>,
-    /// The most open asks since the wait became long.
-    earlier_peak: usize,
+    judge: LoadJudge,
     /// By shard, each with the time of its last sample.
     backlogs: VecMap<u32, (Instant, ShardBacklog)>,
-}
-
-struct LoadWindow {
-    start: Instant,
-    longest_wait: Duration,
-    peak: usize,
-    handled: u64,
-    refused: u64,
 }
 
 impl QueueLoad {
@@ -137,35 +122,34 @@ impl QueueLoad {
     pub(crate) fn is_overloaded(&self, now: Instant) -> bool {
         let mut state = self.state.lock();
         state.advance(now);
-        state.detector.is_overloaded()
+        state.judge.is_overloaded()
     }
 
     /// Takes refusals between two samples.
     pub(crate) fn note_refusals(&self, refused: u64) {
         self.refusals.inc_by(refused);
-        if let Some(window) = &mut self.state.lock().window {
-            window.refused += refused;
-        }
+        self.state.lock().judge.note_refusals(refused);
     }
 
     pub(crate) fn note_backlog(&self, shard: u32, sample: &BacklogSample, now: Instant) {
         self.refusals.inc_by(sample.refused);
         let mut state = self.state.lock();
         if sample.has_overloaded_port {
-            state.detector = OverloadDetector::OVERLOADED;
+            state.judge.note_overloaded_port();
         }
-        let empty = LoadWindow { start: now, longest_wait: Duration::ZERO, peak: 0, handled: 0, refused: 0 };
-        let window = state.window.get_or_insert(empty);
-        window.longest_wait = window.longest_wait.max(sample.longest_ask_wait);
-        window.peak = window.peak.max(sample.open_asks);
-        window.handled += sample.handled;
-        window.refused += sample.refused;
+        let load = QueueSample {
+            longest_wait: sample.longest_ask_wait,
+            open_calls: sample.open_asks,
+            handled: sample.handled,
+            refused: sample.refused,
+        };
+        state.judge.note(load, now);
 
         let was_overloaded = state.backlogs.get(&shard).is_some_and(|(_, it)| it.is_overloaded);
         let is_affected = was_overloaded
             || sample.refused > 0
             || sample.longest_ask_wait >= OverloadDetector::WAIT_OVERLOADED;
-        let is_overloaded = state.detector.is_overloaded() && is_affected;
+        let is_overloaded = state.judge.is_overloaded() && is_affected;
         if is_overloaded && !state.backlogs.values().any(|(_, it)| it.is_overloaded) {
             tracing::warn!(
                 pool = self.pool,
@@ -211,27 +195,10 @@ impl QueueLoad {
 impl State {
     /// Judges the window if it has ended, and forgets the backlogs that are over.
     fn advance(&mut self, now: Instant) {
-        if let Some(window) = self.window.take_if(|it| now >= it.start + OverloadDetector::WINDOW) {
-            self.judge(&window);
-        }
+        self.judge.advance(now);
         self.backlogs.retain(|_, (sampled, _)| now < *sampled + BACKLOG_LIFETIME);
         if self.backlogs.is_empty() {
-            self.detector = OverloadDetector::default();
-            self.earlier_peak = 0;
+            self.judge.note_empty_queue();
         }
-    }
-
-    fn judge(&mut self, window: &LoadWindow) {
-        let tolerated = if self.detector.is_overloaded() { 0 } else { window.handled / EXPIRY_DIVISOR };
-        let trend = if window.refused > tolerated {
-            QueueTrend::Shedding
-        } else if window.peak > self.earlier_peak + self.earlier_peak / GROWTH_DIVISOR {
-            QueueTrend::Growing
-        } else {
-            QueueTrend::Steady
-        };
-        self.detector.judge(window.longest_wait, trend);
-        let is_long = window.longest_wait >= OverloadDetector::WAIT_TOLERATED;
-        self.earlier_peak = if is_long { self.earlier_peak.max(window.peak) } else { window.peak };
     }
 }

@@ -17,6 +17,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use crate::actor::Core;
 use crate::address::MachineId;
 use crate::driver::{CommandError, DriverHandle};
+use crate::overload::CallLoad;
 use crate::services::queue_error::QueueError;
 use crate::services::queues::catalog;
 use crate::services::queues::catalog::QueueCatalogEntry;
@@ -63,6 +64,8 @@ pub(crate) struct QueueEnd {
     pub(super) bytes: Semaphore,
     /// Has one permit, which belongs to the first of those who wait for room.
     pub(super) turn: Semaphore,
+    /// The HTTP requests that wait for room.
+    pub(super) load: Arc<CallLoad>,
     pub(super) intake: SharedIntake,
     /// How many have asked for a confirmation: each has a number.
     askers: AtomicU64,
@@ -94,6 +97,7 @@ impl QueueEnd {
             messages: Semaphore::new(0),
             bytes: Semaphore::new(0),
             turn: Semaphore::new(1),
+            load: CallLoad::new("a queue"),
             intake,
             askers: AtomicU64::new(0),
             is_durable: AtomicBool::new(false),

@@ -13,7 +13,7 @@ use tokio::sync::{RwLockReadGuard, SemaphorePermit};
 
 use crate::actor::CallRules;
 use crate::driver::CommandError;
-use crate::overload::PossibleEffect;
+use crate::overload::{FirstCall, PossibleEffect};
 use crate::services::queue_error::{QueueError, SendError};
 use crate::services::queues::end::QueueEnd;
 use crate::services::queues::intake::Intake;
@@ -78,6 +78,8 @@ impl<M: Serialize + Send + 'static> ReliableSender<M> {
     /// which their futures were first polled: one that is kept and not polled any more holds up those after it. A future that is dropped
     /// leaves it open whether the message was accepted.
     ///
+    /// The first call of an HTTP request waits for room for at most five seconds, and 200 ms during an overload. It then gets [`SendError::Full`].
+    ///
     /// # Errors
     /// [`SendError`]; its outcome says whether the message may be delivered all the same.
     pub async fn send(&self, message: M) -> Result<Sequence, SendError> {
@@ -86,14 +88,8 @@ impl<M: Serialize + Send + 'static> ReliableSender<M> {
         if let Some(room) = self.room(permits) {
             return self.push(payload, room).await;
         }
-        // Closed with the machine, which takes nothing any more.
-        let closed = |_| CommandError::Stopped;
-        let turn = self.end.turn.acquire().await.map_err(closed)?;
-        let room = QueuePermit {
-            message: self.end.messages.acquire().await.map_err(closed)?,
-            bytes: self.end.bytes.acquire_many(permits).await.map_err(closed)?,
-            intake: self.end.intake.read().await,
-        };
+        let waiting = self.end.load.wait(FirstCall::before_effect(), self.wait_for_room(permits));
+        let (turn, room) = waiting.await.ok_or(SendError::Full)??;
         // The machine counts messages as they come to it, which is when this is first polled: the next one's turn is after that.
         let mut pushed = pin!(self.push(payload, room));
         let answered = poll_immediate(pushed.as_mut()).await;
@@ -160,6 +156,22 @@ impl<M: Serialize + Send + 'static> ReliableSender<M> {
         let message = self.end.messages.try_acquire().ok()?;
         let bytes = self.end.bytes.try_acquire_many(permits).ok()?;
         Some(QueuePermit { message, bytes, intake: self.end.intake.try_read().ok()? })
+    }
+
+    /// Also gives the turn, which holds back later messages.
+    async fn wait_for_room(
+        &self,
+        permits: u32,
+    ) -> Result<(SemaphorePermit<'_>, QueuePermit<'_>), CommandError> {
+        // Closed with the machine, which takes nothing any more.
+        let closed = |_| CommandError::Stopped;
+        let turn = self.end.turn.acquire().await.map_err(closed)?;
+        let room = QueuePermit {
+            message: self.end.messages.acquire().await.map_err(closed)?,
+            bytes: self.end.bytes.acquire_many(permits).await.map_err(closed)?,
+            intake: self.end.intake.read().await,
+        };
+        Ok((turn, room))
     }
 
     async fn push(&self, payload: Bytes, room: QueuePermit<'_>) -> Result<Sequence, SendError> {

@@ -10,6 +10,7 @@ use crate::actor::Core;
 use crate::cluster::{CLOSED_FOR_WRITES, Greetings};
 use crate::driver::CommandError;
 use crate::node::Machine;
+use crate::overload::FirstCall;
 use crate::services::registers::error::{RegisterCause, RegisterError};
 use crate::services::registers::key::PROBE_KEY;
 use crate::services::registers::window::RequestWindow;
@@ -35,15 +36,22 @@ impl LocalStore {
 
     /// Runs a command. While the cluster is closed for writes, it neither begins nor acknowledges a change.
     pub(super) async fn execute(&self, command: Command) -> Result<Reply, RegisterError> {
+        let is_change = matches!(command, Command::Change { .. });
         let slot = match &command {
             // A busy store must not seem to be down.
             Command::Get { key } if key == PROBE_KEY => None,
             Command::Get { .. } | Command::Change { .. } => {
-                Some(self.window.enter().await.ok_or(RegisterError::not_executed(RegisterCause::Busy))?)
+                let first_call =
+                    if is_change { FirstCall::after_effect() } else { FirstCall::before_effect() };
+                Some(
+                    self.window
+                        .enter(first_call)
+                        .await
+                        .ok_or(RegisterError::not_executed(RegisterCause::Busy))?,
+                )
             }
             Command::SetMembers { .. } | Command::Status => None,
         };
-        let is_change = matches!(command, Command::Change { .. });
         let closed =
             |outcome| RegisterError { cause: RegisterCause::Link(CLOSED_FOR_WRITES.to_owned()), outcome };
         if is_change && self.greetings.is_closed() {

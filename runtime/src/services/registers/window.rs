@@ -10,6 +10,8 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
+use crate::overload::{CallLoad, FirstCall};
+
 const SIZE_MIN: usize = 32;
 const SIZE_MAX: usize = 16_384;
 /// Maximum time for which a request waits for room.
@@ -22,6 +24,7 @@ const LATENCY_MAX: Duration = Duration::from_secs(1);
 /// The requests of one node to one store.
 pub(super) struct RequestWindow {
     room: Semaphore,
+    load: Arc<CallLoad>,
     sizing: Mutex<WindowSizing>,
 }
 
@@ -42,16 +45,16 @@ struct WindowSizing {
 }
 
 impl RequestWindow {
-    pub(super) const fn new() -> Self {
+    pub(super) fn new() -> Self {
         let sizing = WindowSizing { size: SIZE_MIN, unloaded_latency: Duration::ZERO };
-        Self { room: Semaphore::const_new(SIZE_MIN), sizing: Mutex::new(sizing) }
+        Self { room: Semaphore::new(SIZE_MIN), load: CallLoad::new("registers"), sizing: Mutex::new(sizing) }
     }
 
-    /// Waits for room. `None` if there was none in time.
-    pub(super) async fn enter(self: &Arc<Self>) -> Option<ProposalSlot> {
+    /// Waits for room. `None` if there was none in time, or if the first call of an HTTP request is refused.
+    pub(super) async fn enter(self: &Arc<Self>, first_call: Option<FirstCall>) -> Option<ProposalSlot> {
         let permit = match self.room.try_acquire() {
             Ok(permit) => permit,
-            Err(_) => timeout(WAIT_MAX, self.room.acquire()).await.ok()?.ok()?,
+            Err(_) => timeout(WAIT_MAX, self.load.wait(first_call, self.room.acquire())).await.ok()??.ok()?,
         };
         permit.forget();
         let size = self.sizing.lock().size;
@@ -101,7 +104,7 @@ mod tests {
         let (open, most, refused) = (Cell::new(0), Cell::new(0), Cell::new(0));
         let caller = async || {
             for _ in 0..10 {
-                let Some(slot) = window.enter().await else {
+                let Some(slot) = window.enter(None).await else {
                     refused.update(|it| it + 1);
                     continue;
                 };

@@ -2,6 +2,7 @@
 //!
 //! A retry is safe when the attempt before did not take effect, or when the request bears a tag by which the replicas recognise it.
 
+use std::any::type_name;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use synod_transport::PeerName;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::cluster::Capability;
-use crate::overload::PossibleEffect;
+use crate::overload::{FirstCall, PossibleEffect};
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::client_state::ClientState;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
@@ -129,7 +130,9 @@ impl<S: StateMachine> Caller<S> {
             begun.map_err(|failure| ReplicaError::not_executed(failure.cause))?;
             session.advance();
         }
-        self.execute_by(Some(session.tag()), payload, until).await
+        let reply = self.execute_by(Some(session.tag()), payload, until).await?;
+        session.confirm();
+        Ok(reply)
     }
 
     /// Executes a command once among all requests with the same tag, of this handle or another.
@@ -304,6 +307,8 @@ impl<S: StateMachine> Caller<S> {
         request: LeaderRequest,
     ) -> Result<(LeaderReply<(S::Answer, LogIndex)>, bool), ReplicaError> {
         let mut uncertain = false;
+        let first_call = FirstCall::after_effect().filter(|_| matches!(request, LeaderRequest::Execute(_)));
+        let open_call = first_call.map(|call| self.pool.load(type_name::<S>()).open(call));
         loop {
             let (target, time_limit) = (search.target(), search.time_limit());
             let attempt = self.attempt(target, request.clone(), time_limit);
@@ -316,9 +321,16 @@ impl<S: StateMachine> Caller<S> {
             };
             uncertain |= failure.outcome == Outcome::Unknown && !request.is_read();
             failure.outcome = if uncertain { Outcome::Unknown } else { Outcome::NotExecuted };
+            // A leader whose replicas are behind returns commands, so these wait here.
+            let is_waiting = failure == ReplicaError::not_executed(ReplicaCause::Busy);
             if (uncertain && !request.is_repeatable())
+                || (is_waiting && open_call.as_ref().is_some_and(|call| call.shed(Duration::MAX)))
                 || !self.doubting(target, search.goes_on(target, &failure)).await
             {
+                if let (Some(call), ReplicaCause::Busy | ReplicaCause::Timeout) = (&open_call, &failure.cause)
+                {
+                    call.note_failure();
+                }
                 self.forward.count(&request, Some(&failure));
                 return Err(self.explained(failure).await);
             }
@@ -426,6 +438,6 @@ impl<S> Clone for Caller<S> {
 
 impl<S> fmt::Debug for Caller<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Remote({})", std::any::type_name::<S>())
+        write!(f, "Remote({})", type_name::<S>())
     }
 }

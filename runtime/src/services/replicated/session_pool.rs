@@ -3,14 +3,16 @@
 //! Each is a client of the session table with one request at a time. There are no more sessions than requests were ever under
 //! way at once, so that they do not push others out of the table.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use synod_protocols::ClientId;
 use synod_protocols::log::SessionTag;
 use synod_protocols::prng::Prng;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::overload::CallLoad;
 
 /// Requests of one handle and its clones that may be under way.
 pub(crate) const IN_FLIGHT: usize = 4096;
@@ -22,6 +24,8 @@ const FIRST: u64 = 1;
 pub(crate) struct SessionPool {
     state: Mutex<IdleSessions>,
     jitter_seed: AtomicU64,
+    /// From the first command of an HTTP request on.
+    load: OnceLock<Arc<CallLoad>>,
 }
 
 struct IdleSessions {
@@ -37,6 +41,8 @@ pub(crate) struct PooledSession {
     tag: SessionTag,
     /// Whether it is about to begin with a command that changes nothing.
     is_beginning: bool,
+    /// Whether its request has succeeded.
+    is_confirmed: bool,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -44,7 +50,12 @@ impl SessionPool {
     /// Sessions whose ids follow from `seed`, which no other handle in the cluster may ever have.
     pub(crate) fn new(seed: u64) -> Arc<Self> {
         let state = IdleSessions { idle: Vec::new(), prng: Prng::new(seed), permits: None };
-        Arc::new(Self { state: Mutex::new(state), jitter_seed: seed.into() })
+        Arc::new(Self { state: Mutex::new(state), jitter_seed: seed.into(), load: OnceLock::new() })
+    }
+
+    /// The load of these sessions on their state machine.
+    pub(crate) fn load(&self, machine: &'static str) -> &Arc<CallLoad> {
+        self.load.get_or_init(|| CallLoad::new(machine))
     }
 
     /// A seed for the backoff of one request.
@@ -60,7 +71,13 @@ impl SessionPool {
         // The session used last goes first: few sessions stay in use while few requests are under way.
         let tag = state.idle.pop().unwrap_or_else(|| state.draw());
         drop(state);
-        PooledSession { pool: Arc::clone(self), tag, is_beginning: false, _permit: permit }
+        PooledSession {
+            pool: Arc::clone(self),
+            tag,
+            is_beginning: false,
+            is_confirmed: false,
+            _permit: permit,
+        }
     }
 }
 
@@ -90,6 +107,11 @@ impl PooledSession {
         self.is_beginning = true;
     }
 
+    /// Its request has succeeded, so the replicas know the session.
+    pub(crate) fn confirm(&mut self) {
+        self.is_confirmed = true;
+    }
+
     /// Goes on to the next request.
     pub(crate) fn advance(&mut self) {
         self.is_beginning = false;
@@ -104,8 +126,11 @@ impl PooledSession {
 
 impl Drop for PooledSession {
     fn drop(&mut self) {
-        if !self.is_beginning {
+        if self.is_confirmed || !self.is_new() {
             self.advance();
+        } else if !self.is_beginning {
+            // The replicas may not know the session, and would take its second request for one that has expired.
+            self.renew();
         }
         self.pool.state.lock().idle.push(self.tag);
     }
@@ -114,6 +139,19 @@ impl Drop for PooledSession {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_session_goes_on_only_after_its_first_request_has_succeeded() {
+        let pool = SessionPool::new(1);
+        let failed = pool.take().await.tag();
+        let mut session = pool.take().await;
+        let first = session.tag();
+        assert!(session.is_new() && first.client != failed.client);
+        session.confirm();
+        drop(session);
+        assert_eq!(pool.take().await.tag(), SessionTag { sequence: 2, ..first });
+        assert_eq!(pool.take().await.tag(), SessionTag { sequence: 3, ..first });
+    }
 
     #[tokio::test]
     async fn a_lane_that_could_not_begin_begins_again() {

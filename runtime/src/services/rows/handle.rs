@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -24,6 +25,7 @@ use crate::services::rows::follow::{RowChange, follow};
 use crate::services::rows::leadership;
 use crate::services::rows::long_poll::EncodedRow;
 use crate::services::rows::prefix::prefix_of;
+use crate::services::rows::update_queues::UpdateQueues;
 use crate::services::rows::watch::watch;
 use crate::wire::{Form, decode, encode};
 
@@ -66,6 +68,7 @@ const BACKOFF: Backoff = Backoff::between(Duration::from_millis(5), Duration::fr
 pub struct Rows<T> {
     cluster: Cluster,
     prefix: String,
+    updates: Arc<UpdateQueues>,
     value: PhantomData<fn(T) -> T>,
 }
 
@@ -76,7 +79,12 @@ impl Node {
     /// [`ServiceError::Name`] unless the name is 1 to 63 of a-z, 0-9 and inner hyphens. [`ServiceError::Settings`] on a node without a cluster, and for
     /// `actors`, `cluster`, `expiry`, `founded`, `founders`, `groups`, `leases`, `map` and `schedules`, which hold synod's own rows.
     pub fn rows<T: Serialize + DeserializeOwned>(&self, service: &str) -> Result<Rows<T>, ServiceError> {
-        Ok(Rows { prefix: prefix_of(service)?, cluster: self.cluster()?, value: PhantomData })
+        Ok(Rows {
+            prefix: prefix_of(service)?,
+            cluster: self.cluster()?,
+            updates: UpdateQueues::of(self),
+            value: PhantomData,
+        })
     }
 }
 
@@ -135,6 +143,7 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
         mut change: impl FnMut(Option<T>, u64) -> Result<Option<T>, E>,
     ) -> Result<Result<(Option<T>, u64), E>, RowsError> {
         let (map, full, until) = (self.cluster.map(), self.full(key), Instant::now() + DEADLINE);
+        let _turn = self.updates.enter(&full).await?;
         let mut pauses = self.cluster.system().pauses(BACKOFF);
         while Instant::now() < until {
             let row = map.get(&full, Consistency::Linearizable).await?.value;
@@ -241,7 +250,12 @@ fn encoded<T: Serialize + DeserializeOwned>(
 
 impl<T> Clone for Rows<T> {
     fn clone(&self) -> Self {
-        Self { cluster: self.cluster.clone(), prefix: self.prefix.clone(), value: PhantomData }
+        Self {
+            cluster: self.cluster.clone(),
+            prefix: self.prefix.clone(),
+            updates: self.updates.clone(),
+            value: PhantomData,
+        }
     }
 }
 

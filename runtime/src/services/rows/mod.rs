@@ -9,6 +9,7 @@ mod handle;
 mod leadership;
 mod long_poll;
 mod prefix;
+mod update_queues;
 mod watch;
 
 pub(crate) use changes::Changes;

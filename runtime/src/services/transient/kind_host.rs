@@ -21,6 +21,7 @@ use crate::actor::{
     ActorRef, ActorSystem, CallEffect, DeadLetter, Interface, Remote, RuledCall, Served, SpawnError,
 };
 use crate::error::{AskError, Cause, outcome_code};
+use crate::overload::RequestMark;
 use crate::services::transient::backlog::{Backlogs, PendingCall, Pushed};
 use crate::services::transient::hosts::Hosts;
 use crate::services::transient::messages::{TransientApi, TransientCall, TransientReply};
@@ -147,6 +148,7 @@ impl<I: Interface> KindHost<I> {
         // A message is sent when it is first polled.
         let sender = trace.map(TraceSpan::passing);
         let first_poll = poll_fn(|task| {
+            let _request = call.is_refusable.then(RequestMark::enter_relayed);
             let _entered = restriction.map(CallEffect::enter);
             Poll::Ready(relayed.poll_unpin(task))
         });

@@ -16,6 +16,9 @@ pub(super) struct TransientCall {
     pub(super) body: Bytes,
     /// How long the sender waits for the answer, if it does.
     pub(super) patience_ms: Option<u64>,
+    /// Whether it is the first call of an HTTP request. Release 0.4.0 neither sends nor reads it.
+    #[serde(default)]
+    pub(super) is_refusable: bool,
 }
 
 /// What became of it.

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::poll_fn;
 use parking_lot::Mutex;
@@ -16,7 +17,7 @@ use crate::actor::{ActorRef, ActorSystem, EntityEnvelope, EntityRouter, TRANSIEN
 use crate::address::stable_hash;
 use crate::error::{AskError, Cause, outcome_of};
 use crate::node::{Node, Service};
-use crate::overload::RequestMark;
+use crate::overload::{FirstCall, RequestMark};
 use crate::retry::{Backoff, Retry};
 use crate::services::transient::hosts::{Hosts, KeyOwner, RING_LIFETIME, is_silent};
 use crate::services::transient::messages::{TransientApi, TransientCall, TransientReply, group_of};
@@ -40,7 +41,7 @@ pub(crate) struct TransientRouter {
 }
 
 struct KindRoute {
-    envelopes: mpsc::UnboundedSender<(EntityEnvelope, OwnedSemaphorePermit)>,
+    envelopes: mpsc::UnboundedSender<(EntityEnvelope, OwnedSemaphorePermit, Option<FirstCall>)>,
     room: Arc<Semaphore>,
 }
 
@@ -53,15 +54,15 @@ impl TransientRouter {
 
     fn open(&self, kind: &str) -> KindRoute {
         let ((envelopes, mut queue), group) =
-            (mpsc::unbounded_channel::<(EntityEnvelope, _)>(), group_of(kind));
+            (mpsc::unbounded_channel::<(EntityEnvelope, _, _)>(), group_of(kind));
         let (system, mut known) = (self.system.clone(), None);
         self.system.core.run(stable_hash(kind.as_bytes()) as usize, async move {
-            while let Some((envelope, room)) = queue.recv().await {
+            while let Some((envelope, room, first_call)) = queue.recv().await {
                 if known.is_none() {
                     known = timeout_at(envelope.until, find(&system, &group)).await.ok().flatten();
                 }
                 match &known {
-                    Some(hosts) => send(&system, hosts, envelope, room).await,
+                    Some(hosts) => send(&system, hosts, envelope, room, first_call).await,
                     None => system.finish_envelope(envelope, Err(AskError::not_executed(Cause::Unreachable))),
                 }
             }
@@ -79,6 +80,12 @@ impl Service for TransientRouter {
 impl EntityRouter for TransientRouter {
     fn accept(&self, mut envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
         RequestMark::count_call();
+        let first_call = FirstCall::before_effect().filter(|_| envelope.answer.is_some());
+        let receiver = || stable_hash(envelope.entity.as_bytes());
+        match &first_call {
+            Some(call) => call.note_receiver(receiver()),
+            None => RequestMark::note_later_message(receiver),
+        }
         let (kind, mut routes) = (parts(&envelope).0, self.routes.lock());
         if routes.lookup(kind).is_none() && routes.len() < KINDS_MAX {
             routes.insert(kind.to_owned(), self.open(kind));
@@ -87,7 +94,7 @@ impl EntityRouter for TransientRouter {
         let bytes = WAITING_BYTES_MAX.min(ENVELOPE_BYTES + envelope.body.len());
         let Ok(room) = route.room.clone().try_acquire_many_owned(bytes as u32) else { return Err(envelope) };
         envelope.note_accepted();
-        route.envelopes.send((envelope, room)).map_err(|refused| refused.0.0)
+        route.envelopes.send((envelope, room, first_call)).map_err(|refused| refused.0.0)
     }
 }
 
@@ -103,20 +110,18 @@ async fn send(
     hosts: &Arc<Mutex<Hosts>>,
     envelope: EntityEnvelope,
     room: OwnedSemaphorePermit,
+    first_call: Option<FirstCall>,
 ) {
     let (system, hosts, is_ask) = (system.clone(), hosts.clone(), envelope.answer.is_some());
     let mut sending = Box::pin(async move {
-        // The last attempt has some time for its answer.
-        let until = envelope.until.checked_sub(RING_LIFETIME).unwrap_or(envelope.until);
-        let owner = KeyOwner { hosts: &hosts, id: parts(&envelope).1 };
-        let visited =
-            Retry::new(until, BACKOFF.pauses(0)).run(owner, |host| attempt(&system, host, &envelope)).await;
-        let answer = visited.and_then(|visited| match visited {
-            TransientReply::Answered { answer } => Ok(answer),
-            TransientReply::Failed { cause, outcome } => {
-                Err(AskError { cause: Cause::from_code(cause), outcome: outcome_of(outcome) })
+        let mut answer = deliver(&system, &hosts, &envelope, first_call.as_ref()).await;
+        if let Some(call) = first_call.filter(|_| answer == Err(AskError::not_executed(Cause::MailboxFull))) {
+            if call.needs_repeat() {
+                answer = Box::pin(deliver(&system, &hosts, &envelope, None)).await;
+            } else {
+                call.request().note_refusal();
             }
-        });
+        }
         system.finish_envelope(envelope, answer);
         drop(room);
     });
@@ -127,10 +132,29 @@ async fn send(
     }
 }
 
+async fn deliver(
+    system: &ActorSystem,
+    hosts: &Arc<Mutex<Hosts>>,
+    envelope: &EntityEnvelope,
+    first_call: Option<&FirstCall>,
+) -> Result<Bytes, AskError> {
+    // The last attempt has some time for its answer.
+    let until = envelope.until.checked_sub(RING_LIFETIME).unwrap_or(envelope.until);
+    let owner = KeyOwner { hosts, id: parts(envelope).1 };
+    let retry = Retry::new(until, BACKOFF.pauses(0));
+    match retry.run(owner, |host| attempt(system, host, envelope, first_call)).await? {
+        TransientReply::Answered { answer } => Ok(answer),
+        TransientReply::Failed { cause, outcome } => {
+            Err(AskError { cause: Cause::from_code(cause), outcome: outcome_of(outcome) })
+        }
+    }
+}
+
 async fn attempt(
     system: &ActorSystem,
     host: ActorRef<TransientApi>,
     envelope: &EntityEnvelope,
+    first_call: Option<&FirstCall>,
 ) -> Result<TransientReply, AskError> {
     let left = envelope
         .until
@@ -142,6 +166,7 @@ async fn attempt(
         message: envelope.message,
         body: envelope.body.clone(),
         patience_ms,
+        is_refusable: first_call.is_some_and(FirstCall::is_refusable),
     };
     let sender = envelope.trace.as_deref().copied().map(TraceSpan::passing);
     match patience_ms {

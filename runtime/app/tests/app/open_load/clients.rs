@@ -143,6 +143,16 @@ impl Clients {
         expect_entries(&self.cluster, "n1", AUDIT, copies).await;
     }
 
+    /// Checks that each served request took effect once, and that *not executed* left no trace.
+    pub(super) fn check_effects(&self, effects: u64) {
+        let count = |reply| self.attempts.borrow().iter().filter(|it| it.reply == reply).count() as u64;
+        let (served, unknown) = (count(Reply::Served), count(Reply::Unknown));
+        assert!(
+            (served..=served + unknown).contains(&effects),
+            "{effects} effects, {served} served, {unknown} unknown"
+        );
+    }
+
     /// Retries at once, as a careless client does.
     async fn request(self, load: Load) -> (Reply, Duration) {
         let start = Instant::now();

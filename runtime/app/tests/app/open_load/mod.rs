@@ -8,6 +8,8 @@
 mod bulk;
 mod clients;
 mod machines;
+mod part_targets;
+mod parts;
 mod program;
 mod sweep;
 mod targets;

@@ -1,10 +1,13 @@
-//! Draws handlers, loads and failovers, and checks that overload breaks no guarantee and stops no shard.
+//! Draws handlers, loads and failovers, and checks that overload breaks no guarantee and stops no shard or other part.
+
+use std::time::Duration;
 
 use futures_util::future::join3;
 use synod::protocols::prng::Prng;
 use synod::sim::{SimCluster, for_each_seed};
 
 use super::clients::{Action, Clients, Load};
+use super::parts::{Part, PartBench};
 use super::program::{SECOND, app, leader, run, tenures};
 
 /// Cheap handlers get a smaller excess, so that a seed ends in reasonable time.
@@ -81,5 +84,29 @@ fn no_seed_loses_or_reorders_a_call_under_overload() {
                 assert!(writes.served_share() * per_second >= least, "{writes}");
             },
         );
+    });
+}
+
+#[test]
+#[ignore = "long: up to 27,000 requests for each seed"]
+fn no_seed_costs_another_part_more_than_the_excess() {
+    const PARTS: [Part; 8] = [
+        Part::Actor,
+        Part::Transient,
+        Part::Pool,
+        Part::Machine,
+        Part::Row,
+        Part::Register,
+        Part::Loader,
+        Part::BlockingActor,
+    ];
+    for_each_seed(0..8, |seed| {
+        let mut rng = Prng::new(seed);
+        let cost = Duration::from_millis(*rng.pick(&[5, 20, 50]).unwrap());
+        let factor: f64 = *rng.pick(&[1.3, 3.0, 10.0]).unwrap();
+        print!("seed {seed}: ");
+        PartBench::run(seed, PARTS[seed as usize % PARTS.len()], cost, async |bench| {
+            bench.expect_targets(factor.min(PER_SECOND_MAX / bench.capacity)).await;
+        });
     });
 }

@@ -34,7 +34,7 @@ fn seeds() -> Vec<(&'static str, Vec<u8>)> {
         target: 1 << 40,
         named: true,
         deadline_ms: Some(500),
-        reserved: Some(Box::new(Reserved { sequence: Some(1), epoch: Some(2), trace: Some((3, 4)) })),
+        reserved: Some(Box::new(Reserved { sequence: Some(1), wait: Some(2), trace: Some((3, 4)) })),
         stream: true,
     };
     let brief = Call { message: 1, target: 9, ..Call::default() };

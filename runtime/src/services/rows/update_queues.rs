@@ -1,0 +1,59 @@
+//! Lets the HTTP requests of one node take turns at updating a row.
+//!
+//! Of the updates that run at the same time, only one succeeds. Without turns, more requests would get less done.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use synod_macros::boxed;
+use tokio::sync::OwnedMutexGuard;
+
+use crate::node::{Node, Service};
+use crate::overload::{CallLoad, FirstCall};
+use crate::services::kv::{KvCause, KvError};
+
+type RowLock = tokio::sync::Mutex<()>;
+
+/// The queues of one node.
+pub(super) struct UpdateQueues {
+    load: Arc<CallLoad>,
+    by_key: Mutex<HashMap<String, Weak<RowLock>>>,
+}
+
+impl Service for UpdateQueues {}
+
+impl UpdateQueues {
+    pub(super) fn of(node: &Node) -> Arc<Self> {
+        node.service().unwrap_or_else(|| {
+            // If two threads add one, both find the first.
+            node.add_service(Arc::new(Self {
+                load: CallLoad::new("a row of the map"),
+                by_key: Mutex::default(),
+            }));
+            node.service().expect("it was added")
+        })
+    }
+
+    /// Waits for the row's turn, if this is the first call of an HTTP request. Other updates go on at once.
+    #[boxed]
+    pub(super) async fn enter(&self, key: &str) -> Result<Option<OwnedMutexGuard<()>>, KvError> {
+        let Some(call) = FirstCall::before_effect() else { return Ok(None) };
+        let turn = self.load.wait(Some(call), self.lock_of(key).lock_owned()).await;
+        turn.map(Some).ok_or(KvError::not_executed(KvCause::Busy))
+    }
+
+    fn lock_of(&self, key: &str) -> Arc<RowLock> {
+        let mut by_key = self.by_key.lock();
+        if let Some(lock) = by_key.get(key).and_then(Weak::upgrade) {
+            return lock;
+        }
+        // Only now and then, because it visits all keys.
+        if by_key.len().is_power_of_two() {
+            by_key.retain(|_, lock| lock.strong_count() > 0);
+        }
+        let lock = Arc::default();
+        by_key.insert(key.to_owned(), Arc::downgrade(&lock));
+        lock
+    }
+}
