@@ -7,9 +7,10 @@ COPY --from=synod protocols /synod/protocols
 COPY --from=synod transport /synod/transport
 COPY --from=synod runtime /synod/runtime
 WORKDIR /app
-COPY Cargo.toml Cargo.lock ./
+# Your lock file, if you have one. Otherwise `cargo fetch` writes it.
+COPY Cargo.toml Cargo.loc[k] ./
 COPY src src
-RUN cargo install --locked --path . --root /out && mv /out/bin/* /out/app
+RUN cargo fetch && cargo install --locked --path . --root /out && mv /out/bin/* /out/app
 
 FROM debian:trixie-slim
 RUN useradd --uid 7400 --user-group --no-log-init --no-create-home --home-dir /var/lib/synod --shell /usr/sbin/nologin synod \
