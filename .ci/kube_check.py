@@ -51,6 +51,8 @@ def check_values(box: Sandbox) -> None:
         ("services.orders.replicas=2", "fewer than its 3 founders"),
         ("voters.count=2", "two voters"),
         ("backup.logIntervalMs=0", "--set-string"),
+        ("backup.logIntervalMs=10", "from 1000"),
+        ("backup.logIntervalMs=2000,backup.intervalMs=1000", "from 1000"),
         ("restore.newest=true", "needs restore.from"),
         ("restore.at=latest", "needs restore.from"),
         ("restore.from=s3://a/b,restore.at=latest,restore.newest=true", "only one of them"),

@@ -86,7 +86,8 @@ backup:
   url: ""
   intervalMs: 3600000
   keep: 24
-  # Time between two segments of the continuous backup. Default: that of the nodes, 10000. "0", in quotes, leaves only full backups.
+  # Time between two segments of the continuous backup, from 1000 up to intervalMs. Default: that of the nodes, 10000.
+  # "0", in quotes, leaves only full backups.
   logIntervalMs: ""
 
 restore:

@@ -105,6 +105,9 @@ securityContext:
 {{- fail "to turn the continuous backup off, write --set-string backup.logIntervalMs=0" }}
 {{- end }}
 {{- with $values.backup.logIntervalMs }}
+{{- if and (int64 .) (or (lt (int64 .) 1000) (gt (int64 .) (int64 $values.backup.intervalMs))) }}
+{{- fail "backup.logIntervalMs has to be from 1000 up to backup.intervalMs" }}
+{{- end }}
 - { name: SYNOD_BACKUP_LOG_INTERVAL_MS, value: "{{ int64 . }}" }
 {{- end }}
 {{- with $values.backup.url }}
