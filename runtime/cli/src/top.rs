@@ -115,7 +115,7 @@ fn nodes(report: &TopReport) -> String {
         columns(&["node", "state"], &["cores used", "wait for a core", "disk sync", "round trip"]);
     for node in &report.nodes {
         let delays = node.delays.as_ref();
-        let cores = node.cores_used.zip(node.cores).map(|(used, all)| format!("{used:.2} of {all}"));
+        let cores = node.cores_used.zip(node.cores_max()).map(|(used, all)| format!("{used:.2} of {all}"));
         table.row(vec![
             node.name.clone(),
             node.state.clone(),

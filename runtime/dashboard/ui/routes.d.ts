@@ -297,6 +297,7 @@ export interface Top extends Answer {
     state: string;
     cores_used: Figure;
     cores: Figure;
+    cpu_limit: Figure;
     delays: { round_trip_us: number; sync_us: number; wake_delay_us: number; slow: string | null } | null;
   }[];
   shards: {

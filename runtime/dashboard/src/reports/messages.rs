@@ -54,6 +54,7 @@ pub(crate) struct LoadReport {
     pub(crate) delays: NodeDelays,
     pub(crate) cores_used: Option<f64>,
     pub(crate) cores: Option<usize>,
+    pub(crate) cpu_limit: Option<f64>,
 }
 
 impl LoadReport {

@@ -18,6 +18,7 @@ use synod::telemetry::NodeLoad;
 use synod::{Node, Remote};
 use tokio::time::timeout;
 
+use super::cpu_limit::cpu_limit;
 use super::messages::{
     ACTOR, AskDashboard, DashboardApi, FigureReport, GroupReport, HealthReport, LoadReport, OWN_SERVICES,
     Question, ShardLoad,
@@ -87,6 +88,7 @@ fn load(node: &Node, recorder: &Recorder, rows_max: usize) -> LoadReport {
         delays: node.cluster().map(|cluster| cluster.delays()).unwrap_or_default(),
         cores_used,
         cores: cores_used.and_then(|_| std::thread::available_parallelism().ok()).map(usize::from),
+        cpu_limit: cores_used.and_then(|_| cpu_limit(&|path| std::fs::read_to_string(path).ok())),
     };
     report.keep_names(rows_max);
     report

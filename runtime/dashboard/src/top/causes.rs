@@ -133,7 +133,7 @@ fn worst_delay(delays: &NodeDelays) -> Option<SlowCause> {
 
 fn busy_processors(nodes: &[NodeTimes]) -> Option<TopCause> {
     let is_busy = |node: &&NodeTimes| {
-        node.cores_used.zip(node.cores).is_some_and(|(used, all)| used >= BUSY_PROCESSOR * all as f64)
+        node.cores_used.zip(node.cores_max()).is_some_and(|(used, all)| used >= BUSY_PROCESSOR * all)
     };
     let names: Vec<String> = nodes.iter().filter(is_busy).map(|it| it.name.clone()).collect();
     let advice = "Add cores or nodes, or limit the busiest callers.";

@@ -79,10 +79,20 @@ pub struct NodeTimes {
     pub state: String,
     /// How many cores its process keeps busy.
     pub cores_used: Option<f64>,
-    /// How many it may use.
+    /// How many it may use, as a whole number.
     pub cores: Option<usize>,
+    /// The CPU limit of its container, in cores.
+    pub cpu_limit: Option<f64>,
     /// `None` if it sent no figures.
     pub delays: Option<NodeDelays>,
+}
+
+impl NodeTimes {
+    /// How many cores it may use, with the fraction of a CPU limit.
+    #[must_use]
+    pub fn cores_max(&self) -> Option<f64> {
+        self.cpu_limit.or(self.cores.map(|cores| cores as f64))
+    }
 }
 
 impl TopReport {
@@ -114,7 +124,8 @@ fn answering_node(name: &str, report: &LoadReport) -> NodeTimes {
         None => "up".to_owned(),
     };
     let delays = Some(report.delays.clone());
-    NodeTimes { name: name.to_owned(), state, cores_used: report.cores_used, cores: report.cores, delays }
+    let LoadReport { cores_used, cores, cpu_limit, .. } = *report;
+    NodeTimes { name: name.to_owned(), state, cores_used, cores, cpu_limit, delays }
 }
 
 fn silent_node(name: &str, silence: Silence) -> NodeTimes {

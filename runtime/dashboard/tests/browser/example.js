@@ -36,8 +36,8 @@ function top({ names, dead, mark }) {
     }));
   const cause = { what: `Shard 0 is overloaded by order/0${mark}`, advice: "Limit its callers." };
   const delays = { round_trip_us: 400, sync_us: 900_000, wake_delay_us: 80, slow: "disk" };
-  const answering = { state: "slow disk", cores_used: 1.2, cores: 4, delays };
-  const silent = { state: "no figures: down", cores_used: null, cores: null, delays: null };
+  const answering = { state: "slow disk", cores_used: 1.2, cores: 4, cpu_limit: 1.5, delays };
+  const silent = { state: "no figures: down", cores_used: null, cores: null, cpu_limit: null, delays: null };
   const times = { per_second: 180, wait_us: 200_000, commit_us: null };
   return {
     summary: `${cause.what}.`,

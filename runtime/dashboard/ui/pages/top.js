@@ -93,7 +93,8 @@ function nodes({ nodes }) {
         title: "Cores used",
         value: (row) => row.cores_used,
         format: rate,
-        show: (row) => (row.cores_used === null ? MISSING : `${row.cores_used.toFixed(2)} of ${count(row.cores)}`),
+        show: (row) =>
+          row.cores_used === null ? MISSING : `${row.cores_used.toFixed(2)} of ${row.cpu_limit ?? count(row.cores)}`,
       },
       { title: "Wait for a core", value: (row) => row.delays?.wake_delay_us, format: latency },
       { title: "Disk sync", value: (row) => row.delays?.sync_us, format: latency },
