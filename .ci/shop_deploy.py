@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Deploys the shop behind nginx by the commands of docs/operations/operations.md. Then adds a machine, renews, and kills a node.
+"""Deploys the shop behind nginx by the commands of docs/operations/operations.md. Then replaces each node under load, adds a machine,
+renews, and kills a node.
 
     sudo .ci/shop_deploy.py target/release/synod target/release/shop /usr/sbin/nginx
 
@@ -13,6 +14,7 @@ import contextlib
 import json
 import os
 import re
+import resource
 import shutil
 import signal
 import ssl
@@ -20,11 +22,15 @@ import sys
 from pathlib import Path
 
 from sandbox import Sandbox, request, sandbox
+from shop_traffic import WRITE, traffic
 
 PAGE = Path(__file__).resolve().parent.parent / "docs/operations/operations.md"
 NODES = [f"10.0.0.{number}" for number in range(1, 5)]
 BALANCER = "10.0.0.9"
 COMMANDS_MAX = 5
+OPEN_PAGES = 3000
+# One address gets only a share of a node's connections.
+VISITORS = [f"10.0.0.{number}" for number in range(100, 200)]
 OWN_FOLDERS = ["etc", "var/lib", "var/log", "usr/local/bin"]
 STAND_INS = {
     "ssh": """
@@ -37,17 +43,24 @@ STAND_INS = {
         exec cp "${@:1:$#-1}" "$HOME/${target/://}"
     """,
     "systemctl": """
-        [ "$1" = enable ] || exit 0
+        if [ "$1" = stop ]; then
+            pid=$(cat /var/lib/shop.pid)
+            kill "$pid"
+            # Nothing reaps the ended process.
+            while grep -qsv ') Z ' /proc/"$pid"/task/*/stat; do sleep 0.05; done
+        fi
+        [ "$1" = enable ] || [ "$1" = start ] || exit 0
         key() { sed -n "s/^$1=//p" /etc/systemd/system/shop.service; }
         install -d -m "$(key StateDirectoryMode)" -o "$(key User)" "/var/lib/$(key StateDirectory)"
         cd /
-        setpriv --reuid "$(key User)" --regid "$(key User)" --clear-groups $(key ExecStart) </dev/null >/var/log/shop 2>&1 &
+        setpriv --reuid "$(key User)" --regid "$(key User)" --clear-groups $(key ExecStart) </dev/null >>/var/log/shop 2>&1 &
         echo $! >/var/lib/shop.pid
     """,
 }
 NGINX = """
-    daemon off; user root; pid /var/lib/nginx.pid; error_log stderr; events {}
-    http { access_log off; add_header Node $upstream_addr; include conf.d/*.conf; include sites-enabled/*; }
+daemon off; user root; pid /var/lib/nginx.pid; error_log stderr;
+events { worker_connections 768; }
+http { access_log off; add_header Node $upstream_addr; include conf.d/*.conf; include sites-enabled/*; }
 """
 # For a machine that runs all nodes, and other checks beside them.
 TIMEOUTS = {"SYNOD_RAFT_ELECTION_TIMEOUT_MS": "1500", "SYNOD_RAFT_HEARTBEAT_MS": "250"}
@@ -62,6 +75,8 @@ def main() -> None:
     if not options.inside:
         isolated = "unshare --net --pid --fork --kill-child --mount-proc".split()
         os.execvp("unshare", [*isolated, sys.executable, "-B", *sys.argv, "--inside"])
+    files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     with sandbox() as box:
         install(box, {"synod": options.synod, "shop": options.shop, "nginx": options.nginx})
         box.run("ip -batch -", "link add hub type bridge\naddr add 10.0.0.254/24 dev hub\nlink set hub up\n")
@@ -70,6 +85,7 @@ def main() -> None:
         start_nginx(box)
         try:
             deploy(box)
+            roll_out(box)
             check_rights(box)
             check_existing_users(box)
             add_machine(box)
@@ -113,7 +129,7 @@ def start_machine(box: Sandbox, address: str) -> None:
 
 
 def start_nginx(box: Sandbox) -> None:
-    """With a default site, as Debian installs it."""
+    """With a default site and 768 connections, as Debian installs it."""
     root = box.folder / BALANCER
     for folder in "etc/nginx/conf.d", "etc/nginx/sites-enabled", "var/lib/nginx", "var/log/nginx":
         (root / folder).mkdir(parents=True)
@@ -150,6 +166,24 @@ def deploy(box: Sandbox) -> None:
     box.until("a write through nginx", lambda: request(BALANCER, "POST /stock/batch_init/1/7/1")[0] == 200)
     await_answers(box, NODES[:3])
     print(f"==== deployed with {len(commands)} commands besides copying and starting", flush=True)
+
+
+def roll_out(box: Sandbox) -> None:
+    """The steps of "Deploy a new version", without a pause between them."""
+    box.until("a user", lambda: request(BALANCER, "POST /payment/batch_init/1/0")[0] == 200)
+    tls = ssl.create_default_context(cafile=box.folder / "deployment/ca/ca.pem")
+    box.run("ip -batch -", "".join(f"addr add {address}/24 dev hub\n" for address in VISITORS))
+    with traffic(BALANCER, VISITORS * (OPEN_PAGES // len(VISITORS))) as clients:
+        box.until("the pages to open", lambda: clients.open_pages == OPEN_PAGES)
+        for number, address in enumerate(NODES[:3], 1):
+            box.run(as_operator(f"synod nodes may-stop node-{number} --wait"))
+            box.run(["ssh", f"root@{address}", "systemctl stop shop && systemctl start shop"])
+            box.until(f"{address} to be ready", lambda: request(f"{address}:8080", "GET /readyz", tls=tls)[0] == 200, pause_max=0.1)
+        box.until("the pages to open again", lambda: clients.open_pages == OPEN_PAGES)
+    assert not clients.failures(), clients.answers
+    assert clients.stored_writes() == clients.successes(WRITE) > 0, clients.answers
+    print(f"==== none of {clients.answers.total()} requests failed in a rolling deploy with {OPEN_PAGES} open pages", flush=True)
+    await_answers(box, NODES[:3])
 
 
 def await_answers(box: Sandbox, nodes: list[str]) -> None:

@@ -330,8 +330,10 @@ impl App {
 
     /// Serves `listen.app` with a server of your own, such as axum, instead of routes. The listener is non-blocking.
     ///
-    /// The future runs on the main thread. After [`Node::stopping`], it should accept no more connections, finish the open requests, and return.
-    /// It is dropped five seconds after that moment. If it completes while the node runs, the node stops with an error.
+    /// The future runs on the main thread. At a stop, the listener gets no further connections, on Linux. After [`Node::stopping`], the
+    /// server should finish its open requests, close its connections, and return. It is dropped five seconds after that moment.
+    ///
+    /// If it completes while the node runs, the node stops with an error.
     pub fn serve(
         mut self,
         serve: impl AsyncFnOnce(Node, TcpListener) -> Result<(), Box<dyn Error>> + 'static,

@@ -108,6 +108,8 @@ mod pool;
 pub mod prelude;
 #[doc(hidden)]
 pub mod process;
+#[doc(hidden)]
+pub mod public_port;
 mod readiness_probe;
 mod request_metrics;
 mod schema_check;

@@ -1,6 +1,6 @@
 //! Answers the requests that no route of the program takes: `HEAD` as `GET`, a wrong method with 405, and the rest with 404.
 //!
-//! actix-web does not list the routes that `App::routes` adds. But it notes each method that it compares with a request, and a resource
+//! actix-web does not list the routes that `App::routes` adds. But it notes each method that differs from the request's, and a resource
 //! without routes names those in `Allow`. So a refused request is routed once more, to such a resource.
 
 use std::collections::BTreeSet;
@@ -34,13 +34,15 @@ pub(crate) async fn dispatch(request: ServiceRequest, next: Next<BoxBody>) -> Re
     }
     let is_unrouted = response.request().extensions().contains::<Unrouted>();
     let is_head = response.request().method() == Method::HEAD;
-    if !is_unrouted && !is_head {
+    // A route has taken all of the path, unlike a default service of the program.
+    let is_own_answer = response.status() == StatusCode::NOT_FOUND
+        && response.request().match_info().unprocessed().is_empty();
+    if !is_unrouted && (!is_head || is_own_answer) {
         return Ok(response);
     }
     let (request, refusal) = response.into_parts();
     let (request, allowed) = compared_methods(request, &next).await?;
-    let is_wrong = !allowed.is_empty() && !allowed.contains(request.method().as_str());
-    if is_wrong && is_head && allowed.contains("GET") {
+    if is_head && allowed.contains("GET") {
         // The connection still knows the method, and leaves the body out.
         let mut request = ServiceRequest::from_request(request);
         request.match_info_mut().reset();
@@ -48,8 +50,8 @@ pub(crate) async fn dispatch(request: ServiceRequest, next: Next<BoxBody>) -> Re
         request.extensions_mut().insert(HeadAsGet);
         return next.call(request).await;
     }
-    let refusal =
-        if is_wrong && is_unrouted { wrong_method(request.method(), allowed, &refusal) } else { refusal };
+    let is_wrong = is_unrouted && !allowed.is_empty();
+    let refusal = if is_wrong { wrong_method(request.method(), allowed, &refusal) } else { refusal };
     Ok(ServiceResponse::new(request, refusal))
 }
 
@@ -59,7 +61,7 @@ async fn no_route(request: HttpRequest) -> Result<&'static str, HttpError> {
     Err(HttpError::new(StatusCode::NOT_FOUND, message))
 }
 
-/// The methods of the routes whose path has matched the request.
+/// The methods of the routes whose path has matched the request, and whose method has not.
 async fn compared_methods(
     request: HttpRequest,
     next: &Next<BoxBody>,

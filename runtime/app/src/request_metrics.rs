@@ -1,20 +1,24 @@
 //! The metrics and failures of the program's routes on `listen.app`.
 
+use std::cell::OnceCell;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use actix_web::dev::ServiceResponse;
+use actix_web::dev::{self, ResourceMap, ServiceRequest, ServiceResponse};
+use actix_web::http::{Method, StatusCode, Uri};
 use actix_web::{HttpMessage, HttpRequest};
 use futures_util::future::BoxFuture;
 use synod::actor::counted_address;
 use synod::node::{Node, Problem, Service, Serving};
 use synod::services::entities::Principal;
 use synod::telemetry::{Counter, CounterFamily, Histogram};
-use synod_gateway::{FailingRoutes, HttpError, RequestLoad};
+use synod_gateway::{FailingRoutes, HttpError, PanicMoment, RequestLoad, catch_panics, report_panic};
 use tokio::time::Instant;
 
 const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
+const PORT: &str = "the program";
 const UNKNOWN: &str = "(none)";
 const BOUNDS_SECONDS: [f64; 15] =
     [0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0];
@@ -22,11 +26,19 @@ const BOUNDS_SECONDS: [f64; 15] =
 /// Clones count into the same series.
 #[derive(Clone)]
 pub(crate) struct RequestMetrics {
+    node: Node,
     requests: [Counter; CLASSES.len()],
     seconds: Histogram,
     by_route: CounterFamily,
     load: Arc<RequestLoad>,
     failures: Arc<FailingRoutes>,
+}
+
+/// Counts the requests of one worker thread.
+pub(crate) struct RequestCounter {
+    metrics: RequestMetrics,
+    /// The patterns of all routes, from the first request. A request that fails in a middleware or panics is lost with its own.
+    resources: OnceCell<ResourceMap>,
 }
 
 /// Only its answers show whether a program needs the first map.
@@ -40,11 +52,12 @@ impl Service for ProgramPort {
 
 impl RequestMetrics {
     pub(crate) fn register(node: &Node) -> Self {
-        let (metrics, failures) = (node.metrics(), FailingRoutes::start(node, "the program"));
+        let (metrics, failures) = (node.metrics(), FailingRoutes::start(node, PORT));
         node.add_service(Arc::new(ProgramPort(failures.clone())));
         let requests =
             metrics.counters("synod_app_requests", "Requests to the program's routes, by class of status");
         Self {
+            node: node.clone(),
             failures,
             by_route: metrics.counters(
                 "synod_app_route_requests",
@@ -60,29 +73,18 @@ impl RequestMetrics {
         }
     }
 
-    /// Counts a request when its answer begins.
-    pub(crate) async fn count<B>(
-        self: Rc<Self>,
-        answer: impl Future<Output = actix_web::Result<ServiceResponse<B>>>,
-    ) -> actix_web::Result<ServiceResponse<B>> {
-        let start = Instant::now();
-        let answer = answer.await;
+    fn count(&self, start: Instant, answer: &actix_web::Result<ServiceResponse>, route: &dyn Fn() -> String) {
         let status =
             answer.as_ref().map_or_else(|it| it.as_response_error().status_code(), ServiceResponse::status);
-        let class = usize::from(status.as_u16() / 100).clamp(1, CLASSES.len()) - 1;
+        let class = class_of(status);
         let time = start.elapsed();
         self.requests[class].inc();
         self.seconds.observe(time.as_secs_f64());
-        let request = answer.as_ref().ok().map(ServiceResponse::request);
-        let route = || request.and_then(route_of).unwrap_or_else(|| UNKNOWN.to_owned());
         if let Some(sample) = self.load.sample(start, time, status.as_u16()) {
             let route = route();
-            self.load.record(sample, &route, request.and_then(caller_of).as_deref().unwrap_or(UNKNOWN));
-            // Labels are not escaped, and a pattern may have a regular expression.
-            let label = route.replace(['"', '\\', '\n'], "_");
-            self.by_route
-                .get_or_create(&vec![("route", label), ("status", CLASSES[class].to_owned())])
-                .inc_by(sample.weight);
+            let caller = answer.as_ref().ok().and_then(|it| caller_of(it.request()));
+            self.load.record(sample, &route, caller.as_deref().unwrap_or(UNKNOWN));
+            self.count_by_route(&route, class, sample.weight);
         }
         if status.is_server_error() {
             let error = answer.as_ref().map_or_else(Some, |it| it.response().error());
@@ -93,14 +95,74 @@ impl RequestMetrics {
         } else {
             self.failures.succeeded(route);
         }
-        answer
+    }
+
+    /// A response that has begun is counted a second time, as a 500.
+    fn count_panic(&self, route: &str, moment: PanicMoment) {
+        report_panic(&self.node, route, PORT);
+        if moment == PanicMoment::InBody {
+            let class = class_of(StatusCode::INTERNAL_SERVER_ERROR);
+            self.requests[class].inc();
+            self.count_by_route(route, class, 1);
+        }
+    }
+
+    fn count_by_route(&self, route: &str, class: usize, requests: u64) {
+        // Labels are not escaped, and a pattern may have a regular expression.
+        let label = route.replace(['"', '\\', '\n'], "_");
+        let labels = vec![("route", label), ("status", CLASSES[class].to_owned())];
+        self.by_route.get_or_create(&labels).inc_by(requests);
     }
 }
 
+impl RequestCounter {
+    pub(crate) fn new(metrics: RequestMetrics) -> Rc<Self> {
+        Rc::new(Self { metrics, resources: OnceCell::new() })
+    }
+
+    /// Lets `routes` answer a request, and counts it when its answer begins. A panic becomes status 500.
+    pub(crate) fn serve<S>(
+        self: Rc<Self>,
+        request: ServiceRequest,
+        routes: &S,
+    ) -> impl Future<Output = actix_web::Result<ServiceResponse>> + use<S>
+    where
+        S: dev::Service<ServiceRequest, Response = ServiceResponse, Error = actix_web::Error>,
+        S::Future: 'static,
+    {
+        self.resources.get_or_init(|| request.resource_map().clone());
+        let (method, uri) = (request.method().clone(), request.uri().clone());
+        let report = {
+            let (counter, method, uri) = (self.clone(), method.clone(), uri.clone());
+            move |moment| counter.metrics.count_panic(&counter.route_of_path(&method, &uri), moment)
+        };
+        let answer = routes.call(request);
+        async move {
+            let start = Instant::now();
+            let answer = catch_panics(pin!(answer), report).await;
+            let route = || match &answer {
+                Ok(response) => route_name(response.request().method(), response.request().match_pattern()),
+                Err(_) => self.route_of_path(&method, &uri),
+            };
+            self.metrics.count(start, &answer, &route);
+            answer
+        }
+    }
+
+    fn route_of_path(&self, method: &Method, uri: &Uri) -> String {
+        route_name(method, self.resources.get().and_then(|it| it.match_pattern(uri.path())))
+    }
+}
+
+/// The index into [`CLASSES`].
+fn class_of(status: StatusCode) -> usize {
+    usize::from(status.as_u16() / 100).clamp(1, CLASSES.len()) - 1
+}
+
 /// A client can invent methods, so the unusual ones share a name.
-fn route_of(request: &HttpRequest) -> Option<String> {
-    let method = METHODS.into_iter().find(|it| *it == request.method().as_str()).unwrap_or("OTHER");
-    Some(format!("{method} {}", request.match_pattern()?))
+fn route_name(method: &Method, pattern: Option<String>) -> String {
+    let method = METHODS.into_iter().find(|it| *it == method.as_str()).unwrap_or("OTHER");
+    pattern.map_or_else(|| UNKNOWN.to_owned(), |pattern| format!("{method} {pattern}"))
 }
 
 fn caller_of(request: &HttpRequest) -> Option<String> {

@@ -10,12 +10,12 @@ use std::time::Duration;
 use actix_web::body::BoxBody;
 use actix_web::dev::{ServerHandle, Service, ServiceFactory, ServiceRequest, ServiceResponse};
 use actix_web::error::JsonPayloadError;
-use actix_web::http::StatusCode;
+use actix_web::http::{ConnectionType, StatusCode};
 use actix_web::middleware::{Next, from_fn};
 use actix_web::web::{Data, FormConfig, JsonConfig, PathConfig, QueryConfig, ServiceConfig};
 use actix_web::{Error, HttpServer, ResponseError};
-use futures_util::FutureExt;
-use socket2::{Domain, Socket, Type};
+use futures_util::{FutureExt, TryFutureExt};
+use socket2::SockRef;
 use synod::actor::CallRules;
 use synod::error::Cause;
 use synod::node::Node;
@@ -32,7 +32,8 @@ use crate::cli::failure::Failure;
 use crate::http::HttpError;
 use crate::long_responses;
 use crate::methods;
-use crate::request_metrics::RequestMetrics;
+use crate::public_port::{self, HANDSHAKE_TIME, PortDrain, REUSE_TIME};
+use crate::request_metrics::{RequestCounter, RequestMetrics};
 use crate::serving_probe::ServingProbe;
 use crate::settings::Settings;
 use crate::startup::StepFuture;
@@ -40,7 +41,7 @@ use crate::token_end::keep_private;
 
 /// Maximum time for open requests after a stop.
 const GRACE_SECONDS: u64 = 5;
-/// For the last requests of a program's own server that has accepted connections until it was dropped.
+/// For the last requests of a program's own server that has kept its connections until it was dropped.
 const LAST_REQUESTS_GRACE: Duration = Duration::from_secs(1);
 /// Maximum number of connections that wait to be accepted.
 const BACKLOG: i32 = 1024;
@@ -59,30 +60,38 @@ pub(crate) struct Serving {
     /// `None` once it has failed.
     task: Option<JoinHandle<Result<(), String>>>,
     /// `None` for the program's own server.
-    handle: Option<ServerHandle>,
+    routes: Option<RouteServer>,
+    /// A second descriptor of the server's listener. `None` once it refuses connections.
+    listener: Option<TcpListener>,
     node: Node,
+}
+
+struct RouteServer {
+    handle: ServerHandle,
+    drain: PortDrain,
+    open: Gauge,
 }
 
 /// Counts a connection until it closes.
 struct CountedConnection(Gauge);
 
-/// Opens the program's port, non-blocking.
+/// Binds the program's port, which refuses connections until its server starts.
 ///
 /// Linux closes a connection whose client takes no waiting bytes for `write_timeout`, unless that is zero.
 #[cfg_attr(not(target_os = "linux"), expect(unused_variables, reason = "only Linux has the option"))]
 pub(crate) fn bind(address: SocketAddr, write_timeout: Duration) -> Result<TcpListener, Failure> {
     let open = || -> io::Result<TcpListener> {
-        let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
-        socket.set_reuse_address(true)?;
-        socket.set_nonblocking(true)?;
+        let listener = public_port::bind(address)?;
         // Accepted connections inherit it.
         #[cfg(target_os = "linux")]
-        socket.set_tcp_user_timeout(Some(write_timeout))?;
-        socket.bind(&address.into())?;
-        socket.listen(BACKLOG)?;
-        Ok(socket.into())
+        SockRef::from(&listener).set_tcp_user_timeout(Some(write_timeout))?;
+        Ok(listener)
     };
-    open().map_err(|error| Failure::new(format!("listen.app: cannot listen on {address}: {error}")))
+    open().map_err(|error| cannot_listen(address, &error))
+}
+
+fn cannot_listen(address: SocketAddr, error: &io::Error) -> Failure {
+    Failure::new(format!("listen.app: cannot listen on {address}: {error}"))
 }
 
 impl Server {
@@ -95,14 +104,17 @@ impl Server {
         connections_max: usize,
     ) -> Result<Serving, Failure> {
         let failed = |error| Failure::new(format!("listen.app: cannot serve: {error}"));
-        tracing::info!(address = %listener.local_addr().map_err(failed)?, "serving the program's routes");
+        let address = listener.local_addr().map_err(failed)?;
+        public_port::listen(&listener, BACKLOG).map_err(|error| cannot_listen(address, &error))?;
+        let kept = Some(listener.try_clone().map_err(failed)?);
+        tracing::info!(%address, "serving the program's routes");
         let routes = match self {
             Self::Routes(routes) => routes,
             Self::Own(serve) => {
                 let served = serve(node.clone(), listener);
                 let task =
                     actix_rt::spawn(async { served.await.map_err(|error| error.to_string()) }.boxed_local());
-                return Ok(Serving { task: Some(task), handle: None, node: node.clone() });
+                return Ok(Serving { task: Some(task), routes: None, listener: kept, node: node.clone() });
             }
         };
         tls.iter().for_each(|tls| tls.watch(node.metrics(), Some(node)));
@@ -116,17 +128,24 @@ impl Server {
             connections_max,
             open.clone(),
         ));
+        let drain = PortDrain::default();
+        let (workers_drain, counted) = (drain.clone(), open.clone());
         let app = move || {
+            let drain = workers_drain.clone();
             application(&routes, node.clone(), &*settings, metrics.clone(), shedder.clone())
                 .app_data(limit.clone())
+                .wrap_fn(move |request, routes| {
+                    let drain = drain.clone();
+                    routes.call(request).map_ok(move |response| close_in_drain(response, &drain))
+                })
         };
         let workers = std::thread::available_parallelism().map_or(1, usize::from).min(connections_max);
         let server = HttpServer::new(app)
             .workers(workers)
             .max_connections(connections_max.div_ceil(workers))
-            .on_connect(move |_, kept| {
-                open.inc();
-                kept.insert(CountedConnection(open.clone()));
+            .on_connect(move |_, data| {
+                counted.inc();
+                data.insert(CountedConnection(counted.clone()));
             })
             // A small message of a socket or a live read must not wait for the client's delayed acknowledgement.
             .tcp_nodelay(true)
@@ -138,10 +157,17 @@ impl Server {
             None => server.listen(listener),
         };
         let server = server.map_err(failed)?.run();
-        let handle = server.handle();
+        let routes = Some(RouteServer { handle: server.handle(), drain, open });
         let task = actix_rt::spawn(async { server.await.map_err(|error| error.to_string()) }.boxed_local());
-        Ok(Serving { task: Some(task), handle: Some(handle), node: served })
+        Ok(Serving { task: Some(task), routes, listener: kept, node: served })
     }
+}
+
+fn close_in_drain(mut response: ServiceResponse, drain: &PortDrain) -> ServiceResponse {
+    if drain.has_begun() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+        response.response_mut().head_mut().set_connection_type(ConnectionType::Close);
+    }
+    response
 }
 
 impl Drop for CountedConnection {
@@ -167,10 +193,20 @@ impl Serving {
         Failure::new(format!("listen.app: cannot serve: {reason}"))
     }
 
+    /// Call it before [`Node::stopping`] completes, at which the program's own server may close its idle connections.
+    pub(crate) async fn prepare_stop(&mut self) {
+        if self.routes.is_none() && self.task.is_some() {
+            self.refuse_connections();
+            sleep(HANDSHAKE_TIME + REUSE_TIME).await;
+        }
+    }
+
     /// Lets open requests finish. Only the program's own server knows when they have, so it gets the whole time unless it ends.
-    pub(crate) async fn stop(self) {
+    pub(crate) async fn stop(mut self) {
+        self.refuse_connections();
         let Some(mut task) = self.task else { return };
-        if let Some(handle) = self.handle {
+        if let Some(RouteServer { handle, drain, open }) = self.routes {
+            drain.run(&open).await;
             handle.stop(true).await;
             // The node ends in any case.
             let _ = task.await;
@@ -180,6 +216,12 @@ impl Serving {
             );
             task.abort();
             sleep(LAST_REQUESTS_GRACE).await;
+        }
+    }
+
+    fn refuse_connections(&mut self) {
+        if let Some(listener) = self.listener.take() {
+            public_port::refuse_connections(&SockRef::from(&listener));
         }
     }
 }
@@ -203,10 +245,11 @@ pub(crate) fn application(
         .app_data(JsonConfig::default().error_handler(|error, _| json_refusal(&error)))
         .configure(methods::configure)
         .configure(|app| settings.add_to_routes(app));
-    let (app, metrics) = (routes.iter().fold(app, |app, routes| app.configure(&**routes)), Rc::new(metrics));
+    let app = routes.iter().fold(app, |app, routes| app.configure(&**routes));
     let admission = Rc::new((shedder, node.clone()));
     let app = app.wrap(from_fn(move |request, next| count_calls(admission.clone(), request, next)));
-    let app = app.wrap_fn(move |request, next| metrics.clone().count(next.call(request)));
+    let counter = RequestCounter::new(metrics);
+    let app = app.wrap_fn(move |request, routes| counter.clone().serve(request, routes));
     let probe = node.service::<ServingProbe>();
     app.wrap_fn(move |request, routes| {
         if probe.as_ref().is_some_and(|it| it.matches(request.method().as_str(), request.path())) {

@@ -108,7 +108,7 @@ impl SimClient {
     /// Sends any request, and waits without a deadline. A body has the type `application/json` unless a header names another.
     ///
     /// # Errors
-    /// The node was killed before the request (not executed) or during it (unknown), or the handler panicked (unknown).
+    /// The node was killed before the request (not executed) or during it (unknown), or the body of the response broke off (unknown).
     ///
     /// # Panics
     /// If the method or the path is not valid.

@@ -25,4 +25,6 @@ pub mod topology;
 
 #[doc(hidden)]
 pub use pages::table::page;
+#[doc(hidden)]
+pub use reports::cpu_limit::cpu_limit;
 pub use start::{routes, start};

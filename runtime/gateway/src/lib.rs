@@ -83,6 +83,8 @@ pub use routes::registers::RegisterStore;
 pub use routes::shards::{Shard, Shards};
 #[doc(hidden)]
 pub use routes::workflows::shown as workflow_status_json;
+#[doc(hidden)]
+pub use routing::panics::{PanicMoment, catch_panics, report_panic};
 pub use routing::{HttpError, HttpResult, Right, Route, RouteRequest};
 #[doc(hidden)]
 pub use server::connection_limit::ConnectionLimit;

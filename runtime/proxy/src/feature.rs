@@ -98,7 +98,10 @@ async fn start(node: Node, section: ProxySection) -> Result<(), Box<dyn Error>> 
 impl Service for Proxy {
     fn stop_serving(&self) -> BoxFuture<'_, ()> {
         tracing::info!("shutting down: waiting for the open requests of the API gateway");
-        Box::pin(self.server.stop())
+        Box::pin(async {
+            self.server.drain(&self.metrics.connections).await;
+            self.server.stop().await;
+        })
     }
 
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {

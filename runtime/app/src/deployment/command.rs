@@ -86,8 +86,9 @@ impl DeployCommand {
                 "a cluster of two machines stops when either fails: give three, or one for a trial",
             ));
         }
-        let directory = OutputDirectory::create(&self.out, program)?;
-        self.write(&directory, &inventory, &node_files, service)?.print(form)
+        let directory = OutputDirectory::create(&self.out, &inventory)?;
+        let instructions = self.write(&directory, &inventory, &node_files, service)?;
+        finish(directory, &inventory, &instructions, form)
     }
 
     fn add_machines(&self, program: &str, service: &Microservice, form: Form) -> Result<(), Failure> {
@@ -100,30 +101,30 @@ impl DeployCommand {
                  Also add them to `join` in the file of {founder}, or it founds a second cluster when it loses its disk."
             ));
         }
-        instructions.print(form)
+        finish(directory, &inventory, &instructions, form)
     }
 
     fn renew_certificates(&self, program: &str, form: Form) -> Result<(), Failure> {
         let (directory, inventory) = OutputDirectory::open(&self.out, program)?;
         let issuer = CertificateIssuer::load(&self.out, self.days)?;
         issuer.renew(&inventory.machines)?;
-        directory.save(&inventory)?;
+        directory.begin(&inventory)?;
         let mut instructions = Instructions::new(&inventory, &self.out);
         instructions.say(format!("The new certificates are valid until {}.", issuer.expiry()));
         instructions.copy_certificates();
         instructions.check();
-        instructions.print(form)
+        finish(directory, &inventory, &instructions, form)
     }
 
     fn remove_machine(&self, program: &str, name: &str, form: Form) -> Result<(), Failure> {
         let (directory, mut inventory) = OutputDirectory::open(&self.out, program)?;
         inventory.remove(name)?;
-        directory.save(&inventory)?;
+        directory.begin(&inventory)?;
         let mut instructions = Instructions::new(&inventory, &self.out);
         instructions.say(format!("{name} is off the lists, and its folder stays. If it is still a member, run `synod nodes drain {name}`."));
         instructions.check();
         instructions.balance(&["upstream"]);
-        instructions.print(form)
+        finish(directory, &inventory, &instructions, form)
     }
 
     /// Appends the new machines to the inventory, and gives the node's file of each.
@@ -191,11 +192,11 @@ impl DeployCommand {
     ) -> Result<Instructions<'a>, Failure> {
         let (earlier, new) = inventory.machines.split_at(inventory.machines.len() - node_files.len());
         let issuer = CertificateIssuer::load(&self.out, self.days)?;
-        new.iter().try_for_each(|machine| directory.check_unused(&machine.name))?;
+        directory.make_room(&inventory.program, new)?;
+        directory.begin(inventory)?;
         for (machine, node_file) in new.iter().zip(node_files) {
             directory.write_machine(&inventory.program, machine, node_file, &issuer)?;
         }
-        directory.save(inventory)?;
 
         let mut instructions = Instructions::new(inventory, &self.out);
         instructions.say(format!(
@@ -218,4 +219,20 @@ impl DeployCommand {
         }
         Ok(instructions)
     }
+}
+
+/// The call counts only once the operator has its steps. Until then, it can be repeated.
+fn finish(
+    directory: OutputDirectory,
+    inventory: &Inventory,
+    instructions: &Instructions<'_>,
+    form: Form,
+) -> Result<(), Failure> {
+    directory.write_lists(inventory)?;
+    let printed = instructions.print(form);
+    // A reader such as `head` has taken what it wanted.
+    if printed.is_ok() || printed == Err(Failure::reader_gone()) {
+        directory.commit()?;
+    }
+    printed
 }

@@ -1,4 +1,4 @@
-//! The authority, certificates and tokens of a deployment. No key or token is ever replaced.
+//! The authority, certificates and tokens of a deployment. No key or token of a finished call is ever replaced.
 
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -14,6 +14,7 @@ use crate::cli::failure::Failure;
 
 pub(super) const TOKENS_FILE: &str = "tokens.toml";
 pub(super) const OPERATOR_TOKEN_FILE: &str = "operator.token";
+pub(super) const MONITOR_TOKEN_FILE: &str = "monitor.token";
 pub(super) const AUTHORITY_DAYS: u32 = 3650;
 const ALL_RIGHTS: &str = "read = [\"\"]\nwrite = [\"\"]\nadminister = true\n";
 
@@ -27,7 +28,7 @@ pub(super) struct CertificateIssuer {
 /// Creates the authority, a token with all rights, and one that reads only the state of nodes.
 pub(super) fn create(root: &Path, cluster: &str) -> Result<(), Failure> {
     Authority::create_for_https(cluster, Validity::days(AUTHORITY_DAYS))?.save(&root.join(AUTHORITY))?;
-    let monitor = create_client("monitor", &root.join("monitor.token"))?;
+    let monitor = create_client("monitor", &root.join(MONITOR_TOKEN_FILE))?;
     let operator = create_client("operator", &root.join(OPERATOR_TOKEN_FILE))?;
     let clients = format!("{monitor}\n{operator}{ALL_RIGHTS}\n[client.groups.\"*\"]\n{ALL_RIGHTS}");
     files::create(&root.join(TOKENS_FILE), &clients)

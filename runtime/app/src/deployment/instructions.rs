@@ -10,6 +10,10 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json};
 use crate::cli::processes::quoted;
 
+/// Debian's 768 connections are enough for 383 open pages.
+const FIRST_NGINX_STEPS: &str =
+    ", remove its default site,\nset worker_connections and worker_rlimit_nofile to 32768 in nginx.conf";
+
 pub(super) struct Instructions<'a> {
     inventory: &'a Inventory,
     root: PathBuf,
@@ -74,11 +78,11 @@ impl<'a> Instructions<'a> {
             return;
         }
         let path = |file: &&str| self.path(&format!("{}-{file}.conf", self.inventory.program));
-        let default_site = if files.contains(&"site") { ", remove its default site" } else { "" };
+        let first_steps = if files.contains(&"site") { FIRST_NGINX_STEPS } else { "" };
         let files = files.iter().map(path).collect::<Vec<_>>().join(" and ");
         self.say(format!(
             "Let a load balancer send plain HTTP to {addresses}.\n\
-             For nginx, copy {files} to /etc/nginx/conf.d{default_site}, and run `nginx -s reload`."
+             For nginx, copy {files} to /etc/nginx/conf.d{first_steps}, and run `nginx -s reload`."
         ));
     }
 

@@ -11,6 +11,8 @@ use crate::microservice::{APP_LISTEN_KEY, GATEWAY_LISTEN_KEY, Microservice, list
 use crate::server::Server;
 
 pub(super) const PROBE_PATH: &str = "/servingz";
+/// nginx reads for a slow client in rare bursts, and itself cuts a client that has stopped reading. So the node waits longer.
+const WRITE_TIMEOUT_MS: u32 = 600_000;
 const ORIGIN: &str = "--settings";
 
 /// The operator's settings replace generated ones. The node's own keys are checked, but not those of the program and its
@@ -88,6 +90,12 @@ fn generated(inventory: &Inventory, machine: &DeployedMachine, service: &Microse
     }
     if let Some(port) = ports.gateway {
         text += &format!("{GATEWAY_LISTEN_KEY} = \"{}\"\n", host.listener(port));
+    }
+    if service.listen_key == Some(APP_LISTEN_KEY) {
+        text += &format!("listen.app_write_timeout_ms = {WRITE_TIMEOUT_MS}\n");
+    }
+    if has_gateway(service) {
+        text += &format!("proxy.body_timeout_ms = {WRITE_TIMEOUT_MS}\n");
     }
     if has_probe(service) {
         text += &format!("listen.probe = \"{PROBE_PATH}\"\n");

@@ -207,8 +207,7 @@ async fn serve(
             (None, Err(failure))
         }
     };
-    node.announce_shutdown();
-    listeners.stop().await;
+    listeners.stop(node).await;
     drop(requests);
     if let Some(reply) = reply {
         // If the caller of `shutdown` is gone, such as a hook or a route that was dropped above, the node does its work.

@@ -34,7 +34,7 @@ pub(crate) struct Listeners {
     http: Option<Config>,
     /// The routes of features, for the gateway.
     routes: Vec<Route>,
-    /// Bound before the node starts. Connections wait there until the program is ready.
+    /// Bound before the node starts. It refuses connections until the program is ready.
     bound: Option<(Server, TcpListener)>,
     /// Of the program's port.
     tls: Option<Arc<ReloadingTls>>,
@@ -152,8 +152,12 @@ impl Listeners {
         }
     }
 
-    /// Leaves the registry. Then accepts no more connections, and lets open requests finish.
-    pub(crate) async fn stop(self) {
+    /// Announces the node's shutdown, and leaves the registry. Then accepts no more connections, and lets open requests finish.
+    pub(crate) async fn stop(mut self, node: &Node) {
+        if let Some(program) = &mut self.program {
+            program.prepare_stop().await;
+        }
+        node.announce_shutdown();
         if let Some(registration) = self.registration {
             registration.leave().await;
         }

@@ -72,8 +72,7 @@ fn run_logged(mut app: App, file: NodeFile, input: Input, log: &Log) -> Result<(
             }
         };
         let close = async {
-            node.announce_shutdown();
-            listeners.stop().await;
+            listeners.stop(&node).await;
             node.shutdown_with(ACTOR_GRACE, GRACE).await;
         };
         tokio::select! {

@@ -27,6 +27,7 @@ mod outcomes;
 #[cfg(feature = "sim")]
 mod overload;
 mod process;
+mod public_port;
 mod real_node;
 mod registration;
 #[cfg(feature = "sim")]

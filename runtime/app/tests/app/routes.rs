@@ -8,8 +8,8 @@ use synod::error::Cause;
 use synod::services::entities::TestEntity;
 use synod::sim::SimCluster;
 use synod_app::SimClient;
-use synod_app::actix_web::HttpResponse;
 use synod_app::actix_web::middleware::DefaultHeaders;
+use synod_app::actix_web::{HttpResponse, guard};
 use synod_app::discovery::config::{ConfigCentre, Document, WriteOptions};
 use synod_app::prelude::*;
 
@@ -82,6 +82,11 @@ fn app() -> App {
             let scope = web::scope("/scope").wrap(DefaultHeaders::new().add(("x-scope", "yes")));
             config.route("/items/{id}", web::put().to(echo));
             config.route("/own/{id}", web::head().to(HttpResponse::NotFound));
+            for path in ["/fee", "/guarded"] {
+                config.route(path, web::put().guard(guard::Header("x-key", "yes")).to(HttpResponse::Ok));
+            }
+            let own_default = web::scope("/pages").default_service(web::to(HttpResponse::NotFound));
+            config.service(own_default.route("/{id}", web::get().to(echo)));
             config.service(scope.route("/{id}", web::get().to(echo)));
             config.service(web::resource("/resource/{id}").get(echo));
         })
@@ -100,7 +105,10 @@ fn head_is_served_as_get_and_a_wrong_method_names_the_right_ones() {
             ("HEAD", "/scope/7", 200, None),
             ("HEAD", "/resource/7", 200, None),
             ("HEAD", "/own/7", 404, None),
-            ("HEAD", "/fee", 405, Some("POST")),
+            ("HEAD", "/pages/7", 200, None),
+            ("HEAD", "/fee", 405, Some("POST, PUT")),
+            ("PUT", "/fee", 405, Some("POST")),
+            ("PUT", "/guarded", 404, None),
             ("HEAD", "/", 404, None),
             ("PUT", "/items/7", 200, None),
             ("POST", "/items/7", 405, Some("GET, HEAD, PUT")),

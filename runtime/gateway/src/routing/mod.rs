@@ -2,6 +2,7 @@
 
 mod http_error;
 mod long_poll;
+pub(crate) mod panics;
 mod right;
 mod route;
 mod route_request;

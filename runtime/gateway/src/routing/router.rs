@@ -1,7 +1,9 @@
 //! Serves a table of routes. `Allow`, `OPTIONS`, the check of rights and the answers to unknown paths and methods follow from it.
 
 use std::future::ready;
+use std::pin::pin;
 use std::rc::Rc;
+use std::time::Duration;
 
 use actix_service::fn_service;
 use actix_web::dev::{Payload, ServiceRequest, ServiceResponse};
@@ -12,6 +14,7 @@ use actix_web::{HttpMessage, HttpRequest, HttpResponse, Resource, Responder};
 use futures_util::future::LocalBoxFuture;
 
 use crate::fault::Fault;
+use crate::routing::panics::{PanicMoment, catch_panics, report_panic};
 use crate::routing::right::has_parameter;
 use crate::routing::route::Route;
 use crate::state::gateway_state::{GatewayState, SpecialPaths};
@@ -100,9 +103,33 @@ fn resource(routes: Rc<[Route]>, state: Data<GatewayState>) -> Resource {
     web::resource(routes[0].path).default_service(fn_service(move |request: ServiceRequest| {
         let (request, payload) = request.into_parts();
         request.extensions_mut().insert(pattern.clone());
-        let response = dispatch(&routes, &request, payload, &state);
-        async move { Ok(ServiceResponse::new(request, response.await)) }
+        let (routes, state, pattern) = (routes.clone(), state.clone(), pattern.clone());
+        async move {
+            let report = panic_report(request.method().clone(), pattern, state.clone());
+            let answer = pin!(async {
+                let response = dispatch(&routes, &request, payload, &state).await;
+                Ok(ServiceResponse::new(request.clone(), response))
+            });
+            let answer = catch_panics(answer, report).await;
+            Ok(answer.unwrap_or_else(|error| ServiceResponse::from_err(error, request.clone())))
+        }
     }))
+}
+
+/// The middleware counts the status of a head, so only a later panic is counted here.
+fn panic_report(
+    method: Method,
+    MatchedPattern(pattern): MatchedPattern,
+    state: Data<GatewayState>,
+) -> impl FnOnce(PanicMoment) + Unpin {
+    move |moment| {
+        if moment == PanicMoment::InBody {
+            state.metrics.record(&pattern, &method, 500, Duration::ZERO);
+        }
+        if let Some(node) = state.first.node() {
+            report_panic(&node, &format!("{method} {pattern}"), "the HTTP API");
+        }
+    }
 }
 
 /// The only caller of handlers.

@@ -16,6 +16,7 @@ use hyper::header::{CONNECTION, CONTENT_LENGTH, HOST, HeaderValue};
 use hyper::service::Service;
 use hyper::upgrade::OnUpgrade;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, Version};
+use synod_app::public_port::PortDrain;
 
 use crate::mesh::certificate::ServiceCertificate;
 use crate::message::body::{Body, FrameResult};
@@ -35,6 +36,7 @@ pub(super) struct WorkerContext<H> {
     pub(super) handler: H,
     pub(super) settings: Arc<ProxySettings>,
     pub(super) metrics: ServerMetrics,
+    pub(super) drain: PortDrain,
     pub(super) ids: RequestIds,
 }
 
@@ -142,11 +144,17 @@ impl<H: Handler> ConnectionContext<H> {
         let is_grpc = open.is_http2()
             && response.body().size_hint().exact().is_none()
             && grpc::is_grpc(response.headers());
+        let is_last = self.worker.drain.has_begun()
+            && !open.is_http2()
+            && response.status() != StatusCode::SWITCHING_PROTOCOLS;
         let mut response =
             response.map(|body| ResponseBody { body, failure: None, request: Some(open), is_grpc });
         // Not the instance's version. hyper lowers it for a client with HTTP/1.0.
         *response.version_mut() = Version::HTTP_11;
         response.headers_mut().insert(X_REQUEST_ID, id);
+        if is_last {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
         if response.status() == StatusCode::SWITCHING_PROTOCOLS
             && let Some(upgrade) = response.extensions_mut().remove()
         {

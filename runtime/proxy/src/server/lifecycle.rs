@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
-use socket2::{Domain, Socket, Type};
+use socket2::SockRef;
+use synod::telemetry::Gauge;
+use synod_app::public_port::{self, PortDrain};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::sleep;
@@ -34,7 +36,7 @@ const ERROR_PAUSE: Duration = Duration::from_millis(20);
 /// Each worker may open at least so many connections to instances, because one client with HTTP/2 can need 100.
 const UPSTREAM_CONNECTIONS_MIN: usize = 128;
 
-/// The gateway's port before its start. Connections wait there.
+/// The gateway's port before its start. It refuses connections.
 pub struct BoundPort {
     listener: TcpListener,
     /// Of `proxy.listen_http`.
@@ -50,11 +52,13 @@ pub struct ProxyServer {
     workers: usize,
     /// Each worker thread holds a receiver until it ends.
     phase: watch::Sender<ServerPhase>,
+    drain: PortDrain,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ServerPhase {
     Serving,
+    Draining,
     Stopping,
     Ended,
 }
@@ -73,20 +77,17 @@ impl BoundPort {
     /// The key at fault and the reason.
     pub fn bind(address: SocketAddr, settings: &ProxySettings, folder: &Path) -> Result<Self, SettingFault> {
         let tls = PortTls::load(settings, folder)?;
-        let listen = |address: SocketAddr| -> io::Result<TcpListener> {
-            let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
-            socket.set_reuse_address(true)?;
-            socket.set_nonblocking(true)?;
-            socket.bind(&address.into())?;
-            socket.listen(BACKLOG)?;
-            Ok(socket.into())
-        };
         let bind = |key, address| {
-            listen(address).map_err(|error| (key, format!("cannot listen on {address}: {error}")))
+            public_port::bind(address).map_err(|error| (key, format!("cannot listen on {address}: {error}")))
         };
         let listener = bind("proxy.listen", address)?;
         let plain = settings.listen_http.map(|address| bind("proxy.listen_http", address)).transpose()?;
         Ok(Self { listener, plain, tls })
+    }
+
+    /// Lets connections wait for the server's start.
+    pub(crate) fn listen(&self) -> io::Result<()> {
+        self.plain.iter().chain([&self.listener]).try_for_each(|it| public_port::listen(it, BACKLOG))
     }
 
     /// The same port, with the TLS that `acceptor` gives for each new connection.
@@ -97,13 +98,14 @@ impl BoundPort {
     /// Starts the worker threads. Each calls `handler` once, inside its `LocalSet`.
     ///
     /// # Errors
-    /// If the operating system refuses a thread or its event loop.
+    /// If the operating system refuses the port, a thread or its event loop.
     pub fn serve<H: Handler>(
         self,
         settings: ProxySettings,
         metrics: &ServerMetrics,
         handler: impl Fn(Upstream) -> H + Send + Sync + 'static,
     ) -> io::Result<ProxyServer> {
+        self.listen()?;
         let connections = limit_connections(settings.connections_max);
         let workers = settings.workers().min(connections);
         let (address, each) = (self.listener.local_addr()?, connections / workers);
@@ -115,6 +117,7 @@ impl BoundPort {
             tls: self.tls,
             workers,
             phase: watch::Sender::new(ServerPhase::Serving),
+            drain: PortDrain::default(),
         };
         let (senders, receivers): (Vec<_>, Vec<_>) = (0..workers).map(|_| mpsc::channel(QUEUE_MAX)).unzip();
         let queues: Vec<_> =
@@ -125,10 +128,11 @@ impl BoundPort {
         for (index, accepted) in receivers.into_iter().enumerate() {
             let (settings, handler, metrics) = (settings.clone(), handler.clone(), metrics.clone());
             let (tls, acceptors, addresses) = (server.tls.clone(), take(&mut acceptors), addresses.clone());
+            let drain = server.drain.clone();
             start_thread(index, server.phase.subscribe(), async move || {
                 let write_timeout = Duration::from_millis(settings.stream_timeout_ms);
                 let handler = handler(Upstream::new(each.max(UPSTREAM_CONNECTIONS_MIN), write_timeout));
-                let context = WorkerContext { handler, settings, metrics, ids: RequestIds::default() };
+                let context = WorkerContext { handler, settings, metrics, drain, ids: RequestIds::default() };
                 for acceptor in acceptors.into_iter().flatten() {
                     spawn_local(acceptor);
                 }
@@ -144,6 +148,12 @@ impl ProxyServer {
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Refuses new connections, and lets a load balancer finish with those that `open` counts.
+    pub(crate) async fn drain(&self, open: &Gauge) {
+        self.phase.send_modify(|phase| *phase = ServerPhase::Draining.max(*phase));
+        self.drain.run(open).await;
     }
 
     /// Closes the port and idle connections at once. Waits for open requests, for at most `proxy.shutdown_timeout_ms`.
@@ -223,7 +233,13 @@ async fn accept(
     loop {
         let accepted = tokio::select! {
             biased;
-            _ = phase.changed() => break,
+            changed = phase.changed() => {
+                if changed.is_err() || *phase.borrow() != ServerPhase::Draining {
+                    break;
+                }
+                public_port::refuse_connections(&SockRef::from(&listener));
+                continue;
+            }
             accepted = listener.accept() => accepted,
         };
         match accepted.and_then(|(stream, peer)| Ok((stream.into_std()?, peer))) {

@@ -118,8 +118,12 @@ async fn run(
 impl SidecarPorts {
     fn bind(options: &SidecarOptions) -> Result<Self, Failure> {
         let bind = |option: &str, address: SocketAddr| {
-            BoundPort::bind(address, &ProxySettings::default(), Path::new(""))
-                .map_err(|(_, reason)| Failure::new(format!("{option}: {reason}")))
+            let port = BoundPort::bind(address, &ProxySettings::default(), Path::new(""))
+                .map_err(|(_, reason)| Failure::new(format!("{option}: {reason}")))?;
+            // The program's calls wait until the sidecar is ready.
+            port.listen()
+                .map_err(|error| Failure::new(format!("{option}: cannot listen on {address}: {error}")))?;
+            Ok::<_, Failure>(port)
         };
         Ok(Self {
             inbound: options.listen.map(|it| bind("--listen", it)).transpose()?,

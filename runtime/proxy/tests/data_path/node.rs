@@ -116,13 +116,30 @@ async fn a_request_outlives_a_change_of_the_certificate_and_the_start_of_a_shutd
         node.stderr.after(words);
     }
 
+    let mut idle = connect(address, &new, "http/1.1").await;
+    assert_has(&refused_post(&mut idle).await, &[" 405 "]);
     node.stdin = None;
     node.stderr.after("waiting for the open requests");
+    if cfg!(target_os = "linux") {
+        until("the port refuses", || std::net::TcpStream::connect(address).err());
+    }
+    // A load balancer may be sending a request on an idle connection.
+    while !refused_post(&mut idle).await.contains("connection: close") {}
     instance.send(OK).await;
     let mut answer = String::new();
     soon(client.read_to_string(&mut answer)).await.unwrap();
     assert_has(&answer, &["200 OK", "\r\n\r\nok"]);
     assert!(node.wait().success());
+}
+
+/// The answer to a request that reaches no instance.
+async fn refused_post(client: &mut TlsStream<TcpStream>) -> String {
+    client.write_all(b"POST / HTTP/1.1\r\nhost: shop.example\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+    let mut answer = String::new();
+    while !answer.ends_with('}') {
+        answer.push(soon(client.read_u8()).await.unwrap().into());
+    }
+    answer
 }
 
 #[test]

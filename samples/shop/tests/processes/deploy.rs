@@ -132,8 +132,39 @@ fn services_found_their_own_pools_and_only_the_gateway_is_balanced() {
     folder.refuses("--add g=192.0.2.7", "with --service");
     folder.has("f/node.toml", &[r#"founders = ["d"]"#]);
     folder.has("f/shop.service", &["shop --config /etc/shop/node.toml --service stock\n"]);
-    folder.has("e/node.toml", &["[proxy]\nlisten = \"192.0.2.5:8000\""]);
-    folder.has("shop-upstream.conf", &["{\n    server 192.0.2.5:8000;\n    keepalive"]);
+    folder.has("e/node.toml", &["[proxy]\nbody_timeout_ms = 600000\nlisten = \"192.0.2.5:8000\""]);
+    let upstream = folder.read("shop-upstream.conf");
+    let servers: Vec<_> = upstream.lines().filter_map(|it| it.strip_prefix("    server ")).collect();
+    assert_eq!(
+        servers,
+        ["192.0.2.5:8000 max_fails=3 fail_timeout=5s;", "192.0.2.5:8000 backup max_fails=0;"]
+    );
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_failed_call_can_be_repeated() {
+    let folder = OperatorFolder::new();
+    let fails = |line: &str| {
+        let full = fs::File::options().write(true).open("/dev/full").unwrap();
+        let done = folder.shop(&format!("deploy {line}")).stdout(full).output().unwrap();
+        assert_eq!(done.status.code(), Some(1), "{line}: {done:?}");
+    };
+    fails(THREE);
+    folder.write("deployment/notes", "mine");
+    folder.refuses("--renew", "no deployment");
+    folder.deploy(THREE);
+    let kept = ["ca/ca-key.pem", "a/a-key.pem", "operator.token", "notes"];
+    let before = kept.map(|name| folder.read(name));
+    for line in ["--add d=192.0.2.4", "--renew", "--remove b"] {
+        fails(line);
+        folder.deploy(line);
+    }
+    folder.has("d/node.toml", &["192.0.2.4:8000"]);
+    assert!(!folder.read("shop-upstream.conf").contains("192.0.2.2"));
+    fails("--add e=192.0.2.5");
+    folder.refuses("--add b=192.0.2.2", "not overwritten");
+    assert_eq!(kept.map(|name| folder.read(name)), before);
 }
 
 #[test]
