@@ -71,7 +71,7 @@ def check_values(box: Sandbox) -> None:
     sections = "node services.stock voters spread certManager monitoring rollout backup restore node.env[0] node.resources".split()
     unknown = ["replicas", "restore.url", *(f"{section}.typo{number}" for number, section in enumerate(sections))]
     wrong = "backup.intervalMs=1h backup.keep=0 backup.url=s3:/a restore.from=s3:/a node.storage=1GB node.replicas=many https=no".split()
-    wrong += ["backup.logIntervalMs=10s", "restore.at=2026-12-24T18:00:00"]
+    wrong += ["backup.logIntervalMs=10", "restore.at=2026-12-24T18:00:00"]
     changes = ",".join([*(f"{it}=1" for it in unknown), *wrong, "node.config.raft=1"])
     refusal = box.attempt(f"helm template {SHOP} --set {changes}").stderr
     for cause in [*(f"'{it.split('.')[-1]}'" for it in unknown), *(it.split("=")[0].replace(".", "/") for it in wrong), "node/config"]:
@@ -88,6 +88,8 @@ def check_values(box: Sandbox) -> None:
     assert claims and all("Prune=false" in it for it in claims), "Argo CD would delete restored volumes"
     objects = box.run(f"helm template {SHOP} --set backup.logIntervalMs=10000,restore.from=s3://a,restore.at=2026-12-24T19:00:00+01:00")
     assert 'SYNOD_BACKUP_LOG_INTERVAL_MS, value: "10000"' in objects and '"--at","2026-12-24T19:00:00+01:00"' in objects
+    objects = box.run(f"helm template {SHOP} --set restore.from=s3://a,restore.newest=true --set-string restore.args={{--identity,0123456789012345}}")
+    assert '"--newest","--identity","0123456789012345"' in objects
     assert 'SYNOD_BACKUP_LOG_INTERVAL_MS, value: "0"' in box.run(f"helm template {SHOP} --set-string backup.logIntervalMs=0")
     assert "SYNOD_BACKUP_LOG_INTERVAL_MS" not in box.run(f"helm template {SHOP} -f -", "backup: { logIntervalMs: 0 }")
     for url, has_note in ("", True), ("s3://a", False):

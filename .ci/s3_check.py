@@ -209,8 +209,10 @@ def continuous(box: Sandbox) -> None:
         return len(left) == 1000
 
     box.until("ten intervals without an upload", uploads_nothing)
-    Proxy.faults = {}
+    # A small segment needs no multipart upload.
+    Proxy.faults = {r"^POST /backups/log/segments/": ["403"] * 1000}
     shop.await_saved()
+    Proxy.faults = {}
     box.kill(*NODES)
     # As if a segment were pruned during the fold.
     Proxy.faults = {r"^GET /backups/log/segments/\S*\.segment": ["404 NoSuchKey"] * 2}

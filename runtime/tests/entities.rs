@@ -54,6 +54,7 @@ mod shared_requests;
 mod sim_place;
 mod snapshot_disk;
 mod starting_states;
+mod stepped_clock;
 mod stored_types;
 mod streams;
 mod strict;

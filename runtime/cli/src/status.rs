@@ -274,14 +274,26 @@ fn registry_line(answers: &[Answered]) -> Option<String> {
     })
 }
 
-/// The age of the oldest write that the continuous backup of some node lacks.
+/// The age of the oldest write that the continuous backup of some node lacks, and the parts that its points lack.
 fn backup_line(answers: &[Answered]) -> Option<String> {
     let reports = answers.iter().flat_map(|answer| &answer.status);
-    let ages = reports.filter_map(|it| it.services.get("continuous_backup")?["unsaved_age_ms"].as_u64());
-    Some(match ages.max()? {
-        0 => "continuous backup: all writes are saved\n".to_owned(),
-        age_ms => format!("continuous backup: the oldest unsaved write is {} s old\n", age_ms / 1000),
-    })
+    let reports: Vec<_> = reports.filter_map(|it| it.services.get("continuous_backup")).collect();
+    let mut line = match reports.iter().filter_map(|it| it["unsaved_age_ms"].as_u64()).max()? {
+        0 if reports.iter().any(|it| it["is_writer"] == true) => "all writes are saved".to_owned(),
+        0 => "no node that answers writes its segments".to_owned(),
+        age_ms => format!("the oldest unsaved write is {} s old", age_ms / 1000),
+    };
+    let parts = reports.iter().filter_map(|it| it["uncovered"].as_array()).flatten();
+    let mut parts: Vec<&str> = parts.filter_map(|it| it.as_str()).collect();
+    parts.sort_unstable();
+    parts.dedup();
+    if !parts.is_empty() {
+        line += &format!(", except that only full backups save {}", printable(&parts.join(", ")));
+    }
+    if reports.iter().any(|it| it["is_base_incomplete"] == true) {
+        line += "; its full backup is incomplete, so a restore needs --accept-loss";
+    }
+    Some(format!("continuous backup: {line}\n"))
 }
 
 fn repair_notes(answers: &[Answered]) -> String {

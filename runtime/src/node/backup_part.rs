@@ -64,6 +64,23 @@ pub enum BackupError {
         /// The parts that it has, separated by commas.
         known: String,
     },
+    /// A file of a backup does not have the bytes that were written. The text names it.
+    #[error("{0}")]
+    Damaged(String),
+    /// This file belongs to another cluster than the files that were read before it.
+    #[error("{0}: it is of another cluster than the segments")]
+    OtherCluster(String),
+    /// A disk or a bucket has failed, which says nothing about the backup.
+    #[error("{0}")]
+    Io(String),
+    /// A declared state machine cannot be brought from its full backup to a later point.
+    #[error("cannot fold {part}: {cause}")]
+    Unfolded {
+        /// Its part, such as `service/tickets`.
+        part: String,
+        /// What has failed.
+        cause: String,
+    },
     /// Anything else, in one sentence.
     #[error("{0}")]
     Failed(String),
@@ -73,5 +90,9 @@ impl BackupError {
     /// A failure with this cause.
     pub fn of(cause: impl fmt::Display) -> Self {
         Self::Failed(cause.to_string())
+    }
+
+    pub(crate) fn io(cause: io::Error) -> Self {
+        Self::Io(cause.to_string())
     }
 }

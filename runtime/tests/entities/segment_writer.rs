@@ -2,45 +2,26 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use synod::Node;
-use synod::env::{Clock, Env};
 use synod::node::{RestoreOptions, Service};
-use synod::protocols::Timestamp;
 use synod::protocols::sim::NetworkConfig;
 use synod::services::ProgramMachines;
 use synod::services::backup::{BackupFold, ContinuousBackup, NoPoint, RestorePoint, SEGMENT_FOLDER};
-use synod::services::members::Cluster;
 use synod::storage::SimDisk;
 use tokio::time::sleep;
 
 use crate::entities::backup::contents;
 use crate::entities::ledger::{Add, Count, Note};
 use crate::entities::sim_place::{SimPlace, SimSchedule};
+use crate::entities::stepped_clock::join_with_clock;
 use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster};
 use crate::sim_nodes::named;
 
 const SECOND: Duration = Duration::from_secs(1);
 const SCHEDULE: SimSchedule =
     SimSchedule { log_interval: Duration::from_secs(2), base_interval: Duration::from_secs(86_400), keep: 2 };
-
-/// A wall clock that a test can set back.
-struct SettableClock {
-    inner: Arc<dyn Clock>,
-    behind_s: AtomicU64,
-}
-
-impl Clock for SettableClock {
-    fn now(&self) -> Timestamp {
-        self.inner.now()
-    }
-
-    fn wall(&self) -> Duration {
-        self.inner.wall() - Duration::from_secs(self.behind_s.load(Ordering::Relaxed))
-    }
-}
 
 /// Starts the backup on these nodes, and waits for its first point.
 async fn start(world: &World, nodes: &[&str], schedule: SimSchedule) -> SimPlace {
@@ -51,7 +32,7 @@ async fn start(world: &World, nodes: &[&str], schedule: SimSchedule) -> SimPlace
     place
 }
 
-async fn until(holds: &dyn Fn() -> bool) {
+pub(super) async fn until(holds: &dyn Fn() -> bool) {
     for _ in 0..400 {
         if holds() {
             return;
@@ -62,7 +43,7 @@ async fn until(holds: &dyn Fn() -> bool) {
 }
 
 /// Adds a note to one ledger of each shard.
-async fn write(world: &World, number: u32) {
+pub(super) async fn write(world: &World, number: u32) {
     for shard in 0..SHARDS {
         let ledger = world.ledger("writer", &id_in("ledger", "notes", shard));
         ledger
@@ -81,7 +62,7 @@ async fn write_and_save(world: &World, place: &SimPlace, number: u32) -> u64 {
     place.index().point(None).unwrap().time_ms
 }
 
-fn report(node: &Node) -> Option<serde_json::Value> {
+pub(super) fn report(node: &Node) -> Option<serde_json::Value> {
     let continuous = node.service::<ContinuousBackup>()?;
     futures_util::FutureExt::now_or_never(continuous.status())?.map(|it| it.1)
 }
@@ -100,9 +81,12 @@ async fn problems(world: &World) -> Vec<String> {
     texts
 }
 
-fn fold(place: &SimPlace, point: &RestorePoint) -> Vec<u8> {
+pub(super) fn fold(place: &SimPlace, point: &RestorePoint) -> Vec<u8> {
     let read = |name: &str| place.read(name).unwrap_or_else(|| panic!("{name} is listed"));
     let mut fold = BackupFold::new(Arc::new(SimDisk::default()), &[&ProgramMachines::default()]).unwrap();
+    if point.is_continuous {
+        fold.set_continuous();
+    }
     for name in &point.segments {
         fold.add_segment(&mut &read(name)[..], Path::new(name)).unwrap();
     }
@@ -132,8 +116,10 @@ fn each_time_restores_what_was_written_before_it_and_an_idle_hour_stores_nothing
     run_cluster(&NAMES, 1, |world| async move {
         let place = start(&world, &NAMES, SCHEDULE).await;
         let first = write_and_save(&world, &place, 0).await;
-        let puts = place.puts();
+        let (puts, requests) = (place.puts(), place.requests());
         sleep(3600 * SECOND).await;
+        let requests = place.requests() - requests;
+        assert!(requests <= 5 * 60, "{requests} requests in an idle hour");
         assert_eq!((place.puts(), problems(&world).await), (puts, Vec::new()));
         write_and_save(&world, &place, 1).await;
         let spans = place.index().spans();
@@ -285,9 +271,36 @@ fn a_new_base_follows_when_somebody_deletes_the_base_a_segment_or_all() {
             };
             deleted.iter().for_each(|name| place.delete(name));
             assert!(place.index().point(None).is_err());
-            until(&|| place.index().point(None).is_ok()).await;
+            sleep(60 * SECOND).await;
+            assert!(place.index().point(None).is_ok(), "an idle cluster notices it within a minute");
         }
         check(&world, &place, None, 6).await;
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_first_register_is_named_by_the_status_and_by_a_fold_although_no_log_has_grown() {
+    run_cluster(&NAMES, 12, |world| async move {
+        let mut stores = Vec::new();
+        for name in NAMES {
+            stores.push(world.node(name).registers("flags", NAMES).await.unwrap());
+        }
+        sleep(5 * SECOND).await;
+        let place = start(&world, &NAMES, SCHEDULE).await;
+        let stale = || contents(&fold(&place, &place.index().point(None).unwrap())).stale;
+        sleep(30 * SECOND).await;
+        assert_eq!(stale(), [""; 0]);
+        stores[0].put("key", "value").await.unwrap();
+        sleep(SCHEDULE.log_interval * 2).await;
+        let status = report(&world.node(&writer_of(&world))).unwrap();
+        assert_eq!(status["uncovered"], serde_json::json!(["registers/flags"]));
+        assert_eq!(stale(), ["registers/flags"]);
+
+        place.delete(&place.index().point(None).unwrap().base);
+        until(&|| place.index().point(None).is_ok()).await;
+        assert_eq!(place.index().point(None).unwrap().segments, [""; 0]);
+        assert_eq!(stale(), ["registers/flags"]);
     });
 }
 
@@ -342,14 +355,10 @@ fn each_of_two_folders_restores_alone_although_one_was_down() {
 #[ignore = "slow"]
 fn segments_go_on_after_the_clock_was_set_back() {
     run_cluster(&NAMES, 7, |world| async move {
-        let env = world.env("d");
-        let clock = Arc::new(SettableClock { inner: env.clock.clone(), behind_s: AtomicU64::new(0) });
-        let node = world.builder("d", Env { clock: clock.clone(), ..env }, &NAMES).start().await.unwrap();
-        Cluster::join(&node).await.unwrap();
-        world.insert("d", node);
+        let clock = join_with_clock(&world, "d").await;
         let place = start(&world, &["d"], SCHEDULE).await;
         let before = write_and_save(&world, &place, 0).await;
-        clock.behind_s.store(3600, Ordering::Relaxed);
+        clock.set_offset(-3600);
         assert!(write_and_save(&world, &place, 1).await < before);
         check(&world, &place, Some(before), 1).await;
         check(&world, &place, None, 2).await;

@@ -14,11 +14,15 @@ use synod::Node;
 use synod::node::Service;
 use synod::protocols::prng::Prng;
 use synod::services::backup::{
-    BackupPlace, ClusterBackupOptions, ContinuousBackup, FullBackup, PlaceIndex, SEGMENT_FOLDER,
+    BackupPlace, ClusterBackupOptions, ContinuousBackup, FullBackup, HistoryQuery, NamePage, NoHistory,
+    PlaceHistory, PlaceIndex, PlaceReader, SEGMENT_FOLDER,
 };
 use tokio::time::sleep;
 
 use crate::entities::backup::{back_up, contents};
+
+/// The number of names that one listing gives. It is small, so that short runs have several pages.
+const PAGE_NAMES: usize = 40;
 
 /// Clones share the files.
 #[derive(Clone, Default)]
@@ -32,6 +36,10 @@ pub(crate) struct SimSchedule {
     pub(crate) keep: usize,
 }
 
+/// All files of a place.
+#[derive(Default)]
+pub(crate) struct SimFiles(BTreeMap<String, Bytes>, Vec<StoredBase>);
+
 #[derive(Default)]
 struct PlaceState {
     files: BTreeMap<String, Bytes>,
@@ -41,8 +49,12 @@ struct PlaceState {
     /// The source of failures, and their share in percent.
     failures: Option<(Prng, u64)>,
     puts: usize,
+    requests: usize,
+    /// Whether it answers as a folder does, which a node may check more often than a bucket.
+    is_folder: bool,
 }
 
+#[derive(Clone)]
 struct StoredBase {
     name: String,
     identity: String,
@@ -74,12 +86,52 @@ impl SimPlace {
         self.0.lock().failures = (percent > 0).then(|| (Prng::fork(seed, 77), percent));
     }
 
+    pub(crate) fn folder() -> Self {
+        Self(Arc::new(Mutex::new(PlaceState { is_folder: true, ..PlaceState::default() })))
+    }
+
+    /// Puts other files in the place of the present ones, as a mount does, and gives those.
+    pub(crate) fn replace_files(&self, SimFiles(files, bases): SimFiles) -> SimFiles {
+        let mut state = self.0.lock();
+        SimFiles(std::mem::replace(&mut state.files, files), std::mem::replace(&mut state.bases, bases))
+    }
+
+    /// A place with the present files, which no node changes.
+    pub(crate) fn copy(&self) -> Self {
+        let (state, copy) = (self.0.lock(), Self::default());
+        copy.replace_files(SimFiles(state.files.clone(), state.bases.clone()));
+        copy
+    }
+
     pub(crate) fn index(&self) -> PlaceIndex {
-        let describe = |it: &StoredBase| {
-            FullBackup::new(it.name.clone(), &it.identity, it.taken.as_millis() as u64, it.is_complete)
+        PlaceIndex::new(self.backups(), &self.names(SEGMENT_FOLDER))
+    }
+
+    /// What a restore finds.
+    pub(crate) async fn history(&self, query: HistoryQuery<'_>) -> Result<PlaceHistory, NoHistory> {
+        let names = self.names("");
+        PlaceReader { place: self, names: &names, backups: self.backups() }.history(&query).await
+    }
+
+    pub(crate) fn requests(&self) -> usize {
+        self.0.lock().requests
+    }
+
+    fn backups(&self) -> Vec<FullBackup> {
+        let bases = &self.0.lock().bases;
+        let describe = |(at, base): (usize, &StoredBase)| {
+            let successors =
+                bases[at..].iter().filter(|it| it.identity == base.identity && it.taken < base.taken);
+            let successor_ms = successors.map(|it| it.taken.as_millis() as u64).min().unwrap_or(u64::MAX);
+            FullBackup::new(
+                base.name.clone(),
+                &base.identity,
+                base.taken.as_millis() as u64,
+                base.is_complete,
+            )
+            .written_before(successor_ms)
         };
-        let backups = self.0.lock().bases.iter().map(describe).collect();
-        PlaceIndex::new(backups, &self.names(SEGMENT_FOLDER))
+        bases.iter().enumerate().map(describe).collect()
     }
 
     pub(crate) fn read(&self, name: &str) -> Option<Bytes> {
@@ -123,8 +175,8 @@ impl SimPlace {
         schedule: SimSchedule,
     ) -> io::Result<()> {
         let taken = node.env().clock.wall();
-        let last = self.0.lock().bases.last().map(|it| it.taken);
-        let is_due = last.is_none_or(|last| taken >= last + schedule.base_interval);
+        let last = self.0.lock().bases.iter().rfind(|it| it.identity == identity).map(|it| it.taken);
+        let is_due = last.is_none_or(|last| taken < last || taken >= last + schedule.base_interval);
         if !is_due && !continuous.wants_base() {
             return Ok(());
         }
@@ -164,6 +216,7 @@ impl SimPlace {
             }
             None => (Duration::from_millis(5), 0, 0),
         };
+        self.0.lock().requests += 1;
         sleep(delay).await;
         if self.0.lock().is_down || draw < percent {
             return Err(io::Error::other("the bucket is down"));
@@ -190,8 +243,23 @@ impl BackupPlace for SimPlace {
         })
     }
 
-    fn list<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>> {
-        Box::pin(self.request(move || self.names(folder)))
+    fn list<'a>(
+        &'a self,
+        folder: &'a str,
+        prefix: &'a str,
+        after: &'a str,
+    ) -> BoxFuture<'a, io::Result<NamePage>> {
+        Box::pin(self.request(move || {
+            let mut names = self.names(folder);
+            names.retain(|it| it.starts_with(prefix) && it.as_str() > after);
+            let is_last = names.len() <= PAGE_NAMES;
+            names.truncate(PAGE_NAMES);
+            NamePage { names, is_last }
+        }))
+    }
+
+    fn is_bucket(&self) -> bool {
+        !self.0.lock().is_folder
     }
 
     fn get<'a>(&'a self, name: &'a str, bytes_max: u64) -> BoxFuture<'a, io::Result<Vec<u8>>> {

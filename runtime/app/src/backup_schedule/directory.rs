@@ -8,6 +8,9 @@
 //! Two more kinds of empty files let nodes with equal settings share backups. `.NAME.tag-TAG` has the settings with which a backup was
 //! written, and `.schedule.IDENTITY.TAG.NODE` those that a node has now. A node neither counts nor deletes a backup of another node,
 //! unless it has this node's tag. Earlier releases write no tags, and ignore them.
+//!
+//! Dates give the order of backups. If a clock was wrong, the next backup adds the empty file `.NAME.before-SECONDS` for each
+//! backup with a later date than its own.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -16,12 +19,13 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use actix_web::web::Bytes;
+use synod::services::backup::SCHEDULE_FILE;
 use synod::storage::BackupFault;
 use tokio::sync::mpsc::Receiver;
 
 use super::settings::ScheduleSettings;
 use crate::cli::backup::{
-    BackupLocation, Description, ListedBackup, ListedState, MARKER, TAG, after, list, name_suffix,
+    BEFORE, BackupLocation, Description, ListedBackup, ListedState, MARKER, TAG, after, list, name_suffix,
     parse_name, tag_of,
 };
 use crate::cli::failure::Failure;
@@ -107,7 +111,7 @@ impl BackupDirectory {
         let mut incomplete = Vec::new();
         for backup in self.backups(&self.location.names("")?)?.iter().rev() {
             let (time, path) = (backup.taken_ms / 1000, self.location.path.join(&backup.name));
-            if !times.contains(&time) {
+            if !times.contains(&time) || backup.order.0 != backup.taken_ms {
                 continue;
             }
             if backup.state == ListedState::Complete {
@@ -147,6 +151,7 @@ impl BackupDirectory {
         pieces: Receiver<Option<Bytes>>,
     ) -> Result<Option<String>, Failure> {
         self.prepare()?;
+        self.correct_dates(time)?;
         let mut destination = self.location.destination(&self.name(time))?;
         let mut source = PieceReader { pieces, current: Some(Bytes::new()) };
         let gaps = destination.copy(&mut source, verify)?.map_err(Failure::of)?.gaps(&self.skip);
@@ -161,6 +166,13 @@ impl BackupDirectory {
         }
         destination.keep()?;
         Ok(gaps)
+    }
+
+    /// Records that the backups of this cluster with a date after `now` were written before that time.
+    fn correct_dates(&self, now: u64) -> Result<(), Failure> {
+        let backups = list(&self.location, &self.location.names("")?, Some(&self.identity))?;
+        let mut misdated = backups.iter().filter(|it| it.order.0 > now * 1000);
+        misdated.try_for_each(|it| self.location.create_empty(&format!(".{}{BEFORE}{now}", it.name)))
     }
 
     /// Deletes this node's backups that the new one at `last` replaces. An incomplete one replaces no complete one.
@@ -183,7 +195,7 @@ impl BackupDirectory {
         let (mut complete, mut incomplete) = (0, 0);
         let names = self.location.names("")?;
         for backup in self.backups(&names)?.iter().rev() {
-            let Some(age_ms) = (last * 1000).checked_sub(backup.taken_ms) else { continue };
+            let Some(age_ms) = (last * 1000).checked_sub(backup.order.0) else { continue };
             let is_marked = backup.state == ListedState::Incomplete;
             let is_tagged = self.is_tagged(&names, &backup.name);
             let is_replaced = complete >= keep || (is_marked && incomplete >= keep);
@@ -199,16 +211,15 @@ impl BackupDirectory {
             complete += usize::from(is_tagged && !is_marked);
             incomplete += usize::from(is_tagged && is_marked);
         }
-        self.remove_unused_tags(&names)
+        self.remove_unused_notes(&names)
     }
 
-    /// Only this node's, because another node may be about to name its backup.
-    fn remove_unused_tags(&self, names: &[String]) -> Result<(), Failure> {
+    /// Of the tags only this node's, because another node may be about to name its backup.
+    fn remove_unused_notes(&self, names: &[String]) -> Result<(), Failure> {
         for file in after(names, ".") {
-            if let Some((name, _)) = file.rsplit_once(TAG)
-                && self.time_of(name).is_some()
-                && !after(names, name).contains(&"")
-            {
+            let own_tag = file.rsplit_once(TAG).filter(|(name, _)| self.time_of(name).is_some());
+            let correction = file.rsplit_once(BEFORE).filter(|(name, _)| parse_name(name).is_some());
+            if own_tag.or(correction).is_some_and(|(name, _)| !after(names, name).contains(&"")) {
                 self.location.remove(&format!(".{file}"))?;
             }
         }
@@ -238,7 +249,7 @@ impl BackupDirectory {
     }
 
     fn declarations(&self) -> String {
-        format!(".schedule.{}.", self.identity)
+        format!("{SCHEDULE_FILE}{}.", self.identity)
     }
 
     fn tag_file(&self, name: &str) -> String {
@@ -308,6 +319,7 @@ mod tests {
     /// Adds a backup with its tag, and prunes all that it may replace.
     fn add(directory: &BackupDirectory, time: u64) {
         directory.declare().unwrap();
+        directory.correct_dates(time).unwrap();
         for name in [directory.tag_file(&directory.name(time)), directory.name(time)] {
             fs::write(directory.location.path.join(name), "").unwrap();
         }
@@ -366,6 +378,25 @@ mod tests {
         }
         directory.prune(11, 2).unwrap();
         assert_eq!(directory.times().unwrap().complete, [10, 11, 90]);
+    }
+
+    #[test]
+    fn a_backup_with_a_future_date_is_ordered_and_pruned_as_it_was_written() {
+        let root = tempfile::tempdir().unwrap();
+        let directory = directory(root.path());
+        let names = || directory.location.names("").unwrap();
+        for time in [10, 9000, 20] {
+            directory.correct_dates(time).unwrap();
+            fs::write(directory.file(time), "").unwrap();
+        }
+        let times: Vec<u64> =
+            directory.backups(&names()).unwrap().iter().map(|it| it.taken_ms / 1000).collect();
+        assert_eq!(times, [10, 9000, 20]);
+        fs::write(root.path().join(directory.tag_file(&directory.name(20))), "").unwrap();
+        for _ in 0..2 {
+            directory.prune_shared(30, 1, 1000).unwrap();
+        }
+        assert_eq!(names(), [directory.tag_file(&directory.name(20)), directory.name(20)]);
     }
 
     #[test]

@@ -5,9 +5,7 @@
 //!
 //! By default, these backups are also the bases of a continuous backup, whose writer is in the crate `synod`.
 
-mod blocking;
 mod directory;
-mod place;
 mod scheduler;
 mod settings;
 mod start;

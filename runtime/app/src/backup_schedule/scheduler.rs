@@ -7,22 +7,20 @@ use std::time::Duration;
 
 use actix_web::web::Bytes;
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, ready};
+use futures_util::future::{BoxFuture, OptionFuture, ready};
 use synod::env::Clock;
 use synod::node::{Node, Problem, Service};
 use synod::services::backup::{
-    BackupError, BaseStart, ClusterBackup, ClusterBackupOptions, ContinuousBackup,
+    BackupError, BaseStart, ClusterBackup, ClusterBackupOptions, ContinuousBackup, PlaceMonitor,
 };
 use synod::telemetry::{Counter, Gauge};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{sleep, timeout};
 
-use super::blocking::{PIECES_MAX, on_thread};
 use super::directory::BackupDirectory;
-use super::place::prune_segments;
 use super::settings::{SECTION, ScheduleSettings};
 use super::status::ScheduleStatus;
-use crate::cli::backup::BackupLocation;
+use crate::cli::backup::{BackupLocation, PIECES_MAX, on_thread};
 use crate::cli::failure::Failure;
 use crate::feature::Feature;
 
@@ -41,7 +39,6 @@ const LOCK_WAIT: Duration = Duration::from_secs(10);
 const LOCK_TIME_MIN: Duration = Duration::from_secs(30);
 /// How far another node's clock may be ahead, unless the interval is shorter.
 const CLOCK_OFFSET_MAX: Duration = Duration::from_secs(60);
-const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the task reads the clock, which may be set or suspended.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause between two bases after holes doubles, unless the last one has served so much longer than that pause.
@@ -104,10 +101,13 @@ impl Feature for BackupSchedule {
         let last_gauge = metrics.gauge("synod_backup_last_success_timestamp_seconds", help);
         let failures = metrics.counter("synod_backup_failures", "Failed attempts of the schedule of backups");
         let continuous = start_continuous(&node, &location, &settings);
+        // A continuous backup has its own monitor.
+        let monitor =
+            continuous.is_none().then(|| PlaceMonitor::add_to(&node, Arc::new(location.clone()), interval));
         let scheduler = Scheduler {
-            node,
+            node: node.clone(),
             settings,
-            location: location.clone(),
+            location,
             service: service.clone(),
             last: None,
             repeat_after: None,
@@ -123,7 +123,7 @@ impl Feature for BackupSchedule {
                 biased;
                 () = service.stop.notified() => {}
                 () = scheduler.run() => {}
-                () = probe(&location, &service), if !location.is_local() => {}
+                Some(()) = OptionFuture::from(monitor.as_ref().map(|it| it.run(node))) => {}
             }
         };
         actix_rt::spawn(task.boxed_local());
@@ -246,13 +246,13 @@ impl Scheduler {
         let count_max = if is_continuous { keep.saturating_mul(2) } else { keep };
         let location = self.location.clone();
         let prune = move || {
-            if is_continuous && location.index()?.lacks_marker(&identity, last * 1000) {
+            if is_continuous && location.lacks_marker(&identity, last * 1000)? {
                 return Ok(());
             }
             directory.prune(last, count_max)?;
             directory.prune_shared(last, keep, interval_ms)?;
             // Also without the setting, because segments from earlier have data that was erased since.
-            prune_segments(&location, &identity)
+            location.prune_segments(&identity)
         };
         if let Err(failure) = on_thread(prune).await {
             tracing::warn!(%failure, "old backups stay");
@@ -353,16 +353,6 @@ fn start_continuous(
 /// The pause after a base for a hole, which came `since` the last one.
 fn next_pause(since: Duration, pause: Duration) -> Duration {
     if since > pause + BASE_SERVICE_MIN { RETRY_FIRST } else { RETRY_FIRST.max(pause * 2) }
-}
-
-/// Reports a bucket that is down before the next backup needs it.
-async fn probe(location: &BackupLocation, service: &BackupSchedule) {
-    loop {
-        let location = location.clone();
-        let outage = on_thread(move || location.probe()).await.err().map(|failure| failure.to_string());
-        service.status.send_modify(|status| status.outage = outage);
-        sleep(PROBE_INTERVAL).await;
-    }
 }
 
 fn is_due(now: u64, last: u64, interval: Duration) -> bool {

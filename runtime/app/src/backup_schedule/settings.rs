@@ -11,7 +11,7 @@ use crate::cli::backup::PARTIAL;
 use crate::cli::s3::S3Settings;
 
 pub(crate) const SECTION: &str = "backup";
-/// The listing of a bucket has room for twice as many.
+/// Maximum number of segments that a schedule keeps. `backup --list` reads the name of each.
 const SEGMENTS_MAX: u64 = 500_000;
 const DEFAULT_LOG_INTERVAL_MS: u64 = 10_000;
 

@@ -16,8 +16,6 @@ const RESEMBLES_URL: &str =
 pub(super) struct ScheduleStatus {
     /// Why the last attempt failed.
     pub(super) failure: Option<String>,
-    /// Why the last probe of the bucket failed.
-    pub(super) outage: Option<String>,
     /// Why old files were not deleted after the last backup.
     pub(super) unpruned: Option<String>,
     /// Why the last backup is incomplete.
@@ -30,12 +28,6 @@ pub(super) struct ScheduleStatus {
 impl ScheduleStatus {
     pub(super) fn problems(&self, now: u64, interval: Duration) -> Vec<Problem> {
         let failure = self.failure.as_ref().map(|cause| format!("the scheduled backup failed: {cause}"));
-        let outage = self.outage.as_ref().map(|cause| {
-            format!(
-                "the bucket for backups is unavailable: {cause}; check the store, its endpoint and the key"
-            )
-        });
-        let failure = failure.or(outage);
         let old = (Duration::from_secs(now.saturating_sub(self.since)) > interval * 2 + GRACE).then(|| {
             let advice = match (&failure, &self.gaps) {
                 (Some(_), _) => "remove the cause of the failure".to_owned(),

@@ -6,7 +6,7 @@ use std::io::{self, IsTerminal, Write};
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use serde_json::json;
 use synod::node::{KV, NodeConfig, RestoreOptions};
 use synod::protocols::vec_map::VecMap;
@@ -14,7 +14,7 @@ use synod::services::ProgramMachines;
 
 use crate::cli::backup::{
     BackupLocation, Description, PointReader, RestoreTime, STANDARD_STREAM, StoredBackup, described,
-    left_out, newest_point, parts_table, point_for_cluster, utc, warn_of_gaps,
+    left_out, newest_point, parts_table, utc, warn_of_gaps,
 };
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json, warn};
@@ -37,6 +37,7 @@ const SMALL_BYTES: u64 = 16 << 20;
 #[command(
     after_help = "Example:\n  synod restore shop.backup --config node-1.toml --config node-2.toml --config node-3.toml"
 )]
+#[command(group = ArgGroup::new("point").args(["newest", "at"]))]
 pub struct RestoreCommand {
     /// Backup file, or `s3://BUCKET/NAME`, which is downloaded to TMPDIR first.
     file: PathBuf,
@@ -48,6 +49,10 @@ pub struct RestoreCommand {
     /// such as '10m ago'. Stop the old cluster first.
     #[arg(long, value_name = "TIME", value_parser = RestoreTime::parse, conflicts_with = "newest")]
     at: Option<RestoreTime>,
+    /// With --newest or --at, restore the cluster with this identity, if several clusters have saved to FILE. The refusal
+    /// names them. Give the same on all machines.
+    #[arg(long, value_name = "ID", requires = "point")]
+    identity: Option<String>,
     /// Configuration file of a node. Repeat this option for each member.
     #[arg(long, value_name = "FILE", required = true)]
     config: Vec<PathBuf>,
@@ -158,15 +163,21 @@ impl RestoreCommand {
             ));
         }
         let location = BackupLocation::of_command(&self.file, config)?;
-        let points =
-            PointReader { location, config, machines, skip: &self.skip, accepts_loss: self.accept_loss };
         // A fold takes long, so mistakes in the files and directories are told first.
         let nodes = self.nodes(None)?;
         nodes.iter().try_for_each(NodeConfig::begin_restore).map_err(Failure::of)?;
-        let cluster = nodes.first().map_or("", |node| node.cluster.as_str());
+        let points = PointReader {
+            location,
+            config,
+            cluster: nodes.first().map(|node| node.cluster.clone()),
+            identity: self.identity.as_deref(),
+            machines,
+            skip: &self.skip,
+            accepts_loss: self.accept_loss,
+        };
         match self.at {
-            Some(at) => point_for_cluster(&points, at.time_ms(), cluster),
-            None => newest_point(&points, cluster),
+            Some(at) => Ok(points.fold(at.time_ms())?.0),
+            None => newest_point(&points),
         }
     }
 

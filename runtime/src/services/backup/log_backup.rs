@@ -149,6 +149,26 @@ impl LogBackup {
         }
     }
 
+    /// Takes a segment if a part that only full backups have is not among `named`, although no log may have grown.
+    ///
+    /// A restore learns of such a part only from a segment.
+    pub(super) async fn cut_for_uncovered(
+        &self,
+        saved: &LogMarks,
+        named: &[String],
+    ) -> Result<LogCut, BackupError> {
+        let node = self.node()?;
+        let progress = self.pin(Some(saved)).await?;
+        if self.uncovered(&node, &progress, saved).await.iter().all(|it| named.contains(it)) {
+            return Ok(LogCut::Unchanged);
+        }
+        let cut = self.mark(&node, &progress, saved).await?;
+        match discontinuity(saved, &cut.marks) {
+            Some(reason) => Ok(LogCut::NeedsBase(reason)),
+            None => self.segment(&node, &progress, saved.clone(), cut).await,
+        }
+    }
+
     /// Moves the pins to the marks of a segment that is stored. Members that miss this learn it from the next cut.
     #[boxed]
     pub async fn confirm(&self, saved: &LogMarks) {

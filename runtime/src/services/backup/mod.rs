@@ -22,12 +22,13 @@ pub use crate::storage::{
 pub use crate::storage::{GroupMark, LogMarks, SegmentHeader, SegmentReader};
 #[doc(hidden)]
 pub use continuous::{
-    BackupPlace, BaseStart, ContinuousBackup, CoveredSpan, FullBackup, NoPoint, PLACE_FILE, PlaceIndex,
-    RestorePoint, SEGMENT_FOLDER,
+    BackupPlace, BaseStart, ContinuousBackup, CoveredSpan, FullBackup, HistoryQuery, INCOMPLETE_SUFFIX,
+    NamePage, NoHistory, NoPoint, PLACE_FILE, PlaceCluster, PlaceHistory, PlaceIndex, PlaceMonitor,
+    PlaceReader, RestorePoint, SCHEDULE_FILE, SEGMENT_FOLDER,
 };
 pub use coordinator::{ClusterBackup, ClusterBackupOptions};
 #[doc(hidden)]
-pub use fold::{BackupFold, FoldReport};
+pub use fold::{BackupFold, FoldReport, uncovered_parts};
 #[doc(hidden)]
 pub use log_backup::{LogBackup, LogBackupOptions};
 pub(crate) use restore_monitor::RestoreMonitor;

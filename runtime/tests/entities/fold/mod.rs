@@ -2,6 +2,7 @@
 
 mod erasures;
 mod files;
+mod place_faults;
 mod points;
 mod savers;
 mod sweep;

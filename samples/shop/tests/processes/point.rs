@@ -133,6 +133,26 @@ fn the_newest_is_a_full_backup_if_that_is_later_than_the_last_point() {
 
 #[test]
 #[ignore = "slow"]
+fn a_cluster_that_began_empty_in_the_same_place_is_reported_and_restored_only_by_its_identity() {
+    let (site, mut identities) = (Site::new(), Vec::new());
+    for pieces in [10, 7] {
+        let shop = site.start("east", &SETTINGS);
+        let status = || shop.request("http", 0, "GET /status").1;
+        shop.ok(&format!("POST /stock/batch_init/1/{pieces}/1"));
+        await_point(&site, &shop);
+        assert_eq!(status().to_string().contains("another cluster has saved"), !identities.is_empty());
+        identities.push(status()["identity"].as_str().unwrap().to_owned());
+        drop(shop);
+        fs::remove_dir_all(site.path("east")).unwrap();
+    }
+    fails(&site, "restore kept --newest --config east.toml", "with --identity");
+    fails(&site, "backup kept --at latest out --identity 7", &identities[1]);
+    site.json(&format!("restore kept --newest --identity {} --config east.toml", identities[0]));
+    assert_eq!(site.start("east", &[]).ok("GET /stock/find/0")["stock"], 10);
+}
+
+#[test]
+#[ignore = "slow"]
 fn an_earlier_full_backup_stands_in_for_a_damaged_one() {
     let site = Site::new();
     let bases = || site.names("kept").into_iter().filter(|it| it.ends_with(".backup")).collect::<Vec<_>>();

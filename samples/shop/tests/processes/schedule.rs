@@ -63,7 +63,9 @@ fn a_node_keeps_its_last_backups_and_reports_failures() {
     let last = until("the metric is back", || Some(metric(&shop, LAST)).filter(|last| *last > 0));
     assert!((second + 1..=taken).contains(&last), "{second} {last} {taken}");
     assert!(
-        site.names("kept").iter().all(|name| name.starts_with(".schedule") || names.contains(name)),
+        site.names("kept").iter().all(|name| name.starts_with(".schedule")
+            || name.starts_with(".cluster")
+            || names.contains(name)),
         "no backup is due"
     );
     drop(shop);
@@ -129,7 +131,11 @@ fn a_restore_takes_the_newest_complete_backup_of_a_folder() {
     fs::remove_dir_all(site.path("east")).unwrap();
     assert_eq!(site.json(restore)["file"], "kept/b");
     fs::remove_dir_all(site.path("east")).unwrap();
-    assert_eq!(site.json(&format!("{restore} --skip entities"))["file"], "kept/a.1.29980101T000000Z.backup");
+    let (skipping, misdated) = (format!("{restore} --skip entities"), "kept/a.1.29980101T000000Z.backup");
+    let refusal = String::from_utf8(site.run(&skipping, Stdio::null()).stderr).unwrap();
+    assert!(refusal.contains(&format!("{misdated}: it is dated 2998")), "{refusal}");
+    fs::remove_file(site.path(misdated)).unwrap();
+    assert_eq!(site.json(&skipping)["file"], "kept/a");
 }
 
 #[test]

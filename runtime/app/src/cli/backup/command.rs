@@ -69,6 +69,9 @@ pub struct BackupCommand {
     #[arg(long, value_name = "TIME", value_parser = RestoreTime::parse, requires = "output")]
     #[arg(conflicts_with_all = NOT_WITH_AT)]
     at: Option<RestoreTime>,
+    /// With --at, take the points of the cluster with this identity, if several clusters have saved to FILE. --list shows them.
+    #[arg(long, value_name = "ID", requires = "at", conflicts_with_all = NOT_WITH_AT)]
+    identity: Option<String>,
     /// Succeed although the backup is incomplete or in doubt. With --at, go on although some parts stay as old as the last
     /// full backup, or a later file with erasures is damaged.
     #[arg(long, conflicts_with_all = ["map", "list", "group"])]
@@ -204,8 +207,15 @@ impl BackupCommand {
         let mut destination = self.destination()?;
         let config = self.config.as_deref();
         let location = BackupLocation::of_command(&self.file, config)?;
-        let points =
-            PointReader { location, config, machines, skip: &self.skip, accepts_loss: self.accept_loss };
+        let points = PointReader {
+            location,
+            config,
+            cluster: None,
+            identity: self.identity.as_deref(),
+            machines,
+            skip: &self.skip,
+            accepts_loss: self.accept_loss,
+        };
         let (stored, _) = points.fold(at.time_ms())?;
         let (mut source, bar) = stored.open("writing")?;
         let folded = destination.copy(&mut source, |copied, name| verify(copied, name, &bar))??;

@@ -1,5 +1,7 @@
 //! Prints the times that a continuous backup covers, and says why other times have no point.
 
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
 use serde_json::json;
 use synod::services::backup::NoPoint;
 
@@ -9,9 +11,12 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json, warn};
 use crate::cli::table::{Align, Table};
 
+/// How far the clock of a node may be ahead of this machine's without a warning.
+const CLOCK_OFFSET_MAX: Duration = Duration::from_secs(60);
+
 /// Prints a table, or one JSON object for each span and each hole. Prints nothing for a place without segments.
 pub(super) fn print_coverage(location: &BackupLocation, form: Form) -> Result<(), Failure> {
-    let index = location.index()?;
+    let index = location.whole_index()?;
     let spans = index.spans();
     index.outages().into_iter().for_each(warn_of_outage);
     if let Err(reason @ NoPoint::Missing { .. }) = index.point(None) {
@@ -52,6 +57,21 @@ pub(super) fn warn_of_outage((from_ms, to_ms): (u64, u64)) {
     warn(&format!(
         "the backup was interrupted from {from} to {to}: only later points have the writes of that time"
     ));
+}
+
+/// A later date than this is in the future, so a clock was wrong.
+pub(super) fn plausible_ms() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from((now + CLOCK_OFFSET_MAX).as_millis()).unwrap_or(u64::MAX)
+}
+
+pub(super) fn warn_of_future(time_ms: u64) {
+    if time_ms > plausible_ms() {
+        let time = utc_ms(time_ms);
+        warn(&format!(
+            "this backup is dated {time}, which is in the future, so a clock was wrong: check with `backup --list` that no other one was written later"
+        ));
+    }
 }
 
 pub(super) fn warn_of_no_segments(location: &BackupLocation) {

@@ -5,9 +5,7 @@
 use std::io::Read;
 
 use serde_json::{Value, json};
-use synod::services::backup::{
-    ArchiveHeader, ArchiveReader, FullBackup, PlaceIndex, SEGMENT_FOLDER, is_archive,
-};
+use synod::services::backup::{ArchiveHeader, ArchiveReader, FullBackup, INCOMPLETE_SUFFIX, is_archive};
 use synod::storage::{BackupFault, BackupReader};
 use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
@@ -20,7 +18,9 @@ use crate::cli::output::{Form, print, print_json, warn};
 use crate::cli::table::{Align, Table};
 
 /// The end of the name of the empty file that marks a scheduled backup as incomplete.
-pub(crate) const MARKER: &str = ".incomplete";
+pub(crate) const MARKER: &str = INCOMPLETE_SUFFIX;
+/// The empty file `.NAME.before-SECONDS` says that the backup `NAME` was written before one with that earlier date.
+pub(crate) const BEFORE: &str = ".before-";
 /// The empty file `.NAME.tag-TAG` identifies the settings of the schedule that wrote the backup `NAME`.
 pub(crate) const TAG: &str = ".tag-";
 /// The end of the tag of a schedule that skips parts.
@@ -30,7 +30,11 @@ pub(crate) struct ListedBackup {
     pub(crate) name: String,
     /// When it began, in milliseconds since 1970. 0 for a backup of one map.
     pub(crate) taken_ms: u64,
+    /// As [`FullBackup::order`].
+    pub(crate) order: (u64, u64),
     pub(crate) state: ListedState,
+    /// The name of its cluster, if a command took it.
+    pub(crate) cluster: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -42,28 +46,21 @@ pub(crate) enum ListedState {
     OneMap,
 }
 
-pub(super) enum ListedHeader {
+enum ListedHeader {
     Cluster(ArchiveHeader),
     Map,
 }
 
-impl BackupLocation {
-    /// The points of its scheduled backups and its segments. It reads no file.
-    pub(crate) fn index(&self) -> Result<PlaceIndex, Failure> {
-        self.index_without(&[])
-    }
-
-    /// The same as if the `damaged` backups were gone.
-    pub(super) fn index_without(&self, damaged: &[String]) -> Result<PlaceIndex, Failure> {
-        let mut names = self.names("")?;
-        names.retain(|name| !damaged.contains(name));
-        let backups = names.iter().filter_map(|name| {
-            let (identity, time) = parse_name(name)?;
-            let is_complete = names.binary_search(&format!("{name}{MARKER}")).is_err();
-            Some(FullBackup::new(name.clone(), identity, time * 1000, is_complete))
-        });
-        Ok(PlaceIndex::new(backups.collect(), &self.folder(SEGMENT_FOLDER).names_if_any()?))
-    }
+/// `None` unless a schedule has written the file `name`, which is among the sorted `names`.
+pub(super) fn scheduled_backup(names: &[String], name: &str) -> Option<FullBackup> {
+    let (identity, time) = parse_name(name)?;
+    let is_complete = names.binary_search(&format!("{name}{MARKER}")).is_err();
+    let successors = after(names, &format!(".{name}{BEFORE}"));
+    let successor = successors.into_iter().filter_map(|it| it.parse::<u64>().ok()).min().unwrap_or(u64::MAX);
+    Some(
+        FullBackup::new(name.to_owned(), identity, time * 1000, is_complete)
+            .written_before(successor.saturating_mul(1000)),
+    )
 }
 
 /// The end of the name of a scheduled backup that began at `time`, in seconds since 1970.
@@ -91,7 +88,7 @@ pub(crate) fn tag_of<'a>(names: &'a [String], name: &str) -> Option<&'a str> {
     after(names, &format!(".{name}{TAG}")).pop()
 }
 
-/// The scheduled backups of one identity among the sorted `names`, or without one all backups. They are ordered by time, then by name.
+/// The scheduled backups of one identity among the sorted `names`, or without one all backups. They are in the order of their corrected dates.
 pub(crate) fn list(
     location: &BackupLocation,
     names: &[String],
@@ -99,21 +96,24 @@ pub(crate) fn list(
 ) -> Result<Vec<ListedBackup>, Failure> {
     let mut backups = Vec::<ListedBackup>::new();
     for name in names {
-        let (taken_ms, state) = match parse_name(name) {
+        let (taken_ms, state, cluster) = match parse_name(name) {
             Some((found, time)) if identity.unwrap_or(found) == found => {
                 let is_marked = names.binary_search(&format!("{name}{MARKER}")).is_ok();
-                (time * 1000, if is_marked { ListedState::Incomplete } else { ListedState::Complete })
+                (time * 1000, if is_marked { ListedState::Incomplete } else { ListedState::Complete }, None)
             }
             _ if identity.is_some() || name.starts_with('.') => continue,
             _ if name.ends_with(MARKER) || name.ends_with(".part") => continue,
             _ => match header_of(location, name)? {
-                Some(ListedHeader::Cluster(header)) => (header.taken_ms, ListedState::Unchecked),
-                Some(ListedHeader::Map) => (0, ListedState::OneMap),
+                Some(ListedHeader::Cluster(header)) => {
+                    (header.taken_ms, ListedState::Unchecked, Some(header.cluster))
+                }
+                Some(ListedHeader::Map) => (0, ListedState::OneMap, None),
                 None => continue,
             },
         };
-        let at = backups.partition_point(|it| it.taken_ms <= taken_ms);
-        backups.insert(at, ListedBackup { name: name.clone(), taken_ms, state });
+        let order = scheduled_backup(names, name).map_or((taken_ms, taken_ms), |it| it.order());
+        let at = backups.partition_point(|it| it.order <= order);
+        backups.insert(at, ListedBackup { name: name.clone(), taken_ms, order, state, cluster });
     }
     Ok(backups)
 }
@@ -126,7 +126,7 @@ pub(super) fn print_list(location: &BackupLocation, form: Form) -> Result<(), Fa
     if backups.is_empty() && form == Form::People {
         return Err(Failure::new(format!("{}: it has no backups", location.path.display())));
     }
-    for ListedBackup { name, taken_ms, state } in &backups {
+    for ListedBackup { name, taken_ms, state, .. } in &backups {
         let is_partial = tag_of(&names, name).is_some_and(|tag| tag.ends_with(PARTIAL));
         let (file, time) = (location.path.join(name).display().to_string(), utc(taken_ms / 1000));
         let (time, taken_ms, state) = match state {
@@ -145,7 +145,7 @@ pub(super) fn print_list(location: &BackupLocation, form: Form) -> Result<(), Fa
 }
 
 /// `None` if it is no backup, or its beginning is damaged.
-pub(super) fn header_of(location: &BackupLocation, name: &str) -> Result<Option<ListedHeader>, Failure> {
+fn header_of(location: &BackupLocation, name: &str) -> Result<Option<ListedHeader>, Failure> {
     let path = location.path.join(name);
     let unread = |error: std::io::Error| Failure::at(&path, "read it", error);
     let Some(mut file) = location.open(name).map_err(unread)? else { return Ok(None) };

@@ -2,11 +2,11 @@
 
 use std::fs::{self, DirBuilder, File};
 use std::io::ErrorKind::{NotADirectory, NotFound};
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use synod::services::backup::SEGMENT_FOLDER;
+use synod::services::backup::{NamePage, SEGMENT_FOLDER};
 
 use super::destination::Destination;
 use crate::cli::failure::Failure;
@@ -42,12 +42,6 @@ impl BackupLocation {
         Self { path: self.path.join(name), bucket }
     }
 
-    /// Checks that a bucket answers.
-    pub(crate) fn probe(&self) -> Result<(), Failure> {
-        let Some((bucket, folder)) = &self.bucket else { return Ok(()) };
-        bucket.probe(folder).map_err(|error| Failure::at(&self.path, "read it", error))
-    }
-
     /// Creates a missing directory.
     pub(crate) fn create(&self) -> Result<(), Failure> {
         if !self.is_local() {
@@ -57,27 +51,37 @@ impl BackupLocation {
         created.map_err(|error| Failure::at(&self.path, "create it", error))
     }
 
-    /// The sorted names, in a bucket only those that begin with `prefix`.
+    /// The sorted names that begin with `prefix`.
     pub(crate) fn names(&self, prefix: &str) -> Result<Vec<String>, Failure> {
-        let unread = |error| Failure::at(&self.path, "read it", error);
-        let mut names = if let Some((bucket, folder)) = &self.bucket {
-            bucket.list(&format!("{folder}{prefix}")).map_err(unread)?
-        } else {
-            let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
-            entries.map_err(unread)?.into_iter().filter_map(|it| it.file_name().into_string().ok()).collect()
+        let names = match &self.bucket {
+            Some((bucket, folder)) => bucket.list(folder, prefix),
+            None => self.local_names(prefix, ""),
         };
-        names.sort_unstable();
-        Ok(names)
+        names.map_err(|error| Failure::at(&self.path, "read it", error))
     }
 
-    /// All sorted names. A directory that does not exist has none.
-    pub(crate) fn names_if_any(&self) -> Result<Vec<String>, Failure> {
-        let is_missing = |error: io::Error| matches!(error.kind(), NotFound | NotADirectory);
-        if self.is_local() && fs::read_dir(&self.path).is_err_and(is_missing) {
-            Ok(Vec::new())
-        } else {
-            self.names("")
+    /// The first of those names that sort after `after`. A directory gives all at once, and none if it does not exist.
+    pub(super) fn page(&self, prefix: &str, after: &str) -> Result<NamePage, Failure> {
+        let page = match &self.bucket {
+            Some((bucket, folder)) => bucket.page(folder, prefix, after),
+            None => match self.local_names(prefix, after) {
+                Err(error) if matches!(error.kind(), NotFound | NotADirectory) => {
+                    Ok(NamePage { names: Vec::new(), is_last: true })
+                }
+                names => names.map(|names| NamePage { names, is_last: true }),
+            },
+        };
+        page.map_err(|error| Failure::at(&self.path, "read it", error))
+    }
+
+    fn local_names(&self, prefix: &str, after: &str) -> io::Result<Vec<String>> {
+        let mut names = Vec::new();
+        for entry in fs::read_dir(&self.path)? {
+            let name = entry?.file_name().into_string().ok();
+            names.extend(name.filter(|it| it.starts_with(prefix) && it.as_str() > after));
         }
+        names.sort_unstable();
+        Ok(names)
     }
 
     /// `None` for a directory or a special file.
@@ -101,6 +105,20 @@ impl BackupLocation {
         match &self.bucket {
             Some((bucket, folder)) => Destination::object(&path, bucket.clone(), format!("{folder}{name}")),
             None => Destination::file(&path),
+        }
+    }
+
+    /// Creates a new file durably, in a bucket with one request.
+    pub(super) fn create_small(&self, name: &str, bytes: &[u8]) -> Result<(), Failure> {
+        let unwritten = |error: io::Error| Failure::at(&self.path.join(name), "write it", error);
+        match &self.bucket {
+            _ if bytes.is_empty() => self.create_empty(name),
+            Some((bucket, folder)) => bucket.put_new(&format!("{folder}{name}"), bytes).map_err(unwritten),
+            None => {
+                let mut destination = self.destination(name)?;
+                destination.write_all(bytes).map_err(unwritten)?;
+                destination.keep()
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! The command `backup`, and the reading and writing of its files.
 
+mod blocking;
 mod cluster;
 mod command;
 mod coverage;
@@ -9,6 +10,8 @@ mod listing;
 mod location;
 mod newest;
 mod online;
+mod place;
+mod place_reader;
 mod point;
 mod progress;
 mod report;
@@ -17,14 +20,15 @@ mod scratch;
 mod stored;
 mod target;
 
+pub(crate) use blocking::{PIECES_MAX, on_thread};
 pub use command::BackupCommand;
 pub(crate) use description::{Description, STANDARD_STREAM};
 pub(crate) use destination::Destination;
 pub(crate) use listing::{
-    ListedBackup, ListedState, MARKER, PARTIAL, TAG, after, list, name_suffix, parse_name, tag_of,
+    BEFORE, ListedBackup, ListedState, MARKER, PARTIAL, TAG, after, list, name_suffix, parse_name, tag_of,
 };
 pub(crate) use location::BackupLocation;
-pub(crate) use newest::{newest_complete, newest_point, point_for_cluster};
+pub(crate) use newest::{newest_complete, newest_point};
 pub(crate) use point::PointReader;
 pub(crate) use progress::bar;
 pub use report::utc;

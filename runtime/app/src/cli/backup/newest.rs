@@ -5,66 +5,139 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::coverage::warn_of_no_segments;
+use synod::protocols::small_code::SortCold;
+use synod::services::backup::{HistoryQuery, PlaceCluster, PlaceHistory, uncovered_parts};
+
+use super::coverage::{plausible_ms, warn_of_future, warn_of_no_segments};
 use super::description::Description;
-use super::listing::{ListedBackup, ListedHeader, ListedState, header_of, list, skip_damaged};
+use super::listing::{ListedBackup, ListedState, list, parse_name, skip_damaged};
 use super::location::BackupLocation;
 use super::point::PointReader;
+use super::report::utc_ms;
 use super::stored::StoredBackup;
 use crate::cli::failure::Failure;
 use crate::cli::output::warn;
 
+/// A backup of the chosen line, and the position of its cluster in that line.
+type RankedBackup = (usize, ListedBackup);
+
+/// A complete backup that was read to its end.
+struct VerifiedBackup<'a, 'b> {
+    stored: StoredBackup<'a>,
+    listed: &'b ListedBackup,
+    description: Description,
+}
+
 /// Warns of each newer backup that it skips. `config` is a node's file, and `cluster` the name in it.
+///
+/// Of siblings it takes the one with the latest date, so it serves only for a trial.
 pub(crate) fn newest_complete<'a>(
     place: &Path,
     config: &'a Path,
     cluster: &str,
 ) -> Result<StoredBackup<'a>, Failure> {
     let location = BackupLocation::of_command(place, Some(config))?;
-    let backups = list(&location, &location.names("")?, None)?;
-    let newest = newest_since(0, (&location, &backups), Some(config), cluster, &BTreeSet::new())?;
-    newest.ok_or_else(|| none_complete(place))
+    let query = HistoryQuery { cluster: Some(cluster), ..HistoryQuery::default() };
+    let history = match location.history(query, &[])? {
+        Ok(history) => history,
+        Err(siblings) => {
+            let last = siblings
+                .iter()
+                .max_by_key(|it| (it.name.as_deref() == Some(cluster), it.dates_ms.map(|it| it.1)));
+            let identity = last.map(PlaceCluster::identity);
+            let query = HistoryQuery { identity: identity.as_deref(), ..query };
+            location.history(query, &[])?.map_err(|_| none_complete(place))?
+        }
+    };
+    let backups = ranked_backups(&location, &history, cluster)?;
+    let newest = last_complete(&location, &backups, Some(config), &BTreeSet::new())?;
+    newest.map(|it| it.stored).ok_or_else(|| none_complete(place))
 }
 
 /// As [`newest_complete`], but folds the latest point of a continuous backup if no complete backup is newer. Says which it took.
-pub(crate) fn newest_point<'a>(points: &PointReader<'a>, cluster: &str) -> Result<StoredBackup<'a>, Failure> {
-    let (location, latest_ms) = (&points.location, points.covered_ms()?);
-    let backups = list(location, &location.names("")?, None)?;
-    let (since_ms, skip) = (latest_ms.map_or(0, |it| it + 1), points.skip.iter().cloned().collect());
-    if let Some(stored) = newest_since(since_ms, (location, &backups), points.config, cluster, &skip)? {
+pub(crate) fn newest_point<'a>(points: &PointReader<'a>) -> Result<StoredBackup<'a>, Failure> {
+    let (location, history) = (&points.location, points.history(None)?);
+    let chosen = history.line.last().filter(|_| points.identity.is_some()).and_then(|it| it.name.as_deref());
+    let cluster = chosen.or(points.cluster.as_deref()).unwrap_or_default();
+    points.check_latest(&history.index)?;
+    let plausible_ms = plausible_ms();
+    let covered = history.index.covered_end(plausible_ms);
+    let mut backups = ranked_backups(location, &history, cluster)?;
+    let has_plausible_date = backups.iter().any(|(_, it)| it.taken_ms <= plausible_ms);
+    backups.retain(|(rank, it)| Some((*rank, it.order.0)) > covered && !history.index.is_base(&it.name));
+    // A backup that a command took does not show which sibling it is of.
+    let has_sibling = history.others.iter().any(|it| it.name.as_deref().is_none_or(|name| name == cluster));
+    backups.retain(|(_, it)| it.cluster.is_none() || (points.identity.is_none() && !has_sibling));
+    let skip = points.skip.iter().cloned().collect();
+    if let Some(VerifiedBackup { stored, listed, description }) =
+        last_complete(location, &backups, points.config, &skip)?
+    {
+        if listed.order.0 > plausible_ms && has_plausible_date {
+            let (file, time) = (stored.place.display(), utc_ms(listed.taken_ms));
+            return Err(Failure::new(format!(
+                "{file}: it is dated {time}, which is in the future, so other backups may be newer: move it away, or restore it by its name"
+            )));
+        }
+        // A write to a part that segments do not carry causes no later point.
+        if let Description::Cluster(_, contents) = &description
+            && history.index.has_segments()
+            && !contents.is_final
+        {
+            points.check_stale(&uncovered_parts(contents), &listed.name)?;
+        }
         warn(&format!("the newest complete backup is {}", stored.place.display()));
-        if !location.index()?.has_segments() {
+        if !history.index.has_segments() {
             warn_of_no_segments(location);
         }
         return Ok(stored);
     }
-    if latest_ms.is_none() {
+    if covered.is_none() {
         return Err(none_complete(&location.path));
     }
-    point_for_cluster(points, None, cluster)
+    Ok(points.fold_in(history, None)?.0)
 }
 
-/// Folds the last point at or before a time, or the latest point, for nodes whose files have the name `cluster`.
-pub(crate) fn point_for_cluster(
-    points: &PointReader<'_>,
-    at_ms: Option<u64>,
+/// The backups of the line and those that commands took, in the order of writing. Other names count only if none has `cluster`.
+fn ranked_backups(
+    location: &BackupLocation,
+    history: &PlaceHistory,
     cluster: &str,
-) -> Result<StoredBackup<'static>, Failure> {
-    let (location, (stored, report)) = (&points.location, points.fold(at_ms)?);
-    if report.header.cluster != cluster {
-        check_one_cluster(location, &list(location, &location.names("")?, None)?, &report.header.cluster)?;
+) -> Result<Vec<RankedBackup>, Failure> {
+    let listed = list(location, &location.names("")?, None)?;
+    let line_names = history.line.iter().filter_map(|it| it.name.clone());
+    let names: BTreeSet<String> =
+        listed.iter().filter_map(|it| it.cluster.clone()).chain(line_names).collect();
+    // A restore may rename a cluster, but has to know which one.
+    if !names.contains(cluster) && names.len() > 1 {
+        let place = location.path.display();
+        return Err(Failure::new(format!(
+            "{place}: it has backups of the clusters {names:?}: name one file, without --newest or --at"
+        )));
     }
-    Ok(stored)
+    let mut ranked = Vec::new();
+    for backup in listed {
+        let rank = match parse_name(&backup.name) {
+            Some((identity, _)) => history.line.iter().position(|it| it.has_identity(identity)),
+            None => {
+                let began = |dates_ms: Option<(u64, u64)>| dates_ms.is_some_and(|it| it.0 <= backup.taken_ms);
+                Some(history.line.iter().rposition(|it| began(it.dates_ms)).unwrap_or(0))
+            }
+        };
+        let name = backup.cluster.as_ref().or_else(|| history.line.get(rank?)?.name.as_ref());
+        let is_foreign = name.is_some_and(|it| it != cluster) && names.contains(cluster);
+        ranked.extend(rank.filter(|_| !is_foreign).map(|rank| (rank, backup)));
+    }
+    ranked.sort_cold_by_key(|(rank, it)| (*rank, it.order));
+    Ok(ranked)
 }
 
-fn newest_since<'a>(
-    since_ms: u64,
-    (location, backups): (&BackupLocation, &[ListedBackup]),
+fn last_complete<'a, 'b>(
+    location: &BackupLocation,
+    backups: &'b [RankedBackup],
     config: Option<&'a Path>,
-    cluster: &str,
     skip: &BTreeSet<String>,
-) -> Result<Option<StoredBackup<'a>>, Failure> {
-    for backup in backups.iter().rev().take_while(|it| it.taken_ms >= since_ms) {
+) -> Result<Option<VerifiedBackup<'a, 'b>>, Failure> {
+    for (_, backup) in backups.iter().rev() {
         let path = location.path.join(&backup.name);
         if matches!(backup.state, ListedState::Incomplete | ListedState::OneMap) {
             warn(&format!("skipping {}: it is incomplete", path.display()));
@@ -81,12 +154,10 @@ fn newest_since<'a>(
                 continue;
             }
         };
-        if let Description::Cluster(header, _) = &description
-            && header.cluster != cluster
-        {
-            check_one_cluster(location, backups, &header.cluster)?;
-        }
-        let Some(gaps) = description.gaps(skip) else { return Ok(Some(stored)) };
+        let Some(gaps) = description.gaps(skip) else {
+            warn_of_future(backup.taken_ms);
+            return Ok(Some(VerifiedBackup { stored, listed: backup, description }));
+        };
         warn(&format!("skipping {}: {gaps}", path.display()));
     }
     Ok(None)
@@ -97,23 +168,4 @@ fn none_complete(place: &Path) -> Failure {
     Failure::new(format!(
         "{place}: it has no complete backup of a whole cluster: see `backup --list`, or give --skip for the parts that it may lack"
     ))
-}
-
-/// A restore may rename a cluster, but has to know which one.
-fn check_one_cluster(
-    location: &BackupLocation,
-    backups: &[ListedBackup],
-    cluster: &str,
-) -> Result<(), Failure> {
-    for backup in backups {
-        if let Some(ListedHeader::Cluster(other)) = header_of(location, &backup.name)?
-            && other.cluster != cluster
-        {
-            let (place, other) = (location.path.display(), other.cluster);
-            return Err(Failure::new(format!(
-                "{place}: it has backups of the clusters {cluster:?} and {other:?}: name one file, without --newest or --at"
-            )));
-        }
-    }
-    Ok(())
 }

@@ -7,13 +7,16 @@ use std::path::Path;
 use std::sync::Arc;
 
 use synod::services::ProgramMachines;
-use synod::services::backup::{BackupFold, FoldReport, NoPoint, RestorePoint};
+use synod::services::backup::{
+    BackupError, BackupFold, FoldReport, HistoryQuery, NoPoint, PlaceHistory, PlaceIndex, RestorePoint,
+};
 use synod::storage::RealDisk;
 
-use super::coverage::{explain, warn_of_no_segments, warn_of_outage, way_back};
+use super::coverage::{explain, warn_of_future, warn_of_no_segments, warn_of_outage, way_back};
 use super::description::Description;
 use super::listing::skip_damaged;
 use super::location::BackupLocation;
+use super::place_reader::described_clusters;
 use super::progress::steps;
 use super::report::utc_ms;
 use super::scratch::ScratchFolder;
@@ -30,6 +33,10 @@ pub(crate) struct PointReader<'a> {
     pub(crate) location: BackupLocation,
     /// The node's file that may have `[backup.s3]`.
     pub(crate) config: Option<&'a Path>,
+    /// The name in the node's file.
+    pub(crate) cluster: Option<String>,
+    /// The cluster that the operator has chosen.
+    pub(crate) identity: Option<&'a str>,
     /// The declared state machines of each service of the program.
     pub(crate) machines: &'a [&'a ProgramMachines],
     /// The parts that stay at the base on purpose.
@@ -44,8 +51,28 @@ impl PointReader<'_> {
             let rule = "--at takes the place in `backup.directory`, not one file";
             return Err(Failure::new(format!("{}: {rule}", self.location.path.display())));
         }
-        let choose = |damaged: &[String]| {
-            let index = self.location.index_without(damaged)?;
+        self.fold_in(self.history(at_ms)?, at_ms)
+    }
+
+    /// The line of clusters that has the point. Warns of the other clusters of the place.
+    pub(super) fn history(&self, at_ms: Option<u64>) -> Result<PlaceHistory, Failure> {
+        let history = self.history_without(at_ms, &[])?;
+        if !history.others.is_empty() {
+            let (place, others) = (self.location.path.display(), described_clusters(&history.others));
+            warn(&format!(
+                "{place} also has files of {others}, whose points and erasures count only with --identity"
+            ));
+        }
+        Ok(history)
+    }
+
+    /// As [`fold`](Self::fold), with the history for that time.
+    pub(super) fn fold_in(
+        &self,
+        history: PlaceHistory,
+        at_ms: Option<u64>,
+    ) -> Result<(StoredBackup<'static>, FoldReport), Failure> {
+        let choose = |index: &PlaceIndex| {
             let is_within =
                 |&(from_ms, to_ms): &(u64, u64)| at_ms.is_some_and(|at| from_ms < at && at < to_ms);
             index.outages().into_iter().filter(is_within).for_each(warn_of_outage);
@@ -60,19 +87,22 @@ impl PointReader<'_> {
             }
             Ok::<RestorePoint, Failure>(point)
         };
-        let (mut point, mut damaged, mut attempt) = (choose(&[])?, Vec::new(), 1);
+        let (mut index, mut damaged, mut attempt) = (history.index, Vec::new(), 1);
+        let mut point = choose(&index)?;
         loop {
             self.warn_of_unusable(&point);
-            point = match self.fold_point(&point) {
+            point = match self.fold_point(&index, &point) {
                 Ok(folded) => return Ok(folded),
                 Err(FoldFailure::Unread { name, cause }) if attempt < ATTEMPTS && self.is_gone(&name) => {
                     warn(&format!("{cause}; it was deleted meanwhile, so the point is chosen again"));
                     attempt += 1;
-                    choose(&damaged)?
+                    index = self.history_without(at_ms, &damaged)?.index;
+                    choose(&index)?
                 }
                 Err(FoldFailure::DamagedBase) => {
                     damaged.push(point.base.clone());
-                    let other = choose(&damaged)?;
+                    index = self.history_without(at_ms, &damaged)?.index;
+                    let other = choose(&index)?;
                     if other.time_ms < point.time_ms {
                         let (base, time) = (self.location.path.join(&point.base), utc_ms(other.time_ms));
                         let advice = format!("give --at {time} --accept-loss, and lose later writes");
@@ -85,26 +115,45 @@ impl PointReader<'_> {
         }
     }
 
-    /// The last time that the continuous backup covers, if the place has one.
-    pub(super) fn covered_ms(&self) -> Result<Option<u64>, Failure> {
-        let index = self.location.index()?;
-        let covered_ms = index.spans().iter().map(|span| span.to_ms).max();
+    /// Refuses a place that lacks a file on the way to its newest segment.
+    pub(super) fn check_latest(&self, index: &PlaceIndex) -> Result<(), Failure> {
         match index.point(None) {
             // No fold follows, which would warn.
-            Ok(point) if Some(point.time_ms) > covered_ms => self.warn_of_unusable(&point),
+            Ok(point) if !point.is_continuous => self.warn_of_unusable(&point),
             Ok(_) | Err(NoPoint::Empty) => {}
             Err(reason) => return Err(self.refusal(&reason)),
         }
-        Ok(covered_ms)
+        Ok(())
     }
 
-    fn fold_point(&self, point: &RestorePoint) -> Result<(StoredBackup<'static>, FoldReport), FoldFailure> {
+    fn history_without(&self, at_ms: Option<u64>, damaged: &[String]) -> Result<PlaceHistory, Failure> {
+        let query = HistoryQuery { cluster: self.cluster.as_deref(), identity: self.identity, at_ms };
+        self.location.history(query, damaged)?.map_err(|clusters| {
+            let (place, known) = (self.location.path.display(), described_clusters(&clusters));
+            Failure::new(match self.identity {
+                Some(identity) if clusters.is_empty() => format!("{place}: it has no backup of the cluster {identity}"),
+                Some(identity) => format!("{place}: it has no backup of the cluster {identity}, only of {known}"),
+                None => format!(
+                    "{place}: several clusters have saved there, and none continues all others: choose one of {known} with --identity"
+                ),
+            })
+        })
+    }
+
+    fn fold_point(
+        &self,
+        index: &PlaceIndex,
+        point: &RestorePoint,
+    ) -> Result<(StoredBackup<'static>, FoldReport), FoldFailure> {
         let temporary = std::env::temp_dir();
         let unkept = |error: io::Error| Failure::at(&temporary, "fold a backup there (TMPDIR)", error);
         let scratch = ScratchFolder::new(&temporary).map_err(unkept)?;
         let disk = Arc::new(RealDisk::new(scratch.disk()).map_err(unkept)?);
         let mut fold = BackupFold::new(disk, self.machines).map_err(Failure::of)?;
         fold.leave_at_base(self.skip);
+        if index.has_segments() || point.is_continuous {
+            fold.set_continuous();
+        }
         warn(&format!("folding {} and its segments ({})", point.base, point.segments.len()));
 
         // Pruning takes the base first. Once it is open, a deletion does no harm.
@@ -112,8 +161,8 @@ impl PointReader<'_> {
         let (mut source, unused_bar) =
             base.open("").map_err(|cause| FoldFailure::in_file(&point.base, cause))?;
         unused_bar.finish_and_clear();
-        self.add_segments(&mut fold, point)?;
-        self.check_stale(&fold.stale_parts(), point)?;
+        self.add_segments(&mut fold, index, point)?;
+        self.check_stale(&fold.stale_parts(), &point.base)?;
         self.add_later(&mut fold, point)?;
 
         let file = tempfile::tempfile().map_err(unkept)?;
@@ -121,25 +170,35 @@ impl PointReader<'_> {
         let written =
             fold.write((&mut source, base.place.as_path()), &mut out, &mut |it| bar.set_position(it));
         bar.finish_and_clear();
-        let report = written.map_err(|error| cause_of(&base, Failure::of(error)))?;
+        let report = written.map_err(|error| cause_of(&base, &error))?;
         out.flush().map_err(unkept)?;
         drop(out);
-        self.check_stale(&report.stale, point)?;
+        self.check_stale(&report.stale, &point.base)?;
         self.check_report(&report)?;
         if report.header.taken_ms < point.time_ms {
             let (begun, ended) = (utc_ms(report.header.taken_ms), utc_ms(point.time_ms));
             warn(&format!("the point has all writes before {begun}, and none after {ended}"));
         }
+        warn_of_future(point.time_ms);
         Ok((StoredBackup::of_file(&self.location.path, file), report))
     }
 
-    fn add_segments(&self, fold: &mut BackupFold, point: &RestorePoint) -> Result<(), FoldFailure> {
+    fn add_segments(
+        &self,
+        fold: &mut BackupFold,
+        index: &PlaceIndex,
+        point: &RestorePoint,
+    ) -> Result<(), FoldFailure> {
         let bar = steps(point.segments.len(), "reading segments");
         for name in bar.wrap_iter(point.segments.iter()) {
-            let added = self.read(name, &mut |file, path| fold.add_segment(file, path).map_err(Failure::of));
-            if let Err(damage) = added.map_err(|cause| FoldFailure::in_file(name, cause))? {
-                let advice = way_back(self.location.index()?.time_before(name));
-                return Err(Failure::new(format!("{damage}; {advice}")).into());
+            let added = self.read(name, &mut |file, path| fold.add_segment(file, path));
+            match added.map_err(|cause| FoldFailure::in_file(name, cause))? {
+                Ok(()) => {}
+                Err(error @ (BackupError::Damaged(_) | BackupError::OtherCluster(_))) => {
+                    let advice = way_back(index.time_before(name));
+                    return Err(Failure::new(format!("{error}; {advice}")).into());
+                }
+                Err(error) => return Err(Failure::of(error).into()),
             }
         }
         Ok(())
@@ -152,7 +211,7 @@ impl PointReader<'_> {
         }
         let bar = steps(point.later.len(), "reading later erasures");
         for name in bar.wrap_iter(point.later.iter()) {
-            let added = self.read(name, &mut |file, path| fold.add_later(file, path).map_err(Failure::of));
+            let added = self.read(name, &mut |file, path| fold.add_later(file, path));
             if let Err(damage) = added.map_err(|cause| FoldFailure::in_file(name, cause))? {
                 self.check_lost_erasures(&damage.to_string())?;
             }
@@ -170,7 +229,7 @@ impl PointReader<'_> {
     }
 
     /// The outer error is one of the transfer, which another machine may not have. The inner one is of the contents.
-    fn read(&self, name: &str, parse: &mut ParseFile<'_>) -> Result<Result<(), Failure>, Failure> {
+    fn read(&self, name: &str, parse: &mut ParseFile<'_>) -> Result<Result<(), BackupError>, Failure> {
         let path = self.location.path.join(name);
         let unread = |error: io::Error| Failure::at(&path, "read it", error);
         let file = self.location.open(name).map_err(unread)?;
@@ -184,7 +243,7 @@ impl PointReader<'_> {
         self.location.open(name).is_err_and(|error| error.kind() == ErrorKind::NotFound)
     }
 
-    fn check_stale(&self, stale: &[String], point: &RestorePoint) -> Result<(), Failure> {
+    pub(super) fn check_stale(&self, stale: &[String], base: &str) -> Result<(), Failure> {
         let stale: Vec<&str> =
             stale.iter().filter(|it| !self.skip.contains(it)).map(String::as_str).collect();
         if stale.is_empty() || self.accepts_loss {
@@ -196,10 +255,9 @@ impl PointReader<'_> {
             ""
         };
         Err(Failure::new(format!(
-            "{}: {} would lack all writes since the full backup {}: restore that backup by its name, or give --accept-loss{own_command}",
+            "{}: {} would lack all writes since the full backup {base}: restore that backup by its name, or give --accept-loss{own_command}",
             self.location.path.display(),
             stale.join(", "),
-            point.base
         )))
     }
 
@@ -238,7 +296,13 @@ impl PointReader<'_> {
 }
 
 /// Verifies the base after a fold has failed.
-fn cause_of(base: &StoredBackup<'_>, failure: Failure) -> FoldFailure {
+fn cause_of(base: &StoredBackup<'_>, error: &BackupError) -> FoldFailure {
+    let failure = match error {
+        BackupError::Unfolded { part, .. } => {
+            Failure::new(format!("{error}. To keep it as in the base, give `--skip {part}`"))
+        }
+        _ => Failure::of(error),
+    };
     let Ok((mut source, _bar)) = base.open("verifying") else { return failure.into() };
     match Description::of_cluster(&mut source, &base.place).map_err(skip_damaged) {
         Err(Ok(())) => FoldFailure::DamagedBase,
@@ -246,7 +310,7 @@ fn cause_of(base: &StoredBackup<'_>, failure: Failure) -> FoldFailure {
     }
 }
 
-type ParseFile<'a> = dyn FnMut(&mut dyn Read, &Path) -> Result<(), Failure> + 'a;
+type ParseFile<'a> = dyn FnMut(&mut dyn Read, &Path) -> Result<(), BackupError> + 'a;
 
 enum FoldFailure {
     /// This file of the place could not be read.

@@ -9,6 +9,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use md5::{Digest, Md5};
 use rusty_s3::{Method, UrlStyle, signing};
 use synod::protocols::small_code::SortCold;
+use synod::services::backup::NamePage;
 use ureq::http::{Request, Response};
 use ureq::tls::RootCerts;
 use ureq::{Agent, Body};
@@ -20,7 +21,7 @@ use crate::cli::failure::Failure;
 
 /// The pauses before the second and the third attempt of a request.
 const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(2)];
-/// Maximum time for a connection, and for each attempt of a probe.
+/// Maximum time for a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum time to send one part.
@@ -28,10 +29,12 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(240);
 /// A request is not retried after this time. So its last attempt ends within the 10 minutes for which a node keeps an unread backup.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(280);
 const SIGNATURE_SECONDS: u64 = 900;
-/// Maximum number of pages of a listing, each with up to 1,000 names.
-const PAGES_MAX: usize = 1_000;
+/// Maximum number of answers in a row that have no new name, and say that the listing goes on.
+const EMPTY_PAGES_MAX: usize = 10_000;
+/// Maximum size of the names of a listing that is not read page by page.
 const LISTING_BYTES_MAX: usize = 64 << 20;
 const ERROR_CHARS_MAX: usize = 300;
+const ENDLESS: &str = "the store's list of objects does not end";
 
 /// Whether a backup's place is meant as a URL, even a mistyped one. It is no path on this machine then.
 pub(crate) fn is_url(place: &Path) -> bool {
@@ -114,33 +117,56 @@ impl Bucket {
         Ok((bucket, key.to_owned()))
     }
 
-    /// Checks quickly that the bucket exists and accepts the key.
-    pub(crate) fn probe(&self, prefix: &str) -> io::Result<()> {
-        let query = &[("list-type", "2"), ("max-keys", "1"), ("prefix", prefix)];
-        let request = S3Request { query, timeout: Some(CONNECT_TIMEOUT), ..Default::default() };
-        self.document(Method::Get, request, "ListBucketResult").map(drop)
-    }
-
-    /// The last segments of the keys that begin with `prefix` and have no further slash.
-    pub(crate) fn list(&self, prefix: &str) -> io::Result<Vec<String>> {
-        let (mut names, mut token) = (Vec::new(), None::<String>);
-        for _ in 0..PAGES_MAX {
-            let mut query = vec![("delimiter", "/"), ("list-type", "2"), ("prefix", prefix)];
-            query.extend(token.as_deref().map(|token| ("continuation-token", token)));
-            let request = S3Request { query: &query, ..Default::default() };
-            let page = self.document(Method::Get, request, "ListBucketResult")?;
-            names.extend(
-                elements(&page, "Key").iter().filter_map(|it| it.rsplit('/').next().map(str::to_owned)),
-            );
-            if elements(&page, "IsTruncated") != ["true"] {
+    /// The sorted names in `folder` that begin with `prefix` and have no slash.
+    pub(crate) fn list(&self, folder: &str, prefix: &str) -> io::Result<Vec<String>> {
+        let mut names = Vec::<String>::new();
+        while names.iter().map(String::len).sum::<usize>() <= LISTING_BYTES_MAX {
+            let page = self.page(folder, prefix, names.last().map_or("", String::as_str))?;
+            names.extend(page.names);
+            if page.is_last {
                 return Ok(names);
             }
-            token = elements(&page, "NextContinuationToken").pop();
-            if token.is_none() || names.iter().map(String::len).sum::<usize>() > LISTING_BYTES_MAX {
+        }
+        Err(io::Error::other(ENDLESS))
+    }
+
+    /// The first of those names that sort after `after`, up to 1,000.
+    pub(crate) fn page(&self, folder: &str, prefix: &str, after: &str) -> io::Result<NamePage> {
+        let (prefix, start) = (format!("{folder}{prefix}"), format!("{folder}{after}"));
+        let mut token = None::<String>;
+        for _ in 0..EMPTY_PAGES_MAX {
+            let mut query = vec![("delimiter", "/"), ("list-type", "2"), ("prefix", prefix.as_str())];
+            query.extend((!after.is_empty()).then_some(("start-after", start.as_str())));
+            query.extend(token.as_deref().map(|token| ("continuation-token", token)));
+            let request = S3Request { query: &query, ..Default::default() };
+            let answer = self.document(Method::Get, request, "ListBucketResult")?;
+            let keys = elements(&answer, "Key");
+            let names = keys.iter().filter_map(|it| it.rsplit('/').next()).filter(|it| *it > after);
+            let mut names: Vec<String> = names.map(str::to_owned).collect();
+            names.sort_unstable();
+            let is_last = elements(&answer, "IsTruncated") != ["true"];
+            if is_last || !names.is_empty() {
+                return Ok(NamePage { names, is_last });
+            }
+            token = elements(&answer, "NextContinuationToken").pop();
+            if token.is_none() {
                 break;
             }
         }
-        Err(io::Error::other("the store's list of objects does not end"))
+        Err(io::Error::other(ENDLESS))
+    }
+
+    /// Stores an object with one request. It replaces no other one, unless the store has no conditions.
+    pub(crate) fn put_new(&self, key: &str, body: &[u8]) -> io::Result<()> {
+        let put = |headers: &[(&str, &str)]| {
+            self.send(Method::Put, S3Request { key, headers, body, ..Default::default() })
+        };
+        let mut headers = self.encryption();
+        headers.push(("if-none-match", "*"));
+        match put(&headers) {
+            Err(error) if error.kind() == ErrorKind::Unsupported => put(&self.encryption()).map(drop),
+            outcome => outcome.map(drop),
+        }
     }
 
     pub(crate) fn put_empty(&self, key: &str) -> io::Result<()> {

@@ -77,6 +77,28 @@ fn an_object_that_appeared_during_the_upload_stays_without_the_condition() {
 }
 
 #[test]
+fn a_small_object_is_one_request() {
+    let refused = ("if-none-match", 501, "");
+    let (bucket, requests) = mock(KEY, vec![("\nfirst", 200, ""), refused, ("\nsecond", 200, "")]);
+    bucket.put_new("a", b"first").unwrap();
+    assert!(requests.try_recv().unwrap().contains("if-none-match"));
+    bucket.put_new("b", b"second").unwrap();
+    assert!(!requests.try_iter().last().unwrap().contains("if-none-match"));
+}
+
+#[test]
+fn a_listing_goes_on_after_its_last_name_and_past_an_empty_page() {
+    let first = "<Key>p/a</Key><IsTruncated>true</IsTruncated></ListBucketResult>";
+    let empty =
+        "<IsTruncated>true</IsTruncated><NextContinuationToken>7</NextContinuationToken></ListBucketResult>";
+    let last = "<Key>p/b</Key></ListBucketResult>";
+    let script =
+        vec![("GET", 200, first), ("start-after=p%2Fa", 200, empty), ("continuation-token=7", 200, last)];
+    let (bucket, _requests) = mock(KEY, script);
+    assert_eq!(bucket.list("p/", "").unwrap(), ["a", "b"]);
+}
+
+#[test]
 fn each_request_has_the_present_key_of_the_file() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let key = format!("credentials_file = '{}'", file.path().display());

@@ -2,6 +2,8 @@
 //!
 //! It reads no file, so a damaged one shows only in a fold.
 
+use std::cmp::Reverse;
+
 use synod_protocols::small_code::SortCold;
 
 use super::names::{BaseMarker, SEGMENT_FOLDER, SegmentId, SegmentName, parse_partial, timeline_of};
@@ -10,11 +12,14 @@ use super::names::{BaseMarker, SEGMENT_FOLDER, SegmentId, SegmentName, parse_par
 const IDLE_MS: u64 = 600_000;
 
 /// A backup that a schedule has written.
+#[derive(Clone)]
 pub struct FullBackup {
-    name: String,
-    timeline: Option<u64>,
+    pub(super) name: String,
+    pub(super) timeline: Option<u64>,
+    pub(super) is_complete: bool,
     taken_ms: u64,
-    is_complete: bool,
+    /// It is older than a backup with this date, even if its own date is later.
+    successor_ms: u64,
 }
 
 /// Times without a hole.
@@ -41,6 +46,8 @@ pub struct RestorePoint {
     pub time_ms: u64,
     /// The full backup.
     pub base: String,
+    /// Whether it is a point of a continuous backup. Otherwise `base` is a full backup that no segment continues.
+    pub is_continuous: bool,
     /// The segments from the base to the point.
     pub segments: Vec<String>,
     /// The full backups and segments that have the erasures after the point.
@@ -89,6 +96,10 @@ pub struct PlaceIndex {
     unused_markers: Vec<BaseMarker>,
     partial_files: Vec<(SegmentId, String)>,
     points: Vec<IndexedPoint>,
+    /// The timelines, from the oldest on.
+    line: Vec<u64>,
+    /// How many of them give points. The others only give later erasures.
+    restorable: usize,
 }
 
 struct IndexedPoint {
@@ -118,18 +129,60 @@ impl FullBackup {
     /// `timeline` is the identity of the cluster, and `taken_ms` the beginning of the backup.
     #[must_use]
     pub fn new(name: String, timeline: &str, taken_ms: u64, is_complete: bool) -> Self {
-        Self { name, timeline: timeline_of(timeline), taken_ms, is_complete }
+        Self { name, timeline: timeline_of(timeline), taken_ms, is_complete, successor_ms: u64::MAX }
+    }
+
+    /// The same for a backup that was written before the one with this date.
+    #[must_use]
+    pub fn written_before(self, successor_ms: u64) -> Self {
+        Self { successor_ms, ..self }
+    }
+
+    /// The key that sorts the backups of one cluster in the order of writing. Its first part is the corrected date.
+    #[must_use]
+    pub fn order(&self) -> (u64, u64) {
+        (self.corrected(self.taken_ms), self.taken_ms)
+    }
+
+    fn corrected(&self, time_ms: u64) -> u64 {
+        time_ms.min(self.successor_ms.saturating_sub(1))
     }
 }
 
 impl PlaceIndex {
     /// `names` are those in [`SEGMENT_FOLDER`]. List them after the backups, because a marker is stored before its base.
+    ///
+    /// It orders the timelines by their first dates.
     #[must_use]
     pub fn new(backups: Vec<FullBackup>, names: &[String]) -> Self {
+        let segments =
+            names.iter().filter_map(|it| SegmentName::parse(it)).map(|it| (it.id.timeline, it.id.time_ms));
+        let mut firsts = Vec::<(u64, u64)>::new();
+        for (timeline, time_ms) in
+            segments.chain(backups.iter().filter_map(|it| Some((it.timeline?, it.taken_ms))))
+        {
+            match firsts.iter_mut().find(|it| it.1 == timeline) {
+                Some(first) => first.0 = first.0.min(time_ms),
+                None => firsts.push((time_ms, timeline)),
+            }
+        }
+        firsts.sort_cold_by(Ord::cmp);
+        let line: Vec<u64> = firsts.into_iter().map(|(_, timeline)| timeline).collect();
+        Self::of_line(backups, names, &line, line.len())
+    }
+
+    /// The same for the timelines in `line`, from the oldest on. Only the first `restorable` of them give points.
+    pub(super) fn of_line(
+        mut backups: Vec<FullBackup>,
+        names: &[String],
+        line: &[u64],
+        restorable: usize,
+    ) -> Self {
+        backups.retain(|it| it.timeline.is_some_and(|timeline| line.contains(&timeline)));
         let mut segments = Vec::<SegmentName>::new();
         let (mut markers, mut unused_markers) = (Vec::<BaseMarker>::new(), Vec::<BaseMarker>::new());
         for name in names {
-            segments.extend(SegmentName::parse(name));
+            segments.extend(SegmentName::parse(name).filter(|it| line.contains(&it.id.timeline)));
             match BaseMarker::parse(name) {
                 Some(marker) if backups.iter().any(|it| it.name == marker.base) => markers.push(marker),
                 marker => unused_markers.extend(marker),
@@ -138,10 +191,12 @@ impl PlaceIndex {
         segments.sort_cold_by_key(|it| it.id);
         markers.sort_cold_by_key(|it| (it.after, it.ended_ms));
         let partial_files = names.iter().filter_map(|it| Some((parse_partial(it)?, it.clone()))).collect();
+        let (points, line) = (Vec::new(), line.to_vec());
         let mut index =
-            Self { backups, segments, markers, unused_markers, partial_files, points: Vec::new() };
+            Self { backups, segments, markers, unused_markers, partial_files, points, line, restorable };
         let chains = index.add_segment_points();
         index.add_backup_points(&chains);
+        index.points.retain(|it| index.line[..restorable].contains(&it.timeline));
         index
     }
 
@@ -198,6 +253,23 @@ impl PlaceIndex {
         }
     }
 
+    /// The position in the line and the latest date of the last timeline that has points of a continuous backup.
+    ///
+    /// A date after `plausible_ms` counts only if it is that of the last point.
+    #[must_use]
+    pub fn covered_end(&self, plausible_ms: u64) -> Option<(usize, u64)> {
+        let points = self.points.iter().filter(|it| it.position.is_some());
+        let last = points.clone().max_by_key(|it| (self.rank(it.timeline), it.position))?;
+        let dates = points.filter(|it| it.timeline == last.timeline).map(|it| it.time_ms);
+        Some((self.rank(last.timeline), dates.filter(|it| *it <= plausible_ms).fold(last.time_ms, u64::max)))
+    }
+
+    /// Whether a marker makes this backup a base.
+    #[must_use]
+    pub fn is_base(&self, name: &str) -> bool {
+        self.markers.iter().any(|it| it.base == name)
+    }
+
     /// The last point that does without the segment at this path.
     #[must_use]
     pub fn time_before(&self, path: &str) -> Option<u64> {
@@ -229,7 +301,10 @@ impl PlaceIndex {
         };
         let segments = self.segments.iter().filter(|it| it.id.timeline == timeline && is_obsolete(it));
         let markers = self.unused_markers.iter();
-        let markers = markers.filter(|it| it.after.timeline == timeline && it.ended_ms < oldest_ms);
+        let is_old = |it: &BaseMarker| {
+            it.ended_ms < oldest_ms || first_marker.is_some_and(|first| it.after < first.after)
+        };
+        let markers = markers.filter(|it| it.after.timeline == timeline && is_old(it));
         let partial =
             self.partial_files.iter().filter(|(id, _)| id.timeline == timeline && id.number <= head);
         let partial = partial.map(|(_, name)| format!("{SEGMENT_FOLDER}{name}"));
@@ -256,9 +331,18 @@ impl PlaceIndex {
         self.segments.get(self.position_of(id)?)
     }
 
-    /// Whether a segment that continues this one is a point.
-    pub(super) fn has_base(&self, id: SegmentId) -> bool {
-        self.ancestors(id).any(|it| self.markers_at(it).next().is_some())
+    /// The last segment that exists or that a marker names, in an index without backups and with one timeline.
+    pub(super) fn last_named(&self) -> Option<SegmentId> {
+        self.segments.iter().map(|it| it.id).chain(self.unused_markers.iter().map(|it| it.after)).max()
+    }
+
+    /// The markers from which the segments lead to `head`, from the newest on, in an index without backups.
+    pub(super) fn markers_behind(&self, head: SegmentId) -> Vec<&BaseMarker> {
+        let chain: Vec<SegmentId> = self.ancestors(head).collect();
+        let mut markers: Vec<&BaseMarker> = self.unused_markers.iter().collect();
+        markers.retain(|marker| chain.binary_search_by(|it| marker.after.cmp(it)).is_ok());
+        markers.sort_cold_by_key(|it| Reverse((it.after, it.ended_ms)));
+        markers
     }
 
     /// Returns the state of each segment's chain.
@@ -289,8 +373,7 @@ impl PlaceIndex {
             let (time_ms, position) = match self.marker_of(backup) {
                 Some(&BaseMarker { after, ended_ms, .. }) => {
                     // A segment that was cut while the base was taken may have writes that the base lacks.
-                    if self.segments.iter().any(|it| it.parent() == Some(after) && it.id.time_ms <= ended_ms)
-                    {
+                    if self.children(after).any(|it| it.id.time_ms <= ended_ms) {
                         continue;
                     }
                     (ended_ms, self.chain_after(after, chains).map(|it| (after.number, it.span)))
@@ -310,27 +393,49 @@ impl PlaceIndex {
         Some(ChainState { earliest_ms: chain.earliest_ms.min(marker.ended_ms), ..chain })
     }
 
-    /// Times choose the timeline, and numbers the point in it.
+    /// The line chooses the timeline, and numbers the point in it. Only a backup without a marker has nothing but its date.
     fn latest(&self) -> Option<&IndexedPoint> {
-        let newest = self.points.iter().max_by_key(|it| (it.time_ms, it.position))?;
+        let timeline = self.points.iter().map(|it| it.timeline).max_by_key(|it| self.rank(*it))?;
+        let points = self.points.iter().filter(|it| it.timeline == timeline);
+        let newest = points.clone().max_by_key(|it| (self.order_of(it), it.position))?;
         if newest.position.is_none() {
             return Some(newest);
         }
-        let points = self.points.iter().filter(|it| it.timeline == newest.timeline);
-        points.max_by_key(|it| (it.position.map(|(number, _)| number), it.time_ms))
+        points.max_by_key(|it| {
+            // A base is later than the segment that its marker names.
+            let (is_complete, is_base) = match it.source {
+                PointSource::Backup(at) => (self.backups[at].is_complete, true),
+                PointSource::Segment(_) => (true, false),
+            };
+            (it.position.map(|(number, _)| number), is_complete, is_base, self.order_of(it))
+        })
+    }
+
+    /// The corrected date of a point, and the one that it has.
+    fn order_of(&self, point: &IndexedPoint) -> (u64, u64) {
+        match point.source {
+            PointSource::Backup(at) => (self.backups[at].corrected(point.time_ms), point.time_ms),
+            PointSource::Segment(_) => (point.time_ms, point.time_ms),
+        }
+    }
+
+    /// The position of a timeline in the line.
+    fn rank(&self, timeline: u64) -> usize {
+        self.line.iter().position(|it| *it == timeline).unwrap_or(0)
     }
 
     /// The files of the latest point, unless newer segments show that one is missing.
     fn last_point(&self, point: Option<&IndexedPoint>) -> Result<RestorePoint, NoPoint> {
         let last_ms = point.map(|it| it.time_ms);
         let is_newer = |id: SegmentId| match point {
-            Some(IndexedPoint { timeline, position: Some((number, _)), .. }) if *timeline == id.timeline => {
-                id.number > *number
+            Some(point) if point.timeline != id.timeline => {
+                self.rank(id.timeline) > self.rank(point.timeline)
             }
+            Some(IndexedPoint { position: Some((number, _)), .. }) => id.number > *number,
             _ => Some(id.time_ms) > last_ms,
         };
-        let newest =
-            self.segments.iter().map(|it| it.id).filter(|it| is_newer(*it)).max_by_key(|it| it.time_ms);
+        let ids = self.segments.iter().map(|it| it.id).filter(|it| self.rank(it.timeline) < self.restorable);
+        let newest = ids.filter(|it| is_newer(*it)).max_by_key(|it| (self.rank(it.timeline), *it));
         let first = newest.and_then(|id| self.ancestors(id).last());
         if let Some(missing) = first.filter(|id| self.position_of(*id).is_none()) {
             return Err(NoPoint::Missing { name: self.missing_file(missing), last_ms });
@@ -351,6 +456,7 @@ impl PlaceIndex {
             timeline,
             time_ms: point.time_ms,
             base,
+            is_continuous: point.position.is_some(),
             segments,
             later,
             missing_later,
@@ -377,20 +483,22 @@ impl PlaceIndex {
 
     /// For each timeline, its newest backup after the point, and the segments that this backup may lack. Also one of those that is missing.
     fn later_than(&self, point: &IndexedPoint, base: &str) -> (Vec<String>, Option<SegmentId>) {
+        let follows = |timeline: u64| self.rank(timeline) > self.rank(point.timeline);
         let is_beyond = |id: SegmentId| match point.position {
-            Some((number, _)) if id.timeline == point.timeline => {
-                (id.number, id.time_ms) > (number, point.time_ms)
-            }
-            _ => id.time_ms > point.time_ms,
+            _ if id.timeline != point.timeline => follows(id.timeline),
+            Some((number, _)) => (id.number, id.time_ms) > (number, point.time_ms),
+            None => id.time_ms > point.time_ms,
         };
+        let (point_ms, _) = self.order_of(point);
         let is_later = |backup: &FullBackup| match self.marker_of(backup) {
-            Some(marker) => is_beyond(marker.after) || marker.ended_ms > point.time_ms,
-            None => backup.taken_ms > point.time_ms,
+            _ if backup.timeline != Some(point.timeline) => backup.timeline.is_some_and(follows),
+            Some(marker) => is_beyond(marker.after) || backup.corrected(marker.ended_ms) > point_ms,
+            None => backup.order() > self.order_of(point),
         };
         let mut backups = Vec::<&FullBackup>::new();
         for backup in self.backups.iter().filter(|it| it.name != base && is_later(it)) {
             match backups.iter_mut().find(|it| it.timeline == backup.timeline) {
-                Some(newest) if newest.taken_ms < backup.taken_ms => *newest = backup,
+                Some(newest) if newest.order() < backup.order() => *newest = backup,
                 Some(_) => {}
                 None => backups.push(backup),
             }
@@ -421,6 +529,13 @@ impl PlaceIndex {
     /// `id` and its parents, up to the beginning of the chain or to the first one that the place lacks.
     fn ancestors(&self, id: SegmentId) -> impl Iterator<Item = SegmentId> {
         std::iter::successors(Some(id), move |id| self.segment(*id)?.parent())
+    }
+
+    fn children(&self, id: SegmentId) -> impl Iterator<Item = &SegmentName> {
+        let first =
+            self.segments.partition_point(|it| (it.id.timeline, it.id.number) <= (id.timeline, id.number));
+        let next = self.segments[first..].iter().take_while(move |it| it.id.number == id.number + 1);
+        next.filter(move |it| it.parent() == Some(id))
     }
 
     fn position_of(&self, id: SegmentId) -> Option<usize> {

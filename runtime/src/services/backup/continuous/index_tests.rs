@@ -128,7 +128,7 @@ fn a_missing_segment_is_an_error_and_no_earlier_point() {
         assert_eq!(files.point(at_ms), Err(NoPoint::Missing { name: name.clone(), last_ms: Some(40) }));
     }
     assert_eq!(files.index().point(Some(30)).unwrap().missing_later, Some(name));
-    assert!(!files.index().has_base(files.segment(60).id));
+    assert!(PlaceIndex::new(Vec::new(), &files.names).markers_behind(files.segment(60).id).is_empty());
 
     let files = two_bases().without_segment(30);
     assert_eq!(files.spans(), [(15, 20), (45, 60)]);
@@ -199,6 +199,22 @@ fn the_latest_point_is_the_last_one_after_the_clock_was_set_back() {
     let ahead = Files::default().chain(1, 0, &[10, 20, 9000, 40, 50]).base(10, 15);
     assert_eq!(ahead.index().point(Some(45)).unwrap().time_ms, 40);
     assert_eq!(ahead.index().point(None).unwrap().time_ms, 50);
+}
+
+#[test]
+fn a_backup_with_a_wrong_date_is_not_the_latest_once_another_has_followed_it() {
+    let backup = |time_ms: u64| FullBackup::new(format!("n.{time_ms}.backup"), "1", time_ms, true);
+    let index = PlaceIndex::new(vec![backup(10), backup(9000).written_before(20), backup(20)], &[]);
+    let point = index.point(None).unwrap();
+    assert_eq!((point.time_ms, point.later), (20, Vec::new()));
+}
+
+#[test]
+fn an_incomplete_base_is_not_the_latest_point_if_a_segment_has_the_same_writes() {
+    let files = two_bases().base(60, 65);
+    assert_eq!(files.point(None).unwrap(), "65 = b65 |");
+    let files = Files { incomplete: vec!["n.65.backup".to_owned()], ..files };
+    assert_eq!(files.point(None).unwrap(), "60 = b45 40 50 60 | b65");
 }
 
 #[test]

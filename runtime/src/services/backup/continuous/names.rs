@@ -8,6 +8,14 @@ use std::fmt;
 pub const SEGMENT_FOLDER: &str = "segments/";
 /// The beginning of the name of the empty file that identifies a place with segments.
 pub const PLACE_FILE: &str = ".segments.";
+/// The beginning of the names of the empty files with the settings of each node's schedule.
+pub const SCHEDULE_FILE: &str = ".schedule.";
+/// The end of the name of the empty file that marks a scheduled backup as incomplete.
+pub const INCOMPLETE_SUFFIX: &str = ".incomplete";
+/// The beginning of the names of the empty files that order the clusters of a place.
+pub(super) const CLUSTER_FILE: &str = ".cluster.";
+/// The number of a segment has ten digits.
+pub(super) const NUMBER_END: u64 = 10_000_000_000;
 const LATE: &str = ".late";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,6 +88,11 @@ impl fmt::Display for SegmentId {
 /// The number of a cluster's identity.
 pub(super) fn timeline_of(identity: &str) -> Option<u64> {
     u64::from_str_radix(identity, 16).ok()
+}
+
+/// The number in the name of a segment, a marker or a partial file.
+pub(super) fn number_of(name: &str) -> Option<u64> {
+    name.split('.').nth(1)?.parse().ok()
 }
 
 /// The segment of which a killed writer has left this partial file.

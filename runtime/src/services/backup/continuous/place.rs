@@ -1,4 +1,4 @@
-//! The folder or bucket of a continuous backup, as its writer uses it.
+//! The folder or bucket of a continuous backup, and the listing of its top level.
 
 use std::io;
 
@@ -7,8 +7,12 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 
-use super::index::{FullBackup, PlaceIndex};
-use super::names::{PLACE_FILE, SEGMENT_FOLDER};
+use super::names::PLACE_FILE;
+
+/// The part of a file that is read for its header.
+pub(super) const HEADER_BYTES_MAX: u64 = 1 << 20;
+/// Maximum size of the names of one listing, which is enough for seven million segments.
+const LISTING_BYTES_MAX: usize = 512 << 20;
 
 /// A folder or a bucket. Names are relative to it.
 pub trait BackupPlace: Send + Sync {
@@ -19,38 +23,87 @@ pub trait BackupPlace: Send + Sync {
         pieces: BoxStream<'a, io::Result<Bytes>>,
     ) -> BoxFuture<'a, io::Result<()>>;
 
-    /// The names in the place itself for `""`, or those in [`SEGMENT_FOLDER`]. A missing folder is empty.
-    fn list<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>>;
+    /// The first names in `folder` that begin with `prefix` and sort after `after`. A missing folder is empty.
+    ///
+    /// `folder` is `""` or [`SEGMENT_FOLDER`](super::SEGMENT_FOLDER), and is no part of the other names.
+    fn list<'a>(
+        &'a self,
+        folder: &'a str,
+        prefix: &'a str,
+        after: &'a str,
+    ) -> BoxFuture<'a, io::Result<NamePage>>;
 
     /// The beginning of a file.
     fn get<'a>(&'a self, name: &'a str, bytes_max: u64) -> BoxFuture<'a, io::Result<Vec<u8>>>;
+
+    /// Whether each request costs money, so that an idle cluster has to send few.
+    fn is_bucket(&self) -> bool;
+}
+
+/// The answer to one listing.
+pub struct NamePage {
+    /// Sorted. Only a last page can be empty.
+    pub names: Vec<String>,
+    /// Whether no further name follows.
+    pub is_last: bool,
+}
+
+/// The top level of a place. One request answers all questions, unless the history is very long.
+pub(super) struct RootListing<'a> {
+    pub(super) place: &'a dyn BackupPlace,
+    first_page: NamePage,
+}
+
+impl<'a> RootListing<'a> {
+    pub(super) async fn read(place: &'a dyn BackupPlace) -> io::Result<Self> {
+        Ok(Self { place, first_page: place.list("", "", "").await? })
+    }
+
+    pub(super) async fn names(&self, prefix: &str) -> io::Result<Vec<String>> {
+        let NamePage { names, is_last } = &self.first_page;
+        let has_passed = names.last().is_some_and(|it| it.as_str() > prefix && !it.starts_with(prefix));
+        if *is_last || has_passed {
+            return Ok(names.iter().filter(|it| it.starts_with(prefix)).cloned().collect());
+        }
+        list_all(self.place, "", prefix, "").await
+    }
+
+    /// A name that is equal for all nodes that share the place, because paths do not show that.
+    ///
+    /// It comes from the first of the empty files `.segments.IDENTITY.TIME.NODE`. It adds `proposal` as `TIME.NODE` if there is none.
+    pub(super) async fn identify(&self, identity: &str, proposal: &str) -> io::Result<String> {
+        let prefix = format!("{PLACE_FILE}{identity}.");
+        let mut names = self.names(&prefix).await?;
+        if names.is_empty() {
+            self.place.put(&format!("{prefix}{proposal}"), no_pieces()).await?;
+            names = list_all(self.place, "", &prefix, "").await?;
+        }
+        let first = names.first().and_then(|it| it.strip_prefix(&prefix));
+        let unlisted = || io::Error::other("the place does not list a file that it has just stored");
+        Ok(format!("{identity}.{}", first.ok_or_else(unlisted)?))
+    }
 }
 
 pub(super) fn no_pieces() -> BoxStream<'static, io::Result<Bytes>> {
     stream::empty().boxed()
 }
 
-/// An index that knows only the segments and the marked bases.
-pub(super) async fn read_chains(place: &dyn BackupPlace) -> io::Result<PlaceIndex> {
-    let files = place.list("").await?;
-    let backups = files.into_iter().map(|name| FullBackup::new(name, "", 0, true)).collect();
-    Ok(PlaceIndex::new(backups, &place.list(SEGMENT_FOLDER).await?))
-}
-
-/// A name that is equal for all nodes that share the place, because paths do not show that.
-///
-/// It comes from the first of the empty files `.segments.IDENTITY.TIME.NODE`. The caller adds `TIME.NODE` as `proposal` if there is none.
-pub(super) async fn identify(place: &dyn BackupPlace, identity: &str, proposal: &str) -> io::Result<String> {
-    let prefix = format!("{PLACE_FILE}{identity}.");
-    for is_first_look in [true, false] {
-        let names = place.list("").await?;
-        let stored = names.iter().filter_map(|it| it.strip_prefix(&prefix));
-        if let Some(first) = stored.min() {
-            return Ok(format!("{identity}.{first}"));
-        }
-        if is_first_look {
-            place.put(&format!("{prefix}{proposal}"), no_pieces()).await?;
+/// All pages of [`BackupPlace::list`].
+pub(super) async fn list_all(
+    place: &dyn BackupPlace,
+    folder: &str,
+    prefix: &str,
+    after: &str,
+) -> io::Result<Vec<String>> {
+    let (mut names, mut bytes) = (Vec::<String>::new(), 0);
+    while bytes <= LISTING_BYTES_MAX {
+        let page = place.list(folder, prefix, names.last().map_or(after, String::as_str)).await?;
+        let is_last = page.is_last || page.names.is_empty();
+        bytes += page.names.iter().map(String::len).sum::<usize>();
+        names.extend(page.names);
+        if is_last {
+            return Ok(names);
         }
     }
-    Err(io::Error::other("the place does not list a file that it has just stored"))
+    Err(io::Error::other("the place has too many files to list: delete old segments"))
 }

@@ -11,12 +11,14 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use synod_macros::boxed;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
+use super::monitor::PlaceMonitor;
 use super::names::{BaseMarker, SegmentId, timeline_of};
-use super::place::{BackupPlace, no_pieces};
+use super::place::{BackupPlace, RootListing, no_pieces};
+use super::review::{ChainReview, ReviewPlan, find_end, review};
 use super::writer::{SegmentWriter, WriterContext, WriterPhase};
-use crate::env::Clock;
+use super::writer_state::{WriterEvent, WriterState, WrittenChain};
 use crate::node::{Node, Problem, Service};
 use crate::services::backup::log_backup::LogBackupOptions;
 
@@ -28,9 +30,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 /// The caller takes the bases: [`begin_base`](Self::begin_base), a full backup, [`mark_base`](Self::mark_base), and only then the
 /// backup gets its name.
 pub struct ContinuousBackup {
-    context: Arc<WriterContext>,
-    /// An age is computed on request, so it also grows while the task hangs.
-    clock: Arc<dyn Clock>,
+    context: WriterContext,
 }
 
 /// The last segment that was stored before a full backup began.
@@ -38,15 +38,23 @@ pub struct ContinuousBackup {
 pub struct BaseStart(SegmentId);
 
 impl ContinuousBackup {
-    /// Adds the service to the node. The caller spawns [`run`](Self::run).
+    /// Adds the service and a [`PlaceMonitor`] to the node. The caller spawns [`run`](Self::run).
     #[must_use]
     pub fn add_to(node: &Node, place: Arc<dyn BackupPlace>, interval: Duration) -> Arc<Self> {
         let metrics = node.metrics();
         let help = "Times that the continuous backup could not continue its segments, and needed a new base";
         let holes = metrics.counter("synod_backup_holes", help);
-        let phase = watch::Sender::new(WriterPhase::Running);
-        let context = Arc::new(WriterContext { place, interval, status: Mutex::default(), phase, holes });
-        let service = Arc::new(Self { context, clock: node.env().clock.clone() });
+        let monitor = PlaceMonitor::add_to(node, place, interval);
+        let context = WriterContext {
+            state: Mutex::new(WriterState::new(interval, monitor.poll_interval, Instant::now())),
+            monitor,
+            interval,
+            clock: node.env().clock.clone(),
+            log: Mutex::default(),
+            phase: watch::Sender::new(WriterPhase::Running),
+            holes,
+        };
+        let service = Arc::new(Self { context });
         service.add_gauges(node);
         node.add_service(service.clone());
         service
@@ -57,31 +65,30 @@ impl ContinuousBackup {
     pub async fn run(&self, node: Node, skip: BTreeSet<String>) {
         let mut options = LogBackupOptions { skip, ..LogBackupOptions::default() };
         options.purge_wait = options.purge_wait.max(self.context.interval * 3);
-        let writer = SegmentWriter { node, options, context: self.context.clone() };
+        let write = async { SegmentWriter::start(&node, &self.context).await.run(options).await };
         let mut phase = self.context.phase.subscribe();
-        let needs_peers = &writer.node.system().core.shutdown.backup_needs_peers;
+        let needs_peers = &node.system().core.shutdown.backup_needs_peers;
         // Nodes that stop at the same time have to keep their shards until the last segment is stored.
         let keep_peers = async {
-            writer.node.stopping().await;
-            needs_peers.store(self.context.status.lock().head.is_some(), Ordering::Relaxed);
+            node.stopping().await;
+            needs_peers.store(self.context.state.lock().has_turn(), Ordering::Relaxed);
             pending::<()>().await;
         };
         tokio::select! {
             biased;
             () = keep_peers => {}
             _ = phase.wait_for(|it| *it == WriterPhase::Ended) => {}
-            () = writer.run() => {}
+            () = write => {}
         }
         needs_peers.store(false, Ordering::Relaxed);
-        self.context.status.lock().log = None;
+        *self.context.log.lock() = None;
         self.end();
     }
 
     /// Whether this node writes segments that have no base, so that a full backup is due at once.
     #[must_use]
     pub fn wants_base(&self) -> bool {
-        let status = self.context.status.lock();
-        status.head.is_some() && status.baseless_since.is_some()
+        self.context.state.lock().wants_base()
     }
 
     /// Call it before a full backup begins. It also updates [`wants_base`](Self::wants_base). `None` if the place has no segment.
@@ -91,7 +98,19 @@ impl ContinuousBackup {
     #[boxed]
     pub async fn begin_base(&self, identity: &str) -> io::Result<Option<BaseStart>> {
         let Some(timeline) = timeline_of(identity) else { return Ok(None) };
-        Ok(self.context.review(timeline).await?.map(BaseStart))
+        let place = &*self.context.monitor.place;
+        let plan = self.context.state.lock().chain().map(WrittenChain::review_plan);
+        if let Some(plan) = plan {
+            let (head, root) = (plan.head, RootListing::read(place).await?);
+            let found = review(&root, ReviewPlan { trusted_base: None, ..plan }).await?;
+            // The writer may be storing a segment just now, so its own reviews handle the other results.
+            if matches!(found, ChainReview::Based(..)) {
+                self.context.state.lock().apply(WriterEvent::Reviewed(found), Instant::now());
+            }
+            let present = self.context.state.lock().chain().map(|it| it.head);
+            return Ok(Some(BaseStart(present.unwrap_or(head))));
+        }
+        Ok(find_end(place, timeline).await?.map(|it| BaseStart(it.head)))
     }
 
     /// Call it after the last piece of the full backup `name` was read.
@@ -100,9 +119,8 @@ impl ContinuousBackup {
     /// The marker was not stored, so the backup is no base.
     #[boxed]
     pub async fn mark_base(&self, start: BaseStart, name: &str) -> io::Result<()> {
-        let ended_ms = u64::try_from(self.clock.wall().as_millis()).unwrap_or(u64::MAX);
-        let marker = BaseMarker { after: start.0, ended_ms, base: name.to_owned() };
-        self.context.place.put(&marker.path(), no_pieces()).await
+        let marker = BaseMarker { after: start.0, ended_ms: self.context.now_ms(), base: name.to_owned() };
+        self.context.monitor.place.put(&marker.path(), no_pieces()).await
     }
 
     fn add_gauges(self: &Arc<Self>, node: &Node) {
@@ -115,7 +133,8 @@ impl ContinuousBackup {
         let service = Arc::downgrade(self);
         metrics.source(move || {
             if let Some(service) = service.upgrade() {
-                let unsaved = service.context.status.lock().unsaved_age(service.clock.wall());
+                let local_age = service.context.local_age();
+                let unsaved = service.context.state.lock().unsaved_age(local_age, Instant::now());
                 age.set(unsaved.as_secs().cast_signed());
             }
             Box::pin(ready(()))
@@ -128,7 +147,7 @@ impl Service for ContinuousBackup {
     fn deliver_accepted(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let mut phase = self.context.phase.subscribe();
-            let is_writer = self.context.status.lock().head.is_some();
+            let is_writer = self.context.state.lock().has_turn();
             if is_writer && *phase.borrow() == WriterPhase::Running {
                 self.context.phase.send_replace(WriterPhase::Stopping);
                 let _is_late =
@@ -139,12 +158,14 @@ impl Service for ContinuousBackup {
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
-        let problem = self.context.status.lock().problem(self.clock.wall(), self.context.interval);
+        let local_age = self.context.local_age();
+        let problem = self.context.state.lock().problem(local_age, Instant::now());
         Box::pin(ready(Vec::from_iter(problem)))
     }
 
     fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
-        let report = self.context.status.lock().report(self.clock.wall(), self.context.interval);
+        let local_age = self.context.local_age();
+        let report = self.context.state.lock().report(local_age, Instant::now());
         Box::pin(ready(Some(("continuous_backup", report))))
     }
 

@@ -11,11 +11,12 @@ use crate::services::backup::fold::later_history::LaterHistory;
 use crate::services::backup::fold::sections::{SectionFold, group_of};
 use crate::services::entities::PoolName;
 use crate::services::kv::Map;
+use crate::services::registers::REGISTER_PARTS;
 use crate::services::replicated::{OpenReplay, StateReplay, machine_of_part, part_of_service};
 use crate::services::state_machines::{EMPTY_PART_BYTES_MAX, ProgramMachines};
 use crate::storage::{
-    ArchiveContents, ArchiveEncoder, ArchiveHeader, ArchiveReader, Disk, LogMarks, ScratchStore,
-    SectionHeader, SegmentHeader, SegmentReader,
+    ArchiveContents, ArchiveEncoder, ArchiveHeader, ArchivePart, ArchiveReader, BackupFault, Disk, LogMarks,
+    ScratchStore, SectionHeader, SegmentHeader, SegmentReader,
 };
 use crate::wire::encode_body;
 
@@ -33,6 +34,8 @@ pub struct BackupFold {
     services: Vec<(String, OpenReplay)>,
     /// The last segment.
     point: Option<SegmentHeader>,
+    /// Whether the base is a point of a continuous backup, which stands for later times too.
+    is_continuous: bool,
     later: LaterHistory,
 }
 
@@ -82,7 +85,15 @@ impl BackupFold {
         let spool = EntrySpool::new(&*scratch.disk, memory_bytes).map_err(no_scratch)?;
         let mut services = Vec::from_iter(machines.iter().flat_map(|it| it.replays()));
         services.push((part_of_service(KV), StateReplay::open::<Map>));
-        Ok(Self { scratch, spool, memory_bytes, services, point: None, later: LaterHistory::default() })
+        Ok(Self {
+            scratch,
+            spool,
+            memory_bytes,
+            services,
+            point: None,
+            is_continuous: false,
+            later: LaterHistory::default(),
+        })
     }
 
     /// Keeps these declared state machines as the base has them, and runs none of their code. Other names have no effect.
@@ -90,23 +101,25 @@ impl BackupFold {
         self.services.retain(|(part, _)| !parts.contains(part) || *part == part_of_service(KV));
     }
 
+    /// Counts the parts that only full backups have as stale even if no segment is added. Their writes cause no segment.
+    pub fn set_continuous(&mut self) {
+        self.is_continuous = true;
+    }
+
     /// Verifies a segment, and takes its entries. Segments may overlap each other and the base. The last one is the point.
     ///
     /// # Errors
     /// [`BackupError`] if it is damaged or of another cluster, or the disk fails. The fold is of no use then.
     pub fn add_segment(&mut self, segment: &mut dyn Read, path: &Path) -> Result<(), BackupError> {
-        let mut segment = SegmentReader::open(segment, path).map_err(BackupError::of)?;
+        let mut segment = SegmentReader::open(segment, path).map_err(unread)?;
         let header = segment.header().clone();
         if self.point.as_ref().is_some_and(|last| last.identity != header.identity) {
-            return Err(BackupError::of(format!(
-                "{}: the segments before it are of another cluster",
-                path.display()
-            )));
+            return Err(BackupError::OtherCluster(path.display().to_string()));
         }
-        while let Some(position) = segment.next_group().map_err(BackupError::of)? {
+        while let Some(position) = segment.next_group().map_err(unread)? {
             let mark = &header.marks.groups[position];
             let group = group_of(&mark.part, mark.section);
-            while let Some(entry) = segment.next_of_group().map_err(BackupError::of)? {
+            while let Some(entry) = segment.next_of_group().map_err(unread)? {
                 self.spool.push(group, entry).map_err(no_scratch)?;
             }
         }
@@ -119,7 +132,9 @@ impl BackupFold {
     /// # Errors
     /// [`BackupError`] if it is damaged. The fold can go on, and may then lack erasures.
     pub fn add_later(&mut self, file: &mut dyn Read, path: &Path) -> Result<(), BackupError> {
-        self.later.add((file, path), self.point.as_ref()).map_err(BackupError::of)
+        self.later
+            .add((file, path), self.point.as_ref())
+            .map_err(|error| BackupError::Damaged(error.to_string()))
     }
 
     /// Moves the point back to other marks, so that a test can compare the result with a full backup.
@@ -156,11 +171,11 @@ impl BackupFold {
         progress: &mut dyn FnMut(u64),
     ) -> Result<FoldReport, BackupError> {
         let mut report = FoldReport { stale: self.stale_parts(), ..FoldReport::default() };
-        let Self { scratch, mut spool, memory_bytes, services, point, later } = self;
-        let mut archive = ArchiveReader::open(base, path).map_err(BackupError::of)?;
+        let Self { scratch, mut spool, memory_bytes, services, point, is_continuous, later } = self;
+        let mut archive = ArchiveReader::open(base, path).map_err(unread)?;
         let base = archive.header().clone();
         if point.as_ref().is_some_and(|point| point.cluster != base.cluster) {
-            return Err(BackupError::of(format!("{}: the segments are of another cluster", path.display())));
+            return Err(BackupError::OtherCluster(path.display().to_string()));
         }
         let mut marks = point.as_ref().map_or_else(LogMarks::default, |point| point.marks.clone());
         marks.taken_ms = marks.taken_ms.max(base.taken_ms);
@@ -184,7 +199,7 @@ impl BackupFold {
             progress,
             erased: 0,
         };
-        while let Some(section) = archive.next_section().map_err(BackupError::of)? {
+        while let Some(section) = archive.next_section().map_err(unread)? {
             let folded = fold_section(&mut fold, &services, (&section, &mut archive), path, &mut output);
             let differs = folded.map_err(|error| failed(&section, &error))?;
             if differs {
@@ -193,9 +208,12 @@ impl BackupFold {
         }
         report.entries = fold.spool.replayed;
         report.erased = fold.erased;
-        let mut contents = archive.verify().map_err(BackupError::of)?;
+        let mut contents = archive.verify().map_err(unread)?;
         if let Some(point) = &point {
             update_contents(&mut contents, point, &mut report)?;
+        } else if is_continuous {
+            report.stale = uncovered_parts(&contents);
+            report.stale.iter().for_each(|part| add_once(&mut contents.stale, part));
         }
         output.finish(contents).map_err(unwritten)?;
         Ok(report)
@@ -255,6 +273,19 @@ fn update_contents(
     Ok(())
 }
 
+/// The parts of a base that segments do not carry. Every cluster has a store of registers, so an empty one does not count.
+#[must_use]
+pub fn uncovered_parts(contents: &ArchiveContents) -> Vec<String> {
+    let is_uncovered = |part: &&ArchivePart| {
+        let name = part.name.as_str();
+        let has_log =
+            PoolName::is_backup_part(name) || name == part_of_service(KV) || machine_of_part(name).is_some();
+        let is_unused = name.starts_with(REGISTER_PARTS) && part.bytes <= EMPTY_PART_BYTES_MAX;
+        !has_log && !is_unused
+    };
+    contents.parts.iter().filter(is_uncovered).map(|part| part.name.clone()).collect()
+}
+
 impl ArchiveOutput<'_> {
     fn finish(mut self, contents: ArchiveContents) -> io::Result<()> {
         let parts = std::mem::take(&mut self.encoder.contents.parts);
@@ -286,17 +317,27 @@ fn add_once(names: &mut Vec<String>, name: &str) {
 }
 
 fn failed(SectionHeader { part, section }: &SectionHeader, error: &io::Error) -> BackupError {
+    if machine_of_part(part).is_some() {
+        return BackupError::Unfolded { part: part.clone(), cause: error.to_string() };
+    }
     let shard = if PoolName::is_backup_part(part) { format!("shard {section} of ") } else { String::new() };
-    let is_machine = machine_of_part(part).is_some();
-    let advice =
-        if is_machine { format!(". To keep it as in the base, give `--skip {part}`") } else { String::new() };
-    BackupError::of(format!("cannot fold {shard}{part}: {error}{advice}"))
+    BackupError::of(format!("cannot fold {shard}{part}: {error}"))
+}
+
+fn unread(fault: BackupFault) -> BackupError {
+    match fault {
+        BackupFault::Read { .. } | BackupFault::Write { .. } => BackupError::Io(fault.to_string()),
+        BackupFault::Version { .. } => BackupError::of(fault),
+        BackupFault::Foreign { .. } | BackupFault::Damaged { .. } | BackupFault::Cut { .. } => {
+            BackupError::Damaged(fault.to_string())
+        }
+    }
 }
 
 fn no_scratch(error: io::Error) -> BackupError {
-    BackupError::of(format!("cannot write temporary files: {error}"))
+    BackupError::Io(format!("cannot write temporary files: {error}"))
 }
 
 fn unwritten(error: io::Error) -> BackupError {
-    BackupError::of(format!("cannot write the backup: {error}"))
+    BackupError::Io(format!("cannot write the backup: {error}"))
 }

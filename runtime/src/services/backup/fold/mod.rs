@@ -8,4 +8,4 @@ mod folding;
 mod later_history;
 mod sections;
 
-pub use folding::{BackupFold, FoldReport};
+pub use folding::{BackupFold, FoldReport, uncovered_parts};

@@ -7,10 +7,10 @@ use tokio::sync::oneshot;
 use crate::cli::failure::Failure;
 
 /// Maximum number of pieces that wait for the disk.
-pub(super) const PIECES_MAX: usize = 4;
+pub(crate) const PIECES_MAX: usize = 4;
 
 /// Runs a blocking job on a thread of its own. Unlike with tokio's pool, a disk that hangs does not delay the end of the process.
-pub(super) async fn on_thread<T: Send + 'static>(
+pub(crate) async fn on_thread<T: Send + 'static>(
     job: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
     let (sender, done) = oneshot::channel();

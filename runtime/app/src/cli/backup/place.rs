@@ -6,12 +6,15 @@ use actix_web::web::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use synod::services::backup::{BackupPlace, PLACE_FILE, SEGMENT_FOLDER};
+use synod::services::backup::{BackupPlace, NamePage, SEGMENT_FOLDER};
 use tokio::sync::mpsc::{self, Receiver};
 
 use super::blocking::{PIECES_MAX, on_thread};
-use crate::cli::backup::BackupLocation;
+use super::location::BackupLocation;
 use crate::cli::failure::Failure;
+
+/// A file of up to this size goes to a bucket in one request. It is the smallest size of a part.
+const SMALL_BYTES_MAX: usize = 5 << 20;
 
 impl BackupPlace for BackupLocation {
     fn put<'a>(
@@ -40,9 +43,16 @@ impl BackupPlace for BackupLocation {
         })
     }
 
-    fn list<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>> {
-        let folder = self.folder(folder);
-        Box::pin(async move { on_thread(move || folder.names_if_any()).await.map_err(io::Error::other) })
+    fn list<'a>(
+        &'a self,
+        folder: &'a str,
+        prefix: &'a str,
+        after: &'a str,
+    ) -> BoxFuture<'a, io::Result<NamePage>> {
+        let (folder, prefix, after) = (self.folder(folder), prefix.to_owned(), after.to_owned());
+        Box::pin(
+            async move { on_thread(move || folder.page(&prefix, &after)).await.map_err(io::Error::other) },
+        )
     }
 
     fn get<'a>(&'a self, name: &'a str, bytes_max: u64) -> BoxFuture<'a, io::Result<Vec<u8>>> {
@@ -57,14 +67,10 @@ impl BackupPlace for BackupLocation {
         };
         Box::pin(async move { on_thread(read).await.map_err(io::Error::other) })
     }
-}
 
-/// Deletes the segments of this cluster that no point needs.
-pub(super) fn prune_segments(location: &BackupLocation, identity: &str) -> Result<(), Failure> {
-    if !location.names(PLACE_FILE)?.iter().any(|name| name.starts_with(PLACE_FILE)) {
-        return Ok(());
+    fn is_bucket(&self) -> bool {
+        !self.is_local()
     }
-    location.index()?.obsolete(identity).iter().try_for_each(|name| location.remove(name))
 }
 
 /// Writes the pieces up to the final `None`. Without that end, it leaves no file.
@@ -72,9 +78,13 @@ fn write(folder: &BackupLocation, name: &str, mut pieces: Receiver<Option<Bytes>
     let unwritten = |error: io::Error| Failure::at(&folder.path.join(name), "write it", error);
     let mut next = || pieces.blocking_recv().ok_or_else(|| unwritten(io::Error::other("it broke off")));
     folder.create()?;
-    let Some(first) = next()? else { return folder.create_empty(name) };
+    let mut beginning = Vec::new();
+    while beginning.len() <= SMALL_BYTES_MAX {
+        let Some(piece) = next()? else { return folder.create_small(name, &beginning) };
+        beginning.extend_from_slice(&piece);
+    }
     let mut destination = folder.destination(name)?;
-    destination.write_all(&first).map_err(unwritten)?;
+    destination.write_all(&beginning).map_err(unwritten)?;
     while let Some(piece) = next()? {
         destination.write_all(&piece).map_err(unwritten)?;
     }
@@ -91,13 +101,16 @@ mod tests {
     async fn a_file_appears_whole_or_not_at_all() {
         let root = tempfile::tempdir().unwrap();
         let place = BackupLocation::new(root.path().join("new"), &Default::default()).unwrap();
-        assert!(place.list(SEGMENT_FOLDER).await.unwrap().is_empty());
+        assert!(place.list(SEGMENT_FOLDER, "", "").await.unwrap().names.is_empty());
         let pieces = |last: io::Result<Bytes>| stream::iter([Ok(Bytes::from("first ")), last]).boxed();
         let broken = place.put("segments/a", pieces(Err(io::Error::other("no host")))).await;
         assert_eq!(broken.unwrap_err().to_string(), "no host");
         place.put("segments/b", pieces(Ok(Bytes::from("second")))).await.unwrap();
         place.put("segments/c", stream::empty().boxed()).await.unwrap();
-        assert_eq!(place.list(SEGMENT_FOLDER).await.unwrap(), ["b", "c"]);
+        assert_eq!(place.list(SEGMENT_FOLDER, "", "").await.unwrap().names, ["b", "c"]);
+        assert_eq!(place.list(SEGMENT_FOLDER, "", "b").await.unwrap().names, ["c"]);
+        place.put("segments/d", pieces(Ok(vec![7; 2 * SMALL_BYTES_MAX].into()))).await.unwrap();
+        assert_eq!(place.get("segments/d", u64::MAX).await.unwrap().len(), 6 + 2 * SMALL_BYTES_MAX);
         assert_eq!(place.get("segments/b", 9).await.unwrap(), b"first sec");
         assert!(place.get("segments/a", 9).await.is_err());
         assert!(crate::cli::backup::list(&place, &place.names("").unwrap(), None).unwrap().is_empty());
