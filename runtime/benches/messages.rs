@@ -1,4 +1,4 @@
-//! Messages a second and the time of an answer: on one node beside plain actix, and between two nodes over QUIC with TLS on.
+//! Messages and items of a stream a second, and the time of an answer: on one node beside plain actix, and between two nodes over QUIC with TLS on.
 //!
 //! `cargo bench -p synod --bench messages`. Both nodes live in this process, on one arbiter each; their transports have threads
 //! of their own.
@@ -7,6 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::StreamExt;
 use synod::actor::{DeadLetterHook, Limits, Policy, Settings};
 use synod::env::{Clock, Env, Network, NetworkError, Open, Spawner};
 use synod::prelude::*;
@@ -33,6 +34,17 @@ struct Count {
 }
 
 interface!(Sink = "bench.sink" { Tell, Count });
+
+struct Feeder(Scope);
+
+#[actor("bench.feeder")]
+impl Feeder {
+    pub(crate) fn items(&self, count: u64) -> Streaming<Tell> {
+        self.0.stream(
+            futures_util::stream::iter(0..count).map(|sequence| Tell { sequence, payload: payload() }),
+        )
+    }
+}
 
 #[derive(Default, Remote)]
 #[remote(Sink, mailbox = 1_000_000)]
@@ -163,6 +175,19 @@ async fn tells(what: &str, sink: &ActorRef<Sink>, rounds: u64) {
     assert_eq!(after - before, rounds * ROUND, "none was lost");
 }
 
+/// Reads a stream whose items are the messages of `tells`.
+async fn stream(what: &str, feeder: &FeederRef, count: u64) {
+    let began = Instant::now();
+    let mut items = feeder.items(count).await.expect("answers");
+    let mut expected = 0;
+    while let Some(item) = items.next().await {
+        assert_eq!(item.expect("arrives").sequence, expected, "they are in order");
+        expected += 1;
+    }
+    report(what, count, began);
+    assert_eq!(expected, count, "none was lost");
+}
+
 async fn plain_actix(sink: &Addr<Drain>, rounds: u64) {
     const ROUND: u64 = 200_000;
     let began = Instant::now();
@@ -210,10 +235,13 @@ fn main() {
         let here = a.spawn("here", Drain::default).await.expect("lives");
         b.spawn("there", Drain::default).await.expect("lives");
         let there: ActorRef<Sink> = a.lookup("there").await.expect("is found");
+        b.spawn("feeder", |scope: &Scope| Feeder(scope.clone())).await.expect("lives");
+        let feeder = FeederRef::from(a.lookup("feeder").await.expect("is found"));
         for _ in 0..3 {
             plain_actix(here.address(), 5).await;
             tells("tell to another arbiter", &here.reference(), 5).await;
             tells("tell over QUIC", &there, 5).await;
+            stream("item of a stream over QUIC", &feeder, 1_000_000).await;
         }
         asks("ask of another arbiter", &here.reference(), 1, 20_000).await;
         asks("ask over QUIC", &there, 1, 5_000).await;

@@ -174,7 +174,10 @@ impl Cause {
             Self::LinkLost => "the link broke before the answer came",
             Self::TooLarge => "the message, its answer or what it stores is above a size limit",
             Self::Cancelled => "the request was dropped without an answer",
-            Self::Unbound => "the reference belongs to no node (call ActorSystem::bind)",
+            Self::Unbound => {
+                "the reference belongs to no node (in a workflow, write `flow.ask(\"step\", call).await`; in an entity, `call.send(entity)`; \
+                 elsewhere, get it from `node.entities_of` or `node.system().bind`)"
+            }
             Self::Quarantined => {
                 "the entity or this message is set aside (see `synod status`), or the receiver's node was declared dead (restart it)"
             }

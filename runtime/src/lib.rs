@@ -126,6 +126,7 @@ mod start;
 #[doc(hidden)]
 pub mod storage;
 pub mod telemetry;
+mod wait_graph;
 pub mod wire;
 
 // What the derives generate names `::synod`, here too.

@@ -10,7 +10,7 @@ pub use crate::actor::{
     ActorRef, ActorSystem, Backoff, Callers, DeadLetter, DeadLetterHook, LookupError, Reason, Restarts,
     Scope, SpawnError, Spawned, Terminated,
 };
-pub use crate::actor::{BondEnded, BondError, CutOff};
+pub use crate::actor::{BondEnded, BondError, CutOff, StreamError, Streaming};
 pub use crate::error::{AskError, Cause, Outcome};
 
 // A node, and who it is.

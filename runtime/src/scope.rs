@@ -1,5 +1,5 @@
 //! The context of a synchronous call: the node, the frame and the refusals during a decode, the large byte field that is being written,
-//! the new actor during a restart, the spare one during a poll, the sampled span that the thread is in, the rules and the mark of its request,
+//! the new actor during a restart, the spare one and the waiter during a poll, the sampled span that the thread is in, the rules and the mark of its request,
 //! its note for the watchdog, and the time that its handlers have used.
 //!
 //! The one thread-local of the workspace. It is set by a guard for the length of one call and restored when the guard goes,
@@ -16,7 +16,7 @@ use bytes::Bytes;
 
 thread_local! {
     static SCOPE: RefCell<CallScope> =
-        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, may_have_ignored: false, spells_numbers: false, expectations: None, successor: None, spare: None, trace: None, work: None, rules: None, request: None, writes: 0, turn: None }) };
+        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, may_have_ignored: false, spells_numbers: false, expectations: None, successor: None, spare: None, waiter: None, trace: None, work: None, rules: None, request: None, writes: 0, turn: None }) };
 }
 
 struct CallScope {
@@ -28,6 +28,7 @@ struct CallScope {
     expectations: Option<Vec<String>>,
     successor: Option<Box<dyn Any>>,
     spare: Option<Box<dyn Any>>,
+    waiter: Option<AnyWaiter>,
     trace: Option<TraceIds>,
     work: Option<Box<dyn Any>>,
     rules: Option<Box<dyn Any + Send>>,
@@ -213,6 +214,25 @@ pub(crate) fn slice_of_frame(bytes: &[u8]) -> Option<Bytes> {
 /// Sets the spare instance of the actor that this thread polls, and gives the previous one.
 pub(crate) fn replace_spare(spare: Option<Box<dyn Any>>) -> Option<Box<dyn Any>> {
     SCOPE.with_borrow_mut(|scope| mem::replace(&mut scope.spare, spare))
+}
+
+/// Whether the actor that this thread polls has its spare instance.
+pub(crate) fn has_spare() -> bool {
+    SCOPE.with_borrow(|scope| scope.spare.is_some())
+}
+
+/// An actor or a load in the wait-for graph.
+pub(crate) type AnyWaiter = Arc<dyn Any + Send + Sync>;
+
+/// The waiter that this thread polls.
+#[inline]
+pub(crate) fn waiter() -> Option<AnyWaiter> {
+    SCOPE.try_with(|scope| scope.try_borrow().ok()?.waiter.clone()).ok()?
+}
+
+/// Sets that waiter, and gives the previous one.
+pub(crate) fn replace_waiter(waiter: Option<AnyWaiter>) -> Option<AnyWaiter> {
+    SCOPE.with_borrow_mut(|scope| mem::replace(&mut scope.waiter, waiter))
 }
 
 /// Calls `restart` with the new actor at hand for [`take_successor`].

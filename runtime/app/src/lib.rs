@@ -49,6 +49,7 @@
 //! | keep state in memory, such as a connection or a worker | [`App::actor`], [`mod@synod::actor`] |
 //! | serve HTTP | [`App::get`], [`App::post`], [`App::routes`] |
 //! | serve a web page, and push changes to it | [`StaticFiles`], [`LiveEvents`] |
+//! | send an actor's stream to a client | [`StreamEvents`], [`StreamDownload`] |
 //! | run work on only one node, or on a schedule | [`App::singleton`], [`App::schedule`] |
 //! | copy the events of entities into another database | [`App::projection`] |
 //! | read settings from the node's file, or change them without a restart | [`App::settings`], [`App::config`] |
@@ -64,7 +65,7 @@
 //! | [`synod`] | the runtime: nodes, actors, entities and the other services |
 //! | [`discovery`] | the service registry, calls with retries and circuit breakers, and live configuration |
 //! | [`dashboard`] | the dashboard that each node serves at `/ui` |
-//! | [`actix_web`], [`tracing`] | the versions of these crates that synod uses |
+//! | [`actix_web`], [`futures_util`], [`tracing`] | the versions of these crates that synod uses |
 //!
 //! # Cargo features
 //!
@@ -125,12 +126,14 @@ mod sim_client;
 pub mod sockets;
 mod startup;
 mod static_files;
+mod streamed;
 mod token_end;
 mod trial_copy;
 
 pub use actix_web;
 pub use app::App;
 pub use feature::Feature;
+pub use futures_util;
 #[doc(inline)]
 pub use live::responder::LiveEvents;
 pub use microservice::Microservice;
@@ -146,6 +149,7 @@ pub use startup::is_starting;
 #[doc(hidden)]
 pub use static_files::FileResponse;
 pub use static_files::{StaticFiles, single_page, static_file};
+pub use streamed::{StreamDownload, StreamEvents};
 pub use synod;
 pub use synod_dashboard as dashboard;
 pub use synod_discovery as discovery;

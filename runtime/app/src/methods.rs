@@ -21,6 +21,11 @@ struct Unrouted;
 /// Marks a `HEAD` that a route for `GET` takes.
 pub(crate) struct HeadAsGet;
 
+/// Whether the client gets no body.
+pub(crate) fn is_head(request: &HttpRequest) -> bool {
+    request.method() == Method::HEAD || request.extensions().contains::<HeadAsGet>()
+}
+
 /// Call it before the program adds its routes.
 pub(crate) fn configure(app: &mut ServiceConfig) {
     app.service(web::resource("")).default_service(web::to(no_route));

@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use bytes::Bytes;
 use synod_protocols::Timestamp;
 use synod_transport::{CloseReason, Lane, PeerName, Role};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 
 use super::bond_table::Bonds;
 use super::call_outcomes::CallOutcomes;
@@ -41,6 +41,7 @@ use crate::error::{AskError, Cause};
 use crate::log_throttle::LogThrottle;
 use crate::overload::InterfaceLoads;
 use crate::telemetry::TraceSampler;
+use crate::wait_graph::EntityWaiters;
 use crate::wire::{Gathered, Head, encode_body};
 
 /// The shared parts of an actor system.
@@ -65,6 +66,11 @@ pub(crate) struct Core {
     pub(crate) failures: ActorFailures,
     /// The reasons that were logged for each message that this node could not read.
     unreadable: Mutex<LogThrottle>,
+    /// The cycles of waiting actors, and the refusals of streams, that were logged.
+    pub(crate) warnings: Mutex<LogThrottle>,
+    pub(crate) entity_waiters: EntityWaiters,
+    /// One for each source and each reader of a stream.
+    pub(crate) stream_permits: Arc<Semaphore>,
     pub(crate) outcomes: CallOutcomes,
     pub(crate) interface_loads: InterfaceLoads,
     pub(crate) shutdown: ShutdownState,
@@ -94,6 +100,9 @@ impl Core {
         Self {
             me,
             unreadable: Mutex::default(),
+            warnings: Mutex::default(),
+            entity_waiters: EntityWaiters::default(),
+            stream_permits: Arc::new(Semaphore::new(settings.limits.streams_max.min(Semaphore::MAX_PERMITS))),
             greetings: Arc::new(Greetings::new(Admission::new(settings.name.clone(), origin))),
             present: CurrentIncarnation::new(settings.incarnation.0),
             jitter_seed: AtomicU64::new(settings.env.seed),

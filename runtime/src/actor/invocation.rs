@@ -36,6 +36,17 @@ pub struct Invocation<I, M> {
     pub(crate) message: M,
 }
 
+/// A client that makes the message `M` from one value of the type `T`. `#[actor]` implements it.
+///
+/// A client's method takes a `String` as `impl Into<String>`. This trait lets the compiler infer `T` if you pass such a method as a function.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` does not make the message `{M}` from a `{T}`",
+    note = "pass the method itself, such as `VisitorRef::receive`, and give its parameter the type that the client sends"
+)]
+pub trait CallsWith<M, T> {}
+
+impl<I, M, T> CallsWith<M, T> for ActorRef<I> {}
+
 impl<I: Interface> ActorRef<I> {
     /// Addresses a message to this actor or entity, and sends nothing yet.
     pub fn invoke<M: RemoteMessage>(&self, message: M) -> Invocation<I, M>

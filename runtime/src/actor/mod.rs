@@ -40,6 +40,7 @@
 //! | start an actor | [`Node::spawn`](crate::Node::spawn), which takes a [`Factory`] |
 //! | find an actor by its name | [`Node::lookup`](crate::Node::lookup), or a [`NamedRef`] if the actor can move |
 //! | call it, with or without an answer | [`Invocation`], which each method of a reference returns |
+//! | answer with many items, or take them | [`Streaming`] |
 //! | pass an actor's address in a message | [`ActorRef`] |
 //! | choose how often it restarts after a panic | [`Restarts`] |
 //! | start a child that ends with its parent | [`Scope::spawn_child`] |
@@ -96,6 +97,7 @@ mod sending;
 mod settings;
 pub(crate) mod share_counter;
 mod shutdown_state;
+mod streaming;
 mod system;
 mod target;
 mod terminated;
@@ -130,6 +132,8 @@ pub use handling::dispatch::Entry;
 #[doc(hidden)]
 pub use interface::Served;
 pub use interface::{Accepts, Interface, Remote, Serves};
+#[doc(hidden)]
+pub use invocation::CallsWith;
 pub use invocation::Invocation;
 pub use lifecycle::factory::{Factory, Scope};
 pub use lifecycle::spawn::{SpawnError, Spawned};
@@ -143,6 +147,7 @@ pub use sending::ask::Ask;
 pub use settings::{Limits, Settings};
 #[doc(hidden)]
 pub use share_counter::{CallerShare, ShareCharge, ShareCounter, counted_address};
+pub use streaming::{StreamError, Streaming};
 pub use system::ActorSystem;
 pub use terminated::{BondEnded, CutOff, Reason, Terminated};
 #[doc(hidden)]

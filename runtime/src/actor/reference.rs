@@ -18,6 +18,7 @@ use super::interface::{Accepts, Interface, key};
 use super::mailbox::queue::Mailbox;
 use super::offer::is_of_the_node;
 use super::remote_message::RemoteMessage;
+use super::sending::actor_wait::ActorWait;
 use super::sending::ask::Ask;
 use super::sending::entity_target::EntityTarget;
 use super::sending::outgoing::Outgoing;
@@ -112,7 +113,7 @@ impl<I: Interface> ActorRef<I> {
             if const { is_of_the_node(M::ID) } { PossibleEffect::NONE } else { CallRules::begin_write()? };
         let told = match Self::outgoing(message).tell(&self.destination) {
             Ok(None) => Ok(()),
-            Ok(Some(deferred)) => deferred.await,
+            Ok(Some(deferred)) => ActorWait::around_tell(&self.destination, M::ID, deferred).await,
             Err(error) => Err(error),
         };
         told.inspect_err(|error| effect.fail(error.outcome))

@@ -129,6 +129,12 @@ impl Registry {
         Some(state.slots[number as usize].occupant.as_ref()?.mailbox.clone())
     }
 
+    /// The name of a living actor.
+    pub(crate) fn name_of(&self, actor: u64) -> Option<Arc<str>> {
+        let slot = &self.state.read().slots[split(actor).0 as usize];
+        slot.occupant.as_ref()?.known.as_ref()?.name.clone()
+    }
+
     /// Marks a living actor as one that the program has named.
     pub(crate) fn declare(&self, actor: u64) {
         let slot = &mut self.state.write().slots[split(actor).0 as usize];

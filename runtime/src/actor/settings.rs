@@ -60,6 +60,8 @@ pub struct Limits {
     pub bulk_patience: Duration,
     /// How many asks of one peer may wait for answers that actors give later; beyond, they are refused.
     pub peer_asks_max: usize,
+    /// Maximum number of sources and readers of streams on this node, counted together. A further stream fails at its first item.
+    pub streams_max: usize,
     /// How many watches one peer may have; beyond, they are refused.
     pub peer_watches_max: usize,
     /// How many bytes of answers to one peer may wait for room; beyond, asks fail without their answer.
@@ -79,6 +81,7 @@ impl Default for Limits {
             bulk_bytes_max: 256 << 20,
             bulk_patience: Duration::from_secs(30),
             peer_asks_max: 65_536,
+            streams_max: 16_384,
             peer_watches_max: 16_384,
             peer_answer_bytes_max: 256 << 20,
         }

@@ -13,6 +13,7 @@ use super::statistics::count;
 use super::table::lifespan::Freshness;
 use super::table::spinning;
 use super::table::store::{CacheStore, KeyPosition};
+use crate::wait_graph::Waiter;
 
 /// What a caller finds that asks for a key.
 pub(crate) enum CacheLookup<K: Hash + Eq, V> {
@@ -28,6 +29,7 @@ pub(crate) struct LoadCall<K: Hash + Eq, V> {
     position: KeyPosition,
     key: K,
     pub(crate) load_lock: Arc<LoadLock<V>>,
+    pub(crate) waiter: Arc<Waiter>,
     /// How many tags were invalidated between the beginning of the load and this call.
     pub(crate) gone_tags: usize,
 }
@@ -53,8 +55,8 @@ impl<K: Hash + Eq + Clone, V: Clone> CacheStore<K, V> {
             return CacheLookup::Found(held.value.clone());
         }
         let key = key.to_owned();
-        let (load_lock, gone_tags) = segment.loads.join(key.clone(), now);
-        CacheLookup::Load(LoadCall { store: self.clone(), position, key, load_lock, gone_tags })
+        let (load_lock, waiter, gone_tags) = segment.loads.join(key.clone(), now);
+        CacheLookup::Load(LoadCall { store: self.clone(), position, key, load_lock, waiter, gone_tags })
     }
 
     /// Registers the load of an entry that is due for a refresh. `None` if the key has a load already.
@@ -70,8 +72,8 @@ impl<K: Hash + Eq + Clone, V: Clone> CacheStore<K, V> {
         if freshness == Freshness::Fresh || segment.loads.is_open(key, now) {
             return None;
         }
-        let (load_lock, gone_tags) = segment.loads.join(key.clone(), now);
-        Some(LoadCall { store: self.clone(), position, key: key.clone(), load_lock, gone_tags })
+        let (load_lock, waiter, gone_tags) = segment.loads.join(key.clone(), now);
+        Some(LoadCall { store: self.clone(), position, key: key.clone(), load_lock, waiter, gone_tags })
     }
 }
 

@@ -12,6 +12,7 @@ use synod_protocols::Timestamp;
 use tokio::sync::Mutex;
 
 use super::LoadError;
+use crate::wait_graph::Waiter;
 
 /// Maximum number of tags that are invalidated during one load before its value counts as outdated whatever its tags are.
 const GONE_TAGS_MAX: usize = 64;
@@ -37,6 +38,7 @@ pub(crate) struct Loads<K, V> {
 
 struct PendingLoad<V> {
     load_lock: Arc<LoadLock<V>>,
+    waiter: Arc<Waiter>,
     callers: usize,
     /// Tags that were invalidated since it began.
     gone_tags: Vec<String>,
@@ -51,16 +53,22 @@ impl<K, V> Default for Loads<K, V> {
 }
 
 impl<K: Hash + Eq, V> Loads<K, V> {
-    /// Takes part in the load of a key, which begins if there is none. Gives its load lock, and how many tags were invalidated since it began.
-    pub(crate) fn join(&mut self, key: K, now: Timestamp) -> (Arc<LoadLock<V>>, usize) {
+    /// Takes part in the load of a key, which begins if there is none. Gives its load lock, its place in the wait-for graph, and how many
+    /// tags were invalidated since it began.
+    pub(crate) fn join(&mut self, key: K, now: Timestamp) -> (Arc<LoadLock<V>>, Arc<Waiter>, usize) {
         if self.open.get(&key).and_then(|load| load.remembered).is_some_and(|until| until <= now) {
             self.cancel(&key);
         }
-        let begin =
-            || PendingLoad { load_lock: Arc::default(), callers: 0, gone_tags: Vec::new(), remembered: None };
+        let begin = || PendingLoad {
+            load_lock: Arc::default(),
+            waiter: Arc::default(),
+            callers: 0,
+            gone_tags: Vec::new(),
+            remembered: None,
+        };
         let load = self.open.entry(key).or_insert_with(begin);
         load.callers += 1;
-        (load.load_lock.clone(), load.gone_tags.len())
+        (load.load_lock.clone(), load.waiter.clone(), load.gone_tags.len())
     }
 
     /// Whether a load of the key is under way, or its error is still remembered.
@@ -171,7 +179,7 @@ mod tests {
     fn errors_that_are_remembered_are_bounded() {
         let mut loads: Loads<usize, ()> = Loads::default();
         for key in 0..2 * ERRORS_MAX {
-            let (load_lock, _) = loads.join(key, Timestamp(0));
+            let (load_lock, ..) = loads.join(key, Timestamp(0));
             loads.fail(&key, &load_lock, Timestamp(9), Timestamp(0));
             loads.leave(&key, &load_lock);
         }

@@ -57,8 +57,8 @@ where
     /// The value of a key, loaded if it is absent. However many callers ask for a key at a time, one of them loads and the others wait.
     ///
     /// If that caller is cancelled or its loader panics, the next one loads. Loaders of other keys run at the same time. A value that was
-    /// inserted or invalidated while it was loaded is given to those who asked before, and not stored. A loader that asks this cache for its
-    /// own key waits for ever.
+    /// inserted or invalidated while it was loaded is given to those who asked before, and not stored. A loader that reads its own key,
+    /// also through other loaders, gets an error. If it does so in another task and waits for that task, both wait for ever.
     ///
     /// # Errors
     /// The error of the loader, for all that waited for it, unless a [stale value](super::CacheBuilder::stale_if_error) stands in.
@@ -118,6 +118,7 @@ where
                 CacheLookup::Found(value) => return Ok(value),
                 CacheLookup::Load(call) => call,
             };
+            let _wait = call.waiter.join_load(std::any::type_name::<V>()).map_err(LoadError::new)?;
             let mut load_lock = call.load_lock.lock().await;
             match &*load_lock {
                 Some(outcome) if call.gone_tags <= outcome.fresh_until => return outcome.result.clone(),
@@ -129,6 +130,7 @@ where
             let _slot =
                 self.store.loaders.enter().await.ok_or_else(|| LoadError::new("too many loaders wait"))?;
             let begun = self.store.options.time.now();
+            let loader = call.waiter.clone().around(loader);
             let result = loader.await.map_err(LoadError::new);
             if CallRules::has_refused_reader() || (result.is_err() && RequestMark::is_current_refused()) {
                 return result;

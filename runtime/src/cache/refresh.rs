@@ -30,7 +30,7 @@ where
         return;
     };
     count(&store.counters.local().refreshes);
-    let (store, load) = (store.clone(), loader());
+    let (store, load) = (store.clone(), call.waiter.clone().around(loader()));
     tokio::spawn(async move {
         let (begun, limit) = (store.options.time.now(), store.options.refresh_timeout);
         let result = match tokio::time::timeout(limit, load).await {

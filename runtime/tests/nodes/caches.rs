@@ -120,6 +120,16 @@ fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Mutation {
 }
 
 #[test]
+fn a_loader_that_reads_its_own_key_is_told_so() {
+    run(Medium::Memory, 1, 3, async |world| {
+        let prices = world.prices(0);
+        let error = prices.get_with(&1, prices.get_with(&1, slowly(7))).await.unwrap_err();
+        assert!(error.to_string().contains("reads its own key"), "{error}");
+        assert_eq!(prices.get_with(&1, slowly(8)).await.unwrap(), 8);
+    });
+}
+
+#[test]
 fn all_callers_of_all_nodes_share_one_load() {
     run(Medium::Memory, 1, 5, async |world| {
         let loads = Cell::new(0);

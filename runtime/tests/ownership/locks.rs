@@ -71,6 +71,18 @@ fn a_client_cannot_end_keep_or_fill_the_lease_under_a_lock() {
 }
 
 #[test]
+fn a_guard_that_this_node_has_dropped_refuses_no_try() {
+    run(1, |world| async move {
+        let a = world.node("a");
+        for _ in 0..5 {
+            let guard = a.try_lock("x").await.expect("the map answers");
+            assert!(guard.is_some());
+            assert!(a.try_lock("x").await.expect("the map answers").is_none(), "a guard that lives refuses");
+        }
+    });
+}
+
+#[test]
 fn a_lock_moves_when_its_owner_dies() {
     run(2, |world| async move {
         let first = world.node("a").lock("x").await.expect("it is free");

@@ -32,7 +32,9 @@ const OWN_CURSORS: &str = "own&";
 pub(crate) const READS_MAX: usize = 100;
 const NAME_BYTES_MAX: usize = 64;
 const RESERVED_NAMES: [&str; 4] = ["end", "error", "open", LAST_EVENT_ID];
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
+pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
+/// An empty comment.
+pub(crate) const KEEP_ALIVE: &[u8] = b":\n\n";
 /// How long the other reads go on after one has had a passing failure. The client then connects again.
 pub(crate) const RECONNECT_DELAY: Duration = Duration::from_secs(5);
 const LATE_RECONNECT_DELAY: Duration = Duration::from_secs(30);
@@ -237,7 +239,7 @@ impl Stream for EventStream {
                 Poll::Pending => {
                     ready!(this.keep_alive.as_mut().poll(context));
                     this.keep_alive.set(sleep(KEEP_ALIVE_INTERVAL));
-                    this.chunks.push_back(Bytes::from_static(b":\n\n"));
+                    this.chunks.push_back(Bytes::from_static(KEEP_ALIVE));
                 }
             }
         }

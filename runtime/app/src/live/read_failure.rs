@@ -21,6 +21,10 @@ impl ReadFailure {
         Self { status: 503, cause: "unavailable", error }
     }
 
+    pub(crate) fn token_ended() -> Self {
+        Self { status: 401, cause: "invalid_token", error: "the token has expired or was withdrawn".into() }
+    }
+
     /// Whether a new connection may fare better.
     pub(crate) const fn is_passing(&self) -> bool {
         matches!(self.status, 503 | 504)
@@ -35,7 +39,7 @@ impl ReadFailure {
         json!({ "read": read, "status": self.status, "cause": self.cause, "error": self.error })
     }
 
-    pub(super) fn event(&self, read: Option<&str>) -> String {
+    pub(crate) fn event(&self, read: Option<&str>) -> String {
         format!("event: end\ndata: {}\n\n", self.fields(read))
     }
 }

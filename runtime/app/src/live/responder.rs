@@ -3,10 +3,9 @@
 use std::convert::Infallible;
 
 use actix_web::body::BoxBody;
-use actix_web::http::Method;
 use actix_web::http::header::{ContentEncoding, HeaderValue};
 use actix_web::web::Data;
-use actix_web::{HttpMessage, HttpRequest, HttpResponse, Responder};
+use actix_web::{HttpMessage, HttpRequest, HttpResponse, HttpResponseBuilder, Responder};
 use futures_util::{FutureExt, StreamExt};
 use synod::Node;
 use synod::services::entities::{LiveRead, Principal, RawLiveRead};
@@ -16,7 +15,7 @@ use crate::http::HttpError;
 use crate::live::event_stream::{EVENT_HEADERS, EventRead, EventStream, check_names};
 use crate::live::permission::permitted;
 use crate::live::read_failure::ReadFailure;
-use crate::methods::HeadAsGet;
+use crate::methods::is_head;
 use crate::token_end::TokenEnd;
 
 /// A response that sends live reads as server-sent events, as the manual's page "Show an entity live" describes.
@@ -70,13 +69,8 @@ impl Responder for LiveEvents {
         if let Err(rule) = check_names(&names) {
             return HttpResponse::from_error(HttpError::bad_request(rule));
         }
-        let mut response = HttpResponse::Ok();
-        // A middleware that compresses would hold events back.
-        response.insert_header(ContentEncoding::Identity);
-        for header in EVENT_HEADERS {
-            response.insert_header(header);
-        }
-        if request.method() == Method::HEAD || request.extensions().contains::<HeadAsGet>() {
+        let mut response = event_response();
+        if is_head(request) {
             return response.finish();
         }
         let id = request.headers().get("last-event-id").map(HeaderValue::as_bytes);
@@ -89,9 +83,7 @@ impl Responder for LiveEvents {
         }
         let mut events = EventStream::new(self.reads, id, request.query_string());
         if let Some(TokenEnd(end)) = extensions.get() {
-            let error = "the token has expired or was withdrawn".into();
-            let failure = ReadFailure { status: 401, cause: "invalid_token", error };
-            events.fail_at(None, Box::pin(end.clone().map(|()| failure)));
+            events.fail_at(None, Box::pin(end.clone().map(|()| ReadFailure::token_ended())));
         }
         if let Some(node) = request.app_data::<Data<Node>>() {
             events.close_at(Box::pin(node.stopping()));
@@ -99,4 +91,15 @@ impl Responder for LiveEvents {
         response.extensions_mut().insert(EndlessBody);
         response.streaming(permitted(events, self.permissions).flatten_stream().map(Ok::<_, Infallible>))
     }
+}
+
+/// The status and the headers of a response with events.
+pub(crate) fn event_response() -> HttpResponseBuilder {
+    let mut response = HttpResponse::Ok();
+    // A middleware that compresses would hold events back.
+    response.insert_header(ContentEncoding::Identity);
+    for header in EVENT_HEADERS {
+        response.insert_header(header);
+    }
+    response
 }

@@ -67,8 +67,6 @@ impl Upgrade {
     /// Each message of the client is decoded from JSON into the method's one parameter. The actor gets them one at a time, in order and
     /// at most once. It stops when the socket ends, and the socket closes when it stops or panics.
     ///
-    /// For a parameter of the type `String`, write `|visitor: &VisitorRef, text: String| visitor.receive(text)`.
-    ///
     /// # Errors
     /// 403 if the request's token may only read, 429 if the client has its share of the node's sockets, and 500 if the actor cannot start.
     pub async fn accept<A, R, I, T, M>(
@@ -78,7 +76,7 @@ impl Upgrade {
     ) -> HttpResult<SocketResponse>
     where
         A: Remote + Clone + Send,
-        R: From<ActorRef<I>> + 'static,
+        R: From<ActorRef<I>> + synod::actor::CallsWith<M, T> + 'static,
         I: Serves<A> + Accepts<M>,
         T: DeserializeOwned + 'static,
         M: RemoteMessage,

@@ -35,6 +35,8 @@ mod routes;
 mod set_aside;
 #[cfg(feature = "sim")]
 mod simulated;
+#[cfg(feature = "sim")]
+mod streamed;
 
 /// The runtime of the tests in `guest`. The package `samples/guest` runs them on one with several threads.
 fn runtime() -> tokio::runtime::Runtime {

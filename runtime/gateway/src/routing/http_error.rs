@@ -5,6 +5,7 @@ use std::fmt;
 use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, ResponseError};
 use serde_json::json;
+use synod::actor::StreamError;
 use synod::error::{AskError, Cause, Outcome, outcome_text};
 use synod::services::ServiceError;
 use synod::services::kv::KvError;
@@ -115,6 +116,16 @@ impl From<AskError> for HttpError {
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
         Self { status, message: cause.to_string(), outcome }
+    }
+}
+
+/// Status 500 for an error of the source, otherwise that of a failed call.
+impl From<StreamError> for HttpError {
+    fn from(error: StreamError) -> Self {
+        match error {
+            StreamError::Broken(error) => error.into(),
+            _ => Self::new(StatusCode::INTERNAL_SERVER_ERROR, error).with_outcome(Outcome::Unknown),
+        }
     }
 }
 

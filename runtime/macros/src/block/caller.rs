@@ -5,7 +5,7 @@ use quote::{format_ident, quote};
 use syn::{Ident, LitStr, Path};
 
 use crate::block::index::IndexMethod;
-use crate::block::method::{Field, Method, last_segment};
+use crate::block::method::{Field, Method, is_named};
 use crate::block::options::{BlockOptions, Target};
 use crate::block::rejected::RejectedMethod;
 use crate::block::unique::UniqueMethod;
@@ -31,6 +31,8 @@ pub(super) fn items(
     let placeholders = rejected.iter().map(|method| method.placeholders(owner));
     let written = &options.messages;
     let calls = methods.iter().map(|method| call(owner, &api, method));
+    let argument_types =
+        (options.target == Target::Actor).then(|| argument_types(owner, &client, options, methods));
     let doc = format!("A client of `{owner}`. Each method gives an invocation, which you await or send.");
     let reference = quote!(#synod::actor::ActorRef<#api>);
     let kind = (options.target == Target::Entity).then(|| {
@@ -65,6 +67,8 @@ pub(super) fn items(
         #[allow(dead_code, unreachable_pub, missing_docs)]
         impl #client { #(#calls)* }
 
+        #argument_types
+
         impl ::std::convert::From<#reference> for #client {
             fn from(reference: #reference) -> Self { Self(reference) }
         }
@@ -78,6 +82,22 @@ pub(super) fn items(
             fn describe(schema: &mut #synod::wire::Schema) { schema.member::<#reference>(); }
         }
     })
+}
+
+/// Lets the compiler infer the argument of a client's method whose only parameter is a `String`. Other messages constrain nothing.
+fn argument_types(owner: &Ident, client: &Ident, options: &BlockOptions, methods: &[Method]) -> TokenStream {
+    let synod = root();
+    let any = |message: &Path| quote!(impl<__T> #synod::actor::CallsWith<#message, __T> for #client {});
+    let generated = methods.iter().map(|method| {
+        let message = Path::from(method.message(owner));
+        match method.fields().collect::<Vec<_>>()[..] {
+            [Field { ty, .. }] if is_named(ty, "String") => {
+                quote!(impl #synod::actor::CallsWith<#message, #ty> for #client {})
+            }
+            _ => any(&message),
+        }
+    });
+    generated.chain(options.messages.iter().map(any)).collect()
 }
 
 /// In the order of the interface's messages.
@@ -152,7 +172,7 @@ fn call(owner: &Ident, api: &Ident, method: &Method) -> TokenStream {
         .map(|Field { ident, ty, is_caller, .. }| {
             if *is_caller {
                 (quote!(#ident: #ty), quote!(#ident: #synod::services::entities::CallerField(#ident)))
-            } else if last_segment(ty).is_some_and(|last| last.ident == "String") {
+            } else if is_named(ty, "String") {
                 (quote!(#ident: impl ::std::convert::Into<#ty>), quote!(#ident: #ident.into()))
             } else {
                 (quote!(#ident: #ty), quote!(#ident))

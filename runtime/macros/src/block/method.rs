@@ -177,6 +177,10 @@ fn check_signature(target: Target, signature: &Signature) -> syn::Result<()> {
         None if is_workflow => return Err(Error::new_spanned(signature, "write `async` before a workflow")),
         Some(_) | None => {}
     }
+    if target == Target::Entity && has_stream(signature.to_token_stream()) {
+        let cure = "a stream cannot be stored or repeated: return a page of rows, or move the method to an `#[actor]`";
+        return Err(Error::new_spanned(signature, cure));
+    }
     if !signature.generics.params.is_empty() {
         let cure = "a message has one type: replace the generic parameters with concrete types";
         return Err(Error::new_spanned(&signature.generics, cure));
@@ -203,6 +207,18 @@ fn check_signature(target: Target, signature: &Signature) -> syn::Result<()> {
         }
     };
     Err(Error::new_spanned(signature, cure))
+}
+
+/// Whether the tokens contain `Streaming<`.
+fn has_stream(tokens: TokenStream) -> bool {
+    let tokens: Vec<TokenTree> = tokens.into_iter().collect();
+    tokens.iter().enumerate().any(|(position, token)| match (token, tokens.get(position + 1)) {
+        (TokenTree::Group(group), _) => has_stream(group.stream()),
+        (TokenTree::Ident(ident), Some(TokenTree::Punct(next))) => {
+            ident == "Streaming" && next.as_char() == '<'
+        }
+        _ => false,
+    })
 }
 
 fn is_mutable(input: &FnArg) -> bool {

@@ -33,6 +33,8 @@ fn a_method_that_cannot_be_a_message_names_the_cure() {
         (Target::Entity, "pub fn add<T>(&self, value: T) {}", "with concrete types"),
         (Target::Entity, "pub fn add(&self, name: impl Into<String>) {}", "write a concrete type"),
         (Target::Entity, "pub fn add(&self, (a, b): (u8, u8)) {}", "give the parameter a name"),
+        (Target::Entity, "pub fn add(&self) -> Option<Streaming<u8>> {}", "return a page"),
+        (Target::Entity, "pub fn add(&self, all: Streaming<u8>) {}", "return a page"),
         (Target::Entity, "pub fn api(&self) {}", "rename this method"),
         (Target::Entity, "#[cfg(test)] pub fn add(&self) {}", "move `#[cfg]` into the body"),
         (Target::Entity, "#[wire(name = \"a\")] pub fn add(&self) {}", "write `id = "),

@@ -17,7 +17,7 @@ use crate::actor::share_counter::CallerShare;
 use crate::telemetry::{TraceContext, TraceSpan};
 
 #[derive(Clone)]
-pub(super) struct HandlerScope {
+pub(crate) struct HandlerScope {
     span: Option<TraceSpan>,
     restriction: Option<CallEffect>,
     caller: Option<u64>,
@@ -37,13 +37,13 @@ impl HandlerScope {
         (span.is_some() || restriction.is_some()).then_some(Self { span, restriction, caller })
     }
 
-    pub(super) fn current() -> Self {
+    pub(crate) fn current() -> Self {
         let restriction = CallRules::inherited();
         let caller = CallerShare::current().map(|share| share.caller);
         Self { span: TraceContext::current().map(TraceSpan::passing), restriction, caller }
     }
 
-    pub(super) fn enter(&self) -> impl Sized {
+    pub(crate) fn enter(&self) -> impl Sized {
         let enter = |effect: CallEffect| effect.enter_with(self.caller.map(CallerShare::of_hash));
         (self.span.as_ref().map(TraceSpan::enter), self.restriction.map(enter))
     }

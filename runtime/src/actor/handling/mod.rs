@@ -4,6 +4,6 @@ pub(crate) mod actor_type;
 pub(crate) mod async_method;
 mod deferred;
 pub(crate) mod dispatch;
-mod handler_scope;
+pub(crate) mod handler_scope;
 pub(crate) mod open_answers;
 mod reply_path;

@@ -169,6 +169,24 @@ impl ActorSystem {
         self.bring(name, SpawnPlace::Place(self.next_place()), Some(parent), factory).await
     }
 
+    /// Spawns an actor without a name, and does not wait for its start. Its mailbox takes messages at once.
+    pub(crate) fn spawn_detached<A: Remote, S: 'static>(
+        &self,
+        parent: Option<u64>,
+        factory: impl Factory<A, S>,
+    ) -> Result<Scope, SpawnError> {
+        let kind = self.kind::<A>()?;
+        let scope = self.enter(None, &kind.offer, parent)?;
+        let pending = PendingSpawn::new(scope.clone(), parent);
+        let launch = move || {
+            if let Err(panic) = pending.launch(kind, factory) {
+                log_unawaited(type_name::<A>(), &panic);
+            }
+        };
+        self.core.settings.env.spawner.start_at(self.next_place(), Box::new(launch));
+        Ok(scope)
+    }
+
     async fn bring<A, S>(
         &self,
         name: Option<String>,

@@ -33,6 +33,7 @@ use crate::actor::terminated::Reason;
 use crate::error::Cause;
 use crate::overload::ThreadTurn;
 use crate::scope::{replace_spare, with_successor};
+use crate::wait_graph::Waiter;
 
 /// Makes the actor, at first and before each restart.
 pub(crate) type Maker<A> = Box<dyn FnMut(&Scope) -> A>;
@@ -72,6 +73,10 @@ impl<A: Remote> Supervisor<A> {
             let loses_state = A::HAS_ASYNC_METHODS && A::HAS_OWN_SUPERVISED;
             assert!(!loses_state, "an actor with an `async fn` cannot be `supervised`");
         }
+        if A::HAS_ASYNC_METHODS {
+            let name = source.core().registry.name_of(source.mailbox().actor);
+            source.mailbox().signals.set_waiter(Waiter::actor(name, kind.offer.type_name));
+        }
         let source = Rc::new(source);
         // What `Context::new` does too, which lets nobody have the address that it makes.
         let (sender, receiver) = channel(DEFAULT_CAPACITY);
@@ -86,6 +91,7 @@ impl<A: Remote> Supervisor<A> {
     /// Lets the actor run until it has nothing to do.
     fn run(&mut self, task: &mut task::Context<'_>) -> Poll<()> {
         let Some(actor) = &mut self.actor else { return Poll::Ready(()) };
+        let _waiter = A::HAS_ASYNC_METHODS.then(|| self.source.mailbox().signals.waiter().map(Waiter::enter));
         self.source.listening.set(false);
         if A::HAS_ASYNC_METHODS {
             replace_spare(self.spare.take().map(|spare| spare as Box<dyn Any>));

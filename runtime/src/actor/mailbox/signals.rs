@@ -3,9 +3,12 @@
 //!
 //! Set from any thread and read by the actor's own. An actor to which nobody ever sent one keeps two words of them.
 
+use std::sync::Arc;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::task::Waker;
+
+use crate::wait_graph::Waiter;
 
 use parking_lot::Mutex;
 use synod_protocols::Timestamp;
@@ -36,6 +39,8 @@ struct SentSignals {
     /// A [`Timestamp`]. Until then, the first calls of all nodes are refused if they have waited long.
     overloaded_until: AtomicU64,
     state: Mutex<State>,
+    /// The place of an actor with an `async fn` in the wait-for graph.
+    waiter: OnceLock<Arc<Waiter>>,
 }
 
 #[derive(Default)]
@@ -166,6 +171,14 @@ impl Signals {
     /// Whether a future that a handler returned still runs.
     pub(crate) fn has_open_answers(&self) -> bool {
         self.with(OPEN_ANSWERS).is_some()
+    }
+
+    pub(crate) fn set_waiter(&self, waiter: Arc<Waiter>) {
+        self.sent().waiter.get_or_init(|| waiter);
+    }
+
+    pub(crate) fn waiter(&self) -> Option<Arc<Waiter>> {
+        self.sent.get()?.waiter.get().cloned()
     }
 
     pub(crate) fn declare(&self, declaration: DeclaredActor) {
@@ -309,7 +322,6 @@ impl SentSignals {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
     use std::sync::atomic::AtomicU32;
     use std::task::Wake;
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use super::actor_wait::ActorWait;
 use super::outgoing::Outgoing;
 use super::route::Destination;
 use crate::actor::catalogue::InterfaceKey;
@@ -121,6 +122,16 @@ impl<M: RemoteMessage> Ask<M> {
         }
     }
 
+    /// Keeps the wait of the asking actor for as long as this ask is open.
+    #[cold]
+    fn end_with(&mut self, wait: Box<ActorWait>) {
+        self.stage = AskStage::Elsewhere(wait.around(match mem::replace(&mut self.stage, AskStage::Over) {
+            AskStage::Here(waiting) => Box::pin(waiting),
+            AskStage::Elsewhere(asking) => asking,
+            AskStage::Open(..) | AskStage::Over => return,
+        }));
+    }
+
     fn go_on(&mut self, task: &mut Context<'_>) -> Poll<Result<M::Result, AskError>> {
         match &mut self.stage {
             AskStage::Here(waiting) => Pin::new(waiting).poll(task),
@@ -138,7 +149,12 @@ impl<M: RemoteMessage> Future for Ask<M> {
         let answered = if let AskStage::Open(..) = this.stage
             && let AskStage::Open(to, outgoing) = mem::replace(&mut this.stage, AskStage::Over)
         {
-            this.begin(to, outgoing, task)
+            let wait = if const { is_of_the_node(M::ID) } { None } else { ActorWait::begin(&to, M::ID) };
+            let begun = this.begin(to, outgoing, task);
+            if let Some(wait) = wait {
+                this.end_with(wait);
+            }
+            begun
         } else {
             this.go_on(task)
         };
@@ -254,5 +270,8 @@ fn logged(to: &Destination, id: &'static str) -> impl Fn(AskError) -> AskError +
 
 #[cold]
 fn log_failure(to: &Destination, id: &str, error: AskError) {
+    if error.cause == Cause::Unbound {
+        return tracing::warn!(actor = %to, id, error = format_args!("{error:#}"), "a call cannot be awaited here");
+    }
     tracing::debug!(actor = %to, id, error = format_args!("{error:#}"), "an ask has failed");
 }

@@ -21,6 +21,7 @@ use crate::overload::RequestMark;
 use crate::services::caches::engine::CacheEngine;
 use crate::services::caches::error::CacheError;
 use crate::services::caches::value_format::{ValueFormat, decoded};
+use crate::wait_graph::Waiter;
 
 /// Bounds of the time between two questions while another node loads.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
@@ -35,6 +36,7 @@ pub(super) struct LoadQueues(Mutex<BTreeMap<Bytes, (usize, Arc<LoadQueue>)>>);
 #[derive(Default)]
 struct LoadQueue {
     arrivals: AtomicU64,
+    waiter: Arc<Waiter>,
     /// The last result, and how many arrivals may take it.
     last: tokio::sync::Mutex<Option<(u64, LoadResult)>>,
 }
@@ -67,6 +69,9 @@ impl LoadQueues {
         loader: impl Future<Output = LoadResult>,
     ) -> Result<V, CacheError> {
         let (queue, _place) = (self.join(key), QueuePlace(self, key));
+        let wait = queue.waiter.join_load(std::any::type_name::<V>());
+        let _wait = wait.map_err(|cycle| CacheError::Load(Arc::new(cycle)))?;
+        let loader = queue.waiter.clone().around(loader);
         let arrival = queue.arrivals.fetch_add(1, Ordering::SeqCst);
         let mut last = queue.last.lock().await;
         if let Some((_, result)) = last.as_ref().filter(|(covered, _)| arrival < *covered)

@@ -56,6 +56,12 @@ pub const EVENT_BYTES_MAX: usize = 1 << 20;
 ///     }
 /// }
 /// ```
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not an entity, because it has no `apply`",
+    label = "needs `fn apply`",
+    note = "write `fn apply(&mut self, event: YourEvent)` in its `#[entity(\"kind\")]` block",
+    note = "an entity that keeps only rows writes `fn apply(&mut self, (): ()) {{}}`"
+)]
 pub trait Entity: Default + Serialize + DeserializeOwned + Send + 'static {
     /// What can happen to it.
     type Event: Serialize + DeserializeOwned + Send + 'static;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::address::stable_hash;
 use crate::services::kv::{Call, Consistency, Expect, Kv, KvCause, KvError, Put, PutOutcome, Versioned};
@@ -19,6 +19,8 @@ use crate::services::rows::Changes;
 
 /// The pause after a request that failed.
 const PAUSE: Duration = Duration::from_millis(100);
+/// How long a claim waits for this node's own release of the same row.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A row that this node owns.
 pub(crate) struct Claim {
@@ -107,6 +109,9 @@ impl Leaseholder {
     pub(crate) async fn claim(self: &Arc<Self>, key: &str, note: &str) -> Result<Option<Claim>, KvError> {
         // The map would refuse a reader too, but the guard would then write in the background.
         ReplicaError::check_write(&|| false)?;
+        // The row of a claim that this node has dropped is no reason to refuse.
+        let released = timeout(RELEASE_TIMEOUT, self.releases.finished(key)).await;
+        released.map_err(|_| KvError::not_executed(KvCause::Timeout))?;
         // A read costs less than a write that is refused.
         if self.map.get(key, Consistency::Linearizable).await?.value.is_some() {
             return Ok(None);
@@ -185,9 +190,13 @@ impl ClaimedRow {
 impl Drop for ReleaseGuard {
     fn drop(&mut self) {
         let Some(row) = self.row.take() else { return };
-        let map = self.holder.map.clone();
+        let holder = self.holder.clone();
+        let release = holder.releases.begin(&row.key);
         let place = stable_hash(row.key.as_bytes()) as usize;
-        self.holder.system.core.run(place, async move { row.release(&map).await });
+        self.holder.system.core.run(place, async move {
+            row.release(&holder.map).await;
+            holder.releases.finish(&row.key, release);
+        });
     }
 }
 

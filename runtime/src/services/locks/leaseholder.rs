@@ -17,6 +17,7 @@ use crate::node::{Node, Service};
 use crate::services::error::ServiceError;
 use crate::services::kv::{Call, Expect, Kv, KvCause, KvError, LeaseId, LeaseOwner, Put, PutOutcome};
 use crate::services::locks::lease::NodeLease;
+use crate::services::locks::releases::PendingReleases;
 
 /// The time of a lease unless [`Leaseholder::start`] says otherwise.
 const DEFAULT_LEASE_TIME: Duration = Duration::from_secs(10);
@@ -32,6 +33,7 @@ pub struct Leaseholder {
     /// Held while a lease is granted, so that concurrent requests share it.
     granting: tokio::sync::Mutex<()>,
     claims: AtomicU64,
+    pub(super) releases: PendingReleases,
     is_leaving: watch::Sender<bool>,
     /// How many owners have to end something before the lease may end.
     shutdown_guards: watch::Sender<usize>,
@@ -63,6 +65,7 @@ impl Leaseholder {
             present: Mutex::default(),
             granting: tokio::sync::Mutex::default(),
             claims: AtomicU64::default(),
+            releases: PendingReleases::default(),
             is_leaving: watch::Sender::new(false),
             shutdown_guards: watch::Sender::new(0),
         };

@@ -38,7 +38,7 @@ impl Node {
         Ok(Lock { claim })
     }
 
-    /// Owns the lock of this name if it is free; `None` if it is not.
+    /// Owns the lock of this name if it is free; `None` if it is not. It first waits for the release of a guard that this node has dropped.
     ///
     /// # Errors
     /// [`LockError`].

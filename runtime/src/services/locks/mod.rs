@@ -14,6 +14,7 @@ mod lease;
 mod leaseholder;
 mod lock;
 mod ownership;
+mod releases;
 
 pub(crate) use claim::{Claim, Vacancy};
 pub use error::LockError;

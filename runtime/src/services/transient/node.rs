@@ -35,9 +35,18 @@ impl Node {
         checked_name(kind, "").map_err(ServiceError::Settings)?;
         let (system, group, make) = (self.system().clone(), group_of(kind), Arc::new(make));
         let hosts = Mutex::new(Hosts::new(system.clone(), self.names()?.group(&group).await?));
+        let kind_name = kind.to_owned();
         let spawn = Box::new(move |id: String| {
             let (system, make) = (system.clone(), make.clone());
-            async move { Ok(system.spawn_anonymous(move || make(&id)).await?.reference::<I>()) }.boxed_local()
+            let name = format!("{TRANSIENT}{kind_name}/{id}");
+            async move {
+                let spawned = system.spawn_anonymous(move || make(&id)).await?;
+                if let Some(waiter) = spawned.scope.mailbox.signals.waiter() {
+                    system.core.entity_waiters.insert(name.into(), &waiter);
+                }
+                Ok(spawned.reference::<I>())
+            }
+            .boxed_local()
         });
         let relays = I::relays().into_iter().map(|relay| (number_of(relay.id), relay)).collect();
         let kind = Arc::new(TransientKind { system: self.system().clone(), options, hosts, relays, spawn });

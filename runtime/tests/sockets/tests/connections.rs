@@ -6,7 +6,7 @@ use serde_json::Value;
 use synod::sim::SimCluster;
 use synod_app::SimClient;
 use synod_app::prelude::*;
-use synod_app::sockets::{SimSocket, SimSocketEnd};
+use synod_app::sockets::{SimSocket, SimSocketEnd, Socket, Upgrade};
 use tokio::time::{sleep, timeout};
 
 use crate::harness::{SECOND, metric, open, run, settled};
@@ -47,6 +47,43 @@ async fn assert_nothing_is_left(node: &Node) {
     sleep(SECOND).await;
     assert!(!has_sessions(node));
     assert_eq!([metric(node, "synod_app_sockets"), metric(node, "synod_app_socket_queue_bytes")], [0, 0]);
+}
+
+#[derive(Clone)]
+struct Shouter(Socket);
+
+#[actor("shouter")]
+impl Shouter {
+    pub(crate) fn shout(&self, text: String) {
+        self.0.send(&text.to_uppercase());
+    }
+
+    pub(crate) fn repeat(&self, text: String, times: u8) {
+        self.0.send(&text.repeat(times.into()));
+    }
+}
+
+fn shouting_app() -> App {
+    App::new("shouts")
+        .get("/shout", async |upgrade: Upgrade| {
+            let shouter = Shouter(upgrade.socket());
+            upgrade.accept(shouter, ShouterRef::shout).await
+        })
+        .get("/repeat", async |upgrade: Upgrade| {
+            let shouter = Shouter(upgrade.socket());
+            upgrade.accept(shouter, |it: &ShouterRef, text: String| it.repeat(text, 2)).await
+        })
+}
+
+#[test]
+fn a_method_with_a_string_or_a_closure_takes_the_messages() {
+    run(1, &["n1"], shouting_app, async |cluster: SimCluster| {
+        for (path, answer) in [("/shout", "HO"), ("/repeat", "hoho")] {
+            let mut socket = open(&cluster, "n1", path).await;
+            socket.send(&"ho");
+            assert_eq!(socket.receive::<String>().await.unwrap(), answer);
+        }
+    });
 }
 
 #[test]
