@@ -4,7 +4,7 @@
 #
 # ../compose/shop.yaml and ../kubernetes/shop.yaml run its services.
 
-FROM rust:1.95-slim-trixie AS build
+FROM rust:1.100-slim-trixie AS build
 # For the interpreter of Redis scripts.
 RUN apt-get update && apt-get install -y --no-install-recommends g++
 WORKDIR /synod

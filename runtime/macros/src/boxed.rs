@@ -13,7 +13,7 @@ pub(crate) fn expand(options: &TokenStream, item: TokenStream) -> syn::Result<To
         "local" => quote!(),
         _ => return Err(Error::new_spanned(options, "the only option is `local`")),
     };
-    let ItemFn { attrs, vis, sig, block } = parse2(item)?;
+    let ItemFn { attrs, vis, sig, block, .. } = parse2(item)?;
     if sig.asyncness.is_none() || !sig.generics.params.is_empty() || mentions(sig.to_token_stream(), "impl") {
         return Err(Error::new_spanned(sig, "only an `async fn` without generics can be compiled once"));
     }
@@ -46,7 +46,7 @@ pub(crate) fn expand(options: &TokenStream, item: TokenStream) -> syn::Result<To
 fn forwarded((position, argument): (usize, &mut FnArg)) -> TokenStream {
     match argument {
         FnArg::Receiver(receiver) => {
-            receiver.mutability.take_if(|_| receiver.reference.is_none());
+            receiver.mutability = None;
             receiver.self_token.to_token_stream()
         }
         FnArg::Typed(typed) => {

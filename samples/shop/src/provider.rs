@@ -1,13 +1,15 @@
 //! The client of a payment provider. The README says what a provider has to do.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use synod_app::discovery::calls::{BreakerConfig, CallTarget, ClientError, Policy, ServiceClient};
 use synod_app::prelude::*;
 use synod_app::synod::telemetry::TraceContext;
+use synod_app::synod::transport::crypto_provider;
 use ureq::Agent;
 use ureq::http::Uri;
+use ureq::tls::TlsConfig;
 
 #[derive(Deserialize)]
 #[serde(try_from = "String")]
@@ -33,7 +35,9 @@ impl TryFrom<String> for Provider {
             _ => return Err("has to be an http or https URL, or service:NAME"),
         };
         let config = Agent::config_builder().http_status_as_error(false).max_redirects(0).proxy(None);
-        Ok(Self { address, agent: config.timeout_global(Some(Duration::from_secs(5))).build().into() })
+        let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(Arc::new(crypto_provider()));
+        let config = config.tls_config(tls.build()).timeout_global(Some(Duration::from_secs(5)));
+        Ok(Self { address, agent: config.build().into() })
     }
 }
 

@@ -7,11 +7,16 @@ use std::time::Duration;
 
 use actix_web::web::block;
 use synod::transport::{Authority, PeerName, Role, Validity};
-use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
+use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig, TlsConfigBuilder};
 
 use super::memory::Memory;
 use crate::config::{Config, Credential};
 use crate::server::lifecycle::{Gateway, GatewayError};
+
+fn tls_builder() -> TlsConfigBuilder {
+    let provider = std::sync::Arc::new(synod::transport::crypto_provider());
+    TlsConfig::builder().unversioned_rustls_crypto_provider(provider)
+}
 
 fn credential(directory: &Path) -> (Credential, String) {
     let issued = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
@@ -39,7 +44,7 @@ async fn https_is_served_to_those_who_trust_the_certificate_and_to_nobody_in_cle
     let ask = move |scheme: &str, trusted: &[u8]| {
         let roots = RootCerts::new_with_certs(&[Certificate::from_pem(trusted).unwrap()]);
         let config = ureq::Agent::config_builder()
-            .tls_config(TlsConfig::builder().root_certs(roots).build())
+            .tls_config(tls_builder().root_certs(roots).build())
             .timeout_global(Some(Duration::from_secs(20)))
             .proxy(None);
         config.build().new_agent().get(format!("{scheme}://localhost:{port}/healthz")).call()
@@ -69,7 +74,7 @@ async fn whoever_asks_a_node_from_its_own_address_is_on_its_machine() {
         let gateway = Gateway::start(config, Memory::new()).await.unwrap();
         let url = format!("{scheme}://{}/backup", gateway.address());
         let ask = move || {
-            let tls = TlsConfig::builder().disable_verification(true).build();
+            let tls = tls_builder().disable_verification(true).build();
             let config = ureq::Agent::config_builder().tls_config(tls).proxy(None);
             let config = config.timeout_global(Some(Duration::from_secs(20)));
             config.build().new_agent().get(url).call().map(|answer| answer.status().as_u16())
@@ -118,7 +123,7 @@ async fn a_client_may_prove_itself_by_a_certificate_of_the_client_authority() {
         (None, "healthz", Some(200)),
     ] {
         let ask = move || {
-            let tls = TlsConfig::builder().disable_verification(true).client_cert(shown).build();
+            let tls = tls_builder().disable_verification(true).client_cert(shown).build();
             let config =
                 ureq::Agent::config_builder().tls_config(tls).proxy(None).http_status_as_error(false);
             let agent = config.timeout_global(Some(Duration::from_secs(20))).build().new_agent();

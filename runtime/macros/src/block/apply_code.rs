@@ -61,7 +61,11 @@ impl ApplyCode {
         // An arm with a guard may come before those that it overlaps, so its place counts.
         let mut catch_alls_before = 0;
         for arm in arms {
-            for pattern in alternatives(&arm.pat) {
+            let (patterns, guard) = match &arm.pat {
+                Pat::Guard(it) => (&*it.pat, Some(&it.guard)),
+                plain => (plain, None),
+            };
+            for pattern in alternatives(patterns) {
                 let (variants, content) = variants_in(pattern);
                 let names = [outer].into_iter().chain(variants.iter().map(String::as_str));
                 let name = Vec::from_iter(names.filter(|it| !it.is_empty())).join("/");
@@ -69,7 +73,7 @@ impl ApplyCode {
                     self.add_arms(&name, inner);
                     continue;
                 }
-                let guard = arm.guard.as_ref().map(|(_, guard)| quote!(if #guard));
+                let guard = guard.map(|guard| quote!(if #guard));
                 let body = &arm.body;
                 let code = block_words(quote!(#guard => #body));
                 let name = if name.is_empty() { CATCH_ALL.to_owned() } else { name };
@@ -134,7 +138,8 @@ fn inner_arms<'a>(arm: &'a Arm, content: &Pat) -> Option<&'a [Arm]> {
         body = only;
     }
     let Expr::Match(inner) = body else { return None };
-    (arm.guard.is_none() && words_of(&inner.expr) == words_of(content)).then_some(&inner.arms[..])
+    let has_guard = matches!(arm.pat, Pat::Guard(_));
+    (!has_guard && words_of(&inner.expr) == words_of(content)).then_some(&inner.arms[..])
 }
 
 /// The parts of a pattern that matter to `code`, each after its field. So a new field that the code does not use changes nothing.

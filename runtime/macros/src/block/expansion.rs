@@ -36,7 +36,7 @@ pub(super) fn try_expand(
 fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<TokenStream> {
     refuse_generics(&block.generics)?;
     let ty = plain_name(&block.self_ty)?;
-    let declaration = block.trait_.as_ref().map(|(_, path, _)| path.clone());
+    let declaration = block.trait_.as_ref().map(|(path, _)| path.clone());
     let (mut rejected, mut uniques) = (Vec::new(), Vec::new());
     let (mut methods, mut hooks, mut rest) = (Vec::new(), Vec::new(), Vec::new());
     let (mut constants, mut indexes) = (Vec::new(), Vec::new());

@@ -3,7 +3,9 @@
 use proc_macro2::{TokenStream, TokenTree};
 use quote::{ToTokens, quote};
 use syn::ext::IdentExt;
-use syn::{Attribute, Error, FnArg, Ident, LitInt, Meta, Path, ReturnType, Signature, Type, Visibility};
+use syn::{
+    Attribute, Error, FnArg, Ident, LitInt, Meta, Path, ReceiverKind, ReturnType, Signature, Type, Visibility,
+};
 
 use crate::block::method::{check_owned, is_named, last_argument, message_name};
 use crate::block::options::Target;
@@ -98,7 +100,7 @@ impl IndexMethod {
 pub(super) fn returned_by(signature: &Signature) -> syn::Result<&Type> {
     let inputs: Vec<_> = signature.inputs.iter().collect();
     let reads =
-        matches!(inputs[..], [FnArg::Receiver(it)] if it.reference.is_some() && it.mutability.is_none());
+        matches!(inputs[..], [FnArg::Receiver(it)] if matches!(it.kind, ReceiverKind::Reference(_, _, None)));
     let is_plain = signature.asyncness.is_none() && signature.generics.params.is_empty();
     match &signature.output {
         ReturnType::Type(_, returned) if reads && is_plain => check_owned(returned).map(|()| &**returned),

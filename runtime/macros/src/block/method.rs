@@ -5,7 +5,7 @@ use quote::{ToTokens, format_ident};
 use syn::ext::IdentExt;
 use syn::{
     Attribute, Error, FnArg, GenericArgument, Ident, LitStr, Pat, PatType, PathArguments, PathSegment,
-    ReturnType, Signature, Type, Visibility, parse_quote,
+    ReceiverKind, ReturnType, Signature, Type, Visibility, parse_quote,
 };
 
 use crate::attributes::Form;
@@ -191,9 +191,8 @@ fn check_signature(target: Target, signature: &Signature) -> syn::Result<()> {
     }
     let cure = match (signature.inputs.first(), target) {
         _ if is_workflow => return Ok(()),
-        (Some(FnArg::Receiver(it)), Target::Actor) if it.reference.is_some() => return Ok(()),
-        (Some(FnArg::Receiver(it)), Target::Entity) if it.reference.is_some() => {
-            if it.mutability.is_none() {
+        (Some(FnArg::Receiver(it)), _) if let ReceiverKind::Reference(_, _, mutability) = it.kind => {
+            if matches!(target, Target::Actor) || mutability.is_none() {
                 return Ok(());
             }
             "an entity changes only by events: take `entity: &mut Live<Self>` and call `entity.persist(event)`"
@@ -223,7 +222,7 @@ fn has_stream(tokens: TokenStream) -> bool {
 
 fn is_mutable(input: &FnArg) -> bool {
     match input {
-        FnArg::Receiver(receiver) => receiver.mutability.is_some(),
+        FnArg::Receiver(receiver) => matches!(receiver.kind, ReceiverKind::Reference(_, _, Some(_))),
         FnArg::Typed(typed) => matches!(&*typed.ty, Type::Reference(it) if it.mutability.is_some()),
     }
 }

@@ -140,7 +140,7 @@ impl ArchiveEncoder {
         part.bytes += data.len() as u64;
         let mut out = BytesMut::new();
         for chunk in data.chunks(CHUNK_BYTES_MAX) {
-            self.frame(kind::DATA, &lz4_flex::compress_prepend_size(chunk), &mut out);
+            self.frame(kind::DATA, &lz4_flex::block::compress_prepend_size(chunk), &mut out);
         }
         out.freeze()
     }

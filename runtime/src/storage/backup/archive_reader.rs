@@ -116,7 +116,7 @@ impl<R: Read> ArchiveReader<R> {
         }
         let fits =
             body.first_chunk().is_some_and(|size| u32::from_le_bytes(*size) as usize <= CHUNK_BYTES_MAX);
-        let chunk = fits.then(|| lz4_flex::decompress_size_prepended(&body).ok()).flatten();
+        let chunk = fits.then(|| lz4_flex::block::decompress_size_prepended(&body).ok()).flatten();
         chunk.map(|chunk| Some(chunk.into())).ok_or_else(|| self.damaged())
     }
 

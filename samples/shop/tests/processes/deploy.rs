@@ -181,7 +181,9 @@ fn a_deployed_node_needs_a_token_and_answers_a_probe_on_the_port_for_clients() {
         assert_eq!(http::request(ports.address(0), "GET", "/status", "").unwrap().0, 404);
 
         let authority = Certificate::from_pem(folder.read("ca/ca.pem").as_bytes()).unwrap();
-        let tls = TlsConfig::builder().root_certs(RootCerts::new_with_certs(&[authority])).build();
+        let provider = std::sync::Arc::new(synod_app::synod::transport::crypto_provider());
+        let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(provider);
+        let tls = tls.root_certs(RootCerts::new_with_certs(&[authority])).build();
         let agent = ureq::Agent::config_builder()
             .http_status_as_error(false)
             .proxy(None)
