@@ -71,7 +71,7 @@ def check_values(box: Sandbox) -> None:
     sections = "node services.stock voters spread certManager monitoring rollout backup restore node.env[0] node.resources".split()
     unknown = ["replicas", "restore.url", *(f"{section}.typo{number}" for number, section in enumerate(sections))]
     wrong = "backup.intervalMs=1h backup.keep=0 backup.url=s3:/a restore.from=s3:/a node.storage=1GB node.replicas=many https=no".split()
-    wrong += ["backup.logIntervalMs=10", "restore.at=2026-12-24T18:00:00"]
+    wrong += ["backup.logIntervalMs=10s", "restore.at=2026-12-24T18:00:00"]
     changes = ",".join([*(f"{it}=1" for it in unknown), *wrong, "node.config.raft=1"])
     refusal = box.attempt(f"helm template {SHOP} --set {changes}").stderr
     for cause in [*(f"'{it.split('.')[-1]}'" for it in unknown), *(it.split("=")[0].replace(".", "/") for it in wrong), "node/config"]:

@@ -3,6 +3,7 @@
 //! The choice depends only on the stored files, so all founders of a cluster make the same one.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use synod::protocols::small_code::SortCold;
@@ -61,13 +62,19 @@ pub(crate) fn newest_point<'a>(points: &PointReader<'a>) -> Result<StoredBackup<
     let cluster = chosen.or(points.cluster.as_deref()).unwrap_or_default();
     points.check_latest(&history.index)?;
     let plausible_ms = plausible_ms();
-    let covered = history.index.covered_end(plausible_ms);
+    let covered_dates = history.index.covered_end(plausible_ms);
+    let covered = covered_dates.as_ref().map(|(rank, dates)| (*rank, *dates.end()));
     let mut backups = ranked_backups(location, &history, cluster)?;
     let has_plausible_date = backups.iter().any(|(_, it)| it.taken_ms <= plausible_ms);
-    backups.retain(|(rank, it)| Some((*rank, it.order.0)) > covered && !history.index.is_base(&it.name));
+    backups.retain(|(_, it)| !history.index.is_base(&it.name));
     // A backup that a command took does not show which sibling it is of.
     let has_sibling = history.others.iter().any(|it| it.name.as_deref().is_none_or(|name| name == cluster));
     backups.retain(|(_, it)| it.cluster.is_none() || (points.identity.is_none() && !has_sibling));
+    let rival = covered_dates.and_then(|(rank, dates)| {
+        let unordered_ms = dates.start() + 1..=plausible_ms.min(*dates.end());
+        Some((last_within(&backups, rank, &unordered_ms)?.name.clone(), dates))
+    });
+    backups.retain(|(rank, it)| Some((*rank, it.order.0)) > covered);
     let skip = points.skip.iter().cloned().collect();
     if let Some(VerifiedBackup { stored, listed, description }) =
         last_complete(location, &backups, points.config, &skip)?
@@ -80,7 +87,7 @@ pub(crate) fn newest_point<'a>(points: &PointReader<'a>) -> Result<StoredBackup<
         }
         // A write to a part that segments do not carry causes no later point.
         if let Description::Cluster(_, contents) = &description
-            && history.index.has_segments()
+            && (history.index.has_segments() || covered.is_some())
             && !contents.is_final
         {
             points.check_stale(&uncovered_parts(contents), &listed.name)?;
@@ -94,7 +101,26 @@ pub(crate) fn newest_point<'a>(points: &PointReader<'a>) -> Result<StoredBackup<
     if covered.is_none() {
         return Err(none_complete(&location.path));
     }
+    if let Some((name, dates)) = rival {
+        let (file, from, to) = (location.path.join(name), utc_ms(*dates.start()), utc_ms(*dates.end()));
+        return Err(Failure::new(format!(
+            "{}: it may be newer than the last point, which a wrong clock has left between {from} and {to}: restore it by its name, or give --at latest",
+            file.display()
+        )));
+    }
     Ok(points.fold_in(history, None)?.0)
+}
+
+/// The last backup of the cluster at `rank` that has one of these dates and may be complete.
+fn last_within<'b>(
+    backups: &'b [RankedBackup],
+    rank: usize,
+    dates_ms: &RangeInclusive<u64>,
+) -> Option<&'b ListedBackup> {
+    let of_cluster = backups.iter().filter(|it| it.0 == rank).map(|it| &it.1);
+    let mut usable =
+        of_cluster.filter(|it| matches!(it.state, ListedState::Complete | ListedState::Unchecked));
+    usable.rfind(|it| dates_ms.contains(&it.order.0))
 }
 
 /// The backups of the line and those that commands took, in the order of writing. Other names count only if none has `cluster`.

@@ -12,7 +12,7 @@ use synod::services::backup::{
 };
 use synod::storage::RealDisk;
 
-use super::coverage::{explain, warn_of_future, warn_of_no_segments, warn_of_outage, way_back};
+use super::coverage::{explain, plausible_ms, warn_of_future, warn_of_no_segments, warn_of_outage, way_back};
 use super::description::Description;
 use super::listing::skip_damaged;
 use super::location::BackupLocation;
@@ -57,6 +57,15 @@ impl PointReader<'_> {
     /// The line of clusters that has the point. Warns of the other clusters of the place.
     pub(super) fn history(&self, at_ms: Option<u64>) -> Result<PlaceHistory, Failure> {
         let history = self.history_without(at_ms, &[])?;
+        if at_ms.is_none()
+            && self.identity.is_none()
+            && let Some(start) = history.future_start_ms(plausible_ms()).map(utc_ms)
+        {
+            let (place, known) = (self.location.path.display(), described_clusters(&history.line));
+            return Err(Failure::new(format!(
+                "{place}: its last cluster is dated {start}, which is in the future, so another one may be newer: choose one of {known} with --identity"
+            )));
+        }
         if !history.others.is_empty() {
             let (place, others) = (self.location.path.display(), described_clusters(&history.others));
             warn(&format!(

@@ -58,6 +58,18 @@ pub enum NoHistory {
     Unchosen(Vec<PlaceCluster>),
 }
 
+impl PlaceHistory {
+    /// The first date of the chosen cluster, if it is the last of its line only because that date is after `plausible_ms`.
+    #[must_use]
+    pub fn future_start_ms(&self, plausible_ms: u64) -> Option<u64> {
+        let (chosen, earlier) = self.line.split_last()?;
+        let (start_ms, _) = chosen.dates_ms?;
+        let has_rival =
+            earlier.iter().filter_map(|it| it.dates_ms).any(|(first_ms, _)| first_ms <= plausible_ms);
+        (start_ms > plausible_ms && has_rival && !chosen.is_recorded()).then_some(start_ms)
+    }
+}
+
 impl PlaceReader<'_> {
     /// Chooses a cluster, and lists the segments of its line.
     ///
@@ -69,7 +81,7 @@ impl PlaceReader<'_> {
         for mut cluster in self.clusters().await.map_err(NoHistory::Io)? {
             let tail = self.tail(cluster.timeline, query.at_ms).await.map_err(NoHistory::Io)?;
             if let Some(last) = tail.iter().rev().find_map(|it| SegmentName::parse(it)) {
-                cluster.add_date(last.id.time_ms);
+                cluster.add_segment(last.id);
             } else if cluster.lacks_backup {
                 continue;
             }
@@ -146,10 +158,11 @@ impl PlaceReader<'_> {
         Ok(clusters)
     }
 
-    /// The names of a timeline from a complete base on that ended by `at_ms`.
+    /// The names of a timeline from a base on that ended by `at_ms`. That base is complete, if the timeline has a complete backup.
     async fn tail(&self, timeline: u64, at_ms: Option<u64>) -> io::Result<Vec<String>> {
+        let has_complete = self.backups.iter().any(|it| it.timeline == Some(timeline) && it.is_complete);
         let fits = |marker: &BaseMarker, base: &FullBackup| {
-            base.is_complete && at_ms.is_none_or(|at_ms| marker.ended_ms <= at_ms)
+            (base.is_complete || !has_complete) && at_ms.is_none_or(|at_ms| marker.ended_ms <= at_ms)
         };
         let has_backup = self.backups.iter().any(|it| it.timeline == Some(timeline));
         list_tail(self.place, timeline, &|names: &[String]| !has_backup || self.has_base(names, &fits)).await

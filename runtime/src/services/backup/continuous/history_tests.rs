@@ -9,7 +9,7 @@ use futures_util::future::{BoxFuture, ready};
 use futures_util::stream::BoxStream;
 
 use super::history::{HistoryQuery, NoHistory, PlaceHistory, PlaceReader};
-use super::index::FullBackup;
+use super::index::{FullBackup, PlaceIndex};
 use super::lineage::ClusterOrigin::{self, Founded, Restored};
 use super::lineage::{missing_records, siblings_of};
 use super::names::{BaseMarker, SEGMENT_FOLDER, SegmentId, SegmentName, number_of};
@@ -39,8 +39,12 @@ impl ComputedPlace {
 
     /// A node of this cluster lists the place, and takes a backup.
     fn save(&mut self, name: &str, timeline: u64, origin: ClusterOrigin, time_ms: u64) {
-        self.names.extend(missing_records(&self.names, timeline, origin, time_ms));
+        self.names.extend(missing_records(&self.names, &self.ends(), timeline, origin, time_ms));
         self.save_as_earlier_release(name, timeline, time_ms);
+    }
+
+    fn ends(&self) -> Vec<SegmentId> {
+        find_end(self, 1).now_or_never().unwrap().unwrap().map(|it| it.head).into_iter().collect()
     }
 
     fn save_as_earlier_release(&mut self, name: &str, timeline: u64, time_ms: u64) {
@@ -176,7 +180,7 @@ fn a_restored_cluster_follows_whatever_its_clock_says() {
     assert_eq!(place.latest("shop", None).unwrap(), "shop.2.100 |");
     assert_eq!(place.latest("renamed", None).unwrap(), "shop.2.100 |");
     assert_eq!(place.latest("shop", Some("1")).unwrap(), "shop.1.900 | shop.2.100");
-    assert!(siblings_of(&place.names, 2).is_empty());
+    assert!(siblings_of(&place.names, &[], 2).is_empty());
     assert_eq!(place.latest("shop", Some("3")), None);
 }
 
@@ -186,12 +190,12 @@ fn clusters_that_saw_each_other_are_siblings_and_share_no_erasures() {
     place.save("shop", 1, Founded, 100);
     place.save("shop", 2, Restored, 300);
     place.save("shop", 1, Founded, 200);
-    assert_eq!([1, 2].map(|it| siblings_of(&place.names, it).len()), [1, 1]);
+    assert_eq!([1, 2].map(|it| siblings_of(&place.names, &[], it).len()), [1, 1]);
     assert_eq!(place.latest("shop", None), None);
     assert_eq!(place.latest("shop", Some("1")).unwrap(), "shop.1.200 |");
     place.save("shop", 3, Restored, 400);
     assert_eq!(
-        (place.latest("shop", None), siblings_of(&place.names, 3).len()),
+        (place.latest("shop", None), siblings_of(&place.names, &[], 3).len()),
         (None, 2),
         "it may continue either one"
     );
@@ -205,7 +209,7 @@ fn a_cluster_that_began_empty_follows_no_other_one() {
         let mut place = ComputedPlace::default();
         place.save("shop", 1, Founded, 100);
         place.save(name, 2, Founded, 200);
-        assert_eq!(siblings_of(&place.names, 2), [format!("{:016x}", 1)]);
+        assert_eq!(siblings_of(&place.names, &[], 2), [format!("{:016x}", 1)]);
         assert_eq!(place.latest("shop", None).as_deref(), expected);
         assert_eq!(place.latest("renamed", None), None);
     }
@@ -221,4 +225,76 @@ fn dates_order_the_clusters_of_an_earlier_release() {
     assert_eq!(place.latest("shop", None).unwrap(), "shop.3.300 |");
     place.save_as_earlier_release("shop", 2, 400);
     assert_eq!(place.latest("shop", None), None);
+}
+
+#[test]
+fn a_cluster_that_goes_on_without_recording_the_restored_one_is_its_sibling() {
+    let mut place = ComputedPlace::with_segments(5);
+    place.save("shop", 1, Founded, 1);
+    place.save("shop", 2, Restored, 300);
+    assert_eq!(place.latest("shop", None).unwrap(), "shop.2.300 |");
+    assert!(siblings_of(&place.names, &place.ends(), 2).is_empty());
+    place.segments += 1;
+    assert_eq!(place.latest("shop", None), None);
+    assert_eq!(siblings_of(&place.names, &place.ends(), 2).len(), 1);
+    assert_eq!(place.latest("shop", Some("1")).unwrap(), "shop.1.10 |");
+}
+
+#[test]
+fn the_status_and_a_restore_agree_on_the_segments_of_an_earlier_release() {
+    for (segments, is_sibling) in [(5, false), (50, true)] {
+        let mut place = ComputedPlace::with_segments(5);
+        place.save_as_earlier_release("shop", 1, 1);
+        place.save("shop", 2, Restored, 300);
+        place.segments = segments;
+        assert_eq!(place.latest("shop", None).is_none(), is_sibling);
+        assert_eq!(siblings_of(&place.names, &place.ends(), 2).len(), usize::from(is_sibling));
+    }
+}
+
+#[test]
+fn a_cluster_that_is_the_last_only_by_a_future_date_is_named() {
+    let future_start = |place: &ComputedPlace, plausible_ms: u64| {
+        place.history(HistoryQuery::default()).unwrap().future_start_ms(plausible_ms)
+    };
+    let mut dated = ComputedPlace::default();
+    dated.save_as_earlier_release("shop", 1, 900);
+    dated.save_as_earlier_release("shop", 2, 200);
+    assert_eq!([100, 500, 900].map(|it| future_start(&dated, it)), [None, Some(900), None]);
+    let mut recorded = ComputedPlace::default();
+    recorded.save("shop", 1, Founded, 200);
+    recorded.save("shop", 2, Restored, 900);
+    assert_eq!(future_start(&recorded, 500), None);
+}
+
+#[test]
+fn a_wrong_clock_leaves_a_range_of_dates_for_the_last_point() {
+    let cases = [
+        ([20, 30, 40], 40..=40),
+        ([20, 900, 40], 40..=40),
+        ([20, 30, 900], 30..=900),
+        ([20, 90, 40], 40..=90),
+    ];
+    for (dates_ms, expected) in cases {
+        let marker = BaseMarker { after: id(1), ended_ms: 11, base: base_name(1) };
+        let (mut paths, mut parent_ms) = (vec![marker.path()], id(1).time_ms);
+        for (number, time_ms) in (2..).zip(dates_ms) {
+            let id = SegmentId { timeline: 1, number, time_ms };
+            paths.push(SegmentName { id, parent_ms, is_late: false }.path());
+            parent_ms = time_ms;
+        }
+        let names: Vec<String> = paths.iter().map(|it| it.replace(SEGMENT_FOLDER, "")).collect();
+        let index = PlaceIndex::new(vec![FullBackup::new(base_name(1), "1", 10, true)], &names);
+        assert_eq!(index.covered_end(500), Some((0, expected)));
+    }
+}
+
+#[test]
+fn a_long_history_with_only_incomplete_bases_takes_few_requests() {
+    let place = ComputedPlace::with_segments(100_000);
+    let backups = vec![FullBackup::new(base_name(99_721), "1", id(99_721).time_ms, false)];
+    let reader = PlaceReader { place: &place, names: &place.names, backups };
+    let history = reader.history(&HistoryQuery::default()).now_or_never().unwrap().unwrap();
+    assert_eq!(history.index.point(None).unwrap().time_ms, id(100_000).time_ms);
+    assert!(place.requests.load(Ordering::Relaxed) <= 30);
 }

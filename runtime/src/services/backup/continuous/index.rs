@@ -3,6 +3,7 @@
 //! It reads no file, so a damaged one shows only in a fold.
 
 use std::cmp::Reverse;
+use std::ops::RangeInclusive;
 
 use synod_protocols::small_code::SortCold;
 
@@ -253,15 +254,18 @@ impl PlaceIndex {
         }
     }
 
-    /// The position in the line and the latest date of the last timeline that has points of a continuous backup.
+    /// The position in the line of the last timeline that has points of a continuous backup, and when its last point was written.
     ///
-    /// A date after `plausible_ms` counts only if it is that of the last point.
+    /// That is one date, unless a clock was wrong. A date after `plausible_ms` counts only if it is that of the last point.
     #[must_use]
-    pub fn covered_end(&self, plausible_ms: u64) -> Option<(usize, u64)> {
+    pub fn covered_end(&self, plausible_ms: u64) -> Option<(usize, RangeInclusive<u64>)> {
         let points = self.points.iter().filter(|it| it.position.is_some());
-        let last = points.clone().max_by_key(|it| (self.rank(it.timeline), it.position))?;
-        let dates = points.filter(|it| it.timeline == last.timeline).map(|it| it.time_ms);
-        Some((self.rank(last.timeline), dates.filter(|it| *it <= plausible_ms).fold(last.time_ms, u64::max)))
+        let last =
+            points.clone().max_by_key(|it| (self.rank(it.timeline), it.position, self.order_of(it)))?;
+        let (last_ms, _) = self.order_of(last);
+        let dates = points.filter(|it| it.timeline == last.timeline).map(|it| self.order_of(it).0);
+        let highest_ms = dates.filter(|it| *it <= plausible_ms).max().unwrap_or(0);
+        Some((self.rank(last.timeline), last_ms.min(highest_ms)..=last_ms.max(highest_ms)))
     }
 
     /// Whether a marker makes this backup a base.

@@ -3,10 +3,13 @@
 //! Each cluster stores empty files: `.cluster.IDENTITY.ORIGIN.TIME` for itself, and `.cluster.IDENTITY.saw.OTHER` for each other cluster
 //! whose files it finds. Two clusters that saw each other ran at the same time, whatever their clocks said. Release 0.4.0 stores
 //! no such files, so only dates order its clusters.
+//!
+//! `….saw.OTHER.NUMBER` also has the other cluster's last segment at that moment. A later segment shows that both ran at the same
+//! time, even if the other cluster has recorded nothing.
 
 use synod_protocols::small_code::SortCold;
 
-use super::names::{CLUSTER_FILE, PLACE_FILE, SCHEDULE_FILE, timeline_of};
+use super::names::{CLUSTER_FILE, PLACE_FILE, SCHEDULE_FILE, SegmentId, timeline_of};
 
 /// The beginnings of the names of the hidden files that show a cluster.
 pub(super) const CLUSTER_PREFIXES: [&str; 3] = [CLUSTER_FILE, SCHEDULE_FILE, PLACE_FILE];
@@ -28,6 +31,10 @@ pub struct PlaceCluster {
     pub(super) lacks_backup: bool,
     origin: Option<ClusterOrigin>,
     seen: Vec<u64>,
+    /// For a timeline in `seen`, the number of its last segment when this cluster found it.
+    seen_ends: Vec<(u64, u64)>,
+    /// The number of its last segment, or 0.
+    last_segment: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +58,16 @@ impl PlaceCluster {
         timeline_of(identity) == Some(self.timeline)
     }
 
+    /// Whether it has stored its own record. Otherwise only its dates show which cluster it follows.
+    pub(super) const fn is_recorded(&self) -> bool {
+        self.origin.is_some()
+    }
+
+    pub(super) fn add_segment(&mut self, id: SegmentId) {
+        self.last_segment = self.last_segment.max(id.number);
+        self.add_date(id.time_ms);
+    }
+
     pub(super) fn add_date(&mut self, time_ms: u64) {
         let (first_ms, last_ms) = self.dates_ms.unwrap_or((time_ms, time_ms));
         self.dates_ms = Some((first_ms.min(time_ms), last_ms.max(time_ms)));
@@ -63,7 +80,9 @@ impl PlaceCluster {
             return false;
         }
         if other.origin.is_some() && self.seen.contains(&other.timeline) {
-            return true;
+            let has_gone_on =
+                |&(timeline, end): &(u64, u64)| timeline == other.timeline && other.last_segment > end;
+            return !self.seen_ends.iter().any(has_gone_on);
         }
         self.dates_ms.map(|(first_ms, _)| first_ms) > other.dates_ms.map(|(_, last_ms)| last_ms)
     }
@@ -88,7 +107,10 @@ pub(super) fn clusters_in(names: &[String]) -> Vec<PlaceCluster> {
         let date = match (prefix, fields.next()) {
             (PLACE_FILE, date) => date,
             (CLUSTER_FILE, Some(SAW)) => {
-                cluster.seen.extend(fields.next().and_then(timeline_of));
+                let other = fields.next().and_then(timeline_of);
+                let end = fields.next().and_then(|it| it.parse::<u64>().ok());
+                cluster.seen.extend(other);
+                cluster.seen_ends.extend(other.zip(end));
                 None
             }
             (CLUSTER_FILE, Some(FOUNDED)) => {
@@ -117,8 +139,11 @@ pub(super) fn cluster_entry(clusters: &mut Vec<PlaceCluster>, timeline: u64) -> 
 }
 
 /// The files that the cluster `timeline` has to add to `names`, in the order in which to store them.
+///
+/// `ends` are the last segments of the other clusters.
 pub(super) fn missing_records(
     names: &[String],
+    ends: &[SegmentId],
     timeline: u64,
     origin: ClusterOrigin,
     since_ms: u64,
@@ -127,7 +152,11 @@ pub(super) fn missing_records(
     let own = cluster_entry(&mut clusters, timeline).clone();
     let prefix = format!("{CLUSTER_FILE}{timeline:016x}");
     let unseen = clusters.iter().filter(|it| it.timeline != timeline && !own.seen.contains(&it.timeline));
-    let mut records: Vec<String> = unseen.map(|it| format!("{prefix}.{SAW}.{}", it.identity())).collect();
+    let record_of = |other: &PlaceCluster| match ends.iter().find(|it| it.timeline == other.timeline) {
+        Some(end) => format!("{prefix}.{SAW}.{}.{}", other.identity(), end.number),
+        None => format!("{prefix}.{SAW}.{}", other.identity()),
+    };
+    let mut records: Vec<String> = unseen.map(record_of).collect();
     if own.origin.is_none() {
         let origin = match origin {
             ClusterOrigin::Founded => FOUNDED,
@@ -139,8 +168,13 @@ pub(super) fn missing_records(
 }
 
 /// The identities of the other clusters in `names` that the cluster `timeline` does not follow, or that are siblings of each other.
-pub(super) fn siblings_of(names: &[String], timeline: u64) -> Vec<String> {
+///
+/// `ends` are the last segments of the other clusters.
+pub(super) fn siblings_of(names: &[String], ends: &[SegmentId], timeline: u64) -> Vec<String> {
     let mut others = clusters_in(names);
+    for end in ends {
+        cluster_entry(&mut others, end.timeline).add_segment(*end);
+    }
     let own = cluster_entry(&mut others, timeline).clone();
     others.retain(|it| it.timeline != timeline);
     let siblings = others.iter().filter(|it| !own.follows(it) || it.has_sibling_in(&others));

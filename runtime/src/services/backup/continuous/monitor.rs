@@ -9,8 +9,10 @@ use parking_lot::Mutex;
 use synod_macros::boxed;
 use tokio::time::{Instant, sleep};
 
-use super::lineage::{CLUSTER_PREFIXES, ClusterOrigin, missing_records, siblings_of};
+use super::lineage::{CLUSTER_PREFIXES, ClusterOrigin, clusters_in, missing_records, siblings_of};
+use super::names::SegmentId;
 use super::place::{BackupPlace, RootListing, no_pieces};
+use super::review::find_end;
 use crate::node::{Node, Problem, ProblemKind, Service};
 use crate::services::entities::RESTORE_STRIDE;
 use crate::services::kv::Consistency;
@@ -20,6 +22,8 @@ use crate::services::members::IDENTITY_KEY;
 const BUCKET_POLL_INTERVAL: Duration = Duration::from_secs(55);
 const FOLDER_POLL_INTERVAL_MAX: Duration = Duration::from_secs(10);
 const OUTAGE_POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// The time between two searches for the last segments of other clusters doubles up to this.
+const ENDS_PAUSE_MAX: Duration = Duration::from_secs(3600);
 const TICK: Duration = Duration::from_secs(1);
 
 /// One node's view of the place to which it saves.
@@ -36,6 +40,18 @@ struct PlaceFindings {
     /// Why the last listing failed.
     outage: Option<String>,
     siblings: Vec<String>,
+    other_ends: Option<OtherEnds>,
+}
+
+/// The last segments of the other clusters in the place.
+#[derive(Clone)]
+struct OtherEnds {
+    /// The clusters that were searched. Some may have no segment.
+    timelines: Vec<u64>,
+    ends: Vec<SegmentId>,
+    found_at: Instant,
+    /// The time until the next search.
+    pause: Duration,
 }
 
 impl PlaceMonitor {
@@ -96,7 +112,8 @@ impl PlaceMonitor {
         for prefix in CLUSTER_PREFIXES {
             names.extend(root.names(prefix).await?);
         }
-        let records = missing_records(&names, identity.number, origin, identity.since_ms);
+        let ends = self.other_ends(&names, identity.number).await?;
+        let records = missing_records(&names, &ends, identity.number, origin, identity.since_ms);
         // A single node of a replaced cluster that starts by mistake must not make that cluster a sibling.
         if !records.is_empty() && has_majority(node).await {
             for record in &records {
@@ -104,7 +121,27 @@ impl PlaceMonitor {
             }
         }
         names.extend(records);
-        Ok((root, siblings_of(&names, identity.number)))
+        Ok((root, siblings_of(&names, &ends, identity.number)))
+    }
+
+    /// The last segments of the clusters in `names` other than `timeline`. A predecessor stays for ever, so the searches become rare.
+    async fn other_ends(&self, names: &[String], timeline: u64) -> io::Result<Vec<SegmentId>> {
+        let mut timelines: Vec<u64> = clusters_in(names).iter().map(|it| it.timeline).collect();
+        timelines.retain(|it| *it != timeline);
+        let known = self.findings.lock().other_ends.clone();
+        let pause = match known.filter(|it| it.timelines == timelines) {
+            Some(known) if known.found_at.elapsed() < known.pause => return Ok(known.ends),
+            Some(known) => (known.pause * 2).min(ENDS_PAUSE_MAX),
+            None => self.poll_interval,
+        };
+        let mut ends = Vec::new();
+        for other in &timelines {
+            let end = find_end(&*self.place, *other).await?;
+            ends.extend(end.map(|it| it.head));
+        }
+        let found = OtherEnds { timelines, ends: ends.clone(), found_at: Instant::now(), pause };
+        self.findings.lock().other_ends = Some(found);
+        Ok(ends)
     }
 }
 
