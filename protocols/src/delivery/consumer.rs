@@ -105,7 +105,7 @@ impl Consumer {
             HandlingState::Waiting(now)
         };
         let Some(inbound) = &mut stream.inbound else { unreachable!("it was entered above") };
-        inbound.push(ReceivedMessage { sequence, payload, attempts, stays, stage });
+        inbound.push(ReceivedMessage { position, sequence, payload, attempts, stays, stage });
         self.hand_out(now, effects);
         // Of a job that has to wait the producer hears too: it may know somebody who has nothing to do.
         let waits = |inbound: &InboundChannel| inbound.spare_jobs(now) > 0;

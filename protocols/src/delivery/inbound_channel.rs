@@ -19,6 +19,7 @@ const STICKY_PERIOD: Duration = Duration::from_secs(1);
 /// A message that has come.
 #[derive(Clone, Debug)]
 pub(super) struct ReceivedMessage {
+    pub(super) position: Position,
     pub(super) sequence: Sequence,
     pub(super) payload: Bytes,
     /// How often a handler has given it back.
@@ -29,7 +30,7 @@ pub(super) struct ReceivedMessage {
 }
 
 impl ReceivedMessage {
-    /// It is done: its place is kept, what it says is not.
+    /// It is done. [`InboundChannel::advance`] then removes it.
     pub(super) fn finish(&mut self) {
         (self.stage, self.payload) = (HandlingState::Done, Bytes::new());
     }
@@ -85,9 +86,9 @@ pub(super) enum HandlingState {
 #[derive(Clone, Debug)]
 pub(super) struct InboundChannel {
     pub(super) id: ChannelId,
-    /// Everything up to here is confirmed.
-    confirmed: Position,
-    /// What came after that, without a gap.
+    /// Everything up to here has come.
+    received: Position,
+    /// The messages that are not done, by position. So one that stays open does not make later scans longer.
     slots: VecDeque<ReceivedMessage>,
     /// Whether the producer was told that something is missing, since something came.
     pub(super) complained: bool,
@@ -107,7 +108,7 @@ impl InboundChannel {
     pub(super) fn new(id: ChannelId, ahead: u32) -> Self {
         Self {
             id,
-            confirmed: Position(0),
+            received: Position(0),
             slots: VecDeque::new(),
             complained: false,
             told: Position(u64::from(ahead)),
@@ -123,7 +124,7 @@ impl InboundChannel {
         self.heard = now;
         let Some(settled) = settled else { return };
         self.is_jobs = true;
-        for (_, slot) in (self.confirmed.0 + 1..=settled.0).zip(&mut self.slots) {
+        for slot in self.slots.iter_mut().take_while(|slot| slot.position <= settled) {
             if slot.stage == HandlingState::Back {
                 slot.stage = HandlingState::Done;
             }
@@ -133,7 +134,12 @@ impl InboundChannel {
 
     /// The next place to be filled.
     pub(super) fn next(&self) -> Position {
-        Position(self.confirmed.0 + self.slots.len() as u64 + 1)
+        self.received.next()
+    }
+
+    /// Everything up to here is confirmed.
+    fn confirmed(&self) -> Position {
+        self.slots.front().map_or(self.received, |slot| slot.position.previous())
     }
 
     /// Whether a message of so many bytes in the next place is within what the producer was granted. What it takes for unconfirmed is at
@@ -144,13 +150,12 @@ impl InboundChannel {
     }
 
     /// Puts what came into the next place.
-    pub(super) fn push(&mut self, mut slot: ReceivedMessage) {
-        if slot.stage == HandlingState::Done {
-            slot.finish();
-        }
-        self.slots.push_back(slot);
+    pub(super) fn push(&mut self, slot: ReceivedMessage) {
+        self.received = slot.position;
         self.complained = false;
-        self.advance();
+        if slot.stage != HandlingState::Done {
+            self.slots.push_back(slot);
+        }
     }
 
     /// The first message that is to be handed out by now. Where order counts, it is the first that is not with the handler.
@@ -194,12 +199,12 @@ impl InboundChannel {
         }
     }
 
-    /// Lets go of what is done at the front.
+    /// Removes the messages that are done.
     pub(super) fn advance(&mut self) {
         while self.slots.front().is_some_and(|slot| slot.stage == HandlingState::Done) {
             self.slots.pop_front();
-            self.confirmed = self.confirmed.next();
         }
+        self.slots.retain(|slot| slot.stage != HandlingState::Done);
     }
 
     /// Whether the producer should hear of confirmations at once: it might be waiting for them.
@@ -212,27 +217,28 @@ impl InboundChannel {
     fn grant(&self, ahead: u32) -> Position {
         let is_here = |slot: &&ReceivedMessage| slot.is_waiting() || slot.stage == HandlingState::InHand;
         let here = self.slots.iter().filter(is_here).count() as u64;
-        let last = self.next().previous().0 + u64::from(ahead).saturating_sub(here);
-        Position(last.min(self.confirmed.0 + AHEAD_MAX.max(u64::from(ahead))))
+        let last = self.received.0 + u64::from(ahead).saturating_sub(here);
+        Position(last.min(self.confirmed().0 + AHEAD_MAX.max(u64::from(ahead))))
     }
 
     /// What the producer is told: what has become of what came, how far it may send, and how many more messages the handler would begin.
     pub(super) fn report(&mut self, now: Timestamp, ahead: u32, free: u32, missing: bool) -> Message {
         (self.owed, self.told_free) = (false, free);
         self.told = self.told.max(self.grant(ahead));
-        let (mut beyond, mut back): (Vec<(u64, u64)>, _) = (Vec::new(), Vec::new());
-        for (place, slot) in (self.confirmed.0 + 1..).zip(&self.slots) {
-            match (slot.stage, beyond.last_mut()) {
-                (HandlingState::Waiting(_) | HandlingState::SetAside(_) | HandlingState::InHand, _) => {}
-                (HandlingState::Back, _) => back.push((place, slot.attempts)),
-                (HandlingState::Done, Some((_, last))) if *last + 1 == place => *last = place,
-                (HandlingState::Done, _) => beyond.push((place, place)),
+        let (mut beyond, mut back) = (Vec::new(), Vec::new());
+        let successors = self.slots.iter().skip(1).map(|slot| slot.position).chain([self.next()]);
+        for (slot, successor) in self.slots.iter().zip(successors) {
+            if slot.stage == HandlingState::Back {
+                back.push((slot.position.0, slot.attempts));
+            }
+            if slot.position.next() < successor {
+                beyond.push((slot.position.next().0, successor.previous().0));
             }
         }
         Message::State {
             channel: self.id,
-            received: self.next().previous(),
-            confirmed: self.confirmed,
+            received: self.received,
+            confirmed: self.confirmed(),
             beyond,
             upto: self.told,
             missing,
@@ -240,5 +246,36 @@ impl InboundChannel {
             waiting: self.spare_jobs(now),
             free,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn done_messages_behind_an_open_one_take_no_slot_and_are_reported_as_ranges() {
+        let mut channel = InboundChannel::new(ChannelId(1), 8);
+        for number in 1..=6 {
+            channel.push(ReceivedMessage {
+                position: Position(number),
+                sequence: Sequence(number),
+                payload: Bytes::new(),
+                attempts: 0,
+                stays: false,
+                stage: HandlingState::InHand,
+            });
+        }
+        for number in [1, 3, 4, 6] {
+            channel.in_hand(Sequence(number)).unwrap().finish();
+            channel.advance();
+        }
+        assert_eq!(channel.slots.len(), 2);
+        let Message::State { received, confirmed, beyond, .. } = channel.report(Timestamp::ZERO, 8, 0, false)
+        else {
+            panic!("a report is a state")
+        };
+        assert_eq!((received, confirmed), (Position(6), Position(1)));
+        assert_eq!(beyond, [(3, 4), (6, 6)]);
     }
 }

@@ -783,7 +783,14 @@ fn a_job_that_was_given_back_before_stays_where_it_waits_for_a_while() {
     inbound.hear(now, Some(Position(0)));
     for (number, attempts, stays) in [(1, 0, false), (2, 1, true), (3, 0, true), (4, 1, false)] {
         let (sequence, payload, stage) = (Sequence(number), Bytes::new(), HandlingState::Waiting(now));
-        inbound.push(ReceivedMessage { sequence, payload, attempts, stays, stage });
+        inbound.push(ReceivedMessage {
+            position: Position(number),
+            sequence,
+            payload,
+            attempts,
+            stays,
+            stage,
+        });
     }
     assert_eq!((inbound.waiting(), inbound.spare_jobs(now)), (4, 1));
     inbound.spare(now, 4);
