@@ -141,6 +141,22 @@ fn a_run_that_hangs_is_reported_and_not_cut() {
 }
 
 #[test]
+fn a_run_of_a_rare_job_is_reported_after_its_own_limit() {
+    let app = || {
+        // Due once soon, and then after an hour.
+        let schedule = Schedule::by(|time| {
+            let second = time.duration_since(UNIX_EPOCH).unwrap().as_secs() % 3600;
+            Schedule::every(Duration::from_secs(if second < 10 { 10 } else { 3600 })).after(time)
+        });
+        App::new("jobs")
+            .schedule("work", schedule.overdue_after(Duration::from_secs(20)), |_, _| pending::<()>())
+    };
+    let [early, hung] = problems(app, [20, 20]);
+    assert_eq!(early, "");
+    assert!(hung.starts_with("the job work is overdue"), "{hung}");
+}
+
+#[test]
 fn a_job_is_reported_while_it_keeps_failing() {
     let app = || {
         App::new("jobs").try_schedule("work", Schedule::every(Duration::from_secs(2)), async |node, _| {

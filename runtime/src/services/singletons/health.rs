@@ -17,8 +17,6 @@ const FAILURES_MIN: u32 = 3;
 const FAILING_TIME: Duration = Duration::from_secs(20);
 /// Failures count for this long after the next instance could begin. This node does not learn of a success on another one.
 const FAILURES_KEPT: Duration = Duration::from_secs(60);
-/// A job is overdue when its next run has waited this long.
-const OVERDUE_TIME: Duration = Duration::from_secs(30);
 
 /// The health of one singleton or job.
 pub(super) struct SingletonHealth {
@@ -76,9 +74,9 @@ impl SingletonHealth {
         }
     }
 
-    /// The job is overdue unless this is called again within `time`. With `None` it never is.
-    pub(super) fn expect_within(&self, time: Option<Duration>) {
-        self.state.lock().deadline = time.and_then(|time| (Instant::now() + OVERDUE_TIME).checked_add(time));
+    /// The job is overdue unless this is called again within `time`.
+    pub(super) fn expect_within(&self, time: Duration) {
+        self.state.lock().deadline = Instant::now().checked_add(time);
     }
 
     pub(super) fn note_actor(&self, scope: Scope) {
@@ -94,10 +92,11 @@ impl SingletonHealth {
 impl WatchedWork for SingletonHealth {
     fn problem(&self, now: Instant) -> Option<String> {
         let mut state = self.state.lock();
-        let what = if state.deadline.is_some_and(|deadline| now >= deadline) {
-            "is overdue, and misses runs: see the node's log, and give a run that can hang a timeout"
-        } else if state.keeps_failing(now) {
+        let what = if state.keeps_failing(now) {
             "keeps failing: see the node's log"
+        } else if state.deadline.is_some_and(|deadline| now >= deadline) {
+            "is overdue: see the node's log, and give a run that can hang a timeout. \
+             If a run takes over an hour, set `Schedule::overdue_after`"
         } else if state.is_actor_stalled(now) {
             "has taken no message for a minute, although some wait: give a handler that can hang a timeout"
         } else {

@@ -11,6 +11,10 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 const REWIND_MIN: Duration = Duration::from_secs(10);
 /// A clock that is set back by more always does, as in Vixie cron.
 const REWIND_ALWAYS: Duration = Duration::from_secs(3 * 3600);
+/// The default of [`Schedule::overdue_after`].
+const RUN_TIME_MAX: Duration = Duration::from_secs(3600);
+/// A job is overdue when its next run has waited this long.
+pub(super) const OVERDUE_TIME: Duration = Duration::from_secs(30);
 
 /// The times at which a job is due, by the wall clock of the node that runs it.
 ///
@@ -28,6 +32,7 @@ const REWIND_ALWAYS: Duration = Duration::from_secs(3 * 3600);
 #[derive(Clone)]
 pub struct Schedule {
     next: Arc<dyn Fn(SystemTime) -> Option<SystemTime> + Send + Sync>,
+    overdue_after: Duration,
 }
 
 impl Schedule {
@@ -69,7 +74,13 @@ impl Schedule {
     /// Any calendar. `next` gives the first time after its argument, or `None` if the schedule has ended.
     #[must_use]
     pub fn by(next: impl Fn(SystemTime) -> Option<SystemTime> + Send + Sync + 'static) -> Self {
-        Self { next: Arc::new(next) }
+        Self { next: Arc::new(next), overdue_after: RUN_TIME_MAX }
+    }
+
+    /// `synod status` reports a run that takes longer than this. Default one hour. The run goes on.
+    #[must_use]
+    pub fn overdue_after(self, time: Duration) -> Self {
+        Self { overdue_after: time, ..self }
     }
 
     /// The first time after `time` at which the job is due.
@@ -82,6 +93,12 @@ impl Schedule {
     pub(super) fn between(&self, start: SystemTime, end: SystemTime) -> impl Iterator<Item = SystemTime> {
         let next = move |time: &SystemTime| self.after(*time).filter(|next| next > time && *next <= end);
         std::iter::successors(next(&start), next)
+    }
+
+    /// After how long a run that began at this time is overdue.
+    pub(super) fn run_time_max(&self, began: SystemTime) -> Duration {
+        let until_next = self.after(began).and_then(|next| next.duration_since(began).ok());
+        until_next.unwrap_or(Duration::MAX).saturating_add(OVERDUE_TIME).min(self.overdue_after)
     }
 
     /// Whether a job that has run up to `covered` starts again from `now`, because the clock was set back.
@@ -124,6 +141,19 @@ mod tests {
             );
         }
         assert!(!often.is_rewound(covered, covered + DAY));
+    }
+
+    #[test]
+    fn a_run_is_overdue_after_its_limit_or_when_the_next_one_waits() {
+        for (schedule, seconds) in [
+            (Schedule::every(Duration::from_secs(60)), 90),
+            (Schedule::daily(0, 0), 3600),
+            (Schedule::daily(0, 0).overdue_after(Duration::from_secs(7200)), 7200),
+            (Schedule::daily(0, 0).overdue_after(Duration::MAX), 86_430),
+            (Schedule::by(|_| None), 3600),
+        ] {
+            assert_eq!(schedule.run_time_max(UNIX_EPOCH + DAY), Duration::from_secs(seconds));
+        }
     }
 
     #[test]

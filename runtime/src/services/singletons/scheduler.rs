@@ -19,7 +19,7 @@ use crate::services::kv::{Call, Compare, Consistency, Expect, Kv, Operation, Txn
 use crate::services::locks::{Leaseholder, Ownership};
 use crate::services::singletons::failures::panic_text;
 use crate::services::singletons::health::SingletonHealth;
-use crate::services::singletons::schedule::Schedule;
+use crate::services::singletons::schedule::{OVERDUE_TIME, Schedule};
 use crate::services::singletons::task::start_task;
 
 /// The rows of schedules, by name. Each holds nanoseconds since the Unix epoch, in decimal.
@@ -86,8 +86,8 @@ impl Node {
     /// A panic counts as an error of [`Node::try_schedule`].
     /// Times that pass during a run, a failover or a stop of all nodes become one late run, which is due at the first of them.
     ///
-    /// A job that keeps failing, or whose run outlasts the next due time by 30 s, is a problem in `synod status`. No run is cut short,
-    /// so give a job that can hang a timeout.
+    /// `synod status` reports a job that keeps failing, and a run that outlasts [`Schedule::overdue_after`], or the next due time by 30 s.
+    /// No run is cut short, so give a job that can hang a timeout.
     ///
     /// # Errors
     /// [`ServiceError::Settings`] if the node has no cluster, or has a job or singleton of this name.
@@ -174,7 +174,7 @@ impl Scheduler {
         } else if due.is_none() {
             tracing::warn!(name, "the job has no next run: its schedule has ended, or has a gap");
         }
-        self.health.expect_within(Some(Duration::ZERO));
+        self.health.expect_within(OVERDUE_TIME);
         loop {
             let now = self.now();
             if from < covered && covered <= now {
@@ -194,7 +194,7 @@ impl Scheduler {
                 return (SchedulerWake::Restart(now), now);
             }
             if !is_faulty {
-                self.health.expect_within(Some(Duration::ZERO));
+                self.health.expect_within(OVERDUE_TIME);
             }
             let left = due.and_then(|due| due.duration_since(now).ok()).unwrap_or(Duration::MAX);
             if let Some(skips) = self.clock.time_skips() {
@@ -213,7 +213,7 @@ impl Scheduler {
             tracing::warn!(name = self.health.name, skipped, "the job is late, and skips runs");
         }
         let next = self.schedule.after(began);
-        self.health.expect_within(next.and_then(|next| next.duration_since(began).ok()));
+        self.health.expect_within(self.schedule.run_time_max(began));
         let has_succeeded = self.attempts(due, next).await;
         if has_succeeded {
             self.health.note_success();
