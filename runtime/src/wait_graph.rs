@@ -19,10 +19,12 @@ const WAITS_MAX: usize = 256;
 #[derive(Default)]
 pub(crate) struct Waiter {
     actor: Option<ActorLabel>,
-    edges: Mutex<Vec<Arc<WaitEdge>>>,
+    /// In the order of their numbers.
+    edges: Mutex<Vec<WaitEdge>>,
 }
 
 /// What a waiter waits for.
+#[derive(Clone)]
 pub(crate) enum WaitTarget {
     Waiter(Arc<Waiter>),
     /// A transient entity, which may start only after the wait has begun.
@@ -32,7 +34,7 @@ pub(crate) enum WaitTarget {
 /// One wait. Dropping it removes it from the graph.
 pub(crate) struct RecordedWait {
     from: Arc<Waiter>,
-    edge: Arc<WaitEdge>,
+    number: u64,
 }
 
 /// The transient entities of a node that can wait, by name.
@@ -52,7 +54,10 @@ struct ActorLabel {
     type_name: &'static str,
 }
 
+#[derive(Clone)]
 struct WaitEdge {
+    /// Unique among the present edges of its waiter.
+    number: u64,
     target: WaitTarget,
     /// The id of the message, or the type of the loaded value.
     subject: &'static str,
@@ -61,7 +66,7 @@ struct WaitEdge {
 /// A waiter that a search has reached.
 struct Reached {
     waiter: Arc<Waiter>,
-    edge: Arc<WaitEdge>,
+    edge: WaitEdge,
     /// The position of the waiter whose edge this is.
     previous: Option<usize>,
 }
@@ -98,15 +103,14 @@ impl Waiter {
         target: WaitTarget,
         subject: &'static str,
     ) -> Option<RecordedWait> {
-        let edge = Arc::new(WaitEdge { target, subject });
-        {
-            let mut edges = self.edges.lock();
-            if edges.len() >= WAITS_MAX {
-                return None;
-            }
-            edges.push(edge.clone());
+        let mut edges = self.edges.lock();
+        if edges.len() >= WAITS_MAX {
+            return None;
         }
-        Some(RecordedWait { from: self, edge })
+        let number = edges.last().map_or(0, |last| last.number + 1);
+        edges.push(WaitEdge { number, target, subject });
+        drop(edges);
+        Some(RecordedWait { from: self, number })
     }
 
     /// Records that the thread's waiter needs this load of a value of the type `value_type`.
@@ -132,6 +136,11 @@ impl Waiter {
 }
 
 impl RecordedWait {
+    /// The id of the message, or the type of the loaded value.
+    pub(crate) fn subject(&self) -> &'static str {
+        self.edge().subject
+    }
+
     /// Describes the cycle that this wait is part of.
     pub(crate) fn cycle(&self, entities: &EntityWaiters) -> Option<String> {
         self.cycle_through(&|target| match target {
@@ -140,9 +149,19 @@ impl RecordedWait {
         })
     }
 
+    fn edge(&self) -> WaitEdge {
+        let edges = self.from.edges.lock();
+        edges
+            .iter()
+            .find(|edge| edge.number == self.number)
+            .expect("an edge lasts as long as its wait")
+            .clone()
+    }
+
     /// A breadth-first search among the targets that `resolve` finds.
     fn cycle_through(&self, resolve: &dyn Fn(&WaitTarget) -> Option<Arc<Waiter>>) -> Option<String> {
-        let first = Reached { waiter: resolve(&self.edge.target)?, edge: self.edge.clone(), previous: None };
+        let edge = self.edge();
+        let first = Reached { waiter: resolve(&edge.target)?, edge, previous: None };
         let mut reached = vec![first];
         for position in 0..WAITS_MAX {
             let waiter = reached.get(position)?.waiter.clone();
@@ -165,7 +184,7 @@ impl RecordedWait {
 
 impl Drop for RecordedWait {
     fn drop(&mut self) {
-        self.from.edges.lock().retain(|edge| !Arc::ptr_eq(edge, &self.edge));
+        self.from.edges.lock().retain(|edge| edge.number != self.number);
     }
 }
 

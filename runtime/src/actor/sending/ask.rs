@@ -36,6 +36,8 @@ pub struct Ask<M: RemoteMessage> {
     effect: PossibleEffect,
     /// Set for the first call of an HTTP request.
     open_call: Option<Arc<OpenCall>>,
+    /// Set while an `async fn` of an actor, or a loader, waits for the answer.
+    wait: Option<ActorWait>,
 }
 
 /// How far it has come.
@@ -66,6 +68,7 @@ impl<M: RemoteMessage> Ask<M> {
             deadline: None,
             effect: PossibleEffect::NONE,
             open_call: None,
+            wait: None,
         }
     }
 
@@ -94,7 +97,11 @@ impl<M: RemoteMessage> Ask<M> {
                 self.effect = PossibleEffect::begin();
             }
         }
-        let Some(local) = to.local(outgoing.key).map_err(failed)? else {
+        let local = to.local(outgoing.key).map_err(failed)?;
+        if const { !is_of_the_node(M::ID) } {
+            self.wait = ActorWait::begin(&to, M::ID);
+        }
+        let Some(local) = local else {
             let outgoing = Outgoing { open_call: self.open_call.clone(), ..outgoing };
             self.stage = AskStage::Elsewhere(Box::pin(async move {
                 outgoing.ask(&to, limit).await.map_err(logged(&to, M::ID))
@@ -122,16 +129,6 @@ impl<M: RemoteMessage> Ask<M> {
         }
     }
 
-    /// Keeps the wait of the asking actor for as long as this ask is open.
-    #[cold]
-    fn end_with(&mut self, wait: Box<ActorWait>) {
-        self.stage = AskStage::Elsewhere(wait.around(match mem::replace(&mut self.stage, AskStage::Over) {
-            AskStage::Here(waiting) => Box::pin(waiting),
-            AskStage::Elsewhere(asking) => asking,
-            AskStage::Open(..) | AskStage::Over => return,
-        }));
-    }
-
     fn go_on(&mut self, task: &mut Context<'_>) -> Poll<Result<M::Result, AskError>> {
         match &mut self.stage {
             AskStage::Here(waiting) => Pin::new(waiting).poll(task),
@@ -149,17 +146,15 @@ impl<M: RemoteMessage> Future for Ask<M> {
         let answered = if let AskStage::Open(..) = this.stage
             && let AskStage::Open(to, outgoing) = mem::replace(&mut this.stage, AskStage::Over)
         {
-            let wait = if const { is_of_the_node(M::ID) } { None } else { ActorWait::begin(&to, M::ID) };
-            let begun = this.begin(to, outgoing, task);
-            if let Some(wait) = wait {
-                this.end_with(wait);
-            }
-            begun
+            this.begin(to, outgoing, task)
         } else {
             this.go_on(task)
         };
         if answered.is_ready() {
             this.stage = AskStage::Over;
+            if let (Some(wait), Poll::Ready(Ok(_))) = (this.wait.take(), &answered) {
+                wait.succeed();
+            }
             if let (Some(open_call), Poll::Ready(Err(error))) = (this.open_call.take(), &answered) {
                 open_call.note_error(*error, this.deadline);
             }
