@@ -16,7 +16,7 @@ use bytes::Bytes;
 
 thread_local! {
     static SCOPE: RefCell<CallScope> =
-        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, may_have_ignored: false, spells_numbers: false, expectations: None, successor: None, spare: None, waiter: None, trace: None, work: None, rules: None, request: None, writes: 0, turn: None }) };
+        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, may_have_ignored: false, spells_numbers: false, is_storing: false, expectations: None, successor: None, spare: None, waiter: None, trace: None, work: None, rules: None, request: None, writes: 0, turn: None }) };
 }
 
 struct CallScope {
@@ -25,6 +25,7 @@ struct CallScope {
     refusals: DecodeRefusals,
     may_have_ignored: bool,
     spells_numbers: bool,
+    is_storing: bool,
     expectations: Option<Vec<String>>,
     successor: Option<Box<dyn Any>>,
     spare: Option<Box<dyn Any>>,
@@ -106,6 +107,23 @@ pub(crate) fn spells_numbers() -> bool {
 /// Sets that, and gives the previous setting.
 pub(crate) fn replace_spells_numbers(spells: bool) -> bool {
     SCOPE.with_borrow_mut(|scope| mem::replace(&mut scope.spells_numbers, spells))
+}
+
+/// Whether the value that is being encoded will be stored.
+pub(crate) fn is_storing() -> bool {
+    SCOPE.try_with(|scope| scope.try_borrow().is_ok_and(|it| it.is_storing)).unwrap_or(false)
+}
+
+/// Calls `encode` for a value that will be stored. A part that lives only in memory, such as a stream, then refuses.
+pub(crate) fn storing<R>(encode: impl FnOnce() -> R) -> R {
+    struct Restore(bool);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            SCOPE.with_borrow_mut(|scope| scope.is_storing = self.0);
+        }
+    }
+    let _restore = Restore(SCOPE.with_borrow_mut(|scope| mem::replace(&mut scope.is_storing, true)));
+    encode()
 }
 
 /// Sets the list of what a decode has expected in place of a probe, and gives the previous one.

@@ -6,9 +6,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use futures_util::future::join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use synod::prelude::*;
-use synod::sim::{Boot, SimCluster};
+use synod::sim::{Boot, SimCluster, spend};
 use synod::wire::{Form, decode, encode};
 use tokio::time::{sleep, timeout};
 
@@ -286,6 +287,34 @@ fn a_stream_outlasts_a_short_partition() {
             assert_eq!(tokio::join!(read_all(numbers, 0), partition).0, (10, None), "{seconds} s");
         });
     }
+}
+
+#[test]
+fn sources_that_compute_share_the_turns_of_their_thread() {
+    let start = |boot: Boot| boot.builder().start();
+    SimCluster::run(1, &["a"], start, async |cluster| {
+        let node = cluster.node("a").await;
+        let produced = Produced::default();
+        let readers = (0..24).map(|_| {
+            let produced = produced.clone();
+            let source = stream::iter(0..6_u64).inspect(move |_| {
+                spend(Duration::from_millis(5));
+                produced.fetch_add(1, Relaxed);
+            });
+            read_all(node.system().stream(source), 0)
+        });
+        let largest_burst = async {
+            let mut largest = 0;
+            for _ in 0..1000 {
+                sleep(Duration::from_millis(1)).await;
+                largest = produced.swap(0, Relaxed).max(largest);
+            }
+            largest
+        };
+        let (ends, largest_burst) = tokio::join!(join_all(readers), largest_burst);
+        assert_eq!(ends, vec![(6, None); 24]);
+        assert!((1..=12).contains(&largest_burst), "{largest_burst} items came without a look at the timers");
+    });
 }
 
 #[test]

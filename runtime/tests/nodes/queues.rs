@@ -411,6 +411,20 @@ fn a_message_that_cannot_be_read_is_kept_until_somebody_can() {
     });
 }
 
+#[test]
+fn a_message_that_contains_a_stream_is_refused() {
+    simulate(2, &["a"], |simulation| async move {
+        let name = simulation.names()[0].clone();
+        let node = start(&simulation, &name, simulation.boot(&name)).await;
+        let sender = node.reliable_sender::<Option<Streaming<u64>>>(QUEUE, SenderOptions::jobs()).await;
+        let sender = sender.expect("opened");
+        let numbers = node.system().stream(futures_util::stream::iter(0..3));
+        let Err(SendError::Encode(reason)) = sender.send(Some(numbers)).await else { panic!("not refused") };
+        assert!(reason.contains("a stream cannot be stored"), "{reason}");
+        sender.send(None).await.expect("accepted");
+    });
+}
+
 async fn problems(node: &Node) -> String {
     node.problems().await.iter().map(|problem| problem.text.as_str()).collect()
 }

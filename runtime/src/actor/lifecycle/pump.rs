@@ -479,16 +479,18 @@ impl<A: Remote> Drop for PumpTurn<'_, A> {
     }
 }
 
+/// Lines up for a later turn of the thread.
 #[cold]
-fn begin_pause(pause: &mut Option<JoinHandle<()>>, task: &mut task::Context<'_>) {
+pub(crate) fn begin_pause(pause: &mut Option<JoinHandle<()>>, task: &mut task::Context<'_>) {
     *pause = Some(spawn_boxed(ThreadTurn::current().next()));
     if poll_pause(pause, task).is_ready() {
         task.waker().wake_by_ref();
     }
 }
 
+/// Ready if there is no pause, or its turn has come.
 #[inline]
-fn poll_pause(pause: &mut Option<JoinHandle<()>>, task: &mut task::Context<'_>) -> Poll<()> {
+pub(crate) fn poll_pause(pause: &mut Option<JoinHandle<()>>, task: &mut task::Context<'_>) -> Poll<()> {
     if let Some(waiting) = pause {
         // It fails only when the thread ends.
         let _ended = ready!(Pin::new(waiting).poll(task));

@@ -17,7 +17,7 @@ use super::source::Producer;
 use crate::actor::lifecycle::factory::Scope;
 use crate::actor::system::ActorSystem;
 use crate::error::Cause;
-use crate::scope::DecodeRefusals;
+use crate::scope::{DecodeRefusals, is_storing};
 use crate::wire::{Decoder, Schema, Wire};
 
 /// Maximum number of characters of a source's error that reach the reader.
@@ -51,8 +51,8 @@ const ERROR_CHARS_MAX: usize = 1024;
 /// }
 /// ```
 ///
-/// You can send a stream on to another node only before you read from it. It has no JSON form. Do not store it: it is only a
-/// reference, and its source is dropped after 10 seconds without a reader.
+/// You can send a stream on to another node only before you read from it. It has no JSON form. Entities, queues and rows refuse
+/// to store it: it is only a reference, and its source is dropped after 10 seconds without a reader.
 #[must_use = "dropping a stream stops its source"]
 pub struct Streaming<T> {
     /// What is left of the last batch.
@@ -190,6 +190,9 @@ impl<T> Serialize for Streaming<T> {
             return Err(S::Error::custom(
                 "a stream has no JSON form: answer with `StreamEvents` or `StreamDownload`",
             ));
+        }
+        if is_storing() {
+            return Err(S::Error::custom("a stream cannot be stored: read it, and store its items"));
         }
         let refusal = "a stream that was read from cannot travel: open a new one around it with `try_stream`";
         self.rest.pass_on().ok_or_else(|| S::Error::custom(refusal))?.serialize(serializer)

@@ -4,7 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::task::{self, Poll, Waker};
+use std::task::{self, Poll, Waker, ready};
 use std::time::Duration;
 
 use actix::{ActorContext, ActorFuture, AsyncContext, Context, ResponseFuture};
@@ -12,23 +12,25 @@ use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use synod_macros::actor;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::task::JoinHandle;
 
 use super::batch::{BatchBuffer, StreamBatch};
 use super::error::StreamError;
 use crate::actor::core::Core;
 use crate::actor::handling::handler_scope::HandlerScope;
+use crate::actor::lifecycle::pump::{begin_pause, poll_pause};
 use crate::actor::restarts::Restarts;
 use crate::actor::system::ActorSystem;
 use crate::env::Clock;
 use crate::error::Cause;
+use crate::overload::ThreadTurn;
 
 /// How long a source and its reader go on without a message from each other.
 pub(super) const LEASE: Duration = Duration::from_secs(10);
 /// The maximum wait of a pull, and the step in which the lease runs out.
 const TICK: Duration = Duration::from_secs(1);
-/// A source produces this many items, or for about this long, before the other actors of its thread get their turn.
+/// A source produces at most this many items before the other actors of its thread get their turn.
 const ITEMS_PER_TURN: usize = 128;
-const TURN_TIME: Duration = Duration::from_millis(10);
 
 /// Polls a source once, and puts its item or its end into the buffer.
 pub(super) type Producer = Box<dyn FnMut(&mut task::Context<'_>, &mut BatchBuffer) -> Poll<()> + Send>;
@@ -56,6 +58,8 @@ pub(super) struct StreamSource {
     /// Counted in ticks, so that a pause of this process does not end the lease.
     silence: Duration,
     production: Option<Waker>,
+    /// Set while the source waits for a turn of its thread.
+    pause: Option<JoinHandle<()>>,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -68,7 +72,7 @@ enum ProductionStop {
     SourceWaits,
     /// The batch is full, or is the last one.
     Full,
-    /// The source is slow, so its items leave without waiting for more.
+    /// The thread's turn is used up, so the items leave without waiting for more.
     OutOfTime,
     /// The source is quick, and goes on filling the batch in its next turn.
     OutOfItems,
@@ -127,6 +131,7 @@ impl StreamSource {
             is_wanted: false,
             silence: Duration::ZERO,
             production: None,
+            pause: None,
             _permit: permit,
         });
         let factory = move || source.take().expect("a source is never restarted");
@@ -152,17 +157,17 @@ impl StreamSource {
             return ProductionStop::Full;
         };
         let _entered = scope.enter();
-        let began = clock.work_time();
+        let turn = ThreadTurn::current();
         let stop = catch_unwind(AssertUnwindSafe(|| {
-            for count in 1..=ITEMS_PER_TURN {
+            for _ in 0..ITEMS_PER_TURN {
                 if !buffer.has_room() {
                     break;
                 }
+                if !turn.allows_messages(&**clock) {
+                    return ProductionStop::OutOfTime;
+                }
                 if producer(task, buffer).is_pending() {
                     return ProductionStop::SourceWaits;
-                }
-                if count.is_power_of_two() && clock.work_time().since(began) >= TURN_TIME {
-                    return ProductionStop::OutOfTime;
                 }
             }
             if buffer.has_room() { ProductionStop::OutOfItems } else { ProductionStop::Full }
@@ -197,6 +202,7 @@ impl ActorFuture<StreamSource> for Production {
         if !source.is_wanted {
             return Poll::Pending;
         }
+        ready!(poll_pause(&mut source.pause, task));
         let stop = source.produce(task);
         if source.buffer.has_ended() {
             source.producer = None;
@@ -204,7 +210,9 @@ impl ActorFuture<StreamSource> for Production {
         if stop != ProductionStop::OutOfItems {
             source.answer();
         }
-        if stop != ProductionStop::SourceWaits && source.buffer.has_room() {
+        if stop == ProductionStop::OutOfTime {
+            begin_pause(&mut source.pause, task);
+        } else if stop != ProductionStop::SourceWaits && source.buffer.has_room() {
             task.waker().wake_by_ref();
         }
         Poll::Pending

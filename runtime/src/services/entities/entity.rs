@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 use crate::actor::{Accepts, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
-use crate::scope::{AnyNode, DecodeGuard, may_have_ignored};
+use crate::scope::{AnyNode, DecodeGuard, may_have_ignored, storing};
 use crate::services::entities::error_answer::is_error;
 use crate::services::entities::name::{EntityName, id_of, name_of};
 use crate::services::entities::one_way::check_infallible;
@@ -463,7 +463,7 @@ pub(crate) fn encoded<T: Serialize>(value: &T) -> Result<Bytes, Cause> {
 
 fn buffer_of<T: Serialize>(value: &T) -> Result<BytesMut, Cause> {
     let mut out = BytesMut::new();
-    match encode_within(value, Form::Named, &mut out, EVENT_BYTES_MAX) {
+    match storing(|| encode_within(value, Form::Named, &mut out, EVENT_BYTES_MAX)) {
         Ok(()) => Ok(out),
         Err(Unwritten::TooLarge) => Err(Cause::TooLarge),
         Err(Unwritten::Refused(_)) => Err(Cause::Encode),

@@ -14,6 +14,7 @@ use tokio::sync::{RwLockReadGuard, SemaphorePermit};
 use crate::actor::CallRules;
 use crate::driver::CommandError;
 use crate::overload::{FirstCall, PossibleEffect};
+use crate::scope::storing;
 use crate::services::queue_error::{QueueError, SendError};
 use crate::services::queues::end::QueueEnd;
 use crate::services::queues::intake::Intake;
@@ -137,7 +138,8 @@ impl<M: Serialize + Send + 'static> ReliableSender<M> {
         CallRules::check_write_or(SendError::Encode)?;
         let mut payload = BytesMut::new();
         // With names, for what is on a disk may be read by a later version.
-        encode(message, Form::Named, &mut payload).map_err(|error| SendError::Encode(error.to_string()))?;
+        storing(|| encode(message, Form::Named, &mut payload))
+            .map_err(|error| SendError::Encode(error.to_string()))?;
         (self.verify)(&payload).map_err(|error| {
             let cure = "nest it less deeply, or change its serde attributes";
             SendError::Encode(format!("it does not read back ({error}): {cure}"))

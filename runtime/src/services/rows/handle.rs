@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::node::Node;
 use crate::retry::Backoff;
+use crate::scope::storing;
 use crate::services::error::ServiceError;
 use crate::services::kv::{Consistency, KeyValue};
 use crate::services::members::Cluster;
@@ -243,7 +244,7 @@ fn encoded<T: Serialize + DeserializeOwned>(
     let Some(value) = value else { return Ok(None) };
     let refused = |reason: String| RowsError::Encode { key: key.to_owned(), reason };
     let mut bytes = BytesMut::new();
-    encode(value, Form::Named, &mut bytes).map_err(|error| refused(error.to_string()))?;
+    storing(|| encode(value, Form::Named, &mut bytes)).map_err(|error| refused(error.to_string()))?;
     decode::<T>(&bytes, usize::MAX).map_err(|error| refused(error.to_string()))?;
     Ok(Some(bytes.freeze()))
 }
