@@ -1,7 +1,8 @@
 //! Limits the loaders of one cache that run at a time for the first calls of HTTP requests.
 //!
 //! Calls that wait inside a database cannot be refused, so the limit makes them wait here. As in TCP Vegas, it follows the latency,
-//! compared with that of a loader that runs alone. It has no effect until several loaders in a row are late.
+//! compared with that of a loader that runs alone. It has no effect until several loaders in a row are late,
+//! and it ends when they take as long with twice or half as many beside them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,7 +45,17 @@ struct LimitSizing {
     running: usize,
     /// A moving average over the loaders that began alone.
     unloaded_latency: Option<Duration>,
+    /// The time of loaders that are slow whatever their number. It replaces the unloaded latency until a loader is quick again.
+    slow_latency: Option<Duration>,
     late_in_a_row: u32,
+    /// The first of the late loaders in a row.
+    first_late: Option<LoaderRun>,
+}
+
+#[derive(Clone, Copy)]
+struct LoaderRun {
+    latency: Duration,
+    running_at_start: usize,
 }
 
 impl Default for LoaderLimit {
@@ -109,7 +120,14 @@ impl Drop for LoaderSlot<'_> {
 }
 
 impl LimitSizing {
-    const NEW: Self = Self { limit: LIMIT_MAX, running: 0, unloaded_latency: None, late_in_a_row: 0 };
+    const NEW: Self = Self {
+        limit: LIMIT_MAX,
+        running: 0,
+        unloaded_latency: None,
+        slow_latency: None,
+        late_in_a_row: 0,
+        first_late: None,
+    };
 
     /// Counts a loader if there is room, and returns how many run.
     fn begin(&mut self) -> Option<usize> {
@@ -126,16 +144,39 @@ impl LimitSizing {
         if running_at_start == 1 {
             self.unloaded_latency = Some(self.unloaded_latency.map_or(latency, |it| (it * 3 + latency) / 4));
         }
-        if self.unloaded_latency.is_none_or(|it| latency <= it * 2 + LATENCY_ALLOWANCE) {
-            self.late_in_a_row = 0;
-            self.limit = LIMIT_MAX.min(self.limit + 1);
-            return;
+        let is_within = |usual: Duration| latency <= usual * 2 + LATENCY_ALLOWANCE;
+        let is_quick = self.unloaded_latency.is_none_or(is_within);
+        if is_quick {
+            self.slow_latency = None;
         }
+        if is_quick || self.slow_latency.is_some_and(is_within) {
+            return self.raise_to(self.limit + 1);
+        }
+        let run = LoaderRun { latency, running_at_start };
+        let first = *self.first_late.get_or_insert(run);
         self.late_in_a_row = self.late_in_a_row.saturating_add(1);
         if self.late_in_a_row >= LATE_IN_A_ROW {
+            if run.keeps_pace_with(first) || first.keeps_pace_with(run) {
+                self.slow_latency = Some(latency);
+                return self.raise_to(LIMIT_MAX);
+            }
             self.limit = self.limit.min(self.running + 1);
         }
         self.limit = (self.limit - 1).max(1);
+    }
+
+    /// Also ends the row of late loaders.
+    fn raise_to(&mut self, limit: usize) {
+        self.limit = limit.min(LIMIT_MAX);
+        self.late_in_a_row = 0;
+        self.first_late = None;
+    }
+}
+
+impl LoaderRun {
+    /// Whether it began among at least twice as many loaders as `other`, and took at most a quarter longer.
+    fn keeps_pace_with(self, other: Self) -> bool {
+        self.running_at_start >= 2 * other.running_at_start && self.latency <= other.latency * 5 / 4
     }
 }
 
@@ -178,10 +219,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn slow_or_uneven_loaders_are_served_while_their_number_does_not_delay_them() {
-        let cases: [fn(u32) -> u64; 3] = [
+        let cases: [fn(u32) -> u64; 5] = [
             |_| 2_000,
             |number| if number % 3 == 1 { 800 } else { 5 },
             |number| if number < 200 { 5 } else { 300 },
+            |number| if number < 1_200 { 5 } else { 2_000 },
+            |number| if number < 1_200 { 200 } else { 3_000 },
         ];
         for (case, millis) in cases.into_iter().enumerate() {
             let times =
@@ -189,5 +232,23 @@ mod tests {
                     .await;
             assert_eq!(times.len(), 500, "case {case}");
         }
+    }
+
+    #[test]
+    fn the_limit_ends_when_a_single_loader_is_as_slow_as_many() {
+        let mut sizing = LimitSizing::NEW;
+        let mut run_together = |count: usize, millis: u64| {
+            for _ in 0..count {
+                sizing.begin().expect("there is room");
+            }
+            for _ in 0..count {
+                sizing.finish(Duration::from_millis(millis), count);
+            }
+            (sizing.limit, sizing.slow_latency.is_some())
+        };
+        assert_eq!(run_together(1, 5), (LIMIT_MAX, false));
+        assert_eq!(run_together(20, 2_000), (1, false));
+        assert_eq!(run_together(1, 2_000), (LIMIT_MAX, true));
+        assert_eq!(run_together(20, 5), (LIMIT_MAX, false));
     }
 }
