@@ -40,11 +40,17 @@ struct ChannelHubs(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// Each with the number of its handles.
-    open: BTreeMap<String, (Arc<ChannelHub>, usize)>,
+    open: BTreeMap<String, (Arc<ChannelHub>, HubClients)>,
     last_id: u64,
-    /// Counts each hub for the client that has opened it.
     shares: ShareCounter,
+}
+
+/// The handles of one hub. The hub counts towards the share of the client with the oldest handle.
+struct HubClients {
+    /// By the id of the handle.
+    handles: BTreeMap<u64, Option<CallerShare>>,
+    /// With the id of the handle whose client is charged.
+    charge: Option<(u64, ShareCharge)>,
 }
 
 struct ChannelHub {
@@ -55,7 +61,6 @@ struct ChannelHub {
     presence: Mutex<LocalPresence>,
     /// Counts the entries of all channels of the node.
     presence_entries: Gauge,
-    _share: Option<ShareCharge>,
     /// Ends the task of the presence.
     _running: oneshot::Sender<()>,
 }
@@ -72,16 +77,18 @@ impl HubHandle {
         let mut state = hubs.0.lock();
         state.last_id += 1;
         let id = state.last_id;
-        if !state.open.contains_key(name) {
-            if state.open.len() >= NODE_CHANNELS_MAX {
+        let State { open, shares, .. } = &mut *state;
+        if !open.contains_key(name) {
+            if open.len() >= NODE_CHANNELS_MAX {
                 return Err(ChannelError::NodeFull);
             }
-            let enter = |client| state.shares.enter(client, NODE_CHANNELS_MAX).ok_or(ChannelError::OverShare);
-            let share = client.map(enter).transpose()?;
-            state.open.insert(name.to_owned(), (ChannelHub::start(node, id as usize, name, topic, share), 0));
+            let enter = |client| shares.enter(client, NODE_CHANNELS_MAX).ok_or(ChannelError::OverShare);
+            let charge = client.map(enter).transpose()?.map(|charge| (id, charge));
+            let clients = HubClients { handles: BTreeMap::new(), charge };
+            open.insert(name.to_owned(), (ChannelHub::start(node, id as usize, name, topic), clients));
         }
-        let (hub, handles) = state.open.get_mut(name).expect("the hub is open");
-        *handles += 1;
+        let (hub, clients) = open.get_mut(name).expect("the hub is open");
+        clients.add(id, client, shares);
         let hub = hub.clone();
         drop(state);
         Ok(Self { id, hub, hubs })
@@ -128,12 +135,33 @@ impl Drop for HubHandle {
             hub.presence_entries.dec();
         }
         let mut state = self.hubs.0.lock();
-        let (_, handles) = state.open.get_mut(&hub.name).expect("a hub is open while it has handles");
-        *handles -= 1;
-        if *handles == 0 {
+        let State { open, shares, .. } = &mut *state;
+        let (_, clients) = open.get_mut(&hub.name).expect("a hub is open while it has handles");
+        clients.remove(self.id, shares);
+        if clients.handles.is_empty() {
             // Under the lock, so that it cannot erase the entries of the channel's next hub.
             hub.send_presence();
             state.open.remove(&hub.name);
+        }
+    }
+}
+
+impl HubClients {
+    fn add(&mut self, id: u64, client: Option<CallerShare>, shares: &ShareCounter) {
+        self.handles.insert(id, client);
+        self.charge_oldest(shares);
+    }
+
+    fn remove(&mut self, id: u64, shares: &ShareCounter) {
+        self.handles.remove(&id);
+        self.charge.take_if(|(charged, _)| *charged == id);
+        self.charge_oldest(shares);
+    }
+
+    fn charge_oldest(&mut self, shares: &ShareCounter) {
+        if self.charge.is_none() {
+            let oldest = self.handles.iter().find_map(|(id, client)| client.map(|client| (*id, client)));
+            self.charge = oldest.map(|(id, client)| (id, shares.charge(client, 1)));
         }
     }
 }
@@ -151,13 +179,7 @@ impl ChannelHubs {
 impl Service for ChannelHubs {}
 
 impl ChannelHub {
-    fn start(
-        node: &Node,
-        place: usize,
-        name: &str,
-        topic: &Topic<Bytes>,
-        share: Option<ShareCharge>,
-    ) -> Arc<Self> {
+    fn start(node: &Node, place: usize, name: &str, topic: &Topic<Bytes>) -> Arc<Self> {
         let members = Arc::new(ChannelMembers::new(name));
         let receivers = members.clone();
         let (running, ended) = oneshot::channel();
@@ -168,7 +190,6 @@ impl ChannelHub {
             members,
             presence: Mutex::default(),
             presence_entries: SocketStatistics::of(node).presence_entries.clone(),
-            _share: share,
             _running: running,
         });
         let task = update_presence(Arc::downgrade(&hub), topic.peer_values().clone(), ended);
@@ -214,4 +235,26 @@ async fn update_presence(hub: Weak<ChannelHub>, peers: Arc<PeerValues>, mut ende
     }
     // This task may have taken a wake-up that was meant for the channel's next hub.
     peers.changed.notify_one();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hub_counts_for_the_oldest_client_that_is_still_there() {
+        let shares = ShareCounter::default();
+        let [ann, bob] = ["ann", "bob"].map(CallerShare::of);
+        // The last of two places goes only to a client that has none.
+        let charged = || [ann, bob].map(|client| shares.enter(client, 2).is_none());
+        let mut clients = HubClients { handles: BTreeMap::new(), charge: None };
+        for (id, client) in [(1, Some(ann)), (2, None), (3, Some(bob))] {
+            clients.add(id, client, &shares);
+        }
+        assert_eq!(charged(), [true, false]);
+        clients.remove(1, &shares);
+        assert_eq!(charged(), [false, true]);
+        clients.remove(3, &shares);
+        assert_eq!(charged(), [false, false]);
+    }
 }
