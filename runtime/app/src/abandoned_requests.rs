@@ -77,6 +77,11 @@ impl Drop for RunningRequest {
     }
 }
 
+/// Whether a handler of this node goes on without its client.
+pub(crate) fn has_abandoned_requests(node: &Node) -> bool {
+    node.service::<AbandonedRequests>().is_some_and(|requests| requests.0.load(Relaxed) > 0)
+}
+
 impl AbandonedRequests {
     fn of(node: &Node) -> Arc<Self> {
         node.service().unwrap_or_else(|| {

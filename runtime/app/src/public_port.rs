@@ -21,7 +21,7 @@ const UNSENT_BYTES_MAX: u32 = 16 << 10;
 pub(crate) const HANDSHAKE_TIME: Duration = Duration::from_millis(100);
 /// With the files of `deploy`, nginx begins no request on a connection that is older.
 pub(crate) const REUSE_TIME: Duration = Duration::from_secs(2);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The time between a port's last new connection and the stop of its server. Clones share their state.
 #[derive(Clone, Default)]

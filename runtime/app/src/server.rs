@@ -10,7 +10,7 @@ use std::time::Duration;
 use actix_web::body::BoxBody;
 use actix_web::dev::{ServerHandle, Service, ServiceFactory, ServiceRequest, ServiceResponse};
 use actix_web::error::JsonPayloadError;
-use actix_web::http::{ConnectionType, StatusCode};
+use actix_web::http::{ConnectionType, StatusCode, Version};
 use actix_web::middleware::{Next, from_fn};
 use actix_web::web::{Data, FormConfig, JsonConfig, PathConfig, QueryConfig, ServiceConfig};
 use actix_web::{Error, HttpServer, ResponseError};
@@ -25,14 +25,14 @@ use synod_gateway::{
     ConnectionLimit, LoadShedder, ReloadingTls, end_request_span, request_span, with_true_outcome,
 };
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::abandoned_requests::RunningRequest;
+use crate::abandoned_requests::{RunningRequest, has_abandoned_requests};
 use crate::cli::failure::Failure;
 use crate::http::HttpError;
 use crate::long_responses;
 use crate::methods;
-use crate::public_port::{self, HANDSHAKE_TIME, PortDrain, REUSE_TIME};
+use crate::public_port::{self, HANDSHAKE_TIME, POLL_INTERVAL, PortDrain, REUSE_TIME};
 use crate::request_metrics::{RequestCounter, RequestMetrics};
 use crate::serving_probe::ServingProbe;
 use crate::settings::Settings;
@@ -70,6 +70,8 @@ struct RouteServer {
     handle: ServerHandle,
     drain: PortDrain,
     open: Gauge,
+    /// Each request of HTTP/1 holds a reference, until it has its response or its client has left.
+    requests: Arc<()>,
 }
 
 /// Counts a connection until it closes.
@@ -130,13 +132,21 @@ impl Server {
         ));
         let drain = PortDrain::default();
         let (workers_drain, counted) = (drain.clone(), open.clone());
+        let requests = Arc::new(());
+        let workers_requests = Arc::downgrade(&requests);
         let app = move || {
             let drain = workers_drain.clone();
+            let requests = workers_requests.clone();
             application(&routes, node.clone(), &*settings, metrics.clone(), shedder.clone())
                 .app_data(limit.clone())
                 .wrap_fn(move |request, routes| {
                     let drain = drain.clone();
-                    routes.call(request).map_ok(move |response| close_in_drain(response, &drain))
+                    // Requests of HTTP/2 keep coming until the server stops, so a stop cannot wait for them first.
+                    let counted = requests.upgrade().filter(|_| request.version() < Version::HTTP_2);
+                    routes.call(request).map_ok(move |response| {
+                        drop(counted);
+                        close_in_drain(response, &drain)
+                    })
                 })
         };
         let workers = std::thread::available_parallelism().map_or(1, usize::from).min(connections_max);
@@ -157,7 +167,7 @@ impl Server {
             None => server.listen(listener),
         };
         let server = server.map_err(failed)?.run();
-        let routes = Some(RouteServer { handle: server.handle(), drain, open });
+        let routes = Some(RouteServer { handle: server.handle(), drain, open, requests });
         let task = actix_rt::spawn(async { server.await.map_err(|error| error.to_string()) }.boxed_local());
         Ok(Serving { task: Some(task), routes, listener: kept, node: served })
     }
@@ -173,6 +183,23 @@ fn close_in_drain(mut response: ServiceResponse, drain: &PortDrain) -> ServiceRe
 impl Drop for CountedConnection {
     fn drop(&mut self) {
         self.0.dec();
+    }
+}
+
+impl RouteServer {
+    /// A worker ends with its last connection, and cancels the handlers whose clients have left. So the handlers finish first,
+    /// also those whose clients may still leave.
+    async fn stop(self, node: &Node) {
+        self.drain.run(&self.open).await;
+        let until = Instant::now() + Duration::from_secs(GRACE_SECONDS);
+        self.handle.pause().await;
+        let has_handlers = || Arc::strong_count(&self.requests) > 1 || has_abandoned_requests(node);
+        while has_handlers() && Instant::now() < until {
+            sleep(POLL_INTERVAL).await;
+        }
+        if timeout_at(until, self.handle.stop(true)).await.is_err() {
+            self.handle.stop(false).await;
+        }
     }
 }
 
@@ -205,9 +232,8 @@ impl Serving {
     pub(crate) async fn stop(mut self) {
         self.refuse_connections();
         let Some(mut task) = self.task else { return };
-        if let Some(RouteServer { handle, drain, open }) = self.routes {
-            drain.run(&open).await;
-            handle.stop(true).await;
+        if let Some(routes) = self.routes {
+            routes.stop(&self.node).await;
             // The node ends in any case.
             let _ = task.await;
         } else if timeout(Duration::from_secs(GRACE_SECONDS), &mut task).await.is_err() {

@@ -5,12 +5,14 @@ use std::future::ready;
 use std::io::Read;
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::stream::{pending, repeat};
 use synod_app::actix_web::HttpResponse;
 use synod_app::prelude::*;
 use synod_testkit::{http, until};
 use tokio::sync::Semaphore;
+use tokio::time::sleep;
 
 use crate::process::Program;
 
@@ -37,6 +39,13 @@ pub(crate) fn with_streams(app: App) -> App {
     app.get("/short", async || "done")
         .get("/stuck", stuck)
         .get("/release", release)
+        .get("/outlast", async |node: Data<Node>| {
+            eprintln!("the handler has begun");
+            node.stopping().await;
+            sleep(Duration::from_secs(1)).await;
+            eprintln!("the handler has finished");
+            "done"
+        })
         .get("/steps", move || ready(shown_steps.available_permits().to_string()))
         .get("/events", async || {
             HttpResponse::Ok().content_type("text/event-stream").streaming(pending::<Chunk>())
@@ -123,6 +132,17 @@ fn a_client_that_leaves_frees_its_connection_and_its_handler_finishes() {
     until("no connection is left", || http::get(operator, "/metrics").filter(has_none));
     http::get(app, "/release").unwrap();
     expect_steps(20);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_stop_waits_for_a_handler_whose_client_has_left() {
+    let (mut program, app, _) = start("listen.app_connections_max=4");
+    let client = http::send_raw(app, "GET /outlast HTTP/1.1\r\nhost: a\r\n\r\n").unwrap();
+    program.child.stderr.line_with("the handler has begun");
+    drop(client);
+    assert!(program.child.stop().success());
+    program.child.stderr.line_with("the handler has finished");
 }
 
 #[test]
