@@ -146,7 +146,7 @@ async fn read_messages(
         };
         match message.opcode {
             Opcode::Text | Opcode::Binary if cursors.are_awaited() => {
-                if let Err(cause) = cursors.receive(&message.payload) {
+                if let Err(cause) = cursors.receive(&message.payload, queue) {
                     return cause;
                 }
             }

@@ -69,6 +69,12 @@ impl SendQueue {
         &self.0.statistics
     }
 
+    /// Whether the socket may keep so many bytes beside its queue. They have to fit the half of the budget that shrinks no queue.
+    pub(crate) fn node_has_room_for(&self, bytes: usize) -> bool {
+        let used = usize::try_from(self.0.statistics.queued_bytes.get()).unwrap_or(0);
+        bytes <= GUARANTEED_BYTES || used + bytes <= self.0.node_bytes_max / 2
+    }
+
     /// Never waits. A closed queue ignores the frame, and a full one closes with 1013.
     pub(crate) fn push(&self, frame: &TextFrame) {
         let mut state = self.0.state.lock();

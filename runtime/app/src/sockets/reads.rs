@@ -22,6 +22,7 @@ use crate::live::read_failure::{ReadFailure, json_of};
 use crate::sockets::close::TRY_AGAIN_LATER;
 use crate::sockets::frame::TextFrame;
 use crate::sockets::read_table::ReadTable;
+use crate::sockets::resume_cursors::CursorClaim;
 use crate::sockets::socket::Socket;
 
 /// The close code of a client that has lost a right.
@@ -39,8 +40,6 @@ struct ForwardedRead {
     read: RawLiveRead,
     /// Ends each of its cursors, and differs for another entity or name.
     tag: String,
-    /// Whether it begins at the cursor with which the client has connected. That counts only for the first read of its name.
-    may_resume: bool,
     /// After the last row that the client has, or that is in the queue.
     cursor: Option<RowCursor>,
     is_live: bool,
@@ -65,7 +64,7 @@ impl Socket {
     pub fn stop_forwarding(&self, name: &str) {
         let Some(table) = ReadTable::of(self) else { return };
         table.remove(self, &forwarding_task(name));
-        self.request().cursors.claim(name);
+        drop(self.request().cursors.claim(name));
         self.send(&stop_frame(name));
     }
 
@@ -122,7 +121,7 @@ impl Socket {
         let bad_name = |rule: String| ReadFailure { status: 400, cause: "bad_value", error: rule.into() };
         check_names(&[name]).map_err(bad_name)?;
         let tag = format!("{:08x}", stable_hash([name, "/", read.entity_name()].concat().as_bytes()) as u32);
-        let may_resume = self.request().cursors.claim(name);
+        let claim = self.request().cursors.claim(name);
         let seed = self.queue().statistics().random_delay(BACKOFF.most).subsec_nanos();
         table.insert(&task, |number| {
             let forwarded = ForwardedRead {
@@ -132,12 +131,11 @@ impl Socket {
                 name: name.to_owned(),
                 read: self.counted(read),
                 tag,
-                may_resume,
                 cursor: None,
                 is_live: true,
                 pauses: BACKOFF.pauses(seed.into()),
             };
-            self.spawn(&task, move || Box::pin(forwarded.run()));
+            self.spawn(&task, move || Box::pin(forwarded.run(claim)));
         })
     }
 
@@ -156,8 +154,8 @@ impl Socket {
 }
 
 impl ForwardedRead {
-    async fn run(mut self) {
-        if let Err(failure) = self.resume().await {
+    async fn run(mut self, claim: CursorClaim) {
+        if let Err(failure) = self.resume(claim).await {
             self.send(&failure_frame(&self.name, &failure));
             return self.table.finish(&self.socket, self.number);
         }
@@ -172,10 +170,10 @@ impl ForwardedRead {
         }
     }
 
-    async fn resume(&mut self) -> Result<(), ReadFailure> {
-        if self.may_resume {
-            let text = self.socket.request().cursors.cursor_of(&self.name).await;
-            self.cursor = text.map(|text| parse_cursor(text, &self.name, &self.tag)).transpose()?;
+    /// Begins at the cursor with which the client has connected. That counts only for the first read of its name.
+    async fn resume(&mut self, claim: CursorClaim) -> Result<(), ReadFailure> {
+        if let Ok(sent) = claim.await {
+            self.cursor = Some(parse_cursor(sent.text(), &self.name, &self.tag)?);
         }
         Ok(())
     }

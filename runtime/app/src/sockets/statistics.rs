@@ -26,7 +26,7 @@ const SEED_LABEL: u64 = u64::from_be_bytes(*b"websocks");
 pub(crate) struct SocketStatistics {
     pub(crate) open: Gauge,
     pub(crate) presence_entries: Gauge,
-    /// Counts a frame once, however many queues have it.
+    /// Counts a frame once, however many queues have it. Also counts the cursors that no read has used yet.
     pub(crate) queued_bytes: Gauge,
     pub(crate) received: Counter,
     pub(crate) sent: Counter,

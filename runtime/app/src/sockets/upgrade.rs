@@ -127,7 +127,7 @@ impl Upgrade {
         let accept_key = handshake::accept_key(request)?;
         let queue = SendQueue::new(config, SocketStatistics::of(node));
         let mut reader = MessageReader::new(payload.take(), config, queue.clone());
-        let cursors = ResumeCursors::of_query(request.query_string());
+        let cursors = ResumeCursors::of_query(request.query_string(), &queue);
         if cursors.are_awaited() {
             reader.allow_first_message(CURSORS_BYTES_MAX);
             queue.push(&TextFrame::from_json(&[AWAITED_FRAME]));

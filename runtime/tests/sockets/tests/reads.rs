@@ -219,18 +219,26 @@ fn cursors_in_the_first_message_resume_the_reads_that_wait_for_them() {
         post(&node, 1, 3, 1).await;
         // It is larger than any later message may be.
         let padding = "0".repeat(100 << 10);
-        for (cursors, first) in [(json!([["other", padding], ["posts", cursor]]), 4), (json!([]), 5)] {
+        let mut many: Vec<_> =
+            (0..50).map(|number| json!([format!("other-{number}"), "0".repeat(2_000)])).collect();
+        many.push(json!(["posts", cursor]));
+        let held_kilobytes = || metric(&node, "synod_app_socket_queue_bytes") / 1_000;
+        for (cursors, first, unused_kilobytes) in [(json!(many), 4, 105), (json!([]), 5, 0)] {
             let mut socket = open(&cluster, "n1", PATH).await;
             assert_eq!(settled(&mut socket).await, [json!({ "cursors": "awaited" })]);
             socket.send(&cursors);
             assert_eq!(posts_up_to(6, &mut socket).await.0, Vec::from_iter(first..=6_u64));
+            assert_eq!(held_kilobytes(), unused_kilobytes);
             socket.send(&1);
             assert_eq!(next(&mut socket).await["stopped"], true);
             assert_eq!(posts_up_to(6, &mut socket).await.0, [5, 6], "a cursor counts once");
             socket.send(&padding);
             assert_eq!(socket.closed().await.code, 1009);
+            drop(socket);
+            cluster.sleep(5 * SECOND).await;
         }
-        for wrong in [json!(1), json!(vec![["posts", "start"]; 101])] {
+        let too_many = json!(vec![["posts", "start"]; 101]);
+        for wrong in [json!(1), too_many, json!([["posts", padding]]), json!([["no name", "start"]])] {
             let mut socket = open(&cluster, "n1", PATH).await;
             socket.send(&wrong);
             assert_eq!(socket.closed().await.code, 1007);
