@@ -402,8 +402,9 @@ impl<A: Remote> PumpTurn<'_, A> {
     #[cold]
     fn catch_up(&mut self) {
         self.source.mailbox().signals.clear_behind();
+        let now = self.source.clock().work_time();
         if let Some(buffers) = &mut self.buffers {
-            buffers.triage = None;
+            buffers.triage.take_if(|triage| !triage.note_idle(now));
         }
     }
 

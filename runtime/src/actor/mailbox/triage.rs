@@ -14,6 +14,8 @@ use crate::overload::{CallWait, OverloadDetector};
 const ANSWER_TIME: Duration = Duration::from_millis(10);
 /// A method's time is forgotten when the method has not run for so long. Otherwise one slow run could exclude it for ever.
 const TIME_LIFETIME: Duration = Duration::from_secs(5);
+/// An overload has left an actor when none of its asks has been excess for so long.
+const EXCESS_LIFETIME: Duration = Duration::from_secs(3);
 
 /// The recent times of one actor's methods, while the actor is behind.
 #[derive(Default)]
@@ -22,8 +24,8 @@ pub(crate) struct AskTriage {
     running: Option<(&'static str, Timestamp)>,
     /// By the id of the message.
     times: VecMap<&'static str, MethodTime>,
-    /// Whether the overload has reached this actor. Senders judge all actors of an interface together.
-    has_waited_long: bool,
+    /// The last excess ask since the overload has reached this actor. Senders judge all actors of an interface together.
+    last_excess: Option<Timestamp>,
 }
 
 struct MethodTime {
@@ -61,22 +63,33 @@ impl AskTriage {
             self.times.insert(ended, MethodTime { last, usual, ended: now });
         }
         if let Some(ask) = ask {
-            self.judge(ask, self.recent(id, now).and_then(|time| time.usual))?;
+            self.judge(ask, self.recent(id, now).and_then(|time| time.usual), now)?;
         }
         self.running = Some((id, now));
         Ok(())
+    }
+
+    /// The mailbox is empty. Returns whether to keep the triage, because a small excess often empties a short queue.
+    pub(crate) fn note_idle(&mut self, now: Timestamp) -> bool {
+        self.running = None;
+        self.is_reached(now)
+    }
+
+    fn is_reached(&self, now: Timestamp) -> bool {
+        self.last_excess.is_some_and(|last| now.since(last) < EXCESS_LIFETIME)
     }
 
     fn recent(&self, id: &'static str, now: Timestamp) -> Option<&MethodTime> {
         self.times.get(&id).filter(|time| now.since(time.ended) < TIME_LIFETIME)
     }
 
-    fn judge(&mut self, ask: WaitingAsk, method_time: Option<Duration>) -> Result<(), Cause> {
+    fn judge(&mut self, ask: WaitingAsk, method_time: Option<Duration>, now: Timestamp) -> Result<(), Cause> {
         if let Some(wait) = ask.wait.filter(|wait| wait.is_excess()) {
-            self.has_waited_long |= wait.waited >= OverloadDetector::WAIT_TOLERATED;
+            let is_reached = self.is_reached(now) || wait.waited >= OverloadDetector::WAIT_TOLERATED;
+            self.last_excess = is_reached.then_some(now);
             // The last ask delays no other of this actor. But if one run does not explain its wait, many actors wait for the thread.
             let explained = OverloadDetector::WAIT_TOLERATED + method_time.unwrap_or_default();
-            if self.has_waited_long && (!ask.is_last || wait.waited >= explained) {
+            if is_reached && (!ask.is_last || wait.waited >= explained) {
                 return Err(Cause::MailboxFull);
             }
         }
@@ -134,6 +147,20 @@ mod tests {
             triage.admit("slow", Some(WaitingAsk { left: ms(1_000), wait, is_last: false }), now).is_ok()
         };
         assert_eq!([200, 500, 200, 199].map(&mut admits), [true, false, false, true]);
+    }
+
+    #[test]
+    fn an_empty_mailbox_does_not_end_an_overload_at_once() {
+        let (mut triage, now) = after_slow_run();
+        let ask = |waited| {
+            let wait = Some(CallWait { waited: ms(waited), is_overloaded: true });
+            Some(WaitingAsk { left: ms(1_000), wait, is_last: false })
+        };
+        assert!(!triage.note_idle(now));
+        assert_eq!(triage.admit("slow", ask(500), now), Err(Cause::MailboxFull));
+        assert!(triage.note_idle(now));
+        assert_eq!(triage.admit("slow", ask(200), now), Err(Cause::MailboxFull));
+        assert_eq!(triage.admit("slow", ask(200), now.after(EXCESS_LIFETIME)), Ok(()));
     }
 
     #[test]
