@@ -97,6 +97,7 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
+    use crate::overload::RequestMark;
 
     /// 2,000 callers send ten requests each. Returns the most that were under way at a time, and how many found no room.
     async fn load(latency_with: fn(u32) -> Duration) -> (u32, u32) {
@@ -131,5 +132,27 @@ mod tests {
         let (most, refused) = load(|_| Duration::from_secs(2)).await;
         assert_eq!(most, 32);
         assert!(refused > 0);
+    }
+
+    /// The window stays at 32 requests of two seconds each, and 50 arrive a second.
+    #[tokio::test(start_paused = true)]
+    async fn a_full_window_refuses_only_the_excess_of_first_calls() {
+        let window = Arc::new(RequestWindow::new());
+        let request = async |number: u32| {
+            sleep(Duration::from_millis(20) * number).await;
+            let handler = Box::pin(async {
+                RequestMark::current()?.allow_refusal();
+                let slot = window.enter(FirstCall::before_effect()).await?;
+                sleep(Duration::from_secs(2)).await;
+                slot.finish();
+                Some(())
+            });
+            let (served, mark) = RequestMark::around(handler).await;
+            (served.is_some(), mark.is_refused())
+        };
+        let last_six_seconds = join_all((0..800).map(request)).await.split_off(500);
+        let served = last_six_seconds.iter().filter(|(is_served, _)| *is_served).count();
+        assert!((80..=128).contains(&served), "{served} were served");
+        assert!(last_six_seconds.iter().all(|(is_served, is_refused)| is_served != is_refused));
     }
 }
