@@ -23,13 +23,13 @@ macro_rules! rows {
             use super::{Part, QUICK, SLOW, expect_row};
 
             #[test]
-            #[ignore = "long: up to 15,000 requests"]
+            #[ignore = "slow"]
             fn slow_calls_cost_only_the_excess() {
                 expect_row(Part::$part, SLOW);
             }
 
             #[test]
-            #[ignore = "long: up to 150,000 requests"]
+            #[ignore = "slow"]
             fn quick_calls_cost_only_the_excess() {
                 expect_row(Part::$part, QUICK);
             }
@@ -60,7 +60,7 @@ fn a_full_queue_refuses_requests_in_time() {
 }
 
 #[test]
-#[ignore = "long: seven clusters"]
+#[ignore = "slow"]
 fn clients_that_retry_do_not_prolong_a_burst() {
     for part in
         [Part::Actor, Part::Transient, Part::Pool, Part::Machine, Part::Row, Part::Register, Part::Loader]

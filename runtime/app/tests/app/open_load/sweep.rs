@@ -88,7 +88,7 @@ fn no_seed_loses_or_reorders_a_call_under_overload() {
 }
 
 #[test]
-#[ignore = "long: up to 27,000 requests for each seed"]
+#[ignore = "slow"]
 fn no_seed_costs_another_part_more_than_the_excess() {
     const PARTS: [Part; 8] = [
         Part::Actor,
