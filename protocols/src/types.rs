@@ -50,52 +50,64 @@ pub(crate) use number;
 
 number!(
     /// A node of the cluster, as protocols name it. The runtime derives it from the node's name.
-    NodeId, "n"
+    NodeId,
+    "n"
 );
 number!(
     /// One process start of a node: drawn anew at each start, never reused.
-    Incarnation, "inc"
+    Incarnation,
+    "inc"
 );
 number!(
     /// A Raft term (Raft §5.1): a logical clock of leaderships.
-    Term, "t"
+    Term,
+    "t"
 );
 number!(
     /// The position of an entry in a replicated log; the first entry has index 1.
-    LogIndex, "i"
+    LogIndex,
+    "i"
 );
 number!(
     /// A caller's question to its own machine; the machine answers each token exactly once.
-    Token, "tok"
+    Token,
+    "tok"
 );
 number!(
     /// The position of a write in the one total order of a machine's writes; the first has id 1.
-    WriteId, "w"
+    WriteId,
+    "w"
 );
 number!(
     /// One unbroken connection to a peer; a later connection to the same peer has another id.
-    SessionId, "s"
+    SessionId,
+    "s"
 );
 number!(
     /// A request of a machine to its driver that is answered by an input.
-    RequestId, "r"
+    RequestId,
+    "r"
 );
 number!(
     /// A client whose retries are recognised, unique in the cluster for ever.
-    ClientId, "c"
+    ClientId,
+    "c"
 );
 number!(
     /// The identity of one disk: drawn when its log is made, kept in the header of each of its segments, never given twice. A
     /// member that lost its disk, or found it damaged, has another one.
-    StoreId, "store"
+    StoreId,
+    "store"
 );
 number!(
     /// Monotonic local time in nanoseconds since an arbitrary origin of this process. Never compared between nodes.
-    Timestamp, "@"
+    Timestamp,
+    "@"
 );
 number!(
     /// Replicated time in nanoseconds since the log began. Stamped by the leader, never decreasing along the log.
-    LogTime, "lt"
+    LogTime,
+    "lt"
 );
 
 /// What is known about the effect of a request that failed.

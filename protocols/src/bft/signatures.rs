@@ -49,15 +49,18 @@ macro_rules! byte_array {
 
 byte_array!(
     /// A SHA-256 digest.
-    Hash256, 32
+    Hash256,
+    32
 );
 byte_array!(
     /// The public key of a member or a client.
-    PublicKey, 32
+    PublicKey,
+    32
 );
 byte_array!(
     /// A signature of a digest.
-    Signature, 64
+    Signature,
+    64
 );
 
 /// A signature scheme with one secret key. Signing is deterministic, and all members accept the same signatures.

@@ -19,7 +19,8 @@ const OVERHEAD_BYTES: usize = 96;
 
 number!(
     /// Identifies one stored value or one load. Each process counts from a random start, so stamps have no order.
-    Stamp, "stamp"
+    Stamp,
+    "stamp"
 );
 
 /// Between two hosts.

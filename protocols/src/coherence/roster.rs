@@ -11,7 +11,8 @@ pub const HOSTS_MAX: usize = 256;
 
 number!(
     /// Grows with every change of a cache's hosts.
-    RosterEpoch, "e"
+    RosterEpoch,
+    "e"
 );
 
 /// The hosts of a cache.

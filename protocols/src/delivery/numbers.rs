@@ -4,21 +4,26 @@ use crate::types::number;
 
 number!(
     /// All that one producer ever sends: of a durable one for as long as its disk lives, of another one for one start of its process.
-    StreamId, "stream "
+    StreamId,
+    "stream "
 );
 number!(
     /// A message's place in its stream, from 1 on.
-    Sequence, "#"
+    Sequence,
+    "#"
 );
 number!(
     /// One way from a producer to a consumer, from when it is opened until either gives it up.
-    ChannelId, "channel "
+    ChannelId,
+    "channel "
 );
 number!(
     /// A message's place in its channel, from 1 on.
-    Position, "@"
+    Position,
+    "@"
 );
 number!(
     /// One life of a consumer: what it has seen is forgotten with it.
-    ConsumerId, "consumer "
+    ConsumerId,
+    "consumer "
 );

@@ -196,7 +196,7 @@ impl Experiment {
         if let Some((dead, since)) = self.dead
             && dead == peer
         {
-            let detected = Some(at.since(since)).filter(|_| is_removal);
+            let detected = is_removal.then(|| at.since(since));
             self.seen.detected = self.seen.detected.or(detected);
         } else if peer.0 > self.cluster.slow {
             self.seen.reports += 1;

@@ -6,7 +6,8 @@ use crate::types::number;
 
 number!(
     /// One life of a proposer. Drawn anew at each start, so that a proposer that has forgotten its ballots uses none of them again.
-    ProposerId, "p"
+    ProposerId,
+    "p"
 );
 
 /// The number of a proposal ("Paxos Made Simple" §2.2: "different proposers choose their numbers from disjoint sets").

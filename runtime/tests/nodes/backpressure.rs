@@ -157,7 +157,7 @@ fn run(seed: u64, medium: Medium) -> (u64, u64) {
         assert_eq!(book.letters.lock().expect("no panic").len(), 0, "seed {seed}");
         for heard in [&book.slow, &book.quick] {
             let heard = heard.lock().expect("no panic");
-            for from in [b'a', b'c'] {
+            for from in *b"ac" {
                 let of: Vec<u64> = heard.iter().filter(|(who, _)| *who == from).map(|(_, n)| *n).collect();
                 assert_eq!(of, (0..WORDS).collect::<Vec<_>>(), "seed {seed}: from {from}");
             }

@@ -26,7 +26,7 @@ pub(crate) fn sweep<T: Send>(
                 while !stopped.load(Ordering::Relaxed) {
                     // Never beyond the end, which may be the largest number there is.
                     let following = |seed| (seed < seeds.end).then(|| seed + 1);
-                    let Ok(seed) = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, following) else {
+                    let Ok(seed) = next.try_update(Ordering::Relaxed, Ordering::Relaxed, following) else {
                         break;
                     };
                     let result = play(seed);

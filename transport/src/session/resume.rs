@@ -61,18 +61,16 @@ impl Resume {
         let mut bytes = [0; RESUME_BYTES];
         let (session, latest) = (self.session, self.latest);
         let numbers = [session.0, session.1].into_iter().chain(self.received).chain([latest.0, latest.1]);
-        for (place, number) in bytes.chunks_exact_mut(8).zip(numbers) {
-            place.copy_from_slice(&number.to_le_bytes());
+        for (place, number) in bytes.as_chunks_mut().0.iter_mut().zip(numbers) {
+            *place = number.to_le_bytes();
         }
         bytes
     }
 
     pub(crate) fn decode(bytes: &[u8; RESUME_BYTES]) -> Self {
         let mut numbers = [0; 2 + REPLAYED + 2];
-        for (number, place) in numbers.iter_mut().zip(bytes.chunks_exact(8)) {
-            let mut word = [0; 8];
-            word.copy_from_slice(place);
-            *number = u64::from_le_bytes(word);
+        for (number, place) in numbers.iter_mut().zip(bytes.as_chunks().0) {
+            *number = u64::from_le_bytes(*place);
         }
         let [arbiter, link, received @ .., latest_arbiter, latest_link] = numbers;
         let latest = SessionName(latest_arbiter, latest_link);

@@ -153,7 +153,7 @@ impl Raft {
         delivered: bool,
         out: &mut Outbox<Self>,
     ) {
-        let delivered = Some(index).filter(|_| delivered);
+        let delivered = delivered.then_some(index);
         let RoleState::Leader(lead) = &mut self.standing else {
             return self.loan_ended(to, delivered, out);
         };

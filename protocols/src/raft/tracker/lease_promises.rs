@@ -71,7 +71,7 @@ impl Lease {
     /// Until when the peer behind this replication keeps its promise.
     pub(crate) fn promise(&self, peer: NodeId, epoch: Epoch) -> Option<Timestamp> {
         let (given, until) = self.promises.get(&peer)?;
-        Some(*until).filter(|_| *given == epoch)
+        (*given == epoch).then_some(*until)
     }
 
     /// Takes every instant out: what happened happened at [`Timestamp::ZERO`].

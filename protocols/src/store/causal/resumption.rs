@@ -21,7 +21,7 @@ impl Causal {
         let last = Dot { actor: saved, counter: self.admitted.counter(saved) };
         let resumption = Resumption { last, round: self.round, agreed: BTreeSet::new() };
         // An actor without a write is in no token.
-        self.resumption = Some(resumption).filter(|_| last.counter > 0);
+        self.resumption = (last.counter > 0).then_some(resumption);
     }
 
     pub(super) fn waits_for_actor(&self) -> bool {

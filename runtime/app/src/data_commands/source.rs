@@ -285,7 +285,7 @@ fn line_end_in(head: &[u8], utf16: Option<fn([u8; 2]) -> u16>) -> u8 {
         Some(unit_of) => head.as_chunks::<2>().0.iter().map(|pair| unit_of(*pair)).collect(),
         None => head.iter().map(|byte| u16::from(*byte)).collect(),
     };
-    let [carriage_return, line_feed] = [b'\r', b'\n'].map(u16::from);
+    let [carriage_return, line_feed] = b"\r\n".map(u16::from);
     let from_end = units.iter().skip_while(|it| **it != carriage_return && **it != line_feed);
     match from_end.copied().find(|it| *it != carriage_return) {
         Some(next) if next != line_feed => b'\r',

@@ -23,8 +23,7 @@ impl TraceExport {
         use crate::built_in::traces;
         use crate::settings::Source;
 
-        let source =
-            Some(Source::File(&file.path, &file.set)).filter(|_| !app.has_feature(traces::SECTION))?;
+        let source = (!app.has_feature(traces::SECTION)).then_some(Source::File(&file.path, &file.set))?;
         let mut variables = synod_traces::OtelVariables::new(std::env::vars_os());
         let options = traces::options(source, app.name, &mut variables);
         warnings.extend(variables.into_warnings());

@@ -118,7 +118,6 @@ impl RouteRequest {
 
     /// Completes at the first change of the node's tokens after this call.
     #[doc(hidden)]
-    #[must_use]
     pub fn tokens_changed(&self) -> LocalBoxFuture<'static, ()> {
         let clients = self.state.authenticator.follow_clients();
         Box::pin(async move {

@@ -103,7 +103,7 @@ impl RequestIds {
     fn next(&self) -> HeaderValue {
         let count = self.count.replace(self.count.get() + 2);
         let mut digits = [0; 32];
-        for (half, count) in digits.chunks_exact_mut(16).zip(count..) {
+        for (half, count) in digits.as_chunks_mut::<16>().0.iter_mut().zip(count..) {
             let random = self.key.hash_one(count);
             for (index, digit) in half.iter_mut().enumerate() {
                 *digit = b"0123456789abcdef"[(random >> (4 * index)) as usize & 15];

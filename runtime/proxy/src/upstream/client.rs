@@ -94,6 +94,7 @@ impl Upstream {
     }
 }
 
+#[expect(clippy::result_large_err, reason = "a request that was not sent comes back for another attempt")]
 async fn exchange(
     sender: PooledSender,
     request: Request<Body>,

@@ -191,6 +191,7 @@ impl AddressPool {
 }
 
 impl Http1Connection {
+    #[expect(clippy::result_large_err, reason = "a request that was not sent comes back for another attempt")]
     pub(super) fn send(
         &self,
         request: Request<Body>,

@@ -148,7 +148,7 @@ impl Flow {
             let outstanding = Load::unpacked(packed);
             load.is_within(outstanding).then(|| (outstanding - load).packed())
         };
-        let released = self.outstanding.fetch_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok();
+        let released = self.outstanding.try_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok();
         if released {
             self.admit();
         }

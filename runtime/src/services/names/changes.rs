@@ -38,7 +38,6 @@ pub struct NameHolder {
 impl Cluster {
     /// The changes of names, and those of groups. Each stream behaves as [`Rows::follow`](crate::services::rows::Rows::follow).
     #[doc(hidden)]
-    #[must_use]
     pub fn follow_names(&self) -> [BoxStream<'static, Vec<NameChange>>; 2] {
         let changes = |rows: Vec<EncodedRow>| rows.iter().filter_map(change).collect::<Vec<_>>();
         [ACTORS, GROUPS].map(|prefix| follow(self, prefix.to_owned()).map(changes).boxed())

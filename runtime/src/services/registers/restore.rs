@@ -81,7 +81,7 @@ impl StoreRestore<'_> {
                     && majority_since.get_or_insert_with(Instant::now).elapsed() >= FOUNDERS_TIMEOUT;
             if is_listed && !founders.has_begun {
                 let waits = format!("only {ready} of their {all} founders are ready. Start the others");
-                stores.report_restore(self.name, Some(waits).filter(|_| begun.elapsed() >= GRACE));
+                stores.report_restore(self.name, (begun.elapsed() >= GRACE).then_some(waits));
                 self.probe(before).await;
             } else if self.row.replace(before, Some(&founders)).await.is_err() {
                 sleep(POLL_INTERVAL).await;

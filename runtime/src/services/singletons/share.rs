@@ -67,7 +67,7 @@ impl Share {
             let even = self.offered.load(Ordering::Relaxed).div_ceil(self.members());
             let most = if steps < STEPS { even + steps as usize } else { usize::MAX };
             let take = |taken| (taken < most).then_some(taken + 1);
-            if self.taken.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
+            if self.taken.try_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
                 return SharePermit(self);
             }
             sleep(STEP / 2).await;

@@ -47,7 +47,7 @@ async fn keep_row(local: &LocalStores) -> Result<(), Box<dyn Error + Send + Sync
     let Some(cluster) = local.cluster.identity().filter(|_| is_member) else { return Ok(()) };
     let saved = match local.node()?.keys().await {
         Err(ServiceError::NoDirectory) => None,
-        keys => Some(SavedRows(keys?.clone())).filter(|_| !local.is_witness()),
+        keys => (!local.is_witness()).then_some(SavedRows(keys?.clone())),
     };
     let row = DiskRow { cluster, disk: saved.as_ref().map(SavedRows::disk) };
     if local.disks.read().get(own.as_str()) == Some(&row) {

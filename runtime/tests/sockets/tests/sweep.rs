@@ -175,7 +175,7 @@ struct Connection {
 impl World {
     async fn run_client(&self, id: u64) {
         let client = &self.clients[id as usize];
-        for tick in 0_u64.. {
+        for tick in 0..u64::MAX {
             sleep(TICK).await;
             let unique = tick * CLIENTS + id;
             if client.borrow().connection.is_none() {

@@ -41,11 +41,8 @@ fn list<'a>(items: impl Iterator<Item = &'a Bytes>) -> Reply {
 
 /// Says how many fields are new.
 fn hset(view: &mut View<'_>, words: &[Bytes], command: &str) -> Result<usize, Refusal> {
-    let pairs = words[1..].chunks_exact(2);
-    if !pairs.remainder().is_empty() {
-        return Err(Refusal::arity(command));
-    }
-    view.put_fields(&words[0], pairs.map(|pair| (&pair[0], &pair[1])))
+    let (pairs, []) = words[1..].as_chunks() else { return Err(Refusal::arity(command)) };
+    view.put_fields(&words[0], pairs.iter().map(|[field, value]| (field, value)))
 }
 
 fn hsetnx(view: &mut View<'_>, words: &[Bytes]) -> CommandResult {
@@ -102,10 +99,8 @@ fn hincrbyfloat(view: &mut View<'_>, words: &[Bytes]) -> CommandResult {
 fn hscan(view: &mut View<'_>, words: &[Bytes]) -> CommandResult {
     let cursor = std::str::from_utf8(&words[1]).ok().and_then(|cursor| cursor.parse::<u64>().ok());
     cursor.ok_or(Refusal::of("ERR invalid cursor"))?;
-    let (mut pattern, options) = (None, words[2..].chunks_exact(2));
-    if !options.remainder().is_empty() {
-        return Err(Refusal::SYNTAX);
-    }
+    let (options, []) = words[2..].as_chunks::<2>() else { return Err(Refusal::SYNTAX) };
+    let mut pattern = None;
     for option in options {
         match &option[0].to_ascii_uppercase()[..] {
             b"MATCH" => pattern = Some(Pattern::read(&option[1])?),

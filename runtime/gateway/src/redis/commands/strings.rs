@@ -203,9 +203,9 @@ fn msetnx(view: &mut View<'_>, words: &[Bytes]) -> CommandResult {
     Ok(Reply::flag(is_free))
 }
 
-fn pairs<'a>(words: &'a [Bytes], command: &str) -> Result<std::slice::ChunksExact<'a, Bytes>, Refusal> {
-    let pairs = words.chunks_exact(2);
-    if pairs.remainder().is_empty() { Ok(pairs) } else { Err(Refusal::arity(command)) }
+fn pairs<'a>(words: &'a [Bytes], command: &str) -> Result<std::slice::Iter<'a, [Bytes; 2]>, Refusal> {
+    let (pairs, []) = words.as_chunks() else { return Err(Refusal::arity(command)) };
+    Ok(pairs.iter())
 }
 
 fn append(view: &mut View<'_>, words: &[Bytes]) -> CommandResult {

@@ -320,7 +320,7 @@ impl TableUpkeep {
 
     /// Reads all files again and again, so that damage is found while other replicas are whole. One chunk a second is 84 GiB a day.
     async fn check(&self, pages: &Pages, store: &Store) {
-        for turn in 0_usize.. {
+        for turn in 0..usize::MAX {
             sleep(PAUSE).await;
             let mut shards = self.shards();
             shards.retain(|(.., journal)| journal.inspect(|it| !it.records().files().is_empty()));

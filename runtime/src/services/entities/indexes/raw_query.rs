@@ -106,13 +106,11 @@ impl RawIndexQuery {
     }
 
     /// Runs the query.
-    #[must_use]
     pub fn json_page(self) -> BoxFuture<'static, Result<IndexPage<Value>, IndexError>> {
         self.json_page_in(JsonForm::Loose)
     }
 
     /// The same for one form of JSON.
-    #[must_use]
     pub fn json_page_in(self, form: JsonForm) -> BoxFuture<'static, Result<IndexPage<Value>, IndexError>> {
         let (pools, kind, source) =
             (Pools::of(&self.system), self.selection.kind.clone(), self.selection.index.clone());

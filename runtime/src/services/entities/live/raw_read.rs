@@ -124,14 +124,12 @@ impl RawLiveRead {
     }
 
     /// It begins at its first poll, and ends after an error or an `Err` of the method.
-    #[must_use]
     pub fn into_stream(self) -> BoxStream<'static, Result<Arc<LiveAnswer>, LiveReadError>> {
         let answer = |update| if let LiveUpdate::Answer(answer) = update { Some(answer) } else { None };
         self.into_updates().filter_map(move |update| ready(update.map(answer).transpose())).boxed()
     }
 
     /// The same answers, and between them whether the read is live.
-    #[must_use]
     pub fn into_updates(self) -> BoxStream<'static, Result<LiveUpdate, LiveReadError>> {
         let (share, charge, last, since, freshness, retries, joined) = Default::default();
         let reader =

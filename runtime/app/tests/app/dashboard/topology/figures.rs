@@ -14,7 +14,7 @@ fn figures(nodes: usize, mut is_linked: impl FnMut(usize, usize) -> bool) -> (Fi
 
 /// Whether the nodes in the mask `kept` fall apart.
 fn is_split(links: &[(usize, usize)], kept: u32) -> bool {
-    let mut reached = kept & kept.wrapping_neg();
+    let mut reached = kept.isolate_lowest_one();
     loop {
         let masks = links.iter().map(|&(a, b)| (1_u32 << a) | (1 << b));
         let next = masks.fold(reached, |all, link| if link & all == 0 { all } else { all | (link & kept) });
