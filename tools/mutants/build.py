@@ -85,14 +85,18 @@ def copy_sources(folder: Path) -> None:
 
 def reuse_libraries(source: Path, destination: Path) -> None:
     """Leaves out executables, because they contain paths of the tree."""
-    if not (source / "deps").is_dir():
+    if not (source / "build").is_dir():
         return
     with open(source / ".cargo-lock", "a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        for name in (".fingerprint", "build"):
-            shutil.copytree(source / name, destination / name, symlinks=True)
-        (destination / "deps").mkdir()
-        for file in (source / "deps").glob("lib*.*"):
-            # rustc replaces these two kinds by renaming, so it never writes through a hard link.
-            transfer = os.link if file.suffix in (".rlib", ".rmeta") else shutil.copy2
-            transfer(file, destination / "deps" / file.name)
+        for unit in source.glob("build/*/*"):
+            if not any(it.name.startswith(("bin-", "test-")) for it in unit.glob("fingerprint/*")):
+                shutil.copytree(unit, destination / unit.relative_to(source), symlinks=True, copy_function=link_or_copy)
+
+
+def link_or_copy(source: str, destination: str) -> None:
+    # rustc replaces these two kinds by renaming, so it never writes through a hard link.
+    if source.endswith((".rlib", ".rmeta")):
+        os.link(source, destination)
+    else:
+        shutil.copy2(source, destination)
