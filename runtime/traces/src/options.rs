@@ -108,7 +108,8 @@ impl ExportOptions {
             if OWN_HEADERS.contains(&name.as_str()) {
                 return Err(bad("is set by the exporter"));
             }
-            let mut value = HeaderValue::try_from(value).map_err(|_| bad("has a control character"))?;
+            let mut value =
+                HeaderValue::from_bytes(value.as_bytes()).map_err(|_| bad("has a control character"))?;
             value.set_sensitive(true);
             Ok((name, value))
         };

@@ -55,7 +55,9 @@ impl FixedAnswer {
         )?;
         absent(syntax.content_type.as_ref().filter(|_| syntax.body.is_none()), "content_type needs body")?;
         let content_type = match &syntax.content_type {
-            Some(text) => read(text, |it| it.parse().map_err(|_| format!("{it:?} is no value of a header")))?,
+            Some(text) => read(text, |it| {
+                HeaderValue::from_bytes(it.as_bytes()).map_err(|_| format!("{it:?} is no value of a header"))
+            })?,
             None => HeaderValue::from_static("text/plain; charset=utf-8"),
         };
         let body = syntax.body.as_ref().map(|text| (text.get_ref().clone().into(), content_type));
@@ -70,7 +72,7 @@ impl FixedAnswer {
             *response.body_mut() = Body::full(bytes.clone());
         }
         if let Some(redirect) = &self.redirect {
-            let location = HeaderValue::try_from(redirect.location(variables)?);
+            let location = HeaderValue::from_bytes(redirect.location(variables)?.as_bytes());
             let location = location
                 .map_err(|_| ProxyError::bad_request("bad_value", "the query has a control character"))?;
             response.headers_mut().insert(LOCATION, location);

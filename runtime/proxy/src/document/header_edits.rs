@@ -53,7 +53,8 @@ impl HeaderEdits {
         }
         let mut values = values.into_iter().flatten();
         for (name, template) in &self.set {
-            if let Some(value) = values.next().or_else(|| template.constant()?.parse().ok()) {
+            let constant = || HeaderValue::from_bytes(template.constant()?.as_bytes()).ok();
+            if let Some(value) = values.next().or_else(constant) {
                 if value.is_empty() && template.is_optional() {
                     headers.remove(name);
                 } else {
@@ -124,7 +125,7 @@ fn setting(name: &str, text: &str, scope: TemplateScope<'_>) -> Result<(HeaderNa
     if template.uses_identity() && (name == AUTHORIZATION || name == HOST) {
         return Err(format!("{name} cannot carry the client's identity, because clients send it too"));
     }
-    if text.trim_ascii() != text || HeaderValue::from_str(&template.sample()).is_err() {
+    if text.trim_ascii() != text || HeaderValue::from_bytes(template.sample().as_bytes()).is_err() {
         return Err("the value of a header has no control characters and no outer spaces".to_owned());
     }
     Ok((name, template))

@@ -171,6 +171,6 @@ fn host(text: &str) -> Result<String, String> {
 }
 
 fn header_condition(name: &str, value: &str) -> Result<(HeaderName, Option<HeaderValue>), String> {
-    let expected = (value != "*").then(|| HeaderValue::from_str(value)).transpose();
+    let expected = (value != "*").then(|| HeaderValue::from_bytes(value.as_bytes())).transpose();
     Ok((header_name(name)?, expected.map_err(|_| format!("{value:?} is no value of a header"))?))
 }

@@ -189,7 +189,7 @@ impl Template {
     /// The value of a header. A receiver would trim spaces, and take `"admin "` for `"admin"`.
     pub(crate) fn header(&self, variables: Variables<'_>) -> Result<HeaderValue, ProxyError> {
         let text = self.text(variables)?;
-        HeaderValue::from_str(&text).ok().filter(|_| text.trim_ascii() == text).ok_or_else(|| {
+        HeaderValue::from_bytes(text.as_bytes()).ok().filter(|_| text.trim_ascii() == text).ok_or_else(|| {
             ProxyError::bad_request(
                 "bad_value",
                 "a value for a header has a control character or an outer space",

@@ -369,7 +369,7 @@ fn rewrite(
     }
     route.request_headers.remove_other_spellings(&mut head.headers);
     route.request_headers.apply(Some(values), &mut head.headers);
-    if let Some(name) = identity.and_then(|identity| HeaderValue::from_str(&identity.name).ok()) {
+    if let Some(name) = identity.and_then(|identity| HeaderValue::from_bytes(identity.name.as_bytes()).ok()) {
         head.headers.insert(CLIENT_HEADER, name);
     }
     Ok(())

@@ -82,6 +82,21 @@ fn a_jwt_needs_its_claims_and_a_time_in_which_it_is_valid() {
 }
 
 #[test]
+fn headers_of_a_route_may_have_text_beyond_ascii() {
+    run(async |gateway| {
+        let _origin = gateway.origin("api", "one").await;
+        let rules =
+            "headers.x-town = 'Köln'\nrequest_headers.set = { x-user = '{claim.sub}', x-shop = 'Café' }\n";
+        gateway.apply(&(issuer("a", &format!("secret = '{SECRET}'")) + rules)).await;
+        let token = with_secret(SECRET.as_bytes(), &json!({ "sub": "Zoë" }));
+        let answer =
+            gateway.send("GET /a", &[&format!("authorization: Bearer {token}"), "x-town: Köln"]).await;
+        assert_eq!(answer.json["headers"]["x-user"], "Zoë");
+        assert_eq!(answer.json["headers"]["x-shop"], "Café");
+    });
+}
+
+#[test]
 fn a_jwt_needs_the_signature_of_a_key_with_that_key_s_algorithm() {
     const OTHER_TYPE: &str = "its typ is not that of an access or ID token";
     const UNSIGNED: &str = "no key of the issuer has signed it";

@@ -137,13 +137,13 @@ pub fn attempt(
     let mut builder =
         http::Request::builder().method(&request.method).uri(endpoint.url(request.path.as_str()));
     for (name, value) in headers {
-        builder = builder.header(*name, value);
+        builder = builder.header(*name, value.as_bytes());
     }
     if let Some((name, value)) = &request.condition {
-        builder = builder.header(*name, value);
+        builder = builder.header(*name, value.as_bytes());
     }
     if let Some(key) = &request.idempotency_key {
-        builder = builder.header("Idempotency-Key", key);
+        builder = builder.header("Idempotency-Key", key.as_bytes());
     }
     let malformed = |error: http::Error| NoAnswer { reason: error.to_string(), sent: false };
     let answer = if request.method == Method::PUT || !request.body.is_empty() {
