@@ -23,7 +23,7 @@ pub(super) struct ReviewPlan {
     pub(super) head: SegmentId,
     /// The number from which to list the segments.
     pub(super) first: u64,
-    /// While this full backup exists, only the last two segments are listed.
+    /// While this full backup exists, only the last two segments of a bucket are listed.
     pub(super) trusted_base: Option<String>,
 }
 
@@ -61,7 +61,9 @@ pub(super) async fn find_end(place: &dyn BackupPlace, timeline: u64) -> io::Resu
 }
 
 pub(super) async fn review(root: &RootListing<'_>, plan: ReviewPlan) -> io::Result<ChainReview> {
+    // One listing of a folder has all names.
     if let Some(base) = &plan.trusted_base
+        && root.place.is_bucket()
         && root.names(base).await?.contains(base)
         && ends_with(root.place, plan.head).await?
     {
