@@ -14,7 +14,7 @@ use crate::actor::entity_router::TRANSIENT;
 use crate::error::AskError;
 use crate::wait_graph::{RecordedWait, WaitTarget, Waiter};
 
-type OpenTell<'a> = BoxFuture<'a, Result<(), AskError>>;
+type PendingTell<'a> = BoxFuture<'a, Result<(), AskError>>;
 
 /// A call for which an actor or a loader waits. Dropping it before the call has succeeded starts the search.
 pub(crate) struct ActorWait {
@@ -38,8 +38,8 @@ impl ActorWait {
     pub(crate) fn around_tell<'a>(
         to: &Destination,
         message: &'static str,
-        tell: OpenTell<'a>,
-    ) -> OpenTell<'a> {
+        tell: PendingTell<'a>,
+    ) -> PendingTell<'a> {
         match Self::begin(to, message) {
             Some(wait) => Box::pin(tell.map_ok(move |()| wait.succeed())),
             None => tell,

@@ -236,7 +236,7 @@ fn check_asks_to_list_a_removed_parameter() {
         let found =
             (first::PROGRAM.kinds)().schema_differences(report["order"]["schemas"][0].as_str().unwrap());
         let lines = Vec::from_iter(found.unwrap().iter().map(ToString::to_string));
-        assert!(lines.iter().any(|it| it.contains("/discount") && it.contains("list it in")), "{lines:?}");
+        assert!(lines.iter().any(|it| it.contains("/discount") && it.contains("listing it in")), "{lines:?}");
     });
 }
 
