@@ -264,7 +264,7 @@ impl PointReader<'_> {
             ""
         };
         Err(Failure::new(format!(
-            "{}: {} would lack all writes since the full backup {base}: restore that backup by its name, or give --accept-loss{own_command}",
+            "{}: {} would lack all writes since the full backup {base}: give --accept-loss to restore everything else up to the point{own_command}",
             self.location.path.display(),
             stale.join(", "),
         )))

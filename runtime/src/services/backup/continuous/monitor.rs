@@ -157,7 +157,8 @@ impl Service for PlaceMonitor {
             texts.push(format!(
                 "another cluster has saved to the same place ({}), so a restore may need --identity: if this cluster should \
                  have that data, restore it; otherwise give each cluster its own \
-                 backup.directory, then move away all files there that have the other identity in their names, also hidden ones",
+                 backup.directory, then move away the files there, also hidden ones, of each identity that this \
+                 cluster does not descend from",
                 findings.siblings.join(", ")
             ));
         }
