@@ -148,7 +148,13 @@ impl<'a> ImportSource<'a> {
         visit: LineVisitor<'_>,
     ) -> Result<(), String> {
         let (mut rows, mut totals) = (0_u64, None);
+        let header = self.row().to_owned();
         while self.advance()? {
+            // Files that were joined may each begin with a byte order mark.
+            if self.row().trim_start_matches('\u{feff}') == header {
+                visit(self.number, Err("it repeats the header: remove it".to_owned()));
+                continue;
+            }
             if self.escaping == Escaping::Usual && self.row().contains('"') {
                 self.close_quotes(dialect)?;
             }

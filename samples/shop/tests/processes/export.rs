@@ -196,6 +196,7 @@ fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
     refuses(b"id,pieces\na\0b,1\n", check, "file:2: it has the character NUL");
     refuses(b"id,pieces\na,1\nb,2\nTotal,3\n\n", check, "file:4: it seems to be a row of totals");
     refuses(b"id,pieces\na,1\n\\.\nb,2\n", check, "file:4: it follows the end mark");
+    refuses(b"id,pieces\na,1\nid,pieces\n", check, "file:3: it repeats the header");
     refuses(b"id,note\n", check, "give --skip-columns");
     refuses(b"id,pieces\n", &format!("{check} --field-type peices=integer"), "names \"peices\", which is no");
     refuses(b"id,pieces\n", &format!("{check} --skip-columns note"), "no column of the header");

@@ -297,6 +297,7 @@ fn a_refusal_names_its_column_and_what_to_write() {
         ("active", "maybe", "like true"),
         ("born", "03/04/2024", "like \"2024-03-04\""),
         ("joined", "2024-03-04 05:06:07", "like \"2024-03-04T05:06:07Z\""),
+        ("born", "24-03-04", "the year with four digits"),
         ("joined", "infinity", "like \"2024-03-04T05:06:07Z\""),
         ("flags", "[0:1]={t,f}", "like [true]"),
         ("plan", "gold", "`free` or `paid`"),

@@ -108,6 +108,11 @@ pub(crate) fn check_exact(
         Input::Blank(BlankField::Unknown) if !is_empty_json(written) => {
             return Err(format!(": its empty cell may mean None or the default {written:.60}; {HIDDEN}"));
         }
+        Input::Text(text) if has_short_year(text, written) => {
+            return Err(format!(
+                ": its type would read {text:.60} as {written:.60}; write the year with four digits"
+            ));
+        }
         Input::Text(text) if time_parts(text) > 1 => {
             let stored = written.as_str().unwrap_or_default();
             if (1..time_parts(text)).contains(&time_parts(stored)) && !is_listed(text) {
@@ -144,6 +149,12 @@ fn is_empty_json(value: &Value) -> bool {
 
 fn is_infinite(value: &Value) -> bool {
     matches!(value.as_str(), Some("inf" | "-inf"))
+}
+
+/// Whether a date such as `24-03-04` has become one of the year 24.
+fn has_short_year(text: &str, written: &Value) -> bool {
+    let is_short = text.split_once('-').is_some_and(|(year, _)| matches!(year.trim().len(), 1 | 2));
+    is_short && written.as_str().is_some_and(|it| it.starts_with("00") && time_parts(it) > 0)
 }
 
 /// How many of a date, a time and an offset a text has.
