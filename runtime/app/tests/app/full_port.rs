@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::ready;
-use std::io::Read;
+use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,10 +40,11 @@ pub(crate) fn with_streams(app: App) -> App {
         .get("/stuck", stuck)
         .get("/release", release)
         .get("/outlast", async |node: Data<Node>| {
-            eprintln!("the handler has begun");
+            // The test harness would capture `eprintln`.
+            writeln!(std::io::stderr(), "the handler has begun").unwrap();
             node.stopping().await;
             sleep(Duration::from_secs(1)).await;
-            eprintln!("the handler has finished");
+            writeln!(std::io::stderr(), "the handler has finished").unwrap();
             "done"
         })
         .get("/steps", move || ready(shown_steps.available_permits().to_string()))

@@ -153,7 +153,8 @@ impl PlaceAuditor<'_> {
     /// The second cluster comes anew to a place that was emptied, and each arrival is a fault.
     fn note_sibling(&mut self) {
         let names = self.place.names("");
-        let has_sibling = names.iter().any(|it| it.starts_with(".cluster.") && !it.contains(&self.identity));
+        let mut files = names.iter().filter(|it| it.starts_with(".cluster.") || it.ends_with(".backup"));
+        let has_sibling = files.any(|it| !it.contains(&self.identity));
         if has_sibling && !self.has_sibling {
             self.noticed_by = Instant::now() + 60 * SECOND;
         }

@@ -9,7 +9,7 @@
 
 use synod_protocols::small_code::SortCold;
 
-use super::names::{CLUSTER_FILE, PLACE_FILE, SCHEDULE_FILE, SegmentId, timeline_of};
+use super::names::{CLUSTER_FILE, PLACE_FILE, SCHEDULE_FILE, SegmentId, timeline_of, timeline_of_backup};
 
 /// The beginnings of the names of the hidden files that show a cluster.
 pub(super) const CLUSTER_PREFIXES: [&str; 3] = [CLUSTER_FILE, SCHEDULE_FILE, PLACE_FILE];
@@ -96,10 +96,14 @@ impl PlaceCluster {
     }
 }
 
-/// The clusters that the hidden files among `names` show.
+/// The clusters that the hidden files and the scheduled backups among `names` show.
 pub(super) fn clusters_in(names: &[String]) -> Vec<PlaceCluster> {
     let mut clusters = Vec::new();
     for name in names {
+        // A place that was emptied can get a cluster's next backup before its hidden files.
+        if let Some(timeline) = timeline_of_backup(name) {
+            cluster_entry(&mut clusters, timeline);
+        }
         let Some(prefix) = CLUSTER_PREFIXES.into_iter().find(|it| name.starts_with(it)) else { continue };
         let mut fields = name[prefix.len()..].split('.');
         let Some(timeline) = fields.next().and_then(timeline_of) else { continue };

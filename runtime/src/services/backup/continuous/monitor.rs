@@ -108,7 +108,7 @@ impl PlaceMonitor {
         let is_founded =
             identity.backup == 0 && identity.predecessors.is_empty() && identity.index.0 < RESTORE_STRIDE;
         let origin = if is_founded { ClusterOrigin::Founded } else { ClusterOrigin::Restored };
-        let mut names = Vec::new();
+        let mut names = Vec::from_iter(root.first_backups().cloned());
         for prefix in CLUSTER_PREFIXES {
             names.extend(root.names(prefix).await?);
         }

@@ -90,6 +90,12 @@ pub(super) fn timeline_of(identity: &str) -> Option<u64> {
     u64::from_str_radix(identity, 16).ok()
 }
 
+/// The timeline of a scheduled backup, whose name is `NODE.IDENTITY.TIME.backup`.
+pub(super) fn timeline_of_backup(name: &str) -> Option<u64> {
+    let identity = name.strip_suffix(".backup")?.rsplit('.').nth(1)?;
+    timeline_of(identity).filter(|_| identity.len() == 16)
+}
+
 /// The number in the name of a segment, a marker or a partial file.
 pub(super) fn number_of(name: &str) -> Option<u64> {
     name.split('.').nth(1)?.parse().ok()

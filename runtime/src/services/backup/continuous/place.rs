@@ -68,6 +68,11 @@ impl<'a> RootListing<'a> {
         list_all(self.place, "", prefix, "").await
     }
 
+    /// The full backups that need no further request.
+    pub(super) fn first_backups(&self) -> impl Iterator<Item = &String> {
+        self.first_page.names.iter().filter(|it| it.ends_with(".backup"))
+    }
+
     /// A name that is equal for all nodes that share the place, because paths do not show that.
     ///
     /// It comes from the first of the empty files `.segments.IDENTITY.TIME.NODE`. It adds `proposal` as `TIME.NODE` if there is none.
