@@ -116,7 +116,7 @@ impl Part {
                 _ = node.state_machine::<CommandCount>("count")?.execute(&cost, DEADLINE).await?
             }
             Self::Row => {
-                _ = node.rows::<u64>("visits")?.update("hot", |it| Some(it.unwrap_or(0) + 1)).await?
+                _ = node.rows::<u64>("counts")?.update("hot", |it| Some(it.unwrap_or(0) + 1)).await?
             }
             Self::Register => _ = node.registers_of("values")?.put("hot", "value").await?,
             Self::Loader => {
@@ -149,7 +149,7 @@ impl Part {
                 let machine = node.state_machine::<CommandCount>("count").unwrap();
                 Some(machine.execute(&Duration::ZERO, DEADLINE).await.unwrap() - 1)
             }
-            Self::Row => Some(node.rows::<u64>("visits").unwrap().get("hot").await.unwrap().unwrap_or(0)),
+            Self::Row => Some(node.rows::<u64>("counts").unwrap().get("hot").await.unwrap().unwrap_or(0)),
             Self::Register | Self::Loader => None,
             _ => Some(handled.load(Ordering::Relaxed)),
         }
