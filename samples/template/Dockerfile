@@ -1,6 +1,6 @@
 # An image that runs one node. README.md has the commands.
 
-FROM rust:1.95-slim-trixie AS build
+FROM rust:1.100-slim-trixie AS build
 # The checkout of synod, from `--build-context`. With a git dependency, delete these four lines.
 COPY --from=synod Cargo.toml /synod/
 COPY --from=synod protocols /synod/protocols
