@@ -41,10 +41,10 @@ pub(crate) fn with_streams(app: App) -> App {
         .get("/release", release)
         .get("/outlast", async |node: Data<Node>| {
             // The test harness would capture `eprintln`.
-            writeln!(std::io::stderr(), "the handler has begun").unwrap();
+            std::io::stderr().write_all(b"the handler has begun\n").unwrap();
             node.stopping().await;
             sleep(Duration::from_secs(1)).await;
-            writeln!(std::io::stderr(), "the handler has finished").unwrap();
+            std::io::stderr().write_all(b"the handler has finished\n").unwrap();
             "done"
         })
         .get("/steps", move || ready(shown_steps.available_permits().to_string()))
