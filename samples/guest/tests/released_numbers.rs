@@ -12,6 +12,8 @@ struct Inbox(u32);
 
 #[entity("inbox", clients)]
 impl Inbox {
+    const REMOVED: &[&str] = &["attempt"];
+
     fn apply(&mut self, added: u32) {
         self.0 += added;
     }
@@ -35,7 +37,7 @@ async fn call_once(node: &Node, key: &str, request: Value) -> Result<Value, Idem
     Ok(json_of(&answer).unwrap())
 }
 
-/// Of a long request, only the fingerprint is kept. The kind lacks the parameter `attempt`.
+/// Of a long request, only the fingerprint is kept. The kind has removed the parameter `attempt`.
 fn request(text: &str, payload: &Value, attempt: &Value) -> Value {
     let fields = [("attempt", attempt.clone()), ("payload", payload.clone()), ("text", text.into())];
     Value::Object(fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
