@@ -104,6 +104,7 @@ pub mod live;
 mod long_responses;
 mod methods;
 mod microservice;
+mod network;
 mod origin;
 mod pool;
 pub mod prelude;
@@ -132,6 +133,8 @@ mod trial_copy;
 
 pub use actix_web;
 pub use app::App;
+#[doc(hidden)]
+pub use client_address::TrustedProxies;
 pub use feature::Feature;
 pub use futures_util;
 #[doc(inline)]

@@ -18,7 +18,7 @@ use synod_gateway::{ConnectionLimit, HttpError};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Sleep, sleep};
 
-use crate::client_address::client_address;
+use crate::client_address::{client_address, unlisted_proxy};
 use crate::live::responder::EndlessBody;
 
 /// How long a stream may last without a permit. A compressed answer has no known length either, and ends at once.
@@ -62,7 +62,7 @@ fn admit(limit: &ConnectionLimit, response: &ServiceResponse) -> Result<BodyTenu
     let permit = limit.admit_long().ok_or(NoRoom::PortFull)?;
     let caller = request.extensions().get::<Principal>().map(Principal::id);
     let client = client_address(request).map(|address| CallerShare::at(address, caller.as_deref()));
-    let charge = match client.map(|client| limit.admit_client(client)) {
+    let charge = match client.map(|client| limit.admit_client(client, unlisted_proxy(request))) {
         Some(None) if is_subscription(response) => return Err(NoRoom::OverShare),
         charge => charge.flatten(),
     };

@@ -29,6 +29,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::abandoned_requests::{RunningRequest, has_abandoned_requests};
 use crate::cli::failure::Failure;
+use crate::client_address::TrustedProxies;
 use crate::http::HttpError;
 use crate::long_responses;
 use crate::methods;
@@ -265,6 +266,7 @@ pub(crate) fn application(
 > {
     let app = actix_web::App::new()
         .app_data(node.clone())
+        .app_data(TrustedProxies::of_program_port(&node))
         .app_data(PathConfig::default().error_handler(|error, _| refusal("path", &error)))
         .app_data(QueryConfig::default().error_handler(|error, _| refusal("query", &error)))
         .app_data(FormConfig::default().error_handler(|error, _| refusal("form", &error)))

@@ -71,7 +71,8 @@ impl Feature for Proxy {
 
 #[boxed]
 async fn start(node: Node, section: ProxySection) -> Result<(), Box<dyn Error>> {
-    let ProxySection { settings, port } = section;
+    let ProxySection { mut settings, port } = section;
+    settings.trusted_proxies.add_those_of(&node);
     check_writes(&node).await?;
     let Some(port) = port else { return Ok(()) };
     let metrics = ServerMetrics::register(node.metrics());

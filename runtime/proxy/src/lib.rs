@@ -31,7 +31,6 @@ mod login;
 mod login_feature;
 mod mesh;
 mod message;
-mod network;
 mod openapi;
 mod rate_limit;
 mod routing;

@@ -6,8 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Deserialize;
-
-use crate::network::Network;
+use synod_app::TrustedProxies;
 
 const TIMEOUTS_MS: RangeInclusive<u64> = 10..=7 * 24 * 3_600_000;
 
@@ -34,7 +33,7 @@ pub struct ProxySettings {
     pub(crate) idle_timeout_ms: u64,
     pub(crate) stream_timeout_ms: u64,
     pub(crate) shutdown_timeout_ms: u64,
-    pub(crate) trusted_proxies: Vec<Network>,
+    pub(crate) trusted_proxies: TrustedProxies,
     pub(crate) allow_encoded_slashes: bool,
 }
 
@@ -64,7 +63,7 @@ impl Default for ProxySettings {
             idle_timeout_ms: 75_000,
             stream_timeout_ms: 600_000,
             shutdown_timeout_ms: 10_000,
-            trusted_proxies: Vec::new(),
+            trusted_proxies: TrustedProxies::default(),
             allow_encoded_slashes: false,
         }
     }

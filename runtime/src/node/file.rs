@@ -228,6 +228,8 @@ struct Listen {
     _app_connections_max: Option<usize>,
     #[serde(rename = "app_write_timeout_ms")]
     _app_write_timeout_ms: Option<u64>,
+    #[serde(rename = "trusted_proxies")]
+    _trusted_proxies: Option<OneOrMany>,
     advertise: Option<String>,
 }
 

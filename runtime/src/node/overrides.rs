@@ -12,7 +12,7 @@ use crate::node::key_type::KeyType;
 use crate::node::value_errors::ValueErrors;
 
 /// Every key there is, but for those that name peers.
-pub(super) const KEYS: [&str; 68] = [
+pub(super) const KEYS: [&str; 69] = [
     "cluster",
     "node",
     "directory",
@@ -26,6 +26,7 @@ pub(super) const KEYS: [&str; 68] = [
     "listen.app_key",
     "listen.app_connections_max",
     "listen.app_write_timeout_ms",
+    "listen.trusted_proxies",
     "listen.advertise",
     "http.allow_clear_text",
     "http.allow_everybody",

@@ -14,18 +14,21 @@ use crate::cli::failure::Failure;
 use crate::cli::output::Form;
 use crate::development::{GATEWAY_OFFSET, check_name};
 use crate::microservice::{GATEWAY_LISTEN_KEY, Microservice};
+use crate::network::Network;
 
-const OF_NEW_MACHINES: [&str; 7] =
-    ["machines", "add", "service", "settings", "port", "http_port", "quic_port"];
+const OF_NEW_MACHINES: [&str; 8] =
+    ["machines", "add", "service", "settings", "trusted_proxies", "port", "http_port", "quic_port"];
 const NO_BACKUPS: &str = "These settings have no place for backups, so the cluster takes none.\n\
     Set `backup.directory` in the node.toml of each voter, for example to \"s3://BUCKET/PREFIX\".";
+const NO_PROXIES: &str = "Without --trusted-proxies, the nodes count all anonymous clients of a load balancer as one.\n\
+    Add its address to `listen.trusted_proxies` in each node.toml, if it sets X-Forwarded-For as these files for nginx do.";
 
 /// Writes a folder for each machine of a cluster: settings, certificate, tokens and a unit for systemd.
 ///
 /// It contacts no machine, and never overwrites a key. It prints the commands that copy and start the nodes.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
-  deploy node-1=10.0.0.1 node-2=10.0.0.2 node-3=10.0.0.3
+  deploy node-1=10.0.0.1 node-2=10.0.0.2 node-3=10.0.0.3 --trusted-proxies 10.0.0.9
   deploy --add node-4=10.0.0.4
   deploy --renew")]
 pub(crate) struct DeployCommand {
@@ -50,6 +53,9 @@ pub(crate) struct DeployCommand {
     /// TOML to add to the file of each of these nodes, such as the sections `[app]` and `[backup]`.
     #[arg(long, value_name = "FILE")]
     settings: Option<PathBuf>,
+    /// The addresses or networks of your load balancers, such as nginx. The nodes take a client's address from their X-Forwarded-For.
+    #[arg(long, value_name = "NETWORKS", value_delimiter = ',')]
+    trusted_proxies: Vec<Network>,
     /// TCP port of the program's routes. A gateway beside them takes this port plus 1000. Default 8000.
     #[arg(long, value_parser = value_parser!(u16).range(1024..))]
     port: Option<u16>,
@@ -78,8 +84,12 @@ impl DeployCommand {
     }
 
     fn create_cluster(&self, program: &str, service: &Microservice, form: Form) -> Result<(), Failure> {
-        let mut inventory =
-            Inventory { program: program.to_owned(), founders: Vec::new(), machines: Vec::new() };
+        let mut inventory = Inventory {
+            program: program.to_owned(),
+            founders: Vec::new(),
+            trusted_proxies: Vec::new(),
+            machines: Vec::new(),
+        };
         let node_files = self.plan(&mut inventory, service)?;
         if inventory.founders.len() == 2 {
             return Err(Failure::new(
@@ -133,6 +143,9 @@ impl DeployCommand {
         let founders = founders_among(given.iter().map(|(name, _)| name.clone()).collect());
         if !self.add {
             inventory.founders.clone_from(&founders);
+        }
+        if !self.trusted_proxies.is_empty() {
+            inventory.trusted_proxies.clone_from(&self.trusted_proxies);
         }
         let earlier = inventory.machines.iter().rfind(|it| it.service == self.service);
         let ports = self.ports(earlier.or(inventory.machines.last()), service)?;
@@ -213,6 +226,9 @@ impl DeployCommand {
             let port = if node_file::has_probe(service) { "the same port" } else { "the HTTP API, by HTTPS" };
             instructions
                 .say(format!("A load balancer can probe GET {PROBE_PATH} on {port}, without a token."));
+            if inventory.trusted_proxies.is_empty() && !inventory.is_local() {
+                instructions.say(NO_PROXIES.to_owned());
+            }
         }
         if !inventory.machines.iter().any(node_file::has_backups) {
             instructions.say(NO_BACKUPS.to_owned());

@@ -5,6 +5,7 @@ use synod::transport::PeerName;
 
 use super::host::MachineHost;
 use crate::cli::failure::Failure;
+use crate::network::Network;
 
 /// The folder of the authority, beside those of the machines.
 pub(super) const AUTHORITY: &str = "ca";
@@ -17,6 +18,9 @@ pub(super) struct Inventory {
     pub(super) program: String,
     /// The first voters. They stay listed after a removal.
     pub(super) founders: Vec<String>,
+    /// The load balancers, as the last call with `--trusted-proxies` named them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) trusted_proxies: Vec<Network>,
     pub(super) machines: Vec<DeployedMachine>,
 }
 
@@ -85,6 +89,17 @@ impl Inventory {
         self.machines.iter().all(|it| it.host.is_loopback())
     }
 
+    /// The load balancers, and the IP addresses of the API gateways, which pass requests on to the routes of other machines.
+    pub(super) fn proxy_addresses(&self) -> Vec<String> {
+        let gateways = self.machines.iter().filter(|it| it.has_gateway()).map(|it| &it.host);
+        let gateways = gateways.filter(|it| matches!(it, MachineHost::Ip(ip) if !ip.is_loopback()));
+        self.trusted_proxies
+            .iter()
+            .map(Network::to_string)
+            .chain(gateways.map(MachineHost::to_string))
+            .collect()
+    }
+
     /// Where the load balancer sends requests.
     pub(super) fn public_addresses(&self) -> Vec<String> {
         let public = self.machines.iter().filter(|it| it.is_public);
@@ -100,6 +115,11 @@ impl DeployedMachine {
     /// What follows `--config FILE` in the command of its node.
     pub(super) fn arguments(&self) -> String {
         self.service.as_ref().map(|service| format!(" --service {service}")).unwrap_or_default()
+    }
+
+    /// Of several services, only a gateway is public.
+    fn has_gateway(&self) -> bool {
+        self.ports.gateway.is_some() || (self.service.is_some() && self.is_public)
     }
 
     fn conflict_with(&self, other: &Self) -> Option<String> {

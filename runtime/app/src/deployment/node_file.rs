@@ -97,6 +97,10 @@ fn generated(inventory: &Inventory, machine: &DeployedMachine, service: &Microse
     if has_gateway(service) {
         text += &format!("proxy.body_timeout_ms = {WRITE_TIMEOUT_MS}\n");
     }
+    let proxies = inventory.proxy_addresses();
+    if !proxies.is_empty() {
+        text += &format!("listen.trusted_proxies = {}\n", list(proxies.into_iter()));
+    }
     if has_probe(service) {
         text += &format!("listen.probe = \"{PROBE_PATH}\"\n");
     }

@@ -11,6 +11,7 @@ use synod::services::members::StaysRemoved;
 
 use crate::app::App;
 use crate::cli::failure::Failure;
+use crate::client_address::TrustedProxies;
 use crate::process::listeners::Listeners;
 use crate::process::options::NodeFile;
 use crate::process::removal::{self, AfterRemoval};
@@ -35,6 +36,7 @@ pub(super) struct NodePlan {
     members: Members,
     after_removal: AfterRemoval,
     probe: Option<ServingProbe>,
+    trusted_proxies: TrustedProxies,
     settings: Arc<dyn Settings>,
 }
 
@@ -51,14 +53,15 @@ impl NodePlan {
         } else {
             removal::check(&config.directory)?
         };
-        let probe = read_probe(app, file)?;
+        let PublicPorts { probe, trusted_proxies } = file.section("listen")?;
+        let probe = probe.map(|path| check_probe(app, file, path)).transpose()?;
         let settings = app.read_settings(Source::File(&file.path, &file.set)).map_err(Failure::of)?;
         let (name, routes) = (ProgramName { name: app.name, version: app.version }, app.operator_routes());
         let listeners = Listeners::prepare(file, &config, name, app.server.take(), routes)?;
         // Relative to the file, it may be another one than expected.
         let directory = absolute(&config.directory).unwrap_or_else(|_| config.directory.clone());
         tracing::info!(node = %config.node, cluster = config.cluster, directory = %directory.display(), "starting");
-        Ok((Self { config, members, after_removal, probe, settings }, listeners))
+        Ok((Self { config, members, after_removal, probe, trusted_proxies, settings }, listeners))
     }
 
     pub(super) fn builder(&self) -> Result<NodeBuilder, Failure> {
@@ -74,10 +77,11 @@ impl NodePlan {
         listeners: &mut Listeners,
         on_started: impl Future<Output = ()>,
     ) -> Result<(), Failure> {
-        let Self { config, members, after_removal, probe, settings } = self;
+        let Self { config, members, after_removal, probe, trusted_proxies, settings } = self;
         if let Some(probe) = probe {
             node.add_service(Arc::new(probe));
         }
+        node.add_service(Arc::new(trusted_proxies));
         if is_copy(&config.directory) {
             node.add_service(Arc::<TrialCopy>::default());
         }
@@ -113,18 +117,20 @@ pub(super) fn new_system() -> Result<SystemRunner, Failure> {
     Ok(System::with_tokio_rt(|| runtime))
 }
 
+/// The keys of `[listen]` for both the program's port and the API gateway.
 #[derive(Deserialize)]
-struct ProbeSection {
+struct PublicPorts {
     probe: Option<String>,
+    #[serde(default)]
+    trusted_proxies: TrustedProxies,
 }
 
-fn read_probe(app: &App, file: &NodeFile) -> Result<Option<ServingProbe>, Failure> {
-    let Some(path) = file.section::<ProbeSection>("listen")?.probe else { return Ok(None) };
+fn check_probe(app: &App, file: &NodeFile, path: String) -> Result<ServingProbe, Failure> {
     let refusal = |reason: &str| file.refusal(reason, "listen.probe");
     if matches!(app.server, Some(Server::Own(_))) && !app.has_gateway {
         return Err(refusal("does not apply to the server of App::serve, so probe /servingz of listen.http"));
     }
-    ServingProbe::at(path).map(Some).ok_or_else(|| refusal("is no path such as \"/servingz\""))
+    ServingProbe::at(path).ok_or_else(|| refusal("is no path such as \"/servingz\""))
 }
 
 /// The keys of `[members]` for which `NodeConfig` has no field.

@@ -21,7 +21,7 @@ use synod_gateway::ConnectionLimit;
 use synod_macros::boxed;
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::client_address::client_address;
+use crate::client_address::{client_address, unlisted_proxy};
 use crate::http::{HttpError, HttpResult};
 use crate::long_responses::{self, NoRoom};
 use crate::sockets::config::SocketConfig;
@@ -169,5 +169,6 @@ fn admit(request: &HttpRequest) -> Result<Option<OwnedSemaphorePermit>, Error> {
 /// Counts the connection towards its client's share of that limit. Only after the handler is it known who the client is.
 fn admit_client(request: &HttpRequest, client: &SocketRequest) -> Result<Option<ShareCharge>, NoRoom> {
     let Some(limit) = request.app_data::<Data<ConnectionLimit>>() else { return Ok(None) };
-    client.connection_share().map(|share| limit.admit_client(share).ok_or(NoRoom::OverShare)).transpose()
+    let admit = |share| limit.admit_client(share, unlisted_proxy(request)).ok_or(NoRoom::OverShare);
+    client.connection_share().map(admit).transpose()
 }

@@ -152,3 +152,11 @@ fn a_limit_without_room_for_streams_is_refused() {
     assert!(program.child.stderr.line_with("listen.app_connections_max").contains("at least 4"));
     assert!(!program.succeeds());
 }
+
+#[test]
+fn a_trusted_proxy_that_is_no_network_is_refused() {
+    let mut program =
+        Program::start("streams", "greeting = ''", &["--set", "listen.trusted_proxies=10.0.0.9,nginx"]);
+    assert!(program.child.stderr.line_with("listen.trusted_proxies").contains("\"nginx\" is no IP address"));
+    assert!(!program.succeeds());
+}

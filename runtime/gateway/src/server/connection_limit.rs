@@ -2,6 +2,7 @@
 //!
 //! The port's server enforces the limit itself.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -67,13 +68,24 @@ impl ConnectionLimit {
     }
 
     /// Counts a long response for its client until the charge is dropped. `None` if the client has its share.
+    ///
+    /// `unlisted_proxy` is a private peer whose `X-Forwarded-For` was ignored. The warning names it.
     #[must_use]
-    pub fn admit_client(&self, client: CallerShare) -> Option<ShareCharge> {
+    pub fn admit_client(&self, client: CallerShare, unlisted_proxy: Option<IpAddr>) -> Option<ShareCharge> {
         let charge = self.shares.enter(client, self.long_max);
         if charge.is_none() && !is_recent(self.last_share_refusal.lock().replace(Instant::now())) {
+            let advice = match unlisted_proxy {
+                Some(peer) => format!(
+                    "The node ignores the X-Forwarded-For of its peer {peer}. If that is your proxy and sets the \
+                     header itself, add \"{peer}\" to `listen.trusted_proxies`"
+                ),
+                None => {
+                    "If it is a proxy, let it set X-Forwarded-For and list it in `listen.trusted_proxies`"
+                        .to_owned()
+                }
+            };
             tracing::warn!(
-                "a client has its share of a port's sockets and streams, and gets no more. If it is a proxy, \
-                 let it connect from a private address and send X-Forwarded-For, or raise `{}`",
+                "a client has its share of a port's sockets and streams, and gets no more. {advice}, or raise `{}`",
                 self.setting
             );
         }

@@ -21,7 +21,7 @@ impl AddressLimit {
     /// `None` at the limit. A trusted proxy has none, because it carries many clients.
     pub(super) fn admit(&self, peer: IpAddr, settings: &ProxySettings) -> Option<AddressPermit> {
         let most = settings.connections_per_address_max;
-        if most == 0 || settings.trusted_proxies.iter().any(|network| network.contains(peer)) {
+        if most == 0 || settings.trusted_proxies.contains(peer) {
             return Some(AddressPermit(None));
         }
         let (address, mut counts) = (counted_address(peer), self.0.lock());

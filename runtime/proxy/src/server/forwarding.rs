@@ -2,16 +2,15 @@
 
 use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher, RandomState};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
 use hyper::HeaderMap;
 use hyper::header::{FORWARDED, HOST, HeaderName, HeaderValue};
 use hyper::http::uri::Authority;
+use synod_app::TrustedProxies;
 
 use crate::message::error::ProxyError;
-use crate::message::hop_by_hop::items;
 use crate::message::scheme::X_FORWARDED_PROTO;
-use crate::network::Network;
 
 pub(super) const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
@@ -37,17 +36,22 @@ pub(super) struct RequestIds {
 }
 
 impl Forwarding {
-    pub(super) fn new(peer: IpAddr, scheme: &'static str, trusted: &[Network]) -> Self {
-        let is_trusted = trusted.iter().any(|network| network.contains(peer));
+    pub(super) fn new(peer: IpAddr, scheme: &'static str, trusted: &TrustedProxies) -> Self {
+        let is_trusted = trusted.contains(peer);
         Self { peer, peer_text: value(&peer.to_string()), is_trusted, scheme, last: RefCell::new(None) }
     }
 
     /// Sets the headers, and returns the client's address. Only a trusted proxy's own values stay.
-    pub(super) fn apply(&self, headers: &mut HeaderMap, trusted: &[Network]) -> Result<IpAddr, ProxyError> {
+    pub(super) fn apply(
+        &self,
+        headers: &mut HeaderMap,
+        trusted: &TrustedProxies,
+    ) -> Result<IpAddr, ProxyError> {
         let (host, forwarded) = (headers.get(HOST).cloned(), self.forwarded(headers.get(HOST))?);
         let scheme = HeaderValue::from_static(self.scheme);
         if self.is_trusted {
-            let client = reported_client(headers, trusted).unwrap_or(self.peer);
+            let lines = headers.get_all(X_FORWARDED_FOR).into_iter().map(HeaderValue::as_bytes);
+            let client = trusted.client(self.peer, lines);
             extend_list(headers, FORWARDED, &forwarded);
             extend_list(headers, X_FORWARDED_FOR, &self.peer_text);
             headers.entry(X_FORWARDED_PROTO).or_insert(scheme);
@@ -120,21 +124,6 @@ fn describes_client(name: &str) -> bool {
             && prefix.bytes().zip(name.bytes()).all(|(ours, its)| ours == its || (ours, its) == (b'-', b'_'))
     };
     starts_with("x-forwarded-") || starts_with("x-real-ip") || name == "proxy"
-}
-
-/// The last address in `X-Forwarded-For` that is no trusted proxy. The client itself may have written those before it.
-fn reported_client(headers: &HeaderMap, trusted: &[Network]) -> Option<IpAddr> {
-    let mut client = None;
-    for item in items(headers, &X_FORWARDED_FOR).rev() {
-        let text = str::from_utf8(item).unwrap_or_default();
-        let Ok(address) = text.parse().or_else(|_| text.parse().map(|it: SocketAddr| it.ip())) else { break };
-        let address = address.to_canonical();
-        client = Some(address);
-        if !trusted.iter().any(|network| network.contains(address)) {
-            break;
-        }
-    }
-    client
 }
 
 /// Leaves one line, because many servers read only one.

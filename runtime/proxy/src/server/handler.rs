@@ -38,7 +38,7 @@ pub trait Handler: 'static {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct RequestFacts {
-    /// The address of the connection, or the one that a proxy in `proxy.trusted_proxies` reports.
+    /// The address of the connection, or the one that a trusted proxy reports.
     pub client: IpAddr,
     /// Whether the connection has TLS.
     pub is_tls: bool,

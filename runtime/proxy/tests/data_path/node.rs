@@ -82,6 +82,7 @@ async fn a_request_outlives_a_change_of_the_certificate_and_the_start_of_a_shutd
     write!(File::options().append(true).open(&config).unwrap(), "{section}").unwrap();
     let folder = config.parent().unwrap();
     let mut command = test_as_child("data_path::node::process", &[config.to_str().unwrap()]);
+    command.env("SYNOD_LISTEN_TRUSTED_PROXIES", "10.0.0.0/8,127.0.0.1");
     let (old, mut node) = (write_certificate(folder), Process::spawn(command.env("SYNOD_LOG", "info")));
     let address = node.stderr.after("serving the API gateway address=").parse().unwrap();
     let operator = node.stderr.after("serving HTTP address=").parse().unwrap();
@@ -98,9 +99,13 @@ async fn a_request_outlives_a_change_of_the_certificate_and_the_start_of_a_shutd
     node.stderr.after("keeps its old certificate");
     assert_has(&operate(operator, "GET /status", "").await, &["keeps its old certificate", "shop.pem"]);
     let mut client = connect(address, &old, "http/1.1").await;
-    client.write_all(GET.as_bytes()).await.unwrap();
+    let forwarded = GET.replace("\r\n\r\n", "\r\nx-forwarded-for: 192.0.2.1\r\n\r\n");
+    client.write_all(forwarded.as_bytes()).await.unwrap();
     let mut instance = Wire(tokio::io::BufReader::new(soon(instance.accept()).await.unwrap().0));
-    assert_has(&instance.head().await, &["x-forwarded-proto: https"]);
+    assert_has(
+        &instance.head().await,
+        &["x-forwarded-proto: https", "x-forwarded-for: 192.0.2.1, 127.0.0.1"],
+    );
 
     let new = write_certificate(folder);
     node.stderr.after("uses a new certificate");

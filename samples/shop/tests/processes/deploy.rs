@@ -123,6 +123,18 @@ fn later_calls_keep_keys_tokens_and_edited_files() {
 }
 
 #[test]
+fn node_files_trust_the_load_balancer_and_the_gateways() {
+    let folder = OperatorFolder::new();
+    let said = folder.deploy(&format!("{THREE} --service gateway --trusted-proxies 10.0.0.9,fd00::/64"));
+    assert!(!said.contains("Without --trusted-proxies"), "{said}");
+    folder.deploy("--add --service stock d=192.0.2.4");
+    for name in ["a/node.toml", "d/node.toml"] {
+        folder.has(name, &[r#"trusted_proxies = ["10.0.0.9", "fd00::/64", "192.0.2.1", "192.0.2.2"]"#]);
+    }
+    assert!(OperatorFolder::new().deploy(THREE).contains("Without --trusted-proxies"));
+}
+
+#[test]
 fn services_found_their_own_pools_and_only_the_gateway_is_balanced() {
     let folder = OperatorFolder::new();
     assert!(folder.deploy(&format!("{THREE} --service orders")).contains("no place for backups"));
