@@ -27,7 +27,9 @@ mod traced;
 mod worker;
 
 pub use backup::{ArchiveContents, ArchiveHeader, ArchivePart, ArchiveReader, RestoredPart, is_archive};
-pub(crate) use backup::{ArchiveEncoder, SectionHeader, is_segment, put_segment_record};
+pub(crate) use backup::{
+    ArchiveEncoder, LAST_FRAME_BYTES_MAX, SectionHeader, has_last_frame, is_segment, put_segment_record,
+};
 pub use backup::{BackupFault, BackupHeader, BackupReader, write_backup};
 #[doc(hidden)]
 pub use backup::{GroupMark, LogMarks, SegmentHeader, SegmentReader};

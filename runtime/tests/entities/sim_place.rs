@@ -150,6 +150,13 @@ impl SimPlace {
         state.bases.retain(|it| it.name != name);
     }
 
+    /// Keeps so many percent of a file's bytes.
+    pub(crate) fn truncate(&self, name: &str, percent: u64) {
+        let mut state = self.0.lock();
+        let file = state.files.get_mut(name).expect("the place has this file");
+        file.truncate(file.len() * percent as usize / 100);
+    }
+
     /// The number of files that were ever stored.
     pub(crate) fn puts(&self) -> usize {
         self.0.lock().puts
@@ -254,8 +261,17 @@ impl BackupPlace for SimPlace {
             names.retain(|it| it.starts_with(prefix) && it.as_str() > after);
             let is_last = names.len() <= PAGE_NAMES;
             names.truncate(PAGE_NAMES);
-            NamePage { names, is_last }
+            let size_of =
+                |name: &String| self.read(&format!("{folder}{name}")).map_or(0, |it| it.len() as u64);
+            NamePage { sizes: names.iter().map(size_of).collect(), names, is_last }
         }))
+    }
+
+    fn get_end<'a>(&'a self, name: &'a str, bytes_max: u64) -> BoxFuture<'a, io::Result<Vec<u8>>> {
+        Box::pin(async move {
+            let file = self.request(move || self.read(name)).await?.ok_or(io::ErrorKind::NotFound)?;
+            Ok(file[file.len().saturating_sub(bytes_max as usize)..].to_vec())
+        })
     }
 
     fn is_bucket(&self) -> bool {

@@ -19,13 +19,13 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use actix_web::web::Bytes;
-use synod::services::backup::SCHEDULE_FILE;
+use synod::services::backup::{INCOMPLETE_SUFFIX, SCHEDULE_FILE};
 use synod::storage::BackupFault;
 use tokio::sync::mpsc::Receiver;
 
 use super::settings::ScheduleSettings;
 use crate::cli::backup::{
-    BEFORE, BackupLocation, Description, ListedBackup, ListedState, MARKER, TAG, after, list, name_suffix,
+    BEFORE, BackupLocation, Description, ListedBackup, ListedState, TAG, after, list, name_suffix,
     parse_name, tag_of,
 };
 use crate::cli::failure::Failure;
@@ -95,8 +95,10 @@ impl BackupDirectory {
 
     fn times(&self) -> Result<BackupTimes, Failure> {
         let names = self.location.names("")?;
-        let markers: Vec<u64> =
-            names.iter().filter_map(|name| self.own_time(&names, name.strip_suffix(MARKER)?)).collect();
+        let markers: Vec<u64> = names
+            .iter()
+            .filter_map(|name| self.own_time(&names, name.strip_suffix(INCOMPLETE_SUFFIX)?))
+            .collect();
         let (incomplete, complete) = names
             .iter()
             .filter_map(|name| self.own_time(&names, name))
@@ -122,7 +124,7 @@ impl BackupDirectory {
                     Ok(Ok(it)) if it.gaps(&self.skip).is_none() => return Ok((Some(time), incomplete)),
                     // It may be complete, so it stays unmarked.
                     Err(_) | Ok(Err(BackupFault::Read { .. } | BackupFault::Version { .. })) => continue,
-                    Ok(_) => self.location.create_empty(&format!("{}{MARKER}", backup.name))?,
+                    Ok(_) => self.location.create_empty(&format!("{}{INCOMPLETE_SUFFIX}", backup.name))?,
                 }
             }
             incomplete.push(time);
@@ -202,7 +204,7 @@ impl BackupDirectory {
             if is_replaced && age_ms >= interval_ms.saturating_mul(keep as u64) {
                 self.location.remove(&backup.name)?;
                 if is_marked {
-                    self.location.remove(&format!("{}{MARKER}", backup.name))?;
+                    self.location.remove(&format!("{}{INCOMPLETE_SUFFIX}", backup.name))?;
                 }
                 if is_tagged {
                     self.location.remove(&self.tag_file(&backup.name))?;
@@ -261,7 +263,7 @@ impl BackupDirectory {
     }
 
     fn marker(&self, time: u64) -> String {
-        self.name(time) + MARKER
+        self.name(time) + INCOMPLETE_SUFFIX
     }
 
     /// `None` unless this schedule gives a file exactly this name.
@@ -452,7 +454,7 @@ mod tests {
             let (directory, mut expected) = (directory(root.path()), Vec::new());
             for (writer, time, is_marked, stays) in files.into_iter().chain([("a.1", 100, false, true)]) {
                 let backup = format!("{writer}.{}", name_suffix(time));
-                let marker = is_marked.then(|| format!("{backup}{MARKER}"));
+                let marker = is_marked.then(|| format!("{backup}{INCOMPLETE_SUFFIX}"));
                 for name in [directory.tag_file(&backup), backup].into_iter().chain(marker) {
                     fs::write(root.path().join(&name), "").unwrap();
                     expected.extend(stays.then_some(name));

@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 use super::directory::BackupDirectory;
 use super::settings::{SECTION, ScheduleSettings};
 use super::status::ScheduleStatus;
-use crate::cli::backup::{BackupLocation, PIECES_MAX, on_thread};
+use crate::cli::backup::{BackupLocation, CLOCK_OFFSET_MAX, PIECES_MAX, on_thread};
 use crate::cli::failure::Failure;
 use crate::feature::Feature;
 
@@ -37,8 +37,6 @@ const REPEAT_DELAY: Duration = Duration::from_secs(2);
 const LOCK_WAIT: Duration = Duration::from_secs(10);
 /// A node that hangs in a backup releases the lock after one interval, but not before this time.
 const LOCK_TIME_MIN: Duration = Duration::from_secs(30);
-/// How far another node's clock may be ahead, unless the interval is shorter.
-const CLOCK_OFFSET_MAX: Duration = Duration::from_secs(60);
 /// How often the task reads the clock, which may be set or suspended.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause between two bases after holes doubles, unless the last one has served so much longer than that pause.

@@ -24,7 +24,7 @@ pub use crate::storage::{GroupMark, LogMarks, SegmentHeader, SegmentReader};
 pub use continuous::{
     BackupPlace, BaseStart, ContinuousBackup, CoveredSpan, FullBackup, HistoryQuery, INCOMPLETE_SUFFIX,
     NamePage, NoHistory, NoPoint, PLACE_FILE, PlaceCluster, PlaceHistory, PlaceIndex, PlaceMonitor,
-    PlaceReader, RestorePoint, SCHEDULE_FILE, SEGMENT_FOLDER,
+    PlaceReader, RestorePoint, SCHEDULE_FILE, SEGMENT_FOLDER, list_all, split_backup_name,
 };
 pub use coordinator::{ClusterBackup, ClusterBackupOptions};
 #[doc(hidden)]

@@ -16,6 +16,8 @@ use crate::wire::decode;
 
 /// Maximum size of a frame. The largest one lists the parts.
 const FRAME_BYTES_MAX: usize = 16 << 20;
+/// Maximum size of the last frame of a file.
+pub(crate) const LAST_FRAME_BYTES_MAX: usize = FRAME_HEAD_BYTES + FRAME_BYTES_MAX;
 
 /// A backup of a whole cluster that is being read. Its data counts only once the end was reached, because a file can be cut off.
 pub struct ArchiveReader<R> {
@@ -155,6 +157,17 @@ impl<R: Read> Read for ArchiveReader<R> {
         self.chunk.copy_to_slice(&mut buffer[..size]);
         Ok(size)
     }
+}
+
+/// Whether these last bytes of a backup or a segment end with its last frame. The checksum would need all earlier bytes.
+pub(crate) fn has_last_frame(end: &[u8]) -> bool {
+    (0..end.len()).rev().any(|at| match end[at..] {
+        [kind::CONTENTS, a, b, c, d, _, _, _, _, ref body @ ..] => {
+            u32::from_le_bytes([a, b, c, d]) as usize == body.len()
+                && decode::<ArchiveContents>(body, FRAME_BYTES_MAX).is_ok()
+        }
+        _ => false,
+    })
 }
 
 #[cfg(test)]

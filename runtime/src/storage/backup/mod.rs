@@ -18,6 +18,7 @@ mod writer;
 pub use archive::{ArchiveContents, ArchiveHeader, ArchivePart};
 pub(crate) use archive::{ArchiveEncoder, SectionHeader};
 pub use archive_reader::{ArchiveReader, is_archive};
+pub(crate) use archive_reader::{LAST_FRAME_BYTES_MAX, has_last_frame};
 pub use fault::BackupFault;
 pub use header::BackupHeader;
 pub use marks::{GroupMark, LogMarks};

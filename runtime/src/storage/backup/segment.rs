@@ -164,6 +164,7 @@ mod tests {
     use synod_protocols::{LogTime, Term};
 
     use super::*;
+    use crate::storage::has_last_frame;
     use crate::wire::{Form, encode};
 
     /// A whole segment, with one list of entries for each group.
@@ -226,8 +227,9 @@ mod tests {
     #[test]
     fn a_segment_that_is_cut_changed_or_lacks_an_entry_is_refused() {
         let file = whole(&header(), &entries([&[5, 6], &[], &[1]], 3));
+        assert!(has_last_frame(&file));
         for at in 0..file.len() {
-            assert!(read(&file[..at]).is_err(), "cut at {at}");
+            assert!(read(&file[..at]).is_err() && !has_last_frame(&file[..at]), "cut at {at}");
             let mut changed = file.clone();
             changed[at] ^= 0x10;
             assert!(read(&changed).is_err(), "changed at {at}");

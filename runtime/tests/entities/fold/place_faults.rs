@@ -1,4 +1,4 @@
-//! A place that vanishes, loses files or has a second cluster, and a writer whose clock steps.
+//! A place that vanishes, loses or truncates files, or has a second cluster, and a writer whose clock steps.
 //!
 //! Whenever the status says that all is saved, a restore has to succeed, with each write that was acknowledged two intervals before.
 
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use synod::node::{RestoreOptions, Service};
 use synod::protocols::prng::Prng;
-use synod::services::backup::{HistoryQuery, PlaceMonitor, SEGMENT_FOLDER};
+use synod::services::backup::{HistoryQuery, PlaceMonitor, RestorePoint, SEGMENT_FOLDER};
 use synod::services::members::Cluster;
 use tokio::time::{Instant, sleep};
 
@@ -27,12 +27,14 @@ const SCHEDULE: SimSchedule =
 const STEPPED: &str = "d";
 const SIBLING: &str = "e";
 /// Each run has each of them once.
-const FAULTS: [PlaceFault; 8] = [
+const FAULTS: [PlaceFault; 10] = [
     PlaceFault::Absent,
     PlaceFault::Emptied,
     PlaceFault::LostBases,
     PlaceFault::LostSegment,
     PlaceFault::LostLastSegment,
+    PlaceFault::TruncatedBase,
+    PlaceFault::TruncatedSegment,
     PlaceFault::ClockAhead,
     PlaceFault::ClockBehind,
     PlaceFault::SecondCluster,
@@ -46,6 +48,8 @@ enum PlaceFault {
     LostBases,
     LostSegment,
     LostLastSegment,
+    TruncatedBase,
+    TruncatedSegment,
     ClockAhead,
     ClockBehind,
     SecondCluster,
@@ -84,6 +88,15 @@ impl PlaceAuditor<'_> {
             }
             PlaceFault::LostSegment => self.place.delete(&self.latest_segments().await[0]),
             PlaceFault::LostLastSegment => self.place.delete(&self.latest_segments().await.pop().unwrap()),
+            PlaceFault::TruncatedBase => {
+                let base = self.latest_point().await.unwrap().base;
+                self.place.truncate(&base, self.rng.below(100));
+            }
+            PlaceFault::TruncatedSegment => {
+                let segments = self.latest_segments().await;
+                let segment = &segments[self.rng.below(segments.len() as u64) as usize];
+                self.place.truncate(segment, self.rng.below(100));
+            }
             PlaceFault::ClockAhead => return self.step_clock(30 * 86_400).await,
             PlaceFault::ClockBehind => return self.step_clock(-3_600).await,
             PlaceFault::SecondCluster => return self.start_sibling().await,
@@ -187,9 +200,13 @@ impl PlaceAuditor<'_> {
     }
 
     async fn latest_segments(&self) -> Vec<String> {
+        self.latest_point().await.map(|it| it.segments).unwrap_or_default()
+    }
+
+    async fn latest_point(&self) -> Option<RestorePoint> {
         let query = HistoryQuery { identity: Some(&self.identity), ..HistoryQuery::default() };
         let history = self.place.copy().history(query).await.ok();
-        history.and_then(|it| it.index.point(None).ok()).map(|it| it.segments).unwrap_or_default()
+        history.and_then(|it| it.index.point(None).ok())
     }
 }
 

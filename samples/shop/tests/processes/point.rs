@@ -133,6 +133,56 @@ fn the_newest_is_a_full_backup_if_that_is_later_than_the_last_point() {
 
 #[test]
 #[ignore = "slow"]
+fn the_newest_is_refused_if_a_wrong_clock_hides_the_order() {
+    const NEWEST: &str = "restore kept --newest --config east.toml";
+    let site = Site::new();
+    let shop = site.start("east", &SETTINGS);
+    await_point(&site, &shop);
+    drop(shop);
+    let shop = site.start("east", &[]);
+    site.json(&format!("backup kept/later --addr {}", shop.addresses()));
+    drop(shop);
+    fs::remove_dir_all(site.path("east")).unwrap();
+    // The time is the third field in the names of backups and of segments.
+    let dated = |name: &str, time: &str| site.path(&name.replacen(name.split('.').nth(2).unwrap(), time, 1));
+
+    let base = format!("kept/{}", site.names("kept").into_iter().find(|it| it.ends_with(".backup")).unwrap());
+    let future_backup = dated(&base, "22000101T000000Z");
+    fs::copy(site.path(&base), &future_backup).unwrap();
+    fails(&site, NEWEST, "it is dated 2200-01-01T00:00:00");
+    fs::remove_file(future_backup).unwrap();
+
+    let last = segments(&site).pop().unwrap();
+    fs::rename(site.path(&last), dated(&last, "7258118400000")).unwrap();
+    fails(&site, NEWEST, "kept/later: it may be newer than the last point");
+    site.json("restore kept --at latest --config east.toml");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_new_process_replaces_a_full_backup_that_is_cut_off() {
+    let site = Site::new();
+    let bases = || site.names("kept").into_iter().filter(|it| it.ends_with(".backup")).collect::<Vec<_>>();
+    let shop = site.start("east", &SETTINGS);
+    shop.ok("POST /stock/batch_init/1/10/1");
+    await_point(&site, &shop);
+    drop(shop);
+    let cut = bases().pop().unwrap();
+    let file = fs::File::options().write(true).open(site.path("kept").join(&cut)).unwrap();
+    file.set_len(file.metadata().unwrap().len() - 1).unwrap();
+
+    let shop = site.start("east", &SETTINGS);
+    let status = || shop.request("http", 0, "GET /status").1.to_string();
+    until("the status names the file", || status().contains(&format!("{cut} is cut off")).then_some(()));
+    until("all is saved", || status().contains(r#""unsaved_age_ms":0"#).then_some(()));
+    drop(shop);
+    fs::remove_dir_all(site.path("east")).unwrap();
+    site.json("restore kept --newest --config east.toml");
+    assert_eq!(site.start("east", &[]).ok("GET /stock/find/0")["stock"], 10);
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_cluster_that_began_empty_in_the_same_place_is_reported_and_restored_only_by_its_identity() {
     let (site, mut identities) = (Site::new(), Vec::new());
     for pieces in [10, 7] {

@@ -2,6 +2,7 @@
 
 use std::thread;
 
+use futures_util::future::BoxFuture;
 use tokio::sync::oneshot;
 
 use crate::cli::failure::Failure;
@@ -19,4 +20,10 @@ pub(crate) async fn on_thread<T: Send + 'static>(
     let started = thread::Builder::new().name("backup".to_owned()).spawn(run);
     started.map_err(|error| Failure::new(format!("cannot start a thread: {error}")))?;
     done.await.map_err(|_| Failure::new("the thread that writes it has panicked"))?
+}
+
+/// Each request of a place runs on a thread of its own, so this runtime only waits.
+pub(super) fn block_on<T>(future: BoxFuture<'_, T>) -> Result<T, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().build();
+    Ok(runtime.map_err(Failure::of)?.block_on(future))
 }

@@ -11,8 +11,8 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json, warn};
 use crate::cli::table::{Align, Table};
 
-/// How far the clock of a node may be ahead of this machine's without a warning.
-const CLOCK_OFFSET_MAX: Duration = Duration::from_secs(60);
+/// How far the clock of another machine may be ahead. A later date of a backup means that a clock was wrong.
+pub(crate) const CLOCK_OFFSET_MAX: Duration = Duration::from_secs(60);
 
 /// Prints a table, or one JSON object for each span and each hole. Prints nothing for a place without segments.
 pub(super) fn print_coverage(location: &BackupLocation, form: Form) -> Result<(), Failure> {

@@ -5,7 +5,9 @@
 use std::io::Read;
 
 use serde_json::{Value, json};
-use synod::services::backup::{ArchiveHeader, ArchiveReader, FullBackup, INCOMPLETE_SUFFIX, is_archive};
+use synod::services::backup::{
+    ArchiveHeader, ArchiveReader, FullBackup, INCOMPLETE_SUFFIX, is_archive, split_backup_name,
+};
 use synod::storage::{BackupFault, BackupReader};
 use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
@@ -17,8 +19,6 @@ use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json, warn};
 use crate::cli::table::{Align, Table};
 
-/// The end of the name of the empty file that marks a scheduled backup as incomplete.
-pub(crate) const MARKER: &str = INCOMPLETE_SUFFIX;
 /// The empty file `.NAME.before-SECONDS` says that the backup `NAME` was written before one with that earlier date.
 pub(crate) const BEFORE: &str = ".before-";
 /// The empty file `.NAME.tag-TAG` identifies the settings of the schedule that wrote the backup `NAME`.
@@ -54,7 +54,7 @@ enum ListedHeader {
 /// `None` unless a schedule has written the file `name`, which is among the sorted `names`.
 pub(super) fn scheduled_backup(names: &[String], name: &str) -> Option<FullBackup> {
     let (identity, time) = parse_name(name)?;
-    let is_complete = names.binary_search(&format!("{name}{MARKER}")).is_err();
+    let is_complete = names.binary_search(&format!("{name}{INCOMPLETE_SUFFIX}")).is_err();
     let successors = after(names, &format!(".{name}{BEFORE}"));
     let successor = successors.into_iter().filter_map(|it| it.parse::<u64>().ok()).min().unwrap_or(u64::MAX);
     Some(
@@ -70,11 +70,10 @@ pub(crate) fn name_suffix(time: u64) -> String {
 
 /// The identity and the time, if the name is exactly `NODE.IDENTITY.TIME.backup`.
 pub(crate) fn parse_name(name: &str) -> Option<(&str, u64)> {
-    let (rest, time) = name.strip_suffix(".backup")?.rsplit_once('.')?;
-    let (_node, identity) = rest.rsplit_once('.')?;
-    let time = u64::try_from(OffsetDateTime::parse(time, &Iso8601::DEFAULT).ok()?.unix_timestamp()).ok()?;
-    let is_exact = name[rest.len() + 1..] == name_suffix(time);
-    (is_exact && u64::from_str_radix(identity, 16).is_ok()).then_some((identity, time))
+    let (identity, written) = split_backup_name(name)?;
+    let time =
+        u64::try_from(OffsetDateTime::parse(written, &Iso8601::DEFAULT).ok()?.unix_timestamp()).ok()?;
+    name.ends_with(&format!(".{}", name_suffix(time))).then_some((identity, time))
 }
 
 /// The rest of each of the sorted `names` that begins with `prefix`.
@@ -98,11 +97,11 @@ pub(crate) fn list(
     for name in names {
         let (taken_ms, state, cluster) = match parse_name(name) {
             Some((found, time)) if identity.unwrap_or(found) == found => {
-                let is_marked = names.binary_search(&format!("{name}{MARKER}")).is_ok();
+                let is_marked = names.binary_search(&format!("{name}{INCOMPLETE_SUFFIX}")).is_ok();
                 (time * 1000, if is_marked { ListedState::Incomplete } else { ListedState::Complete }, None)
             }
             _ if identity.is_some() || name.starts_with('.') => continue,
-            _ if name.ends_with(MARKER) || name.ends_with(".part") => continue,
+            _ if name.ends_with(INCOMPLETE_SUFFIX) || name.ends_with(".part") => continue,
             _ => match header_of(location, name)? {
                 Some(ListedHeader::Cluster(header)) => {
                     (header.taken_ms, ListedState::Unchecked, Some(header.cluster))

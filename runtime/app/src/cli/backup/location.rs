@@ -2,12 +2,13 @@
 
 use std::fs::{self, DirBuilder, File};
 use std::io::ErrorKind::{NotADirectory, NotFound};
-use std::io::{self, Read, Write};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use synod::services::backup::{NamePage, SEGMENT_FOLDER};
+use synod::services::backup::{NamePage, SEGMENT_FOLDER, list_all};
 
+use super::blocking::block_on;
 use super::destination::Destination;
 use crate::cli::failure::Failure;
 use crate::cli::s3::{Bucket, Download, S3Settings, is_url};
@@ -53,11 +54,10 @@ impl BackupLocation {
 
     /// The sorted names that begin with `prefix`.
     pub(crate) fn names(&self, prefix: &str) -> Result<Vec<String>, Failure> {
-        let names = match &self.bucket {
-            Some((bucket, folder)) => bucket.list(folder, prefix),
-            None => self.local_names(prefix, ""),
-        };
-        names.map_err(|error| Failure::at(&self.path, "read it", error))
+        if self.is_local() {
+            return self.local_names(prefix, "").map_err(|error| Failure::at(&self.path, "read it", error));
+        }
+        Ok(block_on(Box::pin(list_all(self, "", prefix, "")))?.map_err(Failure::of)?.names)
     }
 
     /// The first of those names that sort after `after`. A directory gives all at once, and none if it does not exist.
@@ -66,9 +66,9 @@ impl BackupLocation {
             Some((bucket, folder)) => bucket.page(folder, prefix, after),
             None => match self.local_names(prefix, after) {
                 Err(error) if matches!(error.kind(), NotFound | NotADirectory) => {
-                    Ok(NamePage { names: Vec::new(), is_last: true })
+                    Ok(NamePage { is_last: true, ..NamePage::default() })
                 }
-                names => names.map(|names| NamePage { names, is_last: true }),
+                names => names.map(|names| self.local_page(names)),
             },
         };
         page.map_err(|error| Failure::at(&self.path, "read it", error))
@@ -82,6 +82,24 @@ impl BackupLocation {
         }
         names.sort_unstable();
         Ok(names)
+    }
+
+    /// A file that was deleted since it was listed has the size 0.
+    fn local_page(&self, names: Vec<String>) -> NamePage {
+        let size_of = |name: &String| fs::metadata(self.path.join(name)).map_or(0, |it| it.len());
+        NamePage { sizes: names.iter().map(size_of).collect(), names, is_last: true }
+    }
+
+    /// The end of a file.
+    pub(super) fn read_end(&self, name: &str, bytes_max: u64) -> io::Result<Vec<u8>> {
+        if let Some((bucket, folder)) = &self.bucket {
+            return bucket.get_end(&format!("{folder}{name}"), bytes_max);
+        }
+        let (mut file, mut end) = (File::open(self.path.join(name))?, Vec::new());
+        let start = file.metadata()?.len().saturating_sub(bytes_max);
+        file.seek(SeekFrom::Start(start))?;
+        file.take(bytes_max).read_to_end(&mut end)?;
+        Ok(end)
     }
 
     /// `None` for a directory or a special file.

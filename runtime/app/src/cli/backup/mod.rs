@@ -22,10 +22,11 @@ mod target;
 
 pub(crate) use blocking::{PIECES_MAX, on_thread};
 pub use command::BackupCommand;
+pub(crate) use coverage::CLOCK_OFFSET_MAX;
 pub(crate) use description::{Description, STANDARD_STREAM};
 pub(crate) use destination::Destination;
 pub(crate) use listing::{
-    BEFORE, ListedBackup, ListedState, MARKER, PARTIAL, TAG, after, list, name_suffix, parse_name, tag_of,
+    BEFORE, ListedBackup, ListedState, PARTIAL, TAG, after, list, name_suffix, parse_name, tag_of,
 };
 pub(crate) use location::BackupLocation;
 pub(crate) use newest::{newest_complete, newest_point};

@@ -68,6 +68,15 @@ impl BackupPlace for BackupLocation {
         Box::pin(async move { on_thread(read).await.map_err(io::Error::other) })
     }
 
+    fn get_end<'a>(&'a self, name: &'a str, bytes_max: u64) -> BoxFuture<'a, io::Result<Vec<u8>>> {
+        let (location, name) = (self.clone(), name.to_owned());
+        let read = move || {
+            let unread = |error: io::Error| Failure::at(&location.path.join(&name), "read it", error);
+            location.read_end(&name, bytes_max).map_err(unread)
+        };
+        Box::pin(async move { on_thread(read).await.map_err(io::Error::other) })
+    }
+
     fn is_bucket(&self) -> bool {
         !self.is_local()
     }
@@ -112,6 +121,8 @@ mod tests {
         place.put("segments/d", pieces(Ok(vec![7; 2 * SMALL_BYTES_MAX].into()))).await.unwrap();
         assert_eq!(place.get("segments/d", u64::MAX).await.unwrap().len(), 6 + 2 * SMALL_BYTES_MAX);
         assert_eq!(place.get("segments/b", 9).await.unwrap(), b"first sec");
+        assert_eq!(place.get_end("segments/b", 9).await.unwrap(), b"st second");
+        assert_eq!(place.list(SEGMENT_FOLDER, "b", "").await.unwrap().sizes, [12]);
         assert!(place.get("segments/a", 9).await.is_err());
         assert!(crate::cli::backup::list(&place, &place.names("").unwrap(), None).unwrap().is_empty());
     }

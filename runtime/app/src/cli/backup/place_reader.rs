@@ -1,10 +1,10 @@
 //! Asks a directory or a bucket about its clusters and segments, for code that blocks.
 
-use futures_util::future::BoxFuture;
 use synod::services::backup::{
     HistoryQuery, NoHistory, PLACE_FILE, PlaceCluster, PlaceHistory, PlaceIndex, PlaceReader,
 };
 
+use super::blocking::block_on;
 use super::listing::scheduled_backup;
 use super::location::BackupLocation;
 use super::report::utc;
@@ -67,10 +67,4 @@ pub(super) fn described_clusters(clusters: &[PlaceCluster]) -> String {
         format!("{} ({})", cluster.identity(), facts.join(", "))
     };
     printable(&clusters.iter().map(describe).collect::<Vec<_>>().join(" and "))
-}
-
-/// Each request of a place runs on a thread of its own, so this runtime only waits.
-fn block_on<T>(future: BoxFuture<'_, T>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().build();
-    Ok(runtime.map_err(Failure::of)?.block_on(future))
 }

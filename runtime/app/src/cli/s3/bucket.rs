@@ -1,6 +1,6 @@
 //! Signed requests to one bucket, with retries.
 
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
@@ -31,10 +31,7 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(280);
 const SIGNATURE_SECONDS: u64 = 900;
 /// Maximum number of answers in a row that have no new name, and say that the listing goes on.
 const EMPTY_PAGES_MAX: usize = 10_000;
-/// Maximum size of the names of a listing that is not read page by page.
-const LISTING_BYTES_MAX: usize = 64 << 20;
 const ERROR_CHARS_MAX: usize = 300;
-const ENDLESS: &str = "the store's list of objects does not end";
 
 /// Whether a backup's place is meant as a URL, even a mistyped one. It is no path on this machine then.
 pub(crate) fn is_url(place: &Path) -> bool {
@@ -117,20 +114,7 @@ impl Bucket {
         Ok((bucket, key.to_owned()))
     }
 
-    /// The sorted names in `folder` that begin with `prefix` and have no slash.
-    pub(crate) fn list(&self, folder: &str, prefix: &str) -> io::Result<Vec<String>> {
-        let mut names = Vec::<String>::new();
-        while names.iter().map(String::len).sum::<usize>() <= LISTING_BYTES_MAX {
-            let page = self.page(folder, prefix, names.last().map_or("", String::as_str))?;
-            names.extend(page.names);
-            if page.is_last {
-                return Ok(names);
-            }
-        }
-        Err(io::Error::other(ENDLESS))
-    }
-
-    /// The first of those names that sort after `after`, up to 1,000.
+    /// Up to 1,000 files in `folder` whose names begin with `prefix`, have no slash, and sort after `after`.
     pub(crate) fn page(&self, folder: &str, prefix: &str, after: &str) -> io::Result<NamePage> {
         let (prefix, start) = (format!("{folder}{prefix}"), format!("{folder}{after}"));
         let mut token = None::<String>;
@@ -140,20 +124,32 @@ impl Bucket {
             query.extend(token.as_deref().map(|token| ("continuation-token", token)));
             let request = S3Request { query: &query, ..Default::default() };
             let answer = self.document(Method::Get, request, "ListBucketResult")?;
-            let keys = elements(&answer, "Key");
-            let names = keys.iter().filter_map(|it| it.rsplit('/').next()).filter(|it| *it > after);
-            let mut names: Vec<String> = names.map(str::to_owned).collect();
-            names.sort_unstable();
+            let mut files: Vec<(String, u64)> = answer.split("</Contents>").filter_map(listed_file).collect();
+            files.retain(|(name, _)| name.as_str() > after);
+            files.sort_cold_by(Ord::cmp);
             let is_last = elements(&answer, "IsTruncated") != ["true"];
-            if is_last || !names.is_empty() {
-                return Ok(NamePage { names, is_last });
+            if is_last || !files.is_empty() {
+                return Ok(NamePage::of(files.into_iter(), is_last));
             }
             token = elements(&answer, "NextContinuationToken").pop();
             if token.is_none() {
                 break;
             }
         }
-        Err(io::Error::other(ENDLESS))
+        Err(io::Error::other("the store's list of objects does not end"))
+    }
+
+    /// The end of an object that is not empty.
+    pub(crate) fn get_end(&self, key: &str, bytes_max: u64) -> io::Result<Vec<u8>> {
+        let range = format!("bytes=-{bytes_max}");
+        let headers = &[("range", range.as_str())];
+        let body = self.send(Method::Get, S3Request { key, headers, ..Default::default() })?.into_body();
+        // A store may ignore the range.
+        let surplus = body.content_length().unwrap_or(0).saturating_sub(bytes_max);
+        let (mut reader, mut end) = (body.into_reader(), Vec::new());
+        io::copy(&mut (&mut reader).take(surplus), &mut io::sink())?;
+        reader.take(bytes_max).read_to_end(&mut end)?;
+        Ok(end)
     }
 
     /// Stores an object with one request. It replaces no other one, unless the store has no conditions.
@@ -271,6 +267,12 @@ pub(super) fn elements(xml: &str, name: &str) -> Vec<String> {
     let unescaped =
         |text: &str| ESCAPES.iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to));
     xml.split(&format!("<{name}>")).skip(1).filter_map(|rest| rest.split('<').next()).map(unescaped).collect()
+}
+
+/// The name and the size in the XML of one object of a listing.
+fn listed_file(xml: &str) -> Option<(String, u64)> {
+    let name = elements(xml, "Key").pop()?.rsplit('/').next()?.to_owned();
+    Some((name, elements(xml, "Size").pop().and_then(|it| it.parse().ok()).unwrap_or(0)))
 }
 
 fn retried<T>(attempt: impl Fn() -> io::Result<T>) -> io::Result<T> {

@@ -88,14 +88,26 @@ fn a_small_object_is_one_request() {
 
 #[test]
 fn a_listing_goes_on_after_its_last_name_and_past_an_empty_page() {
-    let first = "<Key>p/a</Key><IsTruncated>true</IsTruncated></ListBucketResult>";
+    let first =
+        "<Contents><Key>p/a</Key><Size>3</Size></Contents><IsTruncated>true</IsTruncated></ListBucketResult>";
     let empty =
         "<IsTruncated>true</IsTruncated><NextContinuationToken>7</NextContinuationToken></ListBucketResult>";
-    let last = "<Key>p/b</Key></ListBucketResult>";
+    let last = "<Contents><Size>5</Size><Key>p/c</Key></Contents><Contents><Key>p/b</Key><Size>4</Size></Contents></ListBucketResult>";
     let script =
         vec![("GET", 200, first), ("start-after=p%2Fa", 200, empty), ("continuation-token=7", 200, last)];
     let (bucket, _requests) = mock(KEY, script);
-    assert_eq!(bucket.list("p/", "").unwrap(), ["a", "b"]);
+    let [first, last] = ["", "a"].map(|after| bucket.page("p/", "", after).unwrap());
+    assert_eq!([first.is_last, last.is_last], [false, true]);
+    assert_eq!([first.names, last.names].concat(), ["a", "b", "c"]);
+    assert_eq!([first.sizes, last.sizes].concat(), [3, 4, 5]);
+}
+
+#[test]
+fn the_end_of_an_object_comes_also_from_a_store_that_ignores_the_range() {
+    let (bucket, _requests) = mock(KEY, vec![("range: bytes=-3", 206, "end"), ("GET", 200, "the end")]);
+    for _ in 0..2 {
+        assert_eq!(bucket.get_end("a", 3).unwrap(), b"end");
+    }
 }
 
 #[test]

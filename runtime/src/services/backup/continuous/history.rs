@@ -106,7 +106,7 @@ impl PlaceReader<'_> {
     pub async fn whole_index(&self) -> io::Result<PlaceIndex> {
         let mut names = Vec::new();
         for timeline in list_timelines(self.place).await? {
-            names.extend(list_from(self.place, timeline, 0).await?);
+            names.extend(list_from(self.place, timeline, 0).await?.names);
         }
         Ok(PlaceIndex::new(self.backups.clone(), &names))
     }

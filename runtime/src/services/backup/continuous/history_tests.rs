@@ -15,10 +15,12 @@ use super::lineage::{missing_records, siblings_of};
 use super::names::{BaseMarker, SEGMENT_FOLDER, SegmentId, SegmentName, number_of};
 use super::place::{BackupPlace, NamePage, RootListing};
 use super::review::{ChainReview, ReviewPlan, find_end, review};
+use super::whole_files::WholeFiles;
 use crate::storage::{ArchiveEncoder, ArchiveHeader};
 
 /// The number of segments from one base to the next.
 const BASE_PERIOD: u64 = 360;
+const FILE_BYTES: u64 = 100;
 
 /// A bucket that computes its segments when they are listed. Those of the timeline 1 have the numbers 1 to `segments`.
 #[derive(Default)]
@@ -27,7 +29,13 @@ struct ComputedPlace {
     names: Vec<String>,
     segments: u64,
     lost_segment: u64,
+    /// The path of a file that lacks its last byte.
+    truncated: String,
+    /// The last base ends so long after its segment.
+    base_time_ms: u64,
     requests: AtomicU64,
+    /// The requests for the end of a file, which `requests` does not count.
+    end_reads: AtomicU64,
 }
 
 impl ComputedPlace {
@@ -69,19 +77,24 @@ impl ComputedPlace {
         Some(format!("{} | {}", point.base, point.later.join(" ")).trim_end().to_owned())
     }
 
+    /// The review of a node that has just become the writer.
     fn review(&self) -> ChainReview {
+        self.review_with(&WholeFiles::default())
+    }
+
+    fn review_with(&self, whole: &WholeFiles) -> ChainReview {
         let end = find_end(self, 1).now_or_never().unwrap().unwrap().unwrap();
         assert_eq!(end.head, id(self.segments));
         let root = RootListing::read(self).now_or_never().unwrap().unwrap();
         let plan = ReviewPlan { head: end.head, first: end.first, trusted_base: None };
-        review(&root, plan).now_or_never().unwrap().unwrap()
+        review(&root, whole, plan).now_or_never().unwrap().unwrap()
     }
 
     fn names_of(&self, number: u64) -> Vec<String> {
-        let segment = SegmentName { id: id(number), parent_ms: id(number - 1).time_ms, is_late: false };
-        let marker =
-            BaseMarker { after: id(number), ended_ms: id(number).time_ms + 1, base: base_name(number) };
-        let segment = (number != self.lost_segment).then(|| segment.path());
+        let is_last = number + BASE_PERIOD > self.segments;
+        let ended_ms = id(number).time_ms + if is_last { self.base_time_ms.max(1) } else { 1 };
+        let marker = BaseMarker { after: id(number), ended_ms, base: base_name(number) };
+        let segment = (number != self.lost_segment).then(|| segment_path(number));
         let paths = segment.into_iter().chain((number % BASE_PERIOD == 1).then(|| marker.path()));
         paths.map(|it| it.replace(SEGMENT_FOLDER, "")).collect()
     }
@@ -108,7 +121,9 @@ impl BackupPlace for ComputedPlace {
         names.sort();
         let is_last = names.len() <= 1_000;
         names.truncate(1_000);
-        Box::pin(ready(Ok(NamePage { names, is_last })))
+        let is_truncated = |name: &str| self.truncated.strip_prefix(folder) == Some(name);
+        let sizes = names.iter().map(|it| FILE_BYTES - u64::from(is_truncated(it))).collect();
+        Box::pin(ready(Ok(NamePage { names, sizes, is_last })))
     }
 
     fn get<'a>(&'a self, name: &'a str, _: u64) -> BoxFuture<'a, io::Result<Vec<u8>>> {
@@ -118,6 +133,12 @@ impl BackupPlace for ComputedPlace {
         Box::pin(ready(Ok(beginning.to_vec())))
     }
 
+    fn get_end<'a>(&'a self, name: &'a str, _: u64) -> BoxFuture<'a, io::Result<Vec<u8>>> {
+        self.end_reads.fetch_add(1, Ordering::Relaxed);
+        let end = ArchiveEncoder::default().finish();
+        Box::pin(ready(Ok(end[..end.len() - usize::from(name == self.truncated)].to_vec())))
+    }
+
     fn is_bucket(&self) -> bool {
         true
     }
@@ -125,6 +146,10 @@ impl BackupPlace for ComputedPlace {
 
 fn id(number: u64) -> SegmentId {
     SegmentId { timeline: 1, number, time_ms: number * 10 }
+}
+
+fn segment_path(number: u64) -> String {
+    SegmentName { id: id(number), parent_ms: id(number - 1).time_ms, is_late: false }.path()
 }
 
 fn base_name(after: u64) -> String {
@@ -142,6 +167,7 @@ fn a_restore_and_a_writer_find_the_end_of_a_long_history_with_few_requests() {
         let of_writer = place.requests.into_inner();
         println!("{segments} segments: {of_restore} requests of a restore, and {of_writer} of a writer");
         assert!(of_restore <= 30 && of_writer <= 30);
+        assert_eq!(place.end_reads.into_inner(), 1 + point.segments.len() as u64);
     }
 }
 
@@ -162,13 +188,52 @@ fn a_review_finds_that_the_base_or_a_segment_after_it_is_gone() {
 }
 
 #[test]
+fn a_review_finds_a_truncated_file_if_a_restore_needs_it() {
+    // With 1,000 ms the last base ends after the last segment, so a restore takes the base before it.
+    for (truncated, base_time_ms, is_needed) in [
+        (base_name(361), 1, true),
+        (segment_path(362), 1, true),
+        (segment_path(400), 1, true),
+        (base_name(1), 1, false),
+        (segment_path(361), 1, false),
+        (segment_path(300), 1_000, true),
+        (base_name(361), 1_000, true),
+    ] {
+        let (mut place, known) =
+            (ComputedPlace { base_time_ms, ..ComputedPlace::with_segments(400) }, WholeFiles::default());
+        let point = place.history(HistoryQuery::default()).unwrap().index.point(None).unwrap();
+        assert!(matches!(place.review_with(&known), ChainReview::Based(_, base) if base.name == point.base));
+        place.truncated.clone_from(&truncated);
+        for found in [place.review_with(&known), place.review()] {
+            let is_found = matches!(found, ChainReview::Truncated(_, name) if name == truncated);
+            assert_eq!(is_found, is_needed, "{truncated}");
+        }
+    }
+}
+
+#[test]
+fn the_end_of_a_file_is_read_once() {
+    let (place, known) = (ComputedPlace::with_segments(400), WholeFiles::default());
+    for expected in [40, 0] {
+        assert!(matches!(place.review_with(&known), ChainReview::Based(..)));
+        assert_eq!(place.end_reads.swap(0, Ordering::Relaxed), expected);
+    }
+}
+
+#[test]
 fn a_review_that_trusts_a_long_chain_still_looks_for_its_last_segments() {
-    for (lost_segment, is_trusted) in [(0, true), (399, false), (400, false)] {
-        let place = ComputedPlace { lost_segment, ..ComputedPlace::with_segments(400) };
+    for (lost_segment, truncated, is_trusted) in [
+        (0, String::new(), true),
+        (399, String::new(), false),
+        (400, String::new(), false),
+        (0, segment_path(399), false),
+        (0, base_name(361), false),
+    ] {
+        let place = ComputedPlace { lost_segment, truncated, ..ComputedPlace::with_segments(400) };
         let root = RootListing::read(&place).now_or_never().unwrap().unwrap();
         let plan = ReviewPlan { head: id(400), first: 361, trusted_base: Some(base_name(361)) };
-        let found = review(&root, plan).now_or_never().unwrap().unwrap();
-        assert_eq!(matches!(found, ChainReview::Trusted), is_trusted, "{lost_segment}");
+        let found = review(&root, &WholeFiles::default(), plan).now_or_never().unwrap().unwrap();
+        assert_eq!(matches!(found, ChainReview::Trusted), is_trusted, "{lost_segment} {}", place.truncated);
     }
 }
 

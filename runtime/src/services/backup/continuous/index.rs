@@ -496,7 +496,9 @@ impl PlaceIndex {
         let (point_ms, _) = self.order_of(point);
         let is_later = |backup: &FullBackup| match self.marker_of(backup) {
             _ if backup.timeline != Some(point.timeline) => backup.timeline.is_some_and(follows),
-            Some(marker) => is_beyond(marker.after) || backup.corrected(marker.ended_ms) > point_ms,
+            Some(marker) if is_beyond(marker.after) => true,
+            // If the clock was set back after its segment, its end seems later than it was.
+            Some(marker) => marker.after.time_ms <= point_ms && backup.corrected(marker.ended_ms) > point_ms,
             None => backup.order() > self.order_of(point),
         };
         let mut backups = Vec::<&FullBackup>::new();
@@ -531,7 +533,7 @@ impl PlaceIndex {
     }
 
     /// `id` and its parents, up to the beginning of the chain or to the first one that the place lacks.
-    fn ancestors(&self, id: SegmentId) -> impl Iterator<Item = SegmentId> {
+    pub(super) fn ancestors(&self, id: SegmentId) -> impl Iterator<Item = SegmentId> {
         std::iter::successors(Some(id), move |id| self.segment(*id)?.parent())
     }
 

@@ -284,3 +284,10 @@ fn pruning_takes_no_point_at_any_step_and_the_last_segment_stays_known() {
         }
     }
 }
+
+#[test]
+fn an_earlier_base_is_no_later_file_after_the_clock_was_set_back() {
+    let files = Files::default().chain(1, 0, &[100]).base(100, 110).chain(1, 0, &[200]).base(200, 210);
+    let point = files.chain(1, 200, &[220, 50]).index().point(None).unwrap();
+    assert_eq!((point.base.as_str(), point.later), ("n.210.backup", Vec::new()));
+}

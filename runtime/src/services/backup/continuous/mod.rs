@@ -20,6 +20,7 @@ mod place;
 mod review;
 mod segment_listing;
 mod service;
+mod whole_files;
 mod writer;
 mod writer_state;
 
@@ -27,6 +28,6 @@ pub use history::{HistoryQuery, NoHistory, PlaceHistory, PlaceReader};
 pub use index::{CoveredSpan, FullBackup, NoPoint, PlaceIndex, RestorePoint};
 pub use lineage::PlaceCluster;
 pub use monitor::PlaceMonitor;
-pub use names::{INCOMPLETE_SUFFIX, PLACE_FILE, SCHEDULE_FILE, SEGMENT_FOLDER};
-pub use place::{BackupPlace, NamePage};
+pub use names::{INCOMPLETE_SUFFIX, PLACE_FILE, SCHEDULE_FILE, SEGMENT_FOLDER, split_backup_name};
+pub use place::{BackupPlace, NamePage, list_all};
 pub use service::{BaseStart, ContinuousBackup};

@@ -110,7 +110,7 @@ impl PlaceMonitor {
         let origin = if is_founded { ClusterOrigin::Founded } else { ClusterOrigin::Restored };
         let mut names = Vec::from_iter(root.first_backups().cloned());
         for prefix in CLUSTER_PREFIXES {
-            names.extend(root.names(prefix).await?);
+            names.extend(root.files(prefix).await?.names);
         }
         let ends = self.other_ends(&names, identity.number).await?;
         let records = missing_records(&names, &ends, identity.number, origin, identity.since_ms);

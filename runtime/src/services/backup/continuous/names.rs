@@ -90,9 +90,17 @@ pub(super) fn timeline_of(identity: &str) -> Option<u64> {
     u64::from_str_radix(identity, 16).ok()
 }
 
-/// The timeline of a scheduled backup, whose name is `NODE.IDENTITY.TIME.backup`.
+/// The identity and the time in the name of a scheduled backup, `NODE.IDENTITY.TIME.backup`.
+#[must_use]
+pub fn split_backup_name(name: &str) -> Option<(&str, &str)> {
+    let (rest, time) = name.strip_suffix(".backup")?.rsplit_once('.')?;
+    let (_node, identity) = rest.rsplit_once('.')?;
+    timeline_of(identity).map(|_| (identity, time))
+}
+
+/// The timeline of a scheduled backup.
 pub(super) fn timeline_of_backup(name: &str) -> Option<u64> {
-    let identity = name.strip_suffix(".backup")?.rsplit('.').nth(1)?;
+    let (identity, _time) = split_backup_name(name)?;
     timeline_of(identity).filter(|_| identity.len() == 16)
 }
 

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
+use synod_macros::boxed;
 
 use super::names::PLACE_FILE;
 
@@ -36,14 +37,20 @@ pub trait BackupPlace: Send + Sync {
     /// The beginning of a file.
     fn get<'a>(&'a self, name: &'a str, bytes_max: u64) -> BoxFuture<'a, io::Result<Vec<u8>>>;
 
+    /// The end of a file.
+    fn get_end<'a>(&'a self, name: &'a str, bytes_max: u64) -> BoxFuture<'a, io::Result<Vec<u8>>>;
+
     /// Whether each request costs money, so that an idle cluster has to send few.
     fn is_bucket(&self) -> bool;
 }
 
 /// The answer to one listing.
+#[derive(Default)]
 pub struct NamePage {
     /// Sorted. Only a last page can be empty.
     pub names: Vec<String>,
+    /// The size in bytes of the file with each name.
+    pub sizes: Vec<u64>,
     /// Whether no further name follows.
     pub is_last: bool,
 }
@@ -54,16 +61,31 @@ pub(super) struct RootListing<'a> {
     first_page: NamePage,
 }
 
+impl NamePage {
+    /// `files` are names with their sizes, sorted.
+    pub fn of(files: impl Iterator<Item = (String, u64)>, is_last: bool) -> Self {
+        let (names, sizes) = files.unzip();
+        Self { names, sizes, is_last }
+    }
+
+    /// `None` if the page lacks this name.
+    pub(super) fn size_of(&self, name: &str) -> Option<u64> {
+        self.sizes.get(self.names.binary_search_by(|it| it.as_str().cmp(name)).ok()?).copied()
+    }
+}
+
 impl<'a> RootListing<'a> {
     pub(super) async fn read(place: &'a dyn BackupPlace) -> io::Result<Self> {
         Ok(Self { place, first_page: place.list("", "", "").await? })
     }
 
-    pub(super) async fn names(&self, prefix: &str) -> io::Result<Vec<String>> {
-        let NamePage { names, is_last } = &self.first_page;
+    /// The files whose names begin with `prefix`.
+    pub(super) async fn files(&self, prefix: &str) -> io::Result<NamePage> {
+        let NamePage { names, sizes, is_last } = &self.first_page;
         let has_passed = names.last().is_some_and(|it| it.as_str() > prefix && !it.starts_with(prefix));
         if *is_last || has_passed {
-            return Ok(names.iter().filter(|it| it.starts_with(prefix)).cloned().collect());
+            let files = names.iter().zip(sizes).filter(|(name, _)| name.starts_with(prefix));
+            return Ok(NamePage::of(files.map(|(name, size)| (name.clone(), *size)), true));
         }
         list_all(self.place, "", prefix, "").await
     }
@@ -78,10 +100,10 @@ impl<'a> RootListing<'a> {
     /// It comes from the first of the empty files `.segments.IDENTITY.TIME.NODE`. It adds `proposal` as `TIME.NODE` if there is none.
     pub(super) async fn identify(&self, identity: &str, proposal: &str) -> io::Result<String> {
         let prefix = format!("{PLACE_FILE}{identity}.");
-        let mut names = self.names(&prefix).await?;
+        let mut names = self.files(&prefix).await?.names;
         if names.is_empty() {
             self.place.put(&format!("{prefix}{proposal}"), no_pieces()).await?;
-            names = list_all(self.place, "", &prefix, "").await?;
+            names = list_all(self.place, "", &prefix, "").await?.names;
         }
         let first = names.first().and_then(|it| it.strip_prefix(&prefix));
         let unlisted = || io::Error::other("the place does not list a file that it has just stored");
@@ -93,21 +115,26 @@ pub(super) fn no_pieces() -> BoxStream<'static, io::Result<Bytes>> {
     stream::empty().boxed()
 }
 
-/// All pages of [`BackupPlace::list`].
-pub(super) async fn list_all(
+/// All pages of [`BackupPlace::list`] as one.
+///
+/// # Errors
+/// The place cannot be read, or has too many files.
+#[boxed]
+pub async fn list_all(
     place: &dyn BackupPlace,
     folder: &str,
     prefix: &str,
     after: &str,
-) -> io::Result<Vec<String>> {
-    let (mut names, mut bytes) = (Vec::<String>::new(), 0);
+) -> io::Result<NamePage> {
+    let (mut all, mut bytes) = (NamePage::default(), 0);
     while bytes <= LISTING_BYTES_MAX {
-        let page = place.list(folder, prefix, names.last().map_or(after, String::as_str)).await?;
-        let is_last = page.is_last || page.names.is_empty();
+        let page = place.list(folder, prefix, all.names.last().map_or(after, String::as_str)).await?;
+        all.is_last = page.is_last || page.names.is_empty();
         bytes += page.names.iter().map(String::len).sum::<usize>();
-        names.extend(page.names);
-        if is_last {
-            return Ok(names);
+        all.names.extend(page.names);
+        all.sizes.extend(page.sizes);
+        if all.is_last {
+            return Ok(all);
         }
     }
     Err(io::Error::other("the place has too many files to list: delete old segments"))

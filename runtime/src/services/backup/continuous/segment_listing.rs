@@ -5,13 +5,13 @@
 use std::io;
 
 use super::names::{NUMBER_END, SEGMENT_FOLDER, number_of, timeline_of};
-use super::place::{BackupPlace, list_all};
+use super::place::{BackupPlace, NamePage, list_all};
 
 /// The number of names that a bucket gives for one request.
 pub(super) const PAGE_NAMES: u64 = 1_000;
 
-/// The names of a timeline from the segment `first` on.
-pub(super) async fn list_from(place: &dyn BackupPlace, timeline: u64, first: u64) -> io::Result<Vec<String>> {
+/// The files of a timeline from the segment `first` on.
+pub(super) async fn list_from(place: &dyn BackupPlace, timeline: u64, first: u64) -> io::Result<NamePage> {
     let prefix = timeline_prefix(timeline);
     list_all(place, SEGMENT_FOLDER, &prefix, &format!("{prefix}{first:010}")).await
 }
@@ -31,7 +31,7 @@ pub(super) async fn list_tail(
     let mut span = PAGE_NAMES / 2;
     loop {
         let first = last.saturating_sub(span);
-        let names = list_from(place, timeline, first).await?;
+        let names = list_from(place, timeline, first).await?.names;
         if first <= oldest || is_enough(&names) {
             return Ok(names);
         }

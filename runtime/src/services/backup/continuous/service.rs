@@ -17,6 +17,7 @@ use super::monitor::PlaceMonitor;
 use super::names::{BaseMarker, SegmentId, timeline_of};
 use super::place::{BackupPlace, RootListing, no_pieces};
 use super::review::{ChainReview, ReviewPlan, find_end, review};
+use super::whole_files::WholeFiles;
 use super::writer::{SegmentWriter, WriterContext, WriterPhase};
 use super::writer_state::{WriterEvent, WriterState, WrittenChain};
 use crate::node::{Node, Problem, Service};
@@ -47,6 +48,7 @@ impl ContinuousBackup {
         let monitor = PlaceMonitor::add_to(node, place, interval);
         let context = WriterContext {
             state: Mutex::new(WriterState::new(interval, monitor.poll_interval, Instant::now())),
+            whole_files: WholeFiles::default(),
             monitor,
             interval,
             clock: node.env().clock.clone(),
@@ -102,7 +104,8 @@ impl ContinuousBackup {
         let plan = self.context.state.lock().chain().map(WrittenChain::review_plan);
         if let Some(plan) = plan {
             let (head, root) = (plan.head, RootListing::read(place).await?);
-            let found = review(&root, ReviewPlan { trusted_base: None, ..plan }).await?;
+            let found =
+                review(&root, &self.context.whole_files, ReviewPlan { trusted_base: None, ..plan }).await?;
             // The writer may be storing a segment just now, so its own reviews handle the other results.
             if matches!(found, ChainReview::Based(..)) {
                 self.context.state.lock().apply(WriterEvent::Reviewed(found), Instant::now());

@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{StreamExt, stream};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -17,6 +17,7 @@ use super::monitor::PlaceMonitor;
 use super::names::{SegmentId, SegmentName, timeline_of};
 use super::place::{HEADER_BYTES_MAX, RootListing};
 use super::review::{PlaceEnd, find_end, review};
+use super::whole_files::WholeFiles;
 use super::writer_state::{WriterEvent, WriterNotice, WriterRole, WriterState, WrittenChain};
 use crate::env::Clock;
 use crate::node::{BackupError, Node};
@@ -52,6 +53,7 @@ pub(super) struct WriterContext {
     pub(super) interval: Duration,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) state: Mutex<WriterState>,
+    pub(super) whole_files: WholeFiles,
     /// `None` until the place has a name, and after the end.
     pub(super) log: Mutex<Option<Arc<LogBackup>>>,
     pub(super) phase: watch::Sender<WriterPhase>,
@@ -255,7 +257,8 @@ impl<'a> SegmentWriter<'a> {
         };
         if let Some(plan) = plan {
             let root = self.inspect().await.map_err(BackupError::io)?;
-            self.apply(WriterEvent::Reviewed(review(&root, plan).await.map_err(BackupError::io)?));
+            let found = review(&root, &self.context.whole_files, plan).await.map_err(BackupError::io)?;
+            self.apply(WriterEvent::Reviewed(found));
         }
         // The pins move only now, so that the entries of a segment that the place has lost can be saved again.
         let saved = self.context.state.lock().chain().filter(|_| has_stored).map(|it| it.marks.clone());
@@ -336,7 +339,10 @@ impl<'a> SegmentWriter<'a> {
             let piece = segment.next().await.map_err(io::Error::other)?;
             Ok::<_, io::Error>(piece.map(|piece| (piece, segment)))
         });
+        let mut size = 0;
+        let pieces = pieces.inspect_ok(|piece| size += piece.len() as u64);
         self.context.monitor.place.put(&path, pieces.boxed()).await.map_err(BackupError::io)?;
+        self.context.whole_files.insert(path, size);
         self.apply(WriterEvent::Stored(id, header));
         Ok(())
     }

@@ -279,6 +279,12 @@ impl WriterState {
                 chain.first = chain.first.max(chain.head.number.saturating_sub(SEARCHED_SEGMENTS_MAX));
                 self.lag.baseless_since = self.lag.baseless_since.or(self.lag.pending_since).or(Some(now));
             }
+            // Names do not show the damage, so a restore avoids the file only if a new chain begins.
+            ChainReview::Truncated(last, name) => {
+                let hole = Some(format!("the file {name} is cut off"));
+                self.apply(WriterEvent::ChainEnded { last, hole }, now);
+                return;
+            }
             ChainReview::Diverged => {
                 self.role = WriterRole::Reading;
                 return;
@@ -373,6 +379,7 @@ mod tests {
             (Some(based(6)), true, false),
             (Some(based(5)), false, false),
             (Some(Reviewed(ChainReview::Baseless)), false, true),
+            (Some(Reviewed(ChainReview::Truncated(id(6), "base".to_owned()))), false, false),
             (Some(Reviewed(ChainReview::Diverged)), false, false),
         ] {
             let mut state = writing(5);
