@@ -48,16 +48,16 @@ pub struct Metrics {
 type GaugeSource = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 impl Metrics {
-    /// A new counter. Register each name once and keep the handle.
+    /// A new counter. Register each name once and keep the handle. It is shown with the suffix `_total`, which `name` may have.
     #[must_use]
     pub fn counter(&self, name: &str, help: &str) -> Counter {
-        self.register(name, help, Counter::default())
+        self.register(without_total(name), help, Counter::default())
     }
 
     /// A new family of counters.
     #[must_use]
     pub fn counters(&self, name: &str, help: &str) -> CounterFamily {
-        self.register(name, help, CounterFamily::default())
+        self.register(without_total(name), help, CounterFamily::default())
     }
 
     /// A new gauge.
@@ -174,6 +174,11 @@ impl fmt::Debug for Metrics {
     }
 }
 
+/// The encoder appends the suffix to the name of each counter.
+fn without_total(name: &str) -> &str {
+    name.trim_end_matches("_total")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -186,5 +191,14 @@ mod tests {
             .get_or_create(&vec![("reason", "expired".into())])
             .inc();
         assert!(metrics.render().contains("synod_refusals_total{reason=\"expired\"} 1"));
+    }
+
+    #[test]
+    fn a_counter_has_its_suffix_once() {
+        let metrics = Metrics::default();
+        metrics.counter("orders_total", "Orders").inc();
+        metrics.counters("refunds_total", "Refunds").get_or_create(&vec![("reason", "late".into())]).inc();
+        let text = metrics.render();
+        assert!(text.contains("\norders_total 1\n") && text.contains("\nrefunds_total{"), "{text}");
     }
 }
