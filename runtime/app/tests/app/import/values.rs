@@ -288,6 +288,32 @@ fn a_time_keeps_its_end_and_a_skipped_field_counts_as_omitted() {
 }
 
 #[test]
+fn a_time_keeps_the_decimals_of_its_seconds_or_is_refused() {
+    let kinds = with_entities(Kinds::default());
+    for kind in KINDS {
+        for (decimals, stored) in [("5", "500"), ("123456789", "123456789"), ("1234567890", "123456789")] {
+            let joined =
+                from_cell(&kinds, kind, "joined", Some(&format!("2024-03-04 05:06:07.{decimals}+00")));
+            assert_eq!(joined, Ok(json!(format!("2024-03-04T05:06:07.{stored}Z"))), "{kind}");
+        }
+        let time = "2024-03-04T05:06:07.1234567891Z";
+        for (place, refused) in [
+            ("joined", from_cell(&kinds, kind, "joined", Some(time))),
+            ("seen", from_json(&kinds, kind, "seen", r#""2024-03-04T05:06:07.0000000001""#)),
+            ("wakes", from_cell(&kinds, kind, "wakes", Some("05:06:07.1234567891"))),
+            ("logins[0]", from_json(&kinds, kind, "logins", &format!("[{time:?}]"))),
+        ] {
+            let reason = refused.unwrap_err();
+            assert!(
+                reason.starts_with(&format!("state.{place}: its type would drop decimals")),
+                "{kind}: {reason}"
+            );
+        }
+        assert_eq!(from_cell(&kinds, kind, "note", Some(time)), Ok(json!(time)), "{kind}");
+    }
+}
+
+#[test]
 fn a_refusal_names_its_column_and_what_to_write() {
     let kinds = with_entities(Kinds::default());
     for (field, cell, advice) in [

@@ -11,6 +11,9 @@ use crate::wire::json::input::postgres::bytes_of;
 use crate::wire::json::input::tree::{BlankField, Input, SAFE_DIGITS, is_long, normal};
 use crate::wire::json::input::wanted::HIDDEN;
 
+/// No type of a time keeps more decimals of a second.
+const SECOND_DECIMALS_MAX: usize = 9;
+
 /// Whether each given part is in the encoded readable form. This is the usual case, and needs no further check.
 pub(crate) fn is_kept(given: &Input<'_>, written: &[u8]) -> bool {
     match (given, Tokens::new(written).take()) {
@@ -19,7 +22,8 @@ pub(crate) fn is_kept(given: &Input<'_>, written: &[u8]) -> bool {
         (Input::Scalar(_), Some(Token::Scalar(_))) => true,
         (Input::Digits(digits), Some(Token::Scalar(Scalar::F32(_) | Scalar::F64(_)))) => !is_long(digits),
         (Input::Text(text), Some(Token::Text(stored))) => {
-            text == stored || (time_parts(text) > 1 && time_parts(text) == time_parts(stored))
+            let has_parts = || time_parts(text) > 1 && time_parts(text) == time_parts(stored);
+            text == stored || (has_parts() && second_fraction(text) == second_fraction(stored))
         }
         (Input::List(items), Some(Token::Array(length))) => {
             items.len() == length as usize
@@ -113,6 +117,11 @@ pub(crate) fn check_exact(
                 ": its type would read {text:.60} as {written:.60}; write the year with four digits"
             ));
         }
+        Input::Text(text) if dropped_fraction(text, written).is_some_and(|it| !is_listed(it)) => {
+            return Err(format!(
+                ": its type would drop decimals of the seconds in {text:.60}; write fewer decimals, or store it as a text"
+            ));
+        }
         Input::Text(text) if time_parts(text) > 1 => {
             let stored = written.as_str().unwrap_or_default();
             if (1..time_parts(text)).contains(&time_parts(stored)) && !is_listed(text) {
@@ -157,6 +166,27 @@ fn has_short_year(text: &str, written: &Value) -> bool {
     is_short && written.as_str().is_some_and(|it| it.starts_with("00") && time_parts(it) > 0)
 }
 
+/// The fraction of a second in `text`, if the written time has another one. Under an alias, that time is unknown.
+fn dropped_fraction<'a>(text: &'a str, written: &Value) -> Option<&'a str> {
+    let fraction = second_fraction(text)?;
+    let is_dropped = match written.as_str() {
+        Some(stored) => second_fraction(stored).is_some_and(|it| it != fraction),
+        None => written.is_null() && fraction.len() > 1 + SECOND_DECIMALS_MAX,
+    };
+    (is_dropped && !fraction.is_empty()).then_some(fraction)
+}
+
+/// Such as `.25` for `05:06:07.250`, with or without a date. It is empty for a whole second, and `None` for a text that is no time.
+fn second_fraction(text: &str) -> Option<&str> {
+    let text = text.trim_start();
+    let clock = if time_parts(text) > 1 { text.get("2024-03-04T".len()..)? } else { text };
+    let (whole, rest) = clock.split_at_checked("05:06:07".len())?;
+    let [b'0'..=b'2', _, b':', _, _, b':', _, _] = whole.as_bytes() else { return None };
+    let Some(decimals) = rest.strip_prefix('.') else { return Some("") };
+    let length = 1 + decimals.bytes().take_while(u8::is_ascii_digit).count();
+    Some(rest[..length].trim_end_matches(['0', '.']))
+}
+
 /// How many of a date, a time and an offset a text has.
 fn time_parts(text: &str) -> usize {
     match text.as_bytes() {
@@ -172,7 +202,10 @@ fn collect_numbers(value: &Value, numbers: &mut BTreeSet<String>) {
     match value {
         Value::Array(items) => items.iter().for_each(|it| collect_numbers(it, numbers)),
         Value::Object(fields) => fields.values().for_each(|it| collect_numbers(it, numbers)),
-        Value::String(text) if time_parts(text) > 1 => numbers.extend([text.clone()]),
+        Value::String(text) if time_parts(text) > 1 || second_fraction(text).is_some() => {
+            numbers.insert(text.clone());
+            numbers.extend(second_fraction(text).map(str::to_owned));
+        }
         _ => numbers.extend(number_in(value)),
     }
 }
