@@ -65,6 +65,7 @@ pub(crate) async fn write_if_unchanged(
         },
         None => match map.delete(key, expect, call).await? {
             DeleteOutcome::Deleted { index } => Some(index),
+            DeleteOutcome::Absent { index } if before.is_none() => Some(index),
             DeleteOutcome::Absent { .. } | DeleteOutcome::Conflict { .. } => None,
         },
     })

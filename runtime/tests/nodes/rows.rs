@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use futures_util::future::{join_all, pending};
+use futures_util::future::{join_all, join3, pending};
 use futures_util::{Stream, StreamExt};
+use synod::actor::CallRules;
 use synod::env::Env;
+use synod::overload::RequestMark;
 use synod::prelude::*;
 use synod::protocols::sim::NetworkConfig;
 use synod::services::ServiceError;
@@ -61,6 +63,16 @@ fn sendable<T: Send>(value: T) -> T {
     value
 }
 
+/// Runs `call` as the only call of an HTTP request. Also returns whether that request may have had an effect.
+async fn as_request<T>(call: impl Future<Output = T>) -> (T, bool) {
+    let handler = Box::pin(async {
+        RequestMark::current().unwrap().allow_refusal();
+        call.await
+    });
+    let (output, mark) = RequestMark::around(handler).await;
+    (output, mark.may_have_had_effect())
+}
+
 /// The next item of a watch, unless it takes longer than a poll and a read.
 async fn soon<T>(watch: &mut (impl Stream<Item = T> + Unpin)) -> Option<T> {
     timeout(2 * SECOND, watch.next()).await.ok().map(|item| item.expect("the node runs"))
@@ -96,6 +108,69 @@ fn concurrent_updates_of_all_nodes_take_effect_once_each() {
             assert_eq!(counts(&nodes[4]).get("n").await, Ok(None));
         });
     }
+}
+
+#[test]
+fn requests_that_wait_for_one_row_share_writes_and_take_effect_once_each() {
+    run(1, |_, nodes| async move {
+        let mut writes = counts(&nodes[0]).follow("");
+        writes.next().await;
+        let request = async |node: &Node| {
+            let rows = counts(node);
+            let below_90 = |count| add_one(count).filter(|count| *count <= 90).map(Some).ok_or(count);
+            as_request(rows.try_update("n", below_90)).await
+        };
+        let answers = join_all(nodes.iter().cycle().take(100).map(request)).await;
+        let mut counted = Vec::new();
+        for (answer, has_effect) in answers {
+            assert_eq!(answer.as_ref().unwrap().is_ok(), has_effect, "{answer:?}");
+            counted.push(answer.unwrap().unwrap_or_else(|refused| refused).unwrap());
+        }
+        counted.sort_unstable();
+        assert_eq!(counted, Vec::from_iter((1..=90).chain([90; 10])));
+        let mut written = Vec::new();
+        while let Some(rows) = soon(&mut writes).await {
+            written.extend(rows.into_iter().map(|row| row.value.unwrap()));
+        }
+        assert_eq!((written.len(), written.last()), (NAMES.len(), Some(&Some(90))), "{written:?}");
+    });
+}
+
+#[test]
+fn a_shared_write_gives_each_request_its_own_outcome() {
+    run(1, |simulation, nodes| async move {
+        let rows = counts(&nodes[4]);
+        let (created, deleted, as_reader) = join3(
+            as_request(rows.update("n", add_one)),
+            as_request(rows.update("n", |_| None)),
+            as_request(CallRules::OF_HTTP_API.around(Box::pin(async {
+                CallRules::forbid_writes();
+                rows.update("n", |_| Some(7)).await
+            }))),
+        )
+        .await;
+        assert_eq!((created.0, deleted.0), (Ok(Some(1)), Ok(None)));
+        assert_eq!(as_reader.0.0.unwrap_err().outcome(), Outcome::NotExecuted);
+        assert_eq!(rows.get("n").await, Ok(None));
+
+        let cut_off = |count| {
+            simulation.partition_one_way(&simulation.names()[..3]);
+            add_one(count)
+        };
+        let (first, second, unchanged) = join3(
+            as_request(rows.update("n", cut_off)),
+            as_request(rows.update("n", add_one)),
+            as_request(rows.update("n", |count| count)),
+        )
+        .await;
+        let outcomes = [first, second, unchanged]
+            .map(|(answer, has_effect)| (answer.unwrap_err().outcome(), has_effect));
+        assert_eq!(
+            outcomes,
+            [(Outcome::Unknown, true), (Outcome::Unknown, true), (Outcome::NotExecuted, false)]
+        );
+        assert_eq!(counts(&nodes[0]).get("n").await, Ok(Some(2)));
+    });
 }
 
 #[test]

@@ -294,6 +294,11 @@ impl Kv {
         }
     }
 
+    /// Whether this handle's limits admit a write of `value` under `key`.
+    pub(crate) fn check_write(&self, key: &str, value: &[u8]) -> Result<(), KvError> {
+        self.limits.check_write(key, value, &Expect::Any)
+    }
+
     async fn execute(&self, command: &Command, call: Call) -> Result<Reply, KvError> {
         self.limits.check(command)?;
         let Call { session, idempotency_key, deadline } = call;

@@ -54,7 +54,7 @@ impl KvLimits {
         Err(KvError::not_executed(KvCause::BadKey(bad)))
     }
 
-    fn check_write(&self, key: &str, value: &[u8], expect: &Expect) -> Result<(), KvError> {
+    pub(super) fn check_write(&self, key: &str, value: &[u8], expect: &Expect) -> Result<(), KvError> {
         self.check_key(key)?;
         self.check_size(value.len())?;
         self.check_size(expected(expect))

@@ -5,33 +5,29 @@ use std::convert::Infallible;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::{Stream, StreamExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::node::Node;
-use crate::retry::Backoff;
 use crate::scope::storing;
 use crate::services::error::ServiceError;
 use crate::services::kv::{Consistency, KeyValue};
 use crate::services::members::Cluster;
 use crate::services::replicated::DEADLINE;
-use crate::services::row_requests::{list, write_if_unchanged};
+use crate::services::row_requests::list;
 use crate::services::rows::error::RowsError;
 use crate::services::rows::follow::{RowChange, follow};
 use crate::services::rows::leadership;
 use crate::services::rows::long_poll::EncodedRow;
 use crate::services::rows::prefix::prefix_of;
+use crate::services::rows::row_update::{RowTurn, RowUpdate};
 use crate::services::rows::update_queues::UpdateQueues;
 use crate::services::rows::watch::watch;
 use crate::wire::{Form, decode, encode};
-
-/// The pauses after conflicts. They are random throughout, so that writers that collided spread out.
-const BACKOFF: Backoff = Backoff::between(Duration::from_millis(5), Duration::from_millis(200)).jitter(100);
 
 /// The rows of one service in the cluster's first map: values of `T` by key. Clones are the same.
 ///
@@ -110,7 +106,7 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
     /// Replaces a row atomically with the result of `change`, and returns that result. `None` is an absent row, so returning it deletes.
     ///
     /// After a conflict with another writer, `change` runs again with the new value. No attempt begins after five seconds, and its read and its
-    /// write have five seconds each. An unchanged value is not written.
+    /// write have five seconds each. An unchanged value is not written. HTTP requests that wait for the same row on one node share one write.
     ///
     /// # Errors
     /// [`RowsError`]. If its outcome is unknown, the last result of `change` may be written once, also after the call.
@@ -132,7 +128,8 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
         key: &str,
         mut change: impl FnMut(Option<T>) -> Result<Option<T>, E>,
     ) -> Result<Result<Option<T>, E>, RowsError> {
-        Ok(self.try_update_indexed(key, |value, _| change(value)).await?.map(|(value, _)| value))
+        let turn = self.updates.enter(&self.full(key)).await?;
+        Ok(self.update_in(turn, key, |value, _| change(value)).await?.map(|(value, _)| value))
     }
 
     /// Like [`Rows::try_update`], with the log indexes that [`Rows::follow`] gives. `change` gets that of the row's last write, or 0 if it is absent.
@@ -141,32 +138,10 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
     pub async fn try_update_indexed<E>(
         &self,
         key: &str,
-        mut change: impl FnMut(Option<T>, u64) -> Result<Option<T>, E>,
+        change: impl FnMut(Option<T>, u64) -> Result<Option<T>, E>,
     ) -> Result<Result<(Option<T>, u64), E>, RowsError> {
-        let (map, full, until) = (self.cluster.map(), self.full(key), Instant::now() + DEADLINE);
-        let _turn = self.updates.enter(&full).await?;
-        let mut pauses = self.cluster.system().pauses(BACKOFF);
-        while Instant::now() < until {
-            let row = map.get(&full, Consistency::Linearizable).await?.value;
-            let present = row.as_ref().map(|row| decoded(key, &row.value)).transpose()?;
-            // Not the stored bytes, which may have fields of a later version.
-            let before = encoded(key, present.as_ref())?;
-            let written = row.map(|row| row.index);
-            let index = written.map_or(0, |index| index.0);
-            let value = match change(present, index) {
-                Ok(value) => value,
-                Err(refusal) => return Ok(Err(refusal)),
-            };
-            let after = encoded(key, value.as_ref())?;
-            if after == before {
-                return Ok(Ok((value, index)));
-            }
-            if let Some(index) = write_if_unchanged(map, &full, written, after, DEADLINE).await? {
-                return Ok(Ok((value, index.0)));
-            }
-            sleep(pauses.take()).await;
-        }
-        Err(RowsError::Contended { key: key.to_owned() })
+        // In a shared write, several values would have one index.
+        self.update_in(None, key, change).await
     }
 
     /// The result of [`Rows::list`] now, and again after each change. Changes that follow each other quickly may arrive as one.
@@ -184,8 +159,8 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
 
     /// All rows whose keys begin with `prefix`, and then the rows that changed. Use it instead of [`Rows::watch`] for many or large rows.
     ///
-    /// A row never goes back to an earlier value, and its last change always arrives. Earlier ones are skipped only after a gap, such as a
-    /// long partition. A node without the map's data gets each change at once from a voter that also follows rows, and otherwise polls.
+    /// A row never goes back to an earlier value, and its last change always arrives. Earlier ones are skipped if they shared a write with
+    /// it, or after a gap, such as a long partition. A node without the map's data gets each change at once from a voter that also follows rows, and otherwise polls.
     ///
     /// The stream waits while the map does not answer, and ends with the node.
     pub fn follow(&self, prefix: &str) -> impl Stream<Item = Vec<RowChange<T>>> + Send + Unpin + use<T> {
@@ -212,6 +187,39 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
                 output = task() => return Some(output),
             }
         }
+    }
+
+    async fn update_in<E>(
+        &self,
+        turn: Option<RowTurn>,
+        key: &str,
+        mut change: impl FnMut(Option<T>, u64) -> Result<Option<T>, E>,
+    ) -> Result<Result<(Option<T>, u64), E>, RowsError> {
+        let until = Instant::now() + DEADLINE;
+        let mut update = RowUpdate::new(&self.cluster, self.full(key), turn);
+        while Instant::now() < until {
+            let (stored, written) = update.read().await?;
+            let present = stored.map(|stored| decoded(key, &stored)).transpose()?;
+            // Not the stored bytes, which may have fields of a later version.
+            let before = encoded(key, present.as_ref())?;
+            let index = written.map_or(0, |index| index.0);
+            let changed = match change(present, index) {
+                Ok(value) => Some((encoded(key, value.as_ref())?, value)),
+                Err(_) if update.has_read_a_batch() => None,
+                Err(refusal) => return Ok(Err(refusal)),
+            };
+            match changed {
+                Some((after, value)) if after != before => {
+                    if let Some(index) = update.write(after).await? {
+                        return Ok(Ok((value, index.0)));
+                    }
+                }
+                Some((_, value)) if !update.has_read_a_batch() => return Ok(Ok((value, index))),
+                // An answer without a write must not rest on a value that may never be written.
+                Some(_) | None => update.leave_queue().await,
+            }
+        }
+        Err(RowsError::Contended { key: key.to_owned() })
     }
 
     fn full(&self, key: &str) -> String {

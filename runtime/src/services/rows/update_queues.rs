@@ -1,19 +1,16 @@
-//! Lets the HTTP requests of one node take turns at updating a row.
-//!
-//! Of the updates that run at the same time, only one succeeds. Without turns, more requests would get less done.
+//! Gives the HTTP requests of one node that update the same row one queue, in which they share writes.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use synod_macros::boxed;
-use tokio::sync::OwnedMutexGuard;
 
+use crate::actor::CallRules;
 use crate::node::{Node, Service};
 use crate::overload::{CallLoad, FirstCall};
 use crate::services::kv::{KvCause, KvError};
-
-type RowLock = tokio::sync::Mutex<()>;
+use crate::services::rows::row_update::{RowLock, RowTurn};
 
 /// The queues of one node.
 pub(super) struct UpdateQueues {
@@ -35,10 +32,12 @@ impl UpdateQueues {
         })
     }
 
-    /// Waits for the row's turn, if this is the first call of an HTTP request. Other updates go on at once.
+    /// Waits for the row's turn, if this is the first call of an HTTP request that may write. Other updates get no turn.
     #[boxed]
-    pub(super) async fn enter(&self, key: &str) -> Result<Option<OwnedMutexGuard<()>>, KvError> {
-        let Some(call) = FirstCall::before_effect() else { return Ok(None) };
+    pub(super) async fn enter(&self, key: &str) -> Result<Option<RowTurn>, KvError> {
+        // In a shared write, a request that may only read would have the rights of another one.
+        let call = FirstCall::before_effect().filter(|_| CallRules::of_reader().is_none());
+        let Some(call) = call else { return Ok(None) };
         let turn = self.load.wait(Some(call), self.lock_of(key).lock_owned()).await;
         turn.map(Some).ok_or(KvError::not_executed(KvCause::Busy))
     }
