@@ -18,7 +18,8 @@ use synod_transport::PeerName;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::cluster::Capability;
-use crate::overload::{FirstCall, PossibleEffect};
+use crate::overload::{FirstCall, OverloadDetector, PossibleEffect};
+use crate::scope::storing;
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::client_state::ClientState;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
@@ -273,7 +274,7 @@ impl<S: StateMachine> Caller<S> {
     /// A command as it is to stand in the log, where every member has to read it.
     fn encode_command(&self, command: &S::Command) -> Result<Bytes, ReplicaError> {
         ReplicaError::check_write(&|| S::is_open_to_readers(command))?;
-        let payload = encode(command)?;
+        let payload = storing(|| encode(command))?;
         if S::VERIFIES
             && let Err(error) = decode::<S::Command>(body(&payload).unwrap_or_default(), usize::MAX)
         {
@@ -307,6 +308,7 @@ impl<S: StateMachine> Caller<S> {
         request: LeaderRequest,
     ) -> Result<(LeaderReply<(S::Answer, LogIndex)>, bool), ReplicaError> {
         let mut uncertain = false;
+        let began = Instant::now();
         let first_call = FirstCall::after_effect().filter(|_| matches!(request, LeaderRequest::Execute(_)));
         let open_call = first_call.map(|call| self.pool.load(type_name::<S>()).open(call));
         loop {
@@ -323,9 +325,10 @@ impl<S: StateMachine> Caller<S> {
             failure.outcome = if uncertain { Outcome::Unknown } else { Outcome::NotExecuted };
             // A leader whose replicas are behind returns commands, so these wait here.
             let is_waiting = failure == ReplicaError::not_executed(ReplicaCause::Busy);
+            let waited = is_waiting.then(|| began.elapsed());
             if (uncertain && !request.is_repeatable())
                 || (is_waiting && open_call.as_ref().is_some_and(|call| call.shed(Duration::MAX)))
-                || !self.doubting(target, search.goes_on(target, &failure)).await
+                || !self.doubting(target, self.pause(search, target, &failure, waited)).await
             {
                 if let (Some(call), ReplicaCause::Busy | ReplicaCause::Timeout) = (&open_call, &failure.cause)
                 {
@@ -335,6 +338,25 @@ impl<S: StateMachine> Caller<S> {
                 return Err(self.explained(failure).await);
             }
         }
+    }
+
+    /// Waits for the next attempt, and returns whether one is due. `waited` is the request's age, if a busy leader has returned it.
+    ///
+    /// Pauses grow, so new requests would keep taking the room at the leader. A request that has waited long therefore retries early.
+    async fn pause(
+        &self,
+        search: &mut LeaderSearch,
+        target: Option<NodeId>,
+        failure: &ReplicaError,
+        waited: Option<Duration>,
+    ) -> bool {
+        let has_waited_long = waited.is_some_and(|waited| waited >= OverloadDetector::WAIT_OVERLOADED);
+        tokio::select! {
+            biased;
+            goes_on = search.goes_on(target, failure) => return goes_on,
+            () = self.pool.early_retry(), if has_waited_long => {}
+        }
+        !search.time_limit().is_zero()
     }
 
     /// Asks another node, or this node's replica.

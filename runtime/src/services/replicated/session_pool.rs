@@ -5,12 +5,14 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use synod_protocols::ClientId;
 use synod_protocols::log::SessionTag;
 use synod_protocols::prng::Prng;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::sleep;
 
 use crate::overload::CallLoad;
 
@@ -20,12 +22,17 @@ pub(crate) const IN_FLIGHT: usize = 4096;
 /// The number of a session's first request.
 const FIRST: u64 = 1;
 
+/// Minimum time between two early retries of one handle.
+const EARLY_RETRY_INTERVAL: Duration = Duration::from_millis(5);
+
 /// The sessions of one handle.
 pub(crate) struct SessionPool {
     state: Mutex<IdleSessions>,
     jitter_seed: AtomicU64,
     /// From the first command of an HTTP request on.
     load: OnceLock<Arc<CallLoad>>,
+    /// The queue of the requests that may retry before their pause has ended.
+    early_retries: tokio::sync::Mutex<()>,
 }
 
 struct IdleSessions {
@@ -50,7 +57,18 @@ impl SessionPool {
     /// Sessions whose ids follow from `seed`, which no other handle in the cluster may ever have.
     pub(crate) fn new(seed: u64) -> Arc<Self> {
         let state = IdleSessions { idle: Vec::new(), prng: Prng::new(seed), permits: None };
-        Arc::new(Self { state: Mutex::new(state), jitter_seed: seed.into(), load: OnceLock::new() })
+        Arc::new(Self {
+            state: Mutex::new(state),
+            jitter_seed: seed.into(),
+            load: OnceLock::new(),
+            early_retries: tokio::sync::Mutex::default(),
+        })
+    }
+
+    /// Completes for one waiting request after the other, at a rate that costs the leader little.
+    pub(crate) async fn early_retry(&self) {
+        let _turn = self.early_retries.lock().await;
+        sleep(EARLY_RETRY_INTERVAL).await;
     }
 
     /// The load of these sessions on their state machine.
