@@ -118,6 +118,16 @@ fn a_value_of_another_type_is_a_miss_and_is_loaded_once() {
 }
 
 #[test]
+fn a_stream_is_refused_as_a_value() {
+    SimCluster::run(1, &NAMES, start, async |cluster| {
+        let cache = open::<u32, Streaming<u64>>(&cluster, "a").await;
+        let numbers = cluster.node("a").await.system().stream(futures_util::stream::iter(0..3));
+        let refusal = cache.insert(1, numbers).await.unwrap_err().to_string();
+        assert!(refusal.contains("a stream cannot be stored"), "{refusal}");
+    });
+}
+
+#[test]
 fn a_value_that_lacks_a_field_with_a_default_is_a_miss() {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Noted {

@@ -51,8 +51,8 @@ const ERROR_CHARS_MAX: usize = 1024;
 /// }
 /// ```
 ///
-/// You can send a stream on to another node only before you read from it. It has no JSON form. Entities, queues and rows refuse
-/// to store it: it is only a reference, and its source is dropped after 10 seconds without a reader.
+/// You can send a stream on to another node only before you read from it. It has no JSON form. Entities, queues, rows, caches
+/// and the commands of state machines refuse to store it: it is only a reference, and its source is dropped after 10 seconds without a reader.
 #[must_use = "dropping a stream stops its source"]
 pub struct Streaming<T> {
     /// What is left of the last batch.

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use synod_protocols::coherence::Mutation;
 
 use crate::actor::CallRules;
+use crate::scope::storing;
 use crate::services::caches::error::CacheError;
 use crate::services::caches::raw::ByteCache;
 use crate::services::caches::value_format::ValueFormat;
@@ -186,7 +187,7 @@ fn encoded<T: Serialize + ?Sized>(value: &T, form: Form) -> Result<Bytes, CacheE
     let mut bytes = BytesMut::new();
     // A key keeps the bytes of release 0.3.0, so that invalidations reach its nodes.
     let _spelling = matches!(form, Form::Compact).then(SpeltNumbers::enter);
-    encode(value, form, &mut bytes).map_err(|error| CacheError::Encoding(error.to_string()))?;
+    storing(|| encode(value, form, &mut bytes)).map_err(|error| CacheError::Encoding(error.to_string()))?;
     Ok(bytes.freeze())
 }
 
