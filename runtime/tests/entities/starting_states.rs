@@ -356,3 +356,19 @@ fn the_status_names_a_stored_kind_that_the_program_lacks_until_its_entities_are_
         assert!(!is_named().await);
     });
 }
+
+#[test]
+fn record_card() {
+    CREDIT.set(100);
+    let start = async |boot: Boot| {
+        let node = boot.builder().found_unfinished().start().await?;
+        Cluster::found(&node, ["a"]).await?;
+        node.host_entities(["a"], kinds::<Card>(), EntityOptions::default()).await?;
+        Ok::<_, Box<dyn Error>>(node)
+    };
+    SimCluster::run(1, &["a"], start, async |cluster| {
+        cards(&cluster.node("a").await).get("before").spend(80, 1).deadline(TIMEOUT).await.unwrap();
+        seconds(5).await;
+        crate::recorder::record(&cluster, &["a"], "card-without-starting-state").await;
+    });
+}

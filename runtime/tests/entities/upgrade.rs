@@ -199,3 +199,34 @@ fn a_restored_cluster_has_the_level_of_its_backup() {
         }
     });
 }
+
+#[test]
+fn record_ledgers() {
+    for (founders, file) in [(&NAMES[..], "ledgers-of-a-cluster"), (&[], "ledgers-of-fixed-hosts")] {
+        run(1, founders, "c", async |cluster| {
+            cluster.sleep(SETTLING).await;
+            let node = cluster.node("a").await;
+            let ledger = node.entity::<Ledgers>("ledger", "one").unwrap();
+            let add = |number| ledger.ask(Add(Note { writer: 0, number })).deadline(TIMEOUT);
+            try_join_all((0..45).map(add)).await.unwrap();
+            let keyed = ledger.invoke(Add(Note { writer: 0, number: 45 }));
+            assert_eq!(keyed.idempotent("key").await, Ok(46));
+            cluster.sleep(SETTLING).await;
+            assert_eq!(node.format_level(), 0);
+            crate::recorder::record(&cluster, &NAMES, file).await;
+        });
+    }
+}
+
+#[test]
+fn record_unmarked_shards() {
+    async fn start_unfinished(boot: Boot) -> Result<Node, Box<dyn Error>> {
+        let node = boot.builder().found_unfinished().start().await?;
+        Cluster::found(&node, &NAMES).await?;
+        Ok(node)
+    }
+    SimCluster::run(1, &NAMES, start_unfinished, async |cluster| {
+        cluster.sleep(SETTLING).await;
+        crate::recorder::record(&cluster, &NAMES, "cluster-without-shards").await;
+    });
+}

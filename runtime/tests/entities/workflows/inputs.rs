@@ -132,3 +132,14 @@ fn what_an_earlier_version_cannot_read_waits_for_the_end_of_the_upgrade() {
         },
     );
 }
+
+#[test]
+fn record_tills() {
+    let start = |boot| host(boot, Kinds::default().entity::<Till>());
+    SimCluster::run(1, &["a"], start, async |cluster| {
+        let waiting = cluster.node("a").await.entities().unwrap().workflow("till", "1", "old");
+        waiting.start("till.Count", Bytes::from_static(b"\x80")).await.unwrap();
+        cluster.sleep(Duration::from_secs(1)).await;
+        crate::recorder::record(&cluster, &["a"], "waiting-till").await;
+    });
+}

@@ -125,3 +125,15 @@ fn uses_are_counted_from_the_finish_of_an_upgrade() {
         },
     );
 }
+
+#[test]
+fn record_purchase() {
+    let start = |boot: Boot| host(boot.builder().found_unfinished());
+    SimCluster::run(1, &["a"], start, async |cluster| {
+        cluster.sleep(3 * SECOND).await;
+        let node = cluster.node("a").await;
+        node.entities_of::<Purchase>().unwrap().get("7").prepay().start("first").await.unwrap();
+        cluster.sleep(SECOND).await;
+        crate::recorder::record(&cluster, &["a"], "prepaid-purchase").await;
+    });
+}
