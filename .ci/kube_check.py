@@ -70,7 +70,7 @@ def check_values(box: Sandbox) -> None:
     assert "SYNOD_HTTP_CERTIFICATE, value: /etc/synod/own/tls.crt" in objects and "CLEAR_TEXT" not in objects
     sections = "node services.stock voters spread certManager monitoring rollout backup restore node.env[0] node.resources".split()
     unknown = ["replicas", "restore.url", *(f"{section}.typo{number}" for number, section in enumerate(sections))]
-    wrong = "backup.intervalMs=1h backup.keep=0 backup.url=s3:/a restore.from=s3:/a node.storage=1GB node.replicas=many https=no".split()
+    wrong = "backup.intervalMs=1h backup.keep=0 backup.url=s3:/a restore.from=s3:/a node.storage=1GB node.replicas=many https=no migrate=now".split()
     wrong += ["backup.logIntervalMs=10s", "restore.at=2026-12-24T18:00:00"]
     changes = ",".join([*(f"{it}=1" for it in unknown), *wrong, "node.config.raft=1"])
     refusal = box.attempt(f"helm template {SHOP} --set {changes}").stderr
@@ -94,6 +94,9 @@ def check_values(box: Sandbox) -> None:
     assert "SYNOD_BACKUP_LOG_INTERVAL_MS" not in box.run(f"helm template {SHOP} -f -", "backup: { logIntervalMs: 0 }")
     for url, has_note in ("", True), ("s3://a", False):
         assert ("no place for backups" in box.run(f"helm install {SHOP} --dry-run=client --set backup.url={url}")) == has_note
+    stopped, started = (box.run(f"helm template {SHOP} --set migrate={step}") for step in ("stop", "start"))
+    assert set(re.findall(r"(?m)^  replicas: (\d+)", stopped)) == {"0"} and "--all-stopped" not in stopped
+    assert started.count('"--all-stopped"') == started.count("\nkind: StatefulSet") > 1 and "replicas: 0" not in started
     objects = box.run("helm template shop deploy/helm --set node.image=shop,ipv6=true")
     assert '"[::]:8080"' in objects and "0.0.0.0" not in objects
     box.run(f"helm template {SHOP} --set voters.count=2,https=own --is-upgrade")

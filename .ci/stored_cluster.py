@@ -55,6 +55,14 @@ class Cluster:
         yield
         self.box.kill(*self.names)
 
+    def migrate(self, *arguments: str, **env: str) -> None:
+        """The start refuses the directories, and names the command. That command changes each directory once."""
+        start = [self.program, *arguments, f"--config={self.names[0]}.toml"]
+        self.box.refuses(" ".join(start), "migrate --config FILE --all-stopped", **env)
+        for result, name in itertools.product(("migrated", "current"), self.names):
+            answer = self.box.run([self.program, "migrate", f"--config={name}.toml", "--all-stopped", "--json"], **env)
+            expect(f"the migration of {name}", json.loads(answer), {"result": result})
+
     def restore(self, *options: str) -> None:
         for directory in self.box.folder.glob(f"{self.folder}/data-*"):
             shutil.rmtree(directory)

@@ -93,9 +93,12 @@ backup:
 restore:
   # The URL of one backup. While it is set, jobs fill new volumes and no node runs.
   from: ""
-  # Makes `from` a place, such as s3://backups/shop, and takes its latest point. Needs an image of 0.3.0 or later.
+  # Makes `from` a place, such as s3://backups/shop, and takes its latest point.
   newest: false
-  # Makes `from` a place, and takes its last point up to this time, such as "2026-12-24T18:00:00Z". Needs 0.4.0 or later.
+  # Makes `from` a place, and takes its last point up to this time, such as "2026-12-24T18:00:00Z".
   at: ""
   # Such as [--floor, "2199023255552"].
   args: []
+
+# For volumes from before a finished upgrade to 0.4.0. `stop` ends all pods. `start` then migrates each volume before its node starts.
+migrate: ""

@@ -20,7 +20,7 @@ mod replicated;
 mod captured_log;
 #[path = "services/counter.rs"]
 mod counter;
-mod recorder;
+mod recorded;
 mod seeds;
 #[path = "nodes/setup.rs"]
 mod setup;

@@ -2,6 +2,7 @@
 {{- $services := include "synod.services" . | fromJson }}
 {{- $https := include "synod.https" . }}
 {{- $scheme := include "synod.scheme" . | upper }}
+{{- $migrate := .Values.migrate | default "" }}
 {{- include "synod.checkHttps" . }}
 apiVersion: v1
 kind: ConfigMap
@@ -25,7 +26,11 @@ spec:
     matchLabels: { app: {{ $name }} }
 {{- range $services }}
 {{- $voters := include "synod.pods" (list ($.Values.voters.service | default $name) $.Values.voters.count "") }}
-{{- range lookup "apps/v1" "StatefulSet" $.Release.Namespace .name | dig "spec" "template" "spec" "containers" list }}
+{{- $present := lookup "apps/v1" "StatefulSet" $.Release.Namespace .name }}
+{{- if and (eq $migrate "start") (dig "status" "replicas" 0 $present) (not (dig "spec" "template" "spec" "initContainers" list $present)) }}
+  {{- fail (printf "migrate=start needs all nodes stopped, and %s has pods: first upgrade with migrate=stop" .name) }}
+{{- end }}
+{{- range $present | dig "spec" "template" "spec" "containers" list }}
   {{- range .env }}
     {{- if eq .name "SYNOD_MEMBERS_VOTERS" }}
       {{- if eq (squote .value) $voters }}{{ break }}{{ end }}
@@ -40,7 +45,7 @@ metadata:
   name: {{ .name }}
 spec:
   serviceName: {{ $name }}-peers
-  replicas: {{ if $.Values.restore.from }}0{{ else }}{{ .replicas }}{{ end }}
+  replicas: {{ if or $.Values.restore.from (eq $migrate "stop") }}0{{ else }}{{ .replicas }}{{ end }}
   # The first pod is ready only when the other founders run.
   podManagementPolicy: Parallel
   # RollingUpdate would stop a pod while another is unready. The job {{ $name }}-rollout replaces them.
@@ -55,6 +60,18 @@ spec:
     spec:
       {{- include "synod.pod" (dict "root" $ "it" . "labels" .labels) | nindent 6 }}
       terminationGracePeriodSeconds: 60
+      {{- if eq $migrate "start" }}
+      initContainers:
+        - name: migrate
+          {{- include "synod.container" . | nindent 10 }}
+          args: {{ list "migrate" "--config" (printf "/etc/synod/config/%s.toml" .name) "--all-stopped" | include "synod.args" }}
+          env:
+            - { name: SYNOD_NODE, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            {{- include "synod.env" (dict "root" $ "it" .) | nindent 12 }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/synod }
+            - { name: config, mountPath: /etc/synod/config }
+      {{- end }}
       containers:
         - name: {{ $name }}
           {{- include "synod.container" . | nindent 10 }}

@@ -14,6 +14,7 @@ use crate::cli::backup::BackupCommand;
 use crate::cli::connection::{Connection, GroupOption};
 use crate::cli::exit::finish;
 use crate::cli::failure::Failure;
+use crate::cli::migrate::MigrateCommand;
 use crate::cli::output::Form;
 use crate::cli::recover::RecoverCommand;
 use crate::cli::restore::RestoreCommand;
@@ -51,6 +52,7 @@ enum Offline {
     Deploy(DeployCommand),
     Backup(BackupCommand),
     Restore(RestoreCommand),
+    Migrate(MigrateCommand),
     #[command(mut_arg("timeout", |it| it.help("Stop retrying the backup after this many seconds. Default 60")))]
     Export(ExportCommand),
     #[command(mut_arg("timeout", |it| it.help("Stop retrying a batch after this many seconds. Default 60")))]
@@ -160,6 +162,7 @@ impl Arguments {
             (Some(Offline::Restore(restore)), _) => {
                 restore.skipping(sections).run_with_machines(&machines, form)
             }
+            (Some(Offline::Migrate(command)), _) => command.run(&sections, form),
             (Some(Offline::Check { service, trial, connection }), _) => {
                 let app = service.map_or(Ok(app), |name| service_named(services, &name))?;
                 match &trial.backup {

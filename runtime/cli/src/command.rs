@@ -4,6 +4,7 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
+use synod_app::cli::migrate::MigrateCommand;
 use synod_proxy::mesh_commands::{SidecarOptions, run_sidecar};
 
 use crate::actors::ActorsCommand;
@@ -91,6 +92,7 @@ enum Command {
     Recover(RecoverCommand),
     Repair(RepairCommand),
     Upgrade(UpgradeCommand),
+    Migrate(MigrateCommand),
     Writes(WritesCommand),
     #[command(flatten)]
     Tool(ToolCommand),
@@ -159,6 +161,7 @@ impl Cli {
             Command::Token(token) => token.run(form),
             Command::Repair(repair) => repair.run(form),
             Command::Upgrade(upgrade) => upgrade.run(form),
+            Command::Migrate(migrate) => migrate.run(&sections(), form),
             Command::Writes(writes) => writes.run(form),
             Command::Snapshot(snapshot) => snapshot.run(form),
             Command::Backup(backup) => backup.skipping(sections()).run(form),

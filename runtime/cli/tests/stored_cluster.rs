@@ -85,6 +85,7 @@ impl Cluster {
                 }
             }
             fs::write(&file, text).unwrap();
+            run(root, BINARY, &["migrate", "--config", file.to_str().unwrap(), "--all-stopped"]);
             let mut command = Command::new(BINARY);
             command.args(["node", "--chaos-entities", "--config"]).arg(file);
             cluster.processes.push(Process::spawn(command.envs(crate::RAFT_TIMING)));

@@ -25,5 +25,3 @@ pub mod dns;
 pub mod outbound;
 pub mod registry;
 pub mod routes;
-#[doc(hidden)]
-pub mod upgrade;

@@ -14,14 +14,14 @@ impl Core {
         self.links.all().iter().for_each(|session| self.greet(session));
     }
 
-    /// Does nothing for a peer that sent no greeting, and at a node that has entered no cluster: its hello has said everything.
+    /// A node that has entered no cluster only checks the peer, because its hello has said everything.
     pub(crate) fn greet(&self, session: &Arc<Session>) {
         let (peer, at) = (session.peer(), session.link().remote_address());
-        let is_news = self.greetings.with(|it| it.version() > 0 && it.greeting_of(peer).is_some());
-        if peer.role == Role::Client || !is_news {
+        if peer.role == Role::Client || self.greetings.with(|it| it.greeting_of(peer).is_none()) {
             return;
         }
         match self.greetings.check_again(self.now(), peer, at) {
+            Ok(()) if self.greetings.with(|it| it.version() == 0) => {}
             Ok(()) => {
                 let head = Head::Protocol(ProtocolId::of(GREETINGS).0);
                 self.send(session.clone(), Lane::Control, head, self.greetings.for_peer(&peer.name));

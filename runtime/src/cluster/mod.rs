@@ -30,7 +30,7 @@ pub(crate) use frame_body::{put, put_value};
 pub(crate) use handshake::admission::{Admission, Eviction, Origin};
 pub(crate) use handshake::capability::Capability;
 pub(crate) use handshake::closure_epoch::{CLOSED_FOR_WRITES, ClosureEpoch};
-pub(crate) use handshake::format_level::{FormatLevel, UPGRADE_ADVICE};
+pub(crate) use handshake::format_level::{FormatLevel, MIGRATION_ADVICE, UPGRADE_ADVICE};
 pub(crate) use handshake::greetings::Greetings;
 pub(crate) use handshake::identity::{ClusterIdentity, GREETING_BYTES_MAX, GREETINGS};
 pub(crate) use large_messages::incoming::{IncomingGuard, ParcelAction};

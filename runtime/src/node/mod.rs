@@ -36,7 +36,9 @@ pub use crate::services::ServiceError;
 pub use crate::services::groups::{GROUP_KEYS, GroupError, Groups, Listed};
 pub use crate::services::offline::{MapFate, MapRemains, Remains, RestoreOptions};
 pub use crate::services::replicated::Group;
-pub use crate::start::{LinkThread, NodeBuilder, RestingBackup, RestingFault, Restored, StartError};
+pub use crate::start::{
+    LinkThread, Migration, NodeBuilder, RestingBackup, RestingFault, Restored, StartError,
+};
 pub use crate::storage::LogOptions;
 pub use backup_part::{BackupError, BackupPart};
 pub(crate) use backup_part::{DAMAGED, ENTITIES, READABLE_ENTITIES};

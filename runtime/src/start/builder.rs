@@ -22,6 +22,7 @@ use crate::start::error::StartError;
 use crate::start::identity::{reporting_expiry, watch_certificates};
 use crate::start::incarnation::next;
 use crate::start::link_thread::LinkThread;
+use crate::start::migrate::migrate;
 use crate::start::network::{QuicNetwork, check_identity};
 use crate::start::origin;
 use crate::start::production::{Arbiters, SystemClock, entropy};
@@ -51,6 +52,7 @@ pub struct NodeBuilder {
     copies: OtherCopies,
     /// The parts of the origin that are settings.
     pub(super) origin: Origin,
+    migrates: bool,
     limits: Limits,
     policy: Policy,
     dead_letters: DeadLetterHook,
@@ -98,6 +100,7 @@ impl NodeBuilder {
             damaged: DamagedLog::Repair,
             copies: OtherCopies::Possible,
             origin: Origin::default(),
+            migrates: false,
             limits: Limits::default(),
             policy: Policy::default(),
             dead_letters: DeadLetterHook::default(),
@@ -240,6 +243,14 @@ impl NodeBuilder {
         self
     }
 
+    /// Lets the node start on a directory from before a finished upgrade to 0.4.0, as the command `migrate` does.
+    ///
+    /// **Stop all nodes of the cluster first, and copy their directories.** Only the copies let you go back.
+    pub fn migrate_all_stopped(mut self) -> Self {
+        self.migrates = true;
+        self
+    }
+
     /// Bounds and waits of the actor system.
     pub fn limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
@@ -353,8 +364,14 @@ impl NodeBuilder {
         name: &PeerName,
     ) -> Result<Origin, StartError> {
         let Some(drivers) = drivers else { return Ok(self.origin.clone()) };
-        let (store, name) = (drivers.store().clone(), name.clone());
-        match env.on_disk("identity", move |disk| origin::read(disk, &store, &name)).await {
+        let (store, name, migrates) = (drivers.store().clone(), name.clone(), self.migrates);
+        let read = env.on_disk("identity", move |disk| {
+            if migrates {
+                migrate(disk, &name)?;
+            }
+            origin::read(disk, &store, &name)
+        });
+        match read.await {
             Ok(found) => {
                 let Origin { founds_with_majority, founds_unfinished, hidden_capabilities, .. } = self.origin;
                 Ok(Origin {

@@ -7,15 +7,15 @@ use synod_protocols::{LogIndex, Protocol};
 use synod_transport::PeerName;
 
 use crate::address::{MachineId, stable_hash};
-use crate::cluster::Origin;
+use crate::cluster::{FormatLevel, MIGRATION_ADVICE, Origin};
 use crate::node::KV;
-use crate::services::members::{check_owner, check_stopped, read_identity, write_owner};
+use crate::services::members::{check_owner, check_stopped, read_identity, write_level, write_owner};
 use crate::storage::{Disk, Store};
 
-/// Reads the origin, and writes the node's name into a directory that has none. Blocking.
+/// Reads the origin, and writes the node's name and the format level into a new directory. Blocking.
 ///
 /// # Errors
-/// The directory is another node's, the node has stopped on it for good, or it cannot be read.
+/// The directory is another node's, the node has stopped on it for good, it needs a migration, or it cannot be read.
 pub(super) fn read(disk: &dyn Disk, store: &Store, node: &PeerName) -> io::Result<Origin> {
     let has_owner = check_owner(disk, node)?;
     let level = check_stopped(disk)?;
@@ -30,7 +30,19 @@ pub(super) fn read(disk: &dyn Disk, store: &Store, node: &PeerName) -> io::Resul
     // A recovery leaves this file as it was if it is interrupted, or done by an earlier version.
     let identity = read_identity(disk)?.filter(|identity| !identity.is_earlier_than(origin.last_index));
     let level = identity.as_ref().map_or(level, |identity| identity.level.max(level));
-    Ok(Origin { identity, level, is_unused: store.log().recoverable().is_empty(), ..origin })
+    // A restore leaves the log empty too, so a backup of any release begins at the base level.
+    let is_unused = store.log().recoverable().is_empty();
+    if level < FormatLevel::BASE && identity.is_some() {
+        return Err(io::Error::other(MIGRATION_ADVICE));
+    }
+    if is_unused {
+        write_level(disk, FormatLevel::BASE)?;
+    }
+    // Without an identity, only the program shows whether the level matters: a node without a cluster and entities has none.
+    let needs_migration = level < FormatLevel::BASE && !is_unused;
+    // Hosts without a cluster take each other's level, so announcing the base could finish another host's upgrade.
+    let level = if identity.is_none() && level <= FormatLevel::BASE { FormatLevel::ZERO } else { level };
+    Ok(Origin { identity, level, is_unused, needs_migration, ..origin })
 }
 
 /// What the log and the snapshot of the first map tell.

@@ -166,8 +166,6 @@ pub(crate) struct BankSetup {
     pub(crate) snapshot_interval: Duration,
     /// With none, a replica that lags gets its leader's snapshot, and so its state.
     pub(crate) keep_entries: u64,
-    /// The node that imitates an earlier release at its first start.
-    pub(crate) outdated: &'static str,
 }
 
 pub(crate) const THREE_VOTERS: BankSetup = BankSetup {
@@ -176,7 +174,6 @@ pub(crate) const THREE_VOTERS: BankSetup = BankSetup {
     snapshot_entries: 10_000,
     snapshot_interval: Duration::ZERO,
     keep_entries: 0,
-    outdated: "",
 };
 
 pub(crate) struct BankCluster {
@@ -193,7 +190,6 @@ pub(crate) fn run_bank(seed: u64, setup: BankSetup, first: BankVersion, test: im
     let versions = deployed.clone();
     let start = move |boot: Boot| {
         let version = versions.borrow().get(boot.name()).copied();
-        let is_outdated = version.is_none() && boot.name() == setup.outdated;
         async move {
             let raft = RaftConfig {
                 snapshot_entries: setup.snapshot_entries,
@@ -202,8 +198,7 @@ pub(crate) fn run_bank(seed: u64, setup: BankSetup, first: BankVersion, test: im
                 hibernate_after: Some(Duration::from_millis(300)),
                 ..RaftConfig::default()
             };
-            let builder = boot.builder().raft(raft);
-            let node = if is_outdated { builder.announce_earlier_release() } else { builder }.start().await?;
+            let node = boot.builder().raft(raft).start().await?;
             if setup.voters.contains(&boot.name()) {
                 Cluster::found(&node, setup.voters).await?;
             } else {

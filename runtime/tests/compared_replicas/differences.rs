@@ -242,24 +242,6 @@ fn an_adoption_under_load_loses_no_command() {
 }
 
 #[test]
-fn nothing_is_compared_or_adopted_before_an_upgrade_is_finished() {
-    run_bank(6, BankSetup { outdated: "c", ..THREE_VOTERS }, RANDOM, async |bank| {
-        bank.deposit(1, 10).await;
-        let before = bank.index().await;
-        assert_eq!(bank.alarms().await, NO_ALARMS);
-        assert!(bank.adopt("a").await.unwrap_err().to_string().contains("synod upgrade finish"));
-        assert_eq!(bank.index().await, before);
-        // Each node then has its first check ahead, and the states differ.
-        for name in ["c", "b", "a"] {
-            bank.deploy(name, RANDOM).await;
-        }
-        assert_eq!(bank.alarms().await, NO_ALARMS);
-        bank.cluster.node("a").await.finish_upgrade().await.unwrap();
-        assert_ne!(bank.alarms().await, NO_ALARMS);
-    });
-}
-
-#[test]
 fn a_refused_adoption_names_its_cause() {
     run_bank(7, BankSetup { nodes: &["a", "b"], voters: &["a"], ..THREE_VOTERS }, PLAIN, async |bank| {
         bank.handle().await.execute(&Command::Pad(8 << 20), DEADLINE).await.unwrap();

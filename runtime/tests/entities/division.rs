@@ -6,10 +6,8 @@ use futures_util::future::{join, join_all};
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::{EntityOptions, WorkflowStatus};
+use synod::services::entities::WorkflowStatus;
 use synod::services::kv::{Call, Consistency, Put};
-use synod::services::members::Cluster;
-use synod::sim::{Boot, SimCluster};
 use tokio::time::sleep;
 
 use crate::entities::backup::{back_up, contents};
@@ -129,29 +127,6 @@ fn a_starting_host_with_another_number_waits_with_its_calls_and_lists() {
         let asking = join(join_all(ids.iter().map(read)), pool.ids("relay", None, 100, TIMEOUT));
         let ((noted, page), _) = join(asking, join(world.start("b"), world.start("c"))).await;
         assert_eq!((noted, page.unwrap().ids), (vec![vec![7]; 4], ids));
-    });
-}
-
-#[test]
-fn a_division_needs_a_finished_upgrade() {
-    let start = async |boot: Boot| {
-        let node = boot.builder().found_unfinished().start().await?;
-        Cluster::found(&node, ["a"]).await?;
-        let options = EntityOptions { shards: 1, ..EntityOptions::default() };
-        node.host_entities(["a"], Kinds::default().entity::<Relay>(), options).await?;
-        Ok::<_, Box<dyn std::error::Error>>(node)
-    };
-    let unfinished = SimCluster::run(1, &["a"], start, async |cluster| {
-        let node = cluster.node("a").await;
-        cluster.sleep(Duration::from_secs(5)).await;
-        back_up(&node, ClusterBackupOptions::default()).await.unwrap()
-    });
-    let file = unfinished.value;
-    run_cluster(&NAMES, 1, |world| async move {
-        let (name, options) = (named("e"), dividing("default", 2));
-        let env = world.simulation.boot(&name);
-        let refusal = synod::sim::restore(&env, (&name, &[named("e")]), &file, &options).await.unwrap_err();
-        assert!(refusal.to_string().contains("upgrade finish"), "{refusal}");
     });
 }
 

@@ -7,8 +7,7 @@ use futures_util::future::join_all;
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::{EntityOptions, ErasureError, ResetReason, WorkflowError};
-use synod::sim::{Boot, SimCluster};
+use synod::services::entities::{ErasureError, ResetReason, WorkflowError};
 use synod::storage::Disk;
 
 use crate::entities::backup::back_up;
@@ -281,26 +280,5 @@ fn only_members_erase_and_the_list_has_each_erasure_once() {
         let mut listed = Vec::from_iter(first.erasures.into_iter().chain(second.erasures).map(|it| it.id));
         listed.sort();
         assert_eq!((listed, second.next), (ids, None));
-    });
-}
-
-#[test]
-fn nothing_is_erased_before_an_upgrade_is_finished() {
-    let start = async |boot: Boot| {
-        let node = boot.builder().found_unfinished().start().await?;
-        let options = EntityOptions { shards: 1, ..EntityOptions::default() };
-        node.host_entities(["a"], Kinds::default().entity::<Person>(), options).await?;
-        Ok::<_, Box<dyn std::error::Error>>(node)
-    };
-    SimCluster::run(1, &["a"], start, async |cluster| {
-        let node = cluster.node("a").await;
-        let (it, entities) = (node.entities_of::<Person>().unwrap().get("one"), node.entities().unwrap());
-        it.note("kept").await.unwrap();
-        assert_eq!(it.leave().await, Err(AskError::not_executed(Cause::Unsupported)));
-        assert_eq!(entities.erase("person", "one", TIMEOUT).await, Err(ErasureError::UpgradeUnfinished));
-        assert_eq!(it.notes().await.unwrap(), ["kept"]);
-        node.finish_upgrade().await.unwrap();
-        it.leave().await.unwrap();
-        assert_eq!(entities.purge_disks(None, TIMEOUT).await.unwrap().purged, ["a"]);
     });
 }

@@ -5,11 +5,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde_json::Value;
-use synod::Node;
 use synod::node::ProblemKind;
 use synod::prelude::*;
-use synod::services::entities::{Entity, EntityOptions, Kinds, Live, Receive};
-use synod::sim::{Boot, SimCluster};
+use synod::services::entities::{Entity, Kinds, Live, Receive};
 use tokio::time::sleep;
 
 use crate::entities::world::{NAMES, TIMEOUT, World, run_sharded, run_with};
@@ -197,27 +195,6 @@ fn a_full_outbox_refuses_only_messages_that_send() {
         assert_eq!(ask(&world, "one", Do::SendAstray(1)).await, Err(Cause::MailboxFull));
         // Each of four shards takes three times 64 MiB.
         assert_eq!((sent, ask(&world, "one", Do::Events(1)).await), (202, Ok(1)));
-    });
-}
-
-#[test]
-#[ignore = "slow"]
-fn an_outbox_keeps_its_earlier_limit_during_an_upgrade() {
-    let start = async |boot: Boot| -> Result<Node, Box<dyn std::error::Error>> {
-        let builder = boot.builder();
-        let node =
-            if boot.name() == "c" { builder.announce_earlier_release() } else { builder }.start().await?;
-        let options = EntityOptions { shards: 1, ..EntityOptions::default() };
-        node.host_entities(NAMES, Kinds::default().with::<Store, Stores>("store"), options).await?;
-        Ok(node)
-    };
-    SimCluster::run(1, &NAMES, start, async |cluster| {
-        let store = cluster.node("a").await.entity::<Stores>("store", "one").unwrap();
-        for _ in 0..68 {
-            store.ask(Do::SendAstray(1_000_000)).deadline(TIMEOUT).await.unwrap();
-        }
-        let refusal = store.ask(Do::SendAstray(1)).deadline(TIMEOUT).await.unwrap_err();
-        assert_eq!(refusal.cause, Cause::MailboxFull);
     });
 }
 

@@ -1,18 +1,12 @@
 //! Entities that share a shard by a key: all routers agree, and nothing creates such an entity twice.
 
-use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::error::Error;
-use std::time::Duration;
 
 use synod::prelude::*;
 use synod::protocols::shard::shard_of;
-use synod::services::entities::WorkflowStatus;
-use synod::services::members::Cluster;
-use synod::sim::{Boot, SimCluster};
 
-use crate::entities::pool_site::{CORE, Pool, Wallet, Wallets, give, run, show};
-use crate::entities::world::{NAMES, TIMEOUT};
+use crate::entities::pool_site::{CORE, Pool, Wallets, give, run, show};
+use crate::entities::world::TIMEOUT;
 
 const POOL: Pool =
     Pool { name: "default", founders: &["a"], kinds: &["till@shop", "safe@shop", "plain"], shards: 8 };
@@ -63,64 +57,5 @@ fn a_host_that_adds_removes_or_renames_a_key_is_refused_unless_it_keeps_the_earl
             let problems = site.node("a").problems().await;
             assert_eq!(problems.iter().any(|it| it.text.contains("entities of \"plain\"")), has_problem);
         }
-    });
-}
-
-#[derive(Default, Serialize, Deserialize)]
-struct Clerk;
-
-#[entity("clerk")]
-impl Clerk {
-    fn apply(&mut self, _: ()) {}
-
-    pub(super) async fn visit(flow: Workflow<Self>) -> Result<(), StepError> {
-        flow.ask("ring", Bell::at("acme:door").ring()).await
-    }
-}
-
-#[derive(Default, Serialize, Deserialize)]
-struct Bell;
-
-#[entity("bell@shop")]
-impl Bell {
-    fn apply(&mut self, _: ()) {}
-
-    pub(super) fn ring(&self) {}
-}
-
-thread_local! {
-    static HAS_OLD_MEMBER: Cell<bool> = const { Cell::new(true) };
-}
-
-async fn start(boot: Boot) -> Result<Node, Box<dyn Error>> {
-    let is_old = boot.name() == "c" && HAS_OLD_MEMBER.get();
-    let node =
-        if is_old { boot.builder().announce_earlier_release() } else { boot.builder() }.start().await?;
-    Cluster::found(&node, NAMES).await?;
-    let kinds = POOL.kinds.iter().fold(Kinds::default(), |kinds, it| kinds.with::<Wallet, Wallets>(it));
-    let options = EntityOptions { shards: 2, ..EntityOptions::default() };
-    node.host_entities(NAMES, kinds.entity::<Clerk>().entity::<Bell>(), options).await?;
-    Ok(node)
-}
-
-#[test]
-fn nothing_reaches_such_a_kind_or_an_outbox_until_the_upgrade_is_finished() {
-    SimCluster::run(1, &NAMES, start, async |cluster| {
-        let (node, transfers) =
-            (cluster.node("a").await, [("till@shop/a", "plain/1"), ("plain/1", "till@shop/a")]);
-        for (from, to) in transfers {
-            assert_eq!(give(&node, from, to).await, Err(AskError::not_executed(Cause::Unsupported)));
-        }
-        let clerk = node.entities_of::<Clerk>().unwrap().get("1");
-        let early = clerk.visit().start("early").await.unwrap();
-        HAS_OLD_MEMBER.set(false);
-        cluster.restart("c");
-        cluster.sleep(Duration::from_secs(5)).await;
-        assert!(matches!(early.status(Duration::ZERO).await, Ok(WorkflowStatus::Paused)));
-        node.finish_upgrade().await.unwrap();
-        for (from, to) in transfers {
-            give(&node, from, to).await.unwrap();
-        }
-        clerk.visit().run("late").await.unwrap();
     });
 }

@@ -6,8 +6,6 @@ use std::time::Duration;
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::{EntityOptions, Kinds};
-use synod::sim::{Boot, SimCluster};
 use synod::storage::LogOptions;
 use tokio::time::sleep;
 
@@ -15,7 +13,6 @@ use crate::entities::backup::back_up;
 use crate::entities::beyond_memory::{Model, has_problem, kinds};
 use crate::entities::damaged_snapshots::{RECORD, damage, files};
 use crate::entities::erasure::{SECRET, traces};
-use crate::entities::ledger::{Add, Ledger, Ledgers, Note};
 use crate::entities::workflows::job::seconds;
 use crate::entities::world::{NAMES, TIMEOUT, World, id_in, run_cluster, run_on};
 use crate::sim_nodes::named;
@@ -140,28 +137,5 @@ fn a_damaged_run_is_repaired_from_the_runs_of_a_replica_and_a_backup_has_them_al
         world.kill("b");
         model.check(&world).await;
         model.check(&world.restore(&["e"], &["e"], &backup, &RestoreOptions::default()).await).await;
-    });
-}
-
-#[test]
-fn runs_wait_for_the_finish_of_an_upgrade() {
-    let start = async |boot: Boot| {
-        let node = boot.builder().found_unfinished().start().await?;
-        let kinds =
-            Kinds::default().with::<Ledger, Ledgers>("ledger").with_memory_budget(0).with_runs_at_any_size();
-        node.host_entities(["a"], kinds, EntityOptions { shards: 1, ..EntityOptions::default() }).await?;
-        Ok::<_, Box<dyn std::error::Error>>(node)
-    };
-    SimCluster::run(1, &["a"], start, async |cluster| {
-        let node = cluster.node("a").await;
-        let ledger: ActorRef<Ledgers> = node.entity("ledger", "one").unwrap();
-        for (number, runs) in [(0, 1), (1, 1), (2, 2)] {
-            if runs > 1 {
-                node.finish_upgrade().await.unwrap();
-            }
-            ledger.ask(Add(Note { writer: 0, number })).deadline(TIMEOUT).await.unwrap();
-            cluster.sleep(2 * FLUSH_INTERVAL).await;
-            assert!(node.metrics().render().contains(&format!("\n{RUNS} {runs}\n")), "note {number}");
-        }
     });
 }

@@ -14,13 +14,13 @@ use synod::sim::{Boot, SimCluster};
 use crate::entities::beyond_memory::has_problem;
 use crate::entities::workflows::job::seconds;
 use crate::entities::world::{NAMES, TIMEOUT, World, id_in, run_cluster};
+use crate::recorded;
 
 const NOTES: Collection<u8, u8> = Collection::new("notes");
 
 thread_local! {
     /// The credit in `Default`. A test changes it in place of a deploy.
     static CREDIT: Cell<i64> = const { Cell::new(100) };
-    static HAS_OLD_NODE: Cell<bool> = const { Cell::new(true) };
 }
 
 #[derive(Serialize, Deserialize)]
@@ -215,34 +215,22 @@ fn transactions_and_histories_keep_the_starting_state() {
     });
 }
 
-async fn start_in_upgrade(boot: Boot) -> Result<Node, Box<dyn Error>> {
-    let builder = boot.builder();
-    let is_old = HAS_OLD_NODE.get() && boot.name() == "c";
-    let node = if is_old { builder.announce_earlier_release() } else { builder }.start().await?;
-    Cluster::found(&node, NAMES).await?;
-    node.host_entities(NAMES, kinds::<Card>(), EntityOptions { shards: 1, ..EntityOptions::default() })
-        .await?;
-    Ok(node)
-}
-
 #[test]
-#[ignore = "slow"]
-fn starting_states_are_stored_only_after_an_upgrade_is_finished() {
+fn an_entity_from_before_starting_states_replays_on_the_present_default() {
     CREDIT.set(100);
-    HAS_OLD_NODE.set(true);
-    SimCluster::run(1, &NAMES, start_in_upgrade, async |cluster| {
+    let start = async |boot: Boot| {
+        let node = recorded::migrated(&boot, "card-without-starting-state").start().await?;
+        Cluster::found(&node, ["a"]).await?;
+        node.host_entities(["a"], kinds::<Card>(), EntityOptions::default()).await?;
+        Ok::<_, Box<dyn Error>>(node)
+    };
+    SimCluster::run(1, &["a"], start, async |cluster| {
         let card = async |id: &str| cards(&cluster.node("a").await).get(id);
-        card("before").await.spend(80, 1).deadline(TIMEOUT).await.unwrap();
-        HAS_OLD_NODE.set(false);
-        cluster.restart("c");
-        seconds(5).await;
-        cluster.node("a").await.finish_upgrade().await.unwrap();
-        seconds(5).await;
         for id in ["before", "after"] {
             card(id).await.spend(5, 1).deadline(TIMEOUT).await.unwrap();
         }
         CREDIT.set(200);
-        NAMES.iter().for_each(|name| cluster.restart(name));
+        cluster.restart("a");
         assert_eq!(card("before").await.show().deadline(TIMEOUT).await, Ok((115, 2)));
         assert_eq!(card("after").await.show().deadline(TIMEOUT).await, Ok((95, 1)));
     });
@@ -354,21 +342,5 @@ fn the_status_names_a_stored_kind_that_the_program_lacks_until_its_entities_are_
         world.entities().erase("card", "ann", TIMEOUT).await.unwrap();
         seconds(3).await;
         assert!(!is_named().await);
-    });
-}
-
-#[test]
-fn record_card() {
-    CREDIT.set(100);
-    let start = async |boot: Boot| {
-        let node = boot.builder().found_unfinished().start().await?;
-        Cluster::found(&node, ["a"]).await?;
-        node.host_entities(["a"], kinds::<Card>(), EntityOptions::default()).await?;
-        Ok::<_, Box<dyn Error>>(node)
-    };
-    SimCluster::run(1, &["a"], start, async |cluster| {
-        cards(&cluster.node("a").await).get("before").spend(80, 1).deadline(TIMEOUT).await.unwrap();
-        seconds(5).await;
-        crate::recorder::record(&cluster, &["a"], "card-without-starting-state").await;
     });
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use synod::Node;
+use synod::node::NodeBuilder;
 use synod::services::entities::{EntityOptions, Kinds};
 use synod::services::members::{Cluster, UpgradeError};
 use synod::sim::{Boot, SimCluster};
@@ -13,12 +14,13 @@ use synod::sim::{Boot, SimCluster};
 use crate::entities::backup::back_up;
 use crate::entities::ledger::{Add, Count, Ledger, Ledgers, Note};
 use crate::entities::world::{NAMES, TIMEOUT};
+use crate::recorded;
 use crate::sim_nodes::named;
 
 const SETTLING: Duration = Duration::from_secs(5);
 
 thread_local! {
-    /// The node that imitates release 0.2.0 at its next start.
+    /// The node that imitates release 0.4.0 at its next start.
     static OLD: Cell<&'static str> = const { Cell::new("") };
 }
 
@@ -30,9 +32,13 @@ fn run(seed: u64, founders: &'static [&str], old: &'static str, test: impl Async
 
 async fn start(boot: Boot, founders: &[&str]) -> Result<Node, Box<dyn Error>> {
     let builder = boot.builder();
-    let builder = if OLD.get() == boot.name() { builder.announce_earlier_release() } else { builder };
+    let builder = if OLD.get() == boot.name() { builder.announce_no_level_5() } else { builder };
+    host(builder, founders).await
+}
+
+async fn host(builder: NodeBuilder, founders: &[&str]) -> Result<Node, Box<dyn Error>> {
     let node = builder.start().await?;
-    if founders.contains(&boot.name()) {
+    if founders.contains(&node.name().as_str()) {
         Cluster::found(&node, founders).await?;
     } else if !founders.is_empty() {
         Cluster::join(&node).await?;
@@ -70,35 +76,62 @@ fn new_nodes_begin_finished_before_a_shard_has_a_host() {
     }
 }
 
+/// The recordings of ledgers, each with the founders of its cluster.
+const OLD_LEDGERS: [(&str, &[&str]); 2] = [("ledgers-of-a-cluster", &NAMES), ("ledgers-of-fixed-hosts", &[])];
+
 #[test]
-fn rounds_are_packed_only_after_the_finish_and_a_log_with_both_forms_is_replayed() {
-    run(1, &NAMES, "c", async |cluster| {
-        let ledger = async || cluster.node("a").await.entity::<Ledgers>("ledger", "one").unwrap();
-        let written = async || -> u64 {
-            let metrics = cluster.node("a").await.metrics().render();
-            metrics
-                .lines()
-                .find_map(|line| line.strip_prefix("synod_log_bytes_total ")?.parse().ok())
-                .unwrap()
+fn an_older_directory_is_refused_with_the_command_that_opens_it() {
+    for (recording, founders) in OLD_LEDGERS {
+        let start = move |boot: Boot| async move {
+            recorded::install(&boot, recording);
+            Ok::<_, String>(host(boot.builder(), founders).await.err().map(|error| error.to_string()))
         };
-        let bytes_of_an_event = async || {
-            cluster.sleep(SETTLING).await;
-            let (ledger, before) = (ledger().await, written().await);
-            let add = |number| ledger.ask(Add(Note { writer: 0, number })).deadline(TIMEOUT);
-            try_join_all((0..45).map(add)).await.unwrap();
-            cluster.sleep(Duration::from_millis(50)).await;
-            (written().await - before) / 45
-        };
-        let plain = bytes_of_an_event().await;
-        OLD.set("");
-        cluster.restart("c");
+        SimCluster::run(1, &NAMES, start, async |cluster| {
+            // A refused start must not count as a migration.
+            for _ in 0..2 {
+                let refusal = cluster.node("a").await.expect("the node is refused");
+                assert!(refusal.contains("`migrate --config FILE --all-stopped`"), "{refusal}");
+                cluster.restart("a");
+            }
+        });
+    }
+}
+
+#[test]
+fn a_node_without_a_cluster_and_entities_needs_no_migration() {
+    let start = async |boot: Boot| {
+        recorded::install(&boot, "ledgers-of-fixed-hosts");
+        boot.builder().start().await
+    };
+    SimCluster::run(1, &NAMES, start, async |cluster| {
         cluster.sleep(SETTLING).await;
-        cluster.node("a").await.finish_upgrade().await.unwrap();
-        let packed = bytes_of_an_event().await;
-        assert!(3 * packed <= 2 * plain, "{plain} bytes before the finish, {packed} after it");
-        NAMES.iter().for_each(|name| cluster.restart(name));
-        assert_eq!(ledger().await.ask(Count).deadline(TIMEOUT).await, Ok(90));
+        assert_eq!(cluster.node("a").await.system().members(), [named("b"), named("c")]);
     });
+}
+
+#[test]
+fn a_migrated_log_is_replayed_with_both_forms_of_rounds_and_its_keys_expire() {
+    for (recording, founders) in OLD_LEDGERS {
+        let migrations_left = Cell::new(NAMES.len());
+        let start = move |boot: Boot| {
+            let is_first_start = migrations_left.replace(migrations_left.get().saturating_sub(1)) > 0;
+            host(if is_first_start { recorded::migrated(&boot, recording) } else { boot.builder() }, founders)
+        };
+        SimCluster::run(1, &NAMES, start, async |cluster| {
+            let ledger = async || cluster.node("a").await.entity::<Ledgers>("ledger", "one").unwrap();
+            let note = |number| Add(Note { writer: 0, number });
+            assert_eq!(ledger().await.ask(Count).deadline(TIMEOUT).await, Ok(46));
+            let first = ledger().await;
+            try_join_all((46..90).map(|number| first.ask(note(number)).deadline(TIMEOUT))).await.unwrap();
+            NAMES.iter().for_each(|name| cluster.restart(name));
+            assert_eq!(ledger().await.ask(Count).deadline(TIMEOUT).await, Ok(90));
+            assert_eq!(finished(&cluster).await, [""; 0]);
+
+            assert_eq!(ledger().await.invoke(note(45)).idempotent("key").await, Ok(46));
+            cluster.skip(Duration::from_hours(25)).await;
+            assert_eq!(ledger().await.invoke(note(45)).idempotent("key").await, Ok(91));
+        });
+    }
 }
 
 #[test]
@@ -152,12 +185,12 @@ fn a_finished_cluster_refuses_an_old_node() {
 #[test]
 #[ignore = "slow"]
 fn shards_without_a_first_leader_hold_a_rollout_until_the_finish() {
-    async fn start_unfinished(boot: Boot) -> Result<Node, Box<dyn Error>> {
-        let node = boot.builder().found_unfinished().start().await?;
+    async fn start_migrated(boot: Boot) -> Result<Node, Box<dyn Error>> {
+        let node = recorded::migrated(&boot, "cluster-without-shards").start().await?;
         Cluster::found(&node, &NAMES).await?;
         Ok(node)
     }
-    SimCluster::run(1, &NAMES, start_unfinished, async |cluster| {
+    SimCluster::run(1, &NAMES, start_migrated, async |cluster| {
         cluster.sleep(SETTLING).await;
         ["a", "c"].iter().for_each(|name| cluster.restart(name));
         let (host, caller) = (cluster.node("a").await, cluster.node("c").await);
@@ -197,36 +230,5 @@ fn a_restored_cluster_has_the_level_of_its_backup() {
             cluster.sleep(SETTLING / 2).await;
             assert_eq!(finished(&cluster).await, expected);
         }
-    });
-}
-
-#[test]
-fn record_ledgers() {
-    for (founders, file) in [(&NAMES[..], "ledgers-of-a-cluster"), (&[], "ledgers-of-fixed-hosts")] {
-        run(1, founders, "c", async |cluster| {
-            cluster.sleep(SETTLING).await;
-            let node = cluster.node("a").await;
-            let ledger = node.entity::<Ledgers>("ledger", "one").unwrap();
-            let add = |number| ledger.ask(Add(Note { writer: 0, number })).deadline(TIMEOUT);
-            try_join_all((0..45).map(add)).await.unwrap();
-            let keyed = ledger.invoke(Add(Note { writer: 0, number: 45 }));
-            assert_eq!(keyed.idempotent("key").await, Ok(46));
-            cluster.sleep(SETTLING).await;
-            assert_eq!(node.format_level(), 0);
-            crate::recorder::record(&cluster, &NAMES, file).await;
-        });
-    }
-}
-
-#[test]
-fn record_unmarked_shards() {
-    async fn start_unfinished(boot: Boot) -> Result<Node, Box<dyn Error>> {
-        let node = boot.builder().found_unfinished().start().await?;
-        Cluster::found(&node, &NAMES).await?;
-        Ok(node)
-    }
-    SimCluster::run(1, &NAMES, start_unfinished, async |cluster| {
-        cluster.sleep(SETTLING).await;
-        crate::recorder::record(&cluster, &NAMES, "cluster-without-shards").await;
     });
 }

@@ -315,7 +315,7 @@ fn a_slice_finds_the_value_of_its_array() {
 }
 
 #[test]
-fn values_keep_their_earlier_form_until_the_finish_and_are_loaded_again_after_it() {
+fn a_value_without_named_fields_keeps_its_form_through_the_finish() {
     SimCluster::run(7, &NAMES, start_unfinished, async |cluster| {
         let (cache, node) = (open::<Trip, u8>(&cluster, "a").await, cluster.node("a").await);
         let (bytes, key) =
@@ -323,14 +323,12 @@ fn values_keep_their_earlier_form_until_the_finish_and_are_loaded_again_after_it
         let stored = async || bytes.latest(&key).await.unwrap().unwrap().value;
         let trip = || Trip { from: 1, to: 2 };
         cache.insert(trip(), 7).await.unwrap();
-        assert_eq!(stored().await, [7][..]);
-        assert_eq!(cache.get(&trip()).await.unwrap(), Some(7));
+        // Release 0.4.0 writes the same.
+        assert_eq!(stored().await, b"\xC1\xBE\xCB\x42\x32\xE6\x92\x47\x63\x07"[..]);
 
         node.finish_upgrade().await.unwrap();
         let swapped = open::<SwappedTrip, u8>(&cluster, "a").await;
         assert_eq!(swapped.get(&SwappedTrip { to: 1, from: 2 }).await.unwrap(), None);
-        assert_eq!(cache.get_with(&trip(), loaded(8)).await.unwrap(), 8);
-        // Later releases have to write the same.
-        assert_eq!(stored().await, b"\xC1\xBE\xCB\x42\x32\xE6\x92\x47\x63\x08"[..]);
+        assert_eq!(cache.get(&trip()).await.unwrap(), Some(7));
     });
 }

@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 pub async fn check_out(node: &Node, id: &str) -> HttpResult<Result<(), Refusal>> {
     let order = node.entities_of::<Order>()?.get(id);
     // A transaction cannot call a provider.
-    if Settings::of(node).provider.is_some() || !node.has_transactions() {
+    if Settings::of(node).provider.is_some() {
         return run_workflow(&order).await;
     }
     let seen = order.find().await??;

@@ -74,8 +74,6 @@ pub enum CausalCommand {
     },
     /// Lets an outdated replica spread its writes, although they may undo deletes. Answered by [`CausalReply::Done`].
     AcceptLateWrites,
-    /// Clears [`super::Config::awaits_upgrade`]. Answered by [`CausalReply::Done`].
-    FinishUpgrade,
 }
 
 /// The answer to a [`CausalCommand`].

@@ -34,11 +34,7 @@ impl Causal {
     /// Reads the next page, if one is due.
     pub(super) fn begin_comparison(&mut self) {
         let is_repairing = || self.tasks.iter().any(|task| matches!(task, KeyTask::Repair { .. }));
-        if self.config.awaits_upgrade
-            || self.tick < self.comparison.due
-            || !self.may_export()
-            || is_repairing()
-        {
+        if self.tick < self.comparison.due || !self.may_export() || is_repairing() {
             return;
         }
         let alive = self.other_members().filter(|(_, peer)| peer.is_alive(self.tick));

@@ -28,8 +28,6 @@ pub struct Config {
     pub siblings_max: usize,
     /// The pause before each comparison of all values with another member. Default 60 s.
     pub comparison_pause: Duration,
-    /// Whether a replica may run release 0.2.0, until [`super::CausalCommand::FinishUpgrade`]. Default false.
-    pub awaits_upgrade: bool,
 }
 
 impl Config {
@@ -52,7 +50,6 @@ impl Config {
             page_bytes: 1 << 20,
             siblings_max: 64,
             comparison_pause: Duration::from_secs(60),
-            awaits_upgrade: false,
         }
     }
 }

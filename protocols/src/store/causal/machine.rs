@@ -81,7 +81,6 @@ impl Protocol for Causal {
             | CausalCommand::SetMembers { .. }
             | CausalCommand::Snapshot { .. }
             | CausalCommand::AcceptLateWrites
-            | CausalCommand::FinishUpgrade
             | CausalCommand::Status => 0,
         }
     }

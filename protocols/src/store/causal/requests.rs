@@ -50,10 +50,6 @@ impl Causal {
                 self.accept_late_writes();
                 return out.reply_early(token, CausalReply::Done);
             }
-            CausalCommand::FinishUpgrade => {
-                self.config.awaits_upgrade = false;
-                return out.reply_early(token, CausalReply::Done);
-            }
             CausalCommand::SetMembers { epoch, nodes } => {
                 if epoch >= self.status.epoch {
                     self.status.epoch = epoch;
@@ -122,10 +118,9 @@ impl Causal {
         let replicas = 1 + self.other_members().count();
         match command {
             _ if self.phase == ReplicaPhase::Failed => Err(Error::DiskFailed(Outcome::NotExecuted)),
-            CausalCommand::SetMembers { .. }
-            | CausalCommand::AcceptLateWrites
-            | CausalCommand::FinishUpgrade
-            | CausalCommand::Status => Ok(()),
+            CausalCommand::SetMembers { .. } | CausalCommand::AcceptLateWrites | CausalCommand::Status => {
+                Ok(())
+            }
             _ if self.phase == ReplicaPhase::Outdated => Err(Error::Outdated),
             CausalCommand::Read { key, .. } | CausalCommand::Write { key, .. }
                 if key.len() > Config::KEY_BYTES_MAX =>

@@ -21,10 +21,7 @@ impl Causal {
         let (era, next_from) = self.era;
         let now = era * ERA_MICROS + wall.0.min(ERA_MICROS - 1);
         let is_ahead = self.stamp.0.saturating_sub(now) > LEAD_MICROS_MAX;
-        let may_begin = self.keeps_one()
-            && !self.config.awaits_upgrade
-            && self.tick >= next_from
-            && era + 2 < NUMBER_MAX / ERA_MICROS;
+        let may_begin = self.keeps_one() && self.tick >= next_from && era + 2 < NUMBER_MAX / ERA_MICROS;
         self.stamp.next(Stamp(if is_ahead && may_begin { now + ERA_MICROS } else { now }))
     }
 

@@ -7,6 +7,7 @@ pub mod duration;
 pub mod ends;
 pub mod exit;
 pub mod failure;
+pub mod migrate;
 pub mod output;
 pub mod processes;
 pub mod recover;

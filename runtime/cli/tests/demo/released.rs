@@ -34,6 +34,10 @@ fn directories_and_backups_of_815b648_hold_what_they_held() {
     let expected = by_key(&dump);
     assert_eq!(expected.len(), 309);
 
+    for config in configs(&root) {
+        let migrated = synod(&["migrate", "--config", &config, "--all-stopped", "--json"]);
+        assert_eq!(json(&migrated)["result"], "migrated");
+    }
     let demo = Demo::start(&root);
     assert_eq!(rows(&demo), expected);
     let groups = json(&demo.synod(&["group", "list", "--json"]));

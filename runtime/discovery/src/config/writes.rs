@@ -13,7 +13,6 @@ use crate::config::error::{DocumentError, one_line};
 use crate::config::reports::survey;
 use crate::config::rule::ReleaseRule;
 use crate::config::state::{DocumentState, DocumentVersion, VersionInfo};
-use crate::upgrade;
 
 /// Maximum number of documents.
 const DOCUMENTS_MAX: usize = 200;
@@ -233,10 +232,6 @@ impl ConfigCentre {
 
     /// Gives the document to store.
     async fn check(&self, name: &str, document: Document, comment: &str) -> Result<Document, DocumentError> {
-        if name.starts_with(RESERVED_PREFIX) {
-            // The check of such a document may ask for it.
-            upgrade::learn(&self.cluster).await;
-        }
         check_name(name)?;
         document.check()?;
         if comment.len() > COMMENT_BYTES_MAX || comment.contains(char::is_control) {

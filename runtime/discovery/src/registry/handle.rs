@@ -11,7 +11,7 @@ use synod::services::ServiceError;
 use synod_macros::boxed;
 use tokio::time::timeout;
 
-use crate::registry::check::{Check, Health};
+use crate::registry::check::Health;
 use crate::registry::error::RegistryError;
 use crate::registry::instance::Instance;
 use crate::registry::list::{CatalogFollower, InstanceList, RegisteredInstance, ServiceFollower};
@@ -19,7 +19,6 @@ use crate::registry::local::LocalRegistry;
 use crate::registry::mirror::Mirror;
 use crate::registry::registration::IdSource;
 use crate::registry::{heartbeats, monitor, presence, registration, saved, validation};
-use crate::upgrade;
 
 /// How long a search waits for an instance that was just registered at another node.
 const FIND_TIMEOUT: Duration = Duration::from_millis(250);
@@ -115,13 +114,6 @@ impl Registry {
         let instance = validation::checked(instance, self.local.system.name().as_str())?;
         if !self.may_change(&instance.service) {
             return Err(RegistryError::Invalid(format!("this handle cannot change {:?}", instance.service)));
-        }
-        if instance.checks.iter().any(Check::is_https_or_grpc)
-            && !upgrade::learn(&self.local.cluster).await.ok_or(RegistryError::NotSynced)?
-        {
-            let text =
-                "nodes of version 0.2.0 cannot run checks by HTTPS or gRPC: run `synod upgrade finish` first";
-            return Err(RegistryError::Invalid(text.to_owned()));
         }
         if instance.binding.is_some() && instance.port != 0 && self.only.is_none() {
             presence::displace(&self.local, &instance).await?;

@@ -107,7 +107,6 @@ pub(crate) async fn erase(request: HttpRequest, state: Data<GatewayState>) -> Re
         let (status, outcome) = match error {
             ErasureError::Ask(ask) => (StatusCode::SERVICE_UNAVAILABLE, ask.outcome),
             ErasureError::NoKind(_) => (StatusCode::NOT_FOUND, Outcome::NotExecuted),
-            ErasureError::UpgradeUnfinished => (StatusCode::CONFLICT, Outcome::NotExecuted),
             _ => (StatusCode::BAD_REQUEST, Outcome::NotExecuted),
         };
         HttpError::new(status, error).with_outcome(outcome)

@@ -10,11 +10,10 @@ use crate::auth::identity::Authentication;
 use crate::document::error::{Checked, Mistake, RoutesError, absent};
 use crate::document::header_edits::IdentityHeaders;
 use crate::document::issuer::issuer;
-use crate::document::live_keys::LiveMode;
 use crate::document::matcher::{Candidate, Mismatch};
 use crate::document::route::{Issuers, ProxyRoute};
 use crate::document::syntax::{DocumentSyntax, RouteSyntax};
-use crate::document::target::{EntityTarget, RouteTarget};
+use crate::document::target::RouteTarget;
 use crate::login::jwt::JwtIssuer;
 
 /// The name of the routes in the configuration centre.
@@ -59,16 +58,6 @@ impl RouteTable {
     /// Whether the document has the line `strict = true`.
     pub(crate) fn is_marked(&self) -> bool {
         self.syntax.is_marked()
-    }
-
-    /// Whether a route has the key `tail`, which release 0.3.0 cannot read.
-    pub(crate) fn has_tail(&self) -> bool {
-        self.routes.iter().flat_map(|it| &it.targets).any(|it| {
-            matches!(
-                it.target,
-                RouteTarget::Entity(EntityTarget { live: Some(LiveMode::Follow { tail: Some(_) }), .. })
-            )
-        })
     }
 
     pub(crate) fn parse_text(text: &str) -> Result<Self, RoutesError> {

@@ -17,7 +17,6 @@ use synod::node::{Problem, Service, Serving};
 use synod::services::members::Cluster;
 use synod_discovery::config::{ConfigCentre, Document, DocumentError, LiveConfig};
 use synod_discovery::registry::Registry;
-use synod_discovery::upgrade;
 use synod_gateway::{ConnectionLimit, HttpError, HttpResult, TokenFile};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -109,7 +108,6 @@ pub(crate) async fn check_writes(node: &Node) -> Result<(), Box<dyn Error>> {
 async fn check_version(cluster: Cluster, document: Document) -> Result<Document, String> {
     let table = RouteTable::parse(&document).map_err(|error| error.to_string())?;
     let node = cluster.node().ok_or("the node has ended")?;
-    check_readable(&node, &cluster, &table)?;
     program_check::before_storing(&node, &table, document.text()).await?;
     if table.is_marked() {
         return Ok(document);
@@ -122,20 +120,6 @@ async fn check_version(cluster: Cluster, document: Document) -> Result<Document,
             Err(format!("cannot read whether the routes need `strict = true`, so try again: {error}"))
         }
     }
-}
-
-/// Refuses a key that a gateway of an earlier release cannot read, while such a gateway can be a member. Each stored text has `strict`.
-fn check_readable(node: &Node, cluster: &Cluster, table: &RouteTable) -> Result<(), String> {
-    let (key, version, level) = if table.has_tail() { ("tail", "0.3.0", 4) } else { ("strict", "0.2.1", 3) };
-    if upgrade::is_finished(cluster).is_none() {
-        return Err(format!("this node does not know yet whether all gateways read {key}: try again"));
-    }
-    if node.format_level() < level {
-        return Err(format!(
-            "a gateway of version {version} cannot read {key}, and would keep its old rules: run `synod upgrade finish` first"
-        ));
-    }
-    Ok(())
 }
 
 /// The version in force and its routes. A node that does not serve the gateway reads the released one.

@@ -1,16 +1,14 @@
 //! Rules on scopes and claims, tokens in cookies, streams that end with their token, and gateways that know none of these.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use hyper::{HeaderMap, Request, Response};
 use serde_json::{Value, json};
-use synod::prelude::NodeBuilder;
-use synod_discovery::registry::{Check, Instance, Registry};
 use synod_testkit::eventually;
 use tokio::io::BufReader;
 use tokio::net::{TcpListener, TcpStream};
 
-use super::gateway::{Gateway, run, run_on};
+use super::gateway::{Gateway, run};
 use super::identity::{SECRET, issuer, with_secret};
 use crate::data_path::harness::{Wire, assert_has};
 
@@ -260,44 +258,5 @@ fn the_end_of_a_token_ends_a_grpc_call_only_if_it_has_a_second_message() {
             assert_eq!(body.trailers().await.unwrap().unwrap()["grpc-status"], status);
             assert!(received == MESSAGE || (messages == 2 && received.is_empty()), "{received:?}");
         }
-    });
-}
-
-#[test]
-fn what_an_earlier_version_cannot_read_waits_for_the_end_of_the_upgrade() {
-    run_on(NodeBuilder::found_unfinished, "workers = 1", &["a"], async |gateway| {
-        let origin = gateway.origin("api", "one").await.address;
-        let (registry, hour) = (Registry::of(&gateway.node).unwrap(), Duration::from_secs(3600));
-        for is_finished in [false, true] {
-            let mut errors = vec![gateway.store("strict = true").await.err().map(|it| it.to_string())];
-            for check in
-                [Check::grpc(origin.to_string(), hour), Check::http(format!("HTTPS://{origin}"), hour)]
-            {
-                errors.push(
-                    registry
-                        .register(Instance::new("b", "b").check(check))
-                        .await
-                        .err()
-                        .map(|it| it.to_string()),
-                );
-            }
-            let is_right = |error: &Option<String>| {
-                error.as_ref().map_or(is_finished, |it| !is_finished && it.contains("upgrade finish"))
-            };
-            assert!(errors.iter().all(is_right), "{errors:?}");
-            gateway.node.finish_upgrade().await.unwrap();
-        }
-    });
-}
-
-#[test]
-fn a_cluster_at_level_3_refuses_only_the_keys_of_level_4() {
-    run_on(NodeBuilder::announce_no_level_4, "workers = 1", &["a"], async |gateway| {
-        eventually("the cluster has its level", async || gateway.node.format_level() == 3).await;
-        let follower = "route = [{ name = 'a', path = '/a', methods = ['GET'], auth = 'none', \
-                        to = { entity = 'a', id = 'a', message = 'a.B', live = true, follow = true } }]";
-        gateway.apply("strict = true").await;
-        let with_tail = follower.replace("follow = true", "follow = true, tail = 1");
-        assert_has(&gateway.store(&with_tail).await.unwrap_err().to_string(), &["0.3.0 cannot read tail"]);
     });
 }

@@ -27,11 +27,13 @@ pub(crate) struct Origin {
     pub(crate) backup: u64,
     /// Whether the founders that answer may found without the others.
     pub(crate) founds_with_majority: bool,
-    /// The formats that the node writes.
+    /// The cluster's level, once the node knows it.
     pub(crate) level: FormatLevel,
     /// Whether the log has nothing of any service.
     pub(crate) is_unused: bool,
-    /// For tests: whether a new cluster begins at level 0.
+    /// Whether the log has data below [`FormatLevel::BASE`]. The node then enters no cluster, and hosts no entities.
+    pub(crate) needs_migration: bool,
+    /// For tests: whether a new cluster begins at [`FormatLevel::BASE`].
     pub(crate) founds_unfinished: bool,
     /// For tests: the bits of capabilities that the node does not announce.
     pub(crate) hidden_capabilities: u64,
@@ -62,7 +64,7 @@ pub(crate) struct Admission {
     pub(crate) has_leader: bool,
     /// The voters and witnesses of the first map, once a member has named them.
     pub(crate) core: Option<BTreeSet<NodeId>>,
-    /// The latest greeting of each member that was admitted, with its incarnation. Earlier versions send none.
+    /// The latest greeting of each member that was admitted, with its incarnation.
     greetings: VecMap<PeerName, (u64, Greeting)>,
     eviction: Option<Eviction>,
     /// Whether this node or a peer has seen most founders empty at once.
@@ -70,6 +72,8 @@ pub(crate) struct Admission {
     /// The hosts of entities, if this node is one and has no cluster.
     pub(crate) fixed_hosts: Vec<PeerName>,
     pub(crate) stored_closure: ClosureEpoch,
+    /// The level in the first map's row of the identity. A migration leaves it as it was.
+    pub(crate) row_level: FormatLevel,
 }
 
 impl Admission {
@@ -90,6 +94,7 @@ impl Admission {
             is_founding: false,
             fixed_hosts: Vec::new(),
             stored_closure: ClosureEpoch::default(),
+            row_level: FormatLevel::ZERO,
         }
     }
 
@@ -211,6 +216,8 @@ impl Admission {
         });
         if mismatch.is_none() {
             check_level(&self.name, ours.capabilities, theirs.level)?;
+            // Before this node takes the peer's identity, after which its level would finish the peer's upgrade.
+            self.check_finished(&peer.name, &theirs)?;
         }
         if self.has_entered
             && let Some(other) = &theirs.identity
@@ -343,7 +350,19 @@ impl Admission {
         let present = linked.iter().map(|peer| &peer.name).chain([&self.name]);
         let present = present.filter_map(|node| self.level_read_by(node, linked));
         let met = self.greetings.iter().map(|(_, (_, it))| FormatLevel::read_by(it.capabilities));
-        present.chain(met).min().filter(|_| !self.origin.founds_unfinished).unwrap_or_default()
+        present.chain(met).min().filter(|_| !self.origin.founds_unfinished).unwrap_or(FormatLevel::BASE)
+    }
+
+    /// Refuses a peer of an earlier release whose data is below [`FormatLevel::BASE`]. Later releases do not start on such data.
+    fn check_finished(&self, peer: &PeerName, theirs: &Greeting) -> Result<(), String> {
+        let has_data = theirs.identity.is_some() || self.fixed_hosts.contains(peer) && !theirs.is_unused;
+        let read = FormatLevel::read_by(theirs.capabilities);
+        if has_data && theirs.level < FormatLevel::BASE && read <= FormatLevel::BASE {
+            return Err(format!(
+                "the cluster of {peer} has not finished its upgrade to 0.4.0: run `synod upgrade finish` there while all nodes run 0.4.0"
+            ));
+        }
+        Ok(())
     }
 
     /// Hosts without a cluster take each other's level. They are new if all of them started on unused logs.

@@ -182,3 +182,40 @@ fn a_greeting_that_was_overtaken_changes_nothing() {
     a.check(&peer(&b), None, earlier).unwrap();
     assert_eq!(a.missing_founders(&[peer(&b)]), [name("b")]);
 }
+
+#[test]
+fn only_a_finished_cluster_of_the_last_release_is_met() {
+    let of_release = |mut node: Admission, hidden: u64, level: u8| {
+        node.origin.hidden_capabilities = hidden;
+        node.origin.level = FormatLevel(level);
+        node
+    };
+    let member = || voter("b", Some(founding(1)), "a b c");
+    let host = |is_unused| Admission::new(name("b"), Origin { is_unused, ..Origin::default() });
+    let (last, older) =
+        (Capability::FormatLevel5.bit(), Capability::FormatLevel5.bit() | Capability::FormatLevel4.bit());
+    for (case, other, is_fixed_host, refusal) in [
+        ("finished", of_release(member(), last, 4), false, None),
+        ("unfinished", of_release(member(), last, 3), false, Some("synod upgrade finish")),
+        ("an empty node", of_release(empty("b", ""), last, 0), false, None),
+        ("release 0.3.0", of_release(member(), older, 3), false, Some("synod upgrade finish")),
+        ("an empty node of 0.3.0", of_release(empty("b", ""), older, 0), false, Some("too old")),
+        ("no cluster and no entities", of_release(host(false), last, 0), false, None),
+        ("an unfinished host", of_release(host(false), last, 3), true, Some("synod upgrade finish")),
+        ("a new host", of_release(host(true), last, 0), true, None),
+    ] {
+        let mut own = empty("a", "");
+        own.fixed_hosts.extend(is_fixed_host.then(|| name("b")));
+        let found = own.check(&peer(&other), None, other.greeting(&own.name)).err();
+        assert_eq!(found.is_some(), refusal.is_some(), "{case}: {found:?}");
+        if let Some((found, refusal)) = found.zip(refusal) {
+            assert!(found.contains(refusal), "{case}: {found}");
+            let ours = own.greeting(&other.name);
+            assert_eq!(
+                (ours.identity, ours.level),
+                (None, FormatLevel::ZERO),
+                "{case}: it would finish the upgrade"
+            );
+        }
+    }
+}

@@ -1,69 +1,59 @@
 //! [`FormatLevel`]: which formats the nodes of a cluster write.
 //!
-//! It only rises: at the founding, and by `synod upgrade finish`.
+//! It only rises: at the founding, by `migrate`, and by `synod upgrade finish`.
 
 use serde::{Deserialize, Serialize};
 use synod_transport::PeerName;
 
 use super::capability::Capability;
 
-/// For each level from 1 on, the capability that it needs and the fixes that wait for it.
-const LEVELS: [(Capability, &str); 5] = [
-    (
-        Capability::FormatLevel1,
-        "workflow histories that record what the function observed, so that races keep their winners; \
-     results and idempotency keys that take no memory; \
-     causal stores that compare their values and recover from wrong clocks",
-    ),
-    (Capability::SortedRows, "collections, indexes and transactions of entities"),
-    (
-        Capability::FormatLevel3,
-        "new keys for the calls of a workflow whose id is used again, if the earlier one ends after the finish; \
-     retries of transactions over several pools after a change of their messages; \
-     large shards that write only their changes; \
-     shares of callers for transactions and child workflows; \
-     strict routes and their new keys",
-    ),
-    (
-        Capability::FormatLevel4,
-        "new entities that keep the state with which they began; \
-     replicas of state machines that compare their states; \
-     cached values that are checked against the fields of their key",
-    ),
-    (
-        Capability::FormatLevel5,
-        "followers of a collection that are told of a new row below their cursor; \
+/// For each level above [`FormatLevel::BASE`], the capability that it needs and the fixes that wait for it.
+const LEVELS: [(Capability, &str); 1] = [(
+    Capability::FormatLevel5,
+    "followers of a collection that are told of a new row below their cursor; \
      workflows that leave no half-done work after a cancel, and keep the winner of a changed race with a borrowed loser; \
      aborted transactions that report a tell of their methods; \
      cached values that are checked against their type, which empties the caches of values with named fields",
-    ),
-];
+)];
 
 /// Ends the refusal of a node that is too old.
 pub(crate) const UPGRADE_ADVICE: &str = ": upgrade that node";
 
-/// Level 0 has the formats of release 0.2.0.
+/// The refusal of a directory below [`FormatLevel::BASE`].
+pub(crate) const MIGRATION_ADVICE: &str = "the directory has data of a release before 0.4.0, or of an upgrade to 0.4.0 that \
+    was not finished. Either run `synod upgrade finish` while all nodes run 0.4.0, or stop all nodes, copy their directories, \
+    and run `migrate --config FILE --all-stopped` for each one";
+
+/// Levels 2 to 5 refuse the releases 0.2.0, 0.2.1, 0.3.0 and 0.4.0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct FormatLevel(pub(crate) u8);
 
 impl FormatLevel {
+    /// The level of a node that has not learned its cluster's, and of data up to release 0.2.0.
     pub(crate) const ZERO: Self = Self(0);
-    pub(crate) const LATEST: Self = Self(LEVELS.len() as u8);
+    /// The level of the last release, 0.4.0. A node writes its formats from the start.
+    pub(crate) const BASE: Self = Self(4);
+    pub(crate) const LATEST: Self = Self(Self::BASE.0 + LEVELS.len() as u8);
 
     /// The highest level that a node with these capabilities reads, as far as this build knows levels.
     pub(crate) fn read_by(capabilities: u64) -> Self {
-        Self(LEVELS.iter().take_while(|(needed, _)| capabilities & needed.bit() != 0).count() as u8)
+        let has = |capability: Capability| capabilities & capability.bit() != 0;
+        if !has(Capability::FormatLevel4) {
+            return Self::ZERO;
+        }
+        Self(Self::BASE.0 + LEVELS.iter().take_while(|(needed, _)| has(*needed)).count() as u8)
     }
 
     /// The fixes of the levels above this one.
     pub(crate) fn waiting_fixes(self) -> Vec<&'static str> {
-        LEVELS.iter().skip(self.0.into()).map(|(_, fixes)| *fixes).collect()
+        LEVELS.iter().skip(self.0.saturating_sub(Self::BASE.0).into()).map(|(_, fixes)| *fixes).collect()
     }
 }
 
 /// Checks that a node with these capabilities may be a member of a cluster at `level`.
 pub(super) fn check_level(node: &PeerName, capabilities: u64, level: FormatLevel) -> Result<(), String> {
+    let level = level.max(FormatLevel::BASE);
     if FormatLevel::read_by(capabilities) >= level {
         return Ok(());
     }

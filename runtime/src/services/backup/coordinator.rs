@@ -198,7 +198,7 @@ impl ClusterBackup {
 
     /// Whether the replicas of a declared state machine differ. The members are asked once, because a silent one takes seconds.
     async fn differs(&mut self, machine: &str) -> bool {
-        if self.verdict.is_none() && self.node.system().may_write_level_4() {
+        if self.verdict.is_none() {
             self.verdict = Some(self.node.verdict().await);
         }
         self.verdict.as_ref().is_some_and(|verdict| verdict.differs(machine))

@@ -165,11 +165,6 @@ impl CacheEngine {
         self.core.upgrade().is_some_and(|core| ActorSystem::around(core).may_write_level_5())
     }
 
-    /// Whether values are stored with the hash of their key's names, which release 0.3.0 cannot read.
-    pub(super) fn hashes_key_names(&self) -> bool {
-        self.core.upgrade().is_some_and(|core| ActorSystem::around(core).may_write_level_4())
-    }
-
     /// Counts a read that found a value of another type, and logs the first.
     #[cold]
     pub(super) fn count_unreadable(&self) {

@@ -51,18 +51,12 @@ impl ValueFormat {
 
     /// Another node may have learned of the finish of an upgrade first. A value from before it may be that of any key and type.
     fn is_own(self, engine: &CacheEngine, hash: Option<u64>) -> bool {
-        hash == self.full_hash()
-            || hash == self.written_hash(engine)
-            || (hash == self.key_names && !engine.hashes_value_types())
+        hash == self.full_hash() || hash == self.written_hash(engine)
     }
 
     /// The hash that all nodes of the cluster read.
     fn written_hash(self, engine: &CacheEngine) -> Option<u64> {
-        if engine.hashes_value_types() {
-            self.full_hash()
-        } else {
-            self.key_names.filter(|_| engine.hashes_key_names())
-        }
+        if engine.hashes_value_types() { self.full_hash() } else { self.key_names }
     }
 
     fn full_hash(self) -> Option<u64> {

@@ -128,6 +128,7 @@ impl Node {
             return Err(ServiceError::Settings(mistake.clone()));
         }
         kinds.check_aliases().map_err(ServiceError::Settings)?;
+        self.system().check_migrated()?;
         PeerName::new(name).ok_or_else(|| ServiceError::Name(name.to_owned()))?;
         let pool = PoolName::new(name);
         let told = self.placements(pool.clone(), &founders, &options)?.known().1;

@@ -4,11 +4,6 @@
 
 use synod_protocols::shard;
 
-use crate::services::entities::persistence::change::{EntityAction, ShardChange};
-
-/// An older host would put a send into the queue of the wrong shard, and the right one would take it for delivered.
-pub(crate) const KEYS_NEED_UPGRADE: &str = "kinds with a placement key need `synod upgrade finish`";
-
 /// The shard of the entity `kind/id`.
 pub(crate) fn shard_of(name: &[u8], shards: u32) -> u32 {
     shard::shard_of(placement_key(name).unwrap_or(name), shards)
@@ -19,11 +14,6 @@ pub(crate) fn placement_key(name: &[u8]) -> Option<&[u8]> {
     let at = name.iter().position(|byte| matches!(byte, b'@' | b'/')).filter(|at| name[*at] == b'@')?;
     let id = name[at..].splitn(2, |byte| *byte == b'/').nth(1)?;
     id.split(|byte| *byte == b':').next()
-}
-
-pub(crate) fn is_send_by_key(change: &ShardChange) -> bool {
-    let ShardChange::Entity { deed: EntityAction::Send(sent), .. } = change else { return false };
-    placement_key(sent.to.as_bytes()).is_some()
 }
 
 /// Says what is wrong if a program lacks the `stored` kind, and hosts it with another placement.

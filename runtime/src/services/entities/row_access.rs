@@ -18,10 +18,6 @@ use crate::services::entities::persistence::rows::table::UnreadRows;
 use crate::services::entities::turn_rows::RowSource;
 use crate::services::replicated::Replicated;
 
-/// Why a node may not write rows.
-pub(crate) const UPGRADE_UNFINISHED: &str =
-    "collections, indexes and transactions need a finished upgrade: run `synod upgrade finish`";
-
 /// One for each tenure. The region shares it with the turn that runs.
 pub(crate) struct OwnerRows {
     journal: Replicated<Journal>,
@@ -108,10 +104,6 @@ pub(crate) async fn read_committed(
         Ok(scanned) => Ok(scanned),
         Err(unread) => read_rows(journal, pages, unread).await,
     }
-}
-
-pub(crate) fn writes_rows(changes: &[ShardChange]) -> bool {
-    changes.iter().any(|change| matches!(change, ShardChange::Row(_)))
 }
 
 /// Does to a layer what a journal does to its rows, except for intents.

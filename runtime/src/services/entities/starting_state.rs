@@ -15,7 +15,7 @@ const ROUND_PARTS: usize = 8;
 
 /// What a turn stores before its first event.
 pub(crate) enum StartingState {
-    /// The cluster's format level is below 4, or the turn is not stored.
+    /// The turn is not stored.
     Disabled,
     /// The entity has a record.
     Unneeded,

@@ -88,6 +88,7 @@ impl Cluster {
     /// [`ServiceError`]; the node is no member then.
     #[boxed]
     pub async fn start(node: &Node, map: Kv) -> Result<Self, ServiceError> {
+        node.system().check_migrated()?;
         prepare_for(node.system(), &map).await;
         Self::begin(node, map, Founders::default(), Profile::default()).await
     }

@@ -87,6 +87,7 @@ impl Cluster {
     pub async fn enter(node: &Node, entry: Entry) -> Result<Self, ServiceError> {
         let Entry { founders, others, limits, profile } = entry;
         profile.check().map_err(ServiceError::Settings)?;
+        node.system().check_migrated()?;
         let memory = recall(node).await;
         prepare(node.system(), &founders, memory.as_ref());
         let joins = founders.voters.is_empty() || has_lost_its_cluster(node, &founders).await?;

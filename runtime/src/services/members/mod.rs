@@ -40,7 +40,9 @@ pub use failure_detector::{FailureDetector, TrustChange};
 pub(crate) use founded_services::{FOUNDER_KEYS, holders_of_services};
 pub use handle::Cluster;
 pub use joining::Entry;
-pub(crate) use labels::{belongs_to, check_owner, check_stopped, read_identity, write_identity, write_owner};
+pub(crate) use labels::{
+    belongs_to, check_owner, check_stopped, read_identity, write_identity, write_level, write_owner,
+};
 #[doc(hidden)]
 pub use leader_drain::LeaderDrainError;
 pub(crate) use local_view::LocalView;

@@ -9,8 +9,9 @@ use synod_transport::PeerName;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::actor::ActorSystem;
-use crate::cluster::{ClusterIdentity, FormatLevel};
+use crate::cluster::{ClusterIdentity, FormatLevel, MIGRATION_ADVICE};
 use crate::node::Node;
+use crate::services::error::ServiceError;
 use crate::services::kv::{Consistency, KvError};
 use crate::services::members::handle::Cluster;
 use crate::services::members::labels::write_level;
@@ -79,13 +80,6 @@ impl Node {
     pub fn fixes_awaiting_upgrade(&self) -> Vec<&'static str> {
         self.system().core.greetings.level().waiting_fixes()
     }
-
-    /// The cluster's format level as this node knows it. Levels 2 to 5 refuse the releases 0.2.0, 0.2.1, 0.3.0 and 0.4.0.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn format_level(&self) -> u8 {
-        self.system().core.greetings.level().0
-    }
 }
 
 impl Cluster {
@@ -99,7 +93,7 @@ impl Cluster {
     #[boxed]
     pub async fn is_from_earlier_release(&self) -> Result<Option<bool>, KvError> {
         let until = Instant::now() + DEADLINE;
-        while matches!(read_or_propose(&self.local).await?, IdentityRow::Missing(_)) {
+        while matches!(read_or_propose(&self.local).await?, IdentityRow::Missing) {
             if Instant::now() >= until {
                 return Ok(None);
             }
@@ -109,13 +103,17 @@ impl Cluster {
         Ok(Some(row.value.is_none()))
     }
 
+    /// Whether the data may be of release 0.1.1, which did not mark the shards that have had a leader. It ends at the next finish.
+    pub(crate) fn may_have_unmarked_shards(&self) -> bool {
+        let greetings = &self.system().core.greetings;
+        greetings.level() <= FormatLevel::BASE && greetings.with(|it| it.row_level == FormatLevel::ZERO)
+    }
+
     /// Completes when this node has the cluster's format level.
     pub(crate) async fn learn_level(&self) {
-        while !self.system().is_upgrade_finished() {
-            match read_or_propose(&self.local).await {
-                // A leader of release 0.1 never writes the row.
-                Ok(IdentityRow::Agreed(..) | IdentityRow::Missing(FormatLevel::ZERO)) => return,
-                Ok(IdentityRow::Missing(_)) | Err(_) => sleep(POLL_INTERVAL).await,
+        while self.system().core.greetings.level() < FormatLevel::BASE {
+            if !matches!(read_or_propose(&self.local).await, Ok(IdentityRow::Agreed(..))) {
+                sleep(POLL_INTERVAL).await;
             }
         }
     }
@@ -129,7 +127,7 @@ impl Cluster {
             }
             let mut members = self.read_view().await?.members;
             members.retain(|_, member| member.state != MemberState::Removed);
-            // Voters of release 0.1.0 have no rows.
+            // A voter has no row until its first start with a cluster.
             let core = self.local.core().founders();
             self.system()
                 .check_upgraded(members.into_keys().chain(core.voters).chain(core.witnesses).collect())?;
@@ -138,8 +136,8 @@ impl Cluster {
                     let raised = ClusterIdentity { level: FormatLevel::LATEST, ..identity }.encoded();
                     compare_and_set(self.map(), IDENTITY_KEY, Some(written), Some(raised), DEADLINE).await?;
                 }
-                IdentityRow::Missing(_) if Instant::now() < until => sleep(POLL_INTERVAL).await,
-                IdentityRow::Missing(_) => {
+                IdentityRow::Missing if Instant::now() < until => sleep(POLL_INTERVAL).await,
+                IdentityRow::Missing => {
                     return Err(UpgradeError::NotStored("the cluster has no identity yet".to_owned()));
                 }
             }
@@ -151,27 +149,15 @@ impl Cluster {
 }
 
 impl ActorSystem {
-    /// Whether this node may write the formats of level 1. One atomic read.
-    pub(crate) fn is_upgrade_finished(&self) -> bool {
-        self.core.greetings.level() >= FormatLevel(1)
+    /// Refuses a cluster or entities on a directory that is too old. The start has refused it already if it has a cluster's identity.
+    pub(crate) fn check_migrated(&self) -> Result<(), ServiceError> {
+        if self.core.greetings.with(|admission| admission.origin().needs_migration) {
+            return Err(ServiceError::Settings(MIGRATION_ADVICE.to_owned()));
+        }
+        Ok(())
     }
 
-    /// The same for level 2: collections, indexes and transactions.
-    pub(crate) fn may_write_rows(&self) -> bool {
-        self.core.greetings.level() >= FormatLevel(2)
-    }
-
-    /// The same for level 3, which release 0.2.1 does not read.
-    pub(crate) fn may_write_level_3(&self) -> bool {
-        self.core.greetings.level() >= FormatLevel(3)
-    }
-
-    /// The same for level 4, which release 0.3.0 does not read.
-    pub(crate) fn may_write_level_4(&self) -> bool {
-        self.core.greetings.level() >= FormatLevel(4)
-    }
-
-    /// The same for level 5, which release 0.4.0 does not read.
+    /// Whether this node may write the formats of level 5, which release 0.4.0 does not read. One atomic read.
     pub(crate) fn may_write_level_5(&self) -> bool {
         self.core.greetings.level() >= FormatLevel(5)
     }
@@ -183,6 +169,7 @@ impl ActorSystem {
             admission.fixed_hosts = hosts;
             admission.follow_fixed_hosts();
         });
+        self.core.greet_all();
         async move {
             let mut changes = system.core.greetings.changes();
             while stored < FormatLevel::LATEST {

@@ -16,7 +16,7 @@ use synod_protocols::{NodeId, Protocol};
 use synod_transport::PeerName;
 
 use crate::address::{MachineId, node_id, stable_hash};
-use crate::cluster::{ClusterIdentity, FormatLevel, GREETING_BYTES_MAX};
+use crate::cluster::{ClusterIdentity, GREETING_BYTES_MAX};
 use crate::driver::Host;
 use crate::node::{Founders, KV};
 use crate::services::backup_parts::pending::restore_rows;
@@ -231,11 +231,7 @@ fn divide(
     let first = load_first_map(store, BTreeSet::from([node_id(own)]))?.0;
     let identity: Option<ClusterIdentity> =
         rows(&first, IDENTITY_KEY).pop().and_then(|row| decode(&row.value, GREETING_BYTES_MAX).ok());
-    // The new cluster keeps the level, and so refuses release 0.2.1, which cannot read inherited sends.
-    let Some(identity) = identity.filter(|it| it.level >= FormatLevel(3)) else {
-        let refusal = "cannot divide shards, because the backup is from before the end of an upgrade: run `synod upgrade finish`, and take a new backup";
-        return Err(refusal.into());
-    };
+    let identity = identity.ok_or("cannot divide shards, because the backup has no identity of a cluster")?;
     check(&identity)?;
     let known = rows(&first, "synod/entities/");
     let row = |key: &str| known.iter().find(|row| row.key == key).map(|row| row.value.clone());

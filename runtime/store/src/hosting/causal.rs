@@ -11,7 +11,6 @@ use synod::Node;
 use synod::driver::PlainHost;
 use synod::node::Machine;
 use synod::protocols::{NodeId, StoreId};
-use synod::services::members::Cluster;
 use tokio::time::Instant;
 
 use crate::catalogue::StoreRow;
@@ -32,8 +31,6 @@ pub(super) struct CausalReplica {
     disk: StoreId,
     /// The last one that the machine was given.
     layout: Mutex<Layout>,
-    /// The cluster, until the machine is told that its upgrade is finished.
-    upgrading: Mutex<Option<Cluster>>,
 }
 
 impl CausalReplica {
@@ -43,18 +40,11 @@ impl CausalReplica {
         row: &StoreRow,
         disk: StoreId,
     ) -> Result<Self, StoreError> {
-        let mut config =
+        let config =
             Config::new(node.id(), disk, holders(&row.layout), row.definition.conflicts.of_machines());
-        config.awaits_upgrade = true;
         let machine =
             node.host(name, config, || Box::new(PlainHost)).await.map_err(StoreError::unavailable)?;
-        Ok(Self {
-            machine,
-            id: node.id(),
-            disk,
-            layout: Mutex::default(),
-            upgrading: Mutex::new(node.cluster().ok()),
-        })
+        Ok(Self { machine, id: node.id(), disk, layout: Mutex::default() })
     }
 
     pub(super) async fn read(
@@ -119,11 +109,6 @@ impl CausalReplica {
                 self.ask(Command::AcceptLateWrites).await?;
             }
             *self.layout.lock() = layout.clone();
-        }
-        let upgrading = self.upgrading.lock().as_ref().and_then(Cluster::node);
-        if upgrading.is_some_and(|node| node.format_level() >= 2) {
-            self.ask(Command::FinishUpgrade).await?;
-            *self.upgrading.lock() = None;
         }
         let layout = self.layout.lock().clone();
         let Reply::Status(status) = self.ask(Command::Status).await? else {

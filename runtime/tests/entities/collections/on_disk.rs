@@ -1,22 +1,19 @@
 //! Rows that exceed memory: reads from the disk, moves, backups, damage and erasure.
 
 use std::error::Error;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::sync::atomic::Ordering;
 
 use serde_json::json;
 use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
-use synod::services::entities::{EntityOptions, WithoutReplica};
-use synod::services::members::Cluster;
-use synod::sim::{Boot, SimCluster};
+use synod::services::entities::WithoutReplica;
 use synod::storage::LogOptions;
 use tokio::time::sleep;
 
 use crate::entities::backup::back_up;
 use crate::entities::beyond_memory::{MEMORY, has_problem};
-use crate::entities::collections::shelf::{Shelf, ShelfModel, Step, kinds, shelf};
+use crate::entities::collections::shelf::{ShelfModel, Step, kinds, shelf};
 use crate::entities::damaged_snapshots::{RECORD, damage, files};
 use crate::entities::erasure::{SECRET, traces};
 use crate::entities::workflows::job::seconds;
@@ -179,31 +176,6 @@ fn an_entity_with_only_rows_is_listed_shown_and_erased() {
         assert_eq!(entities.purge_disks(None, TIMEOUT).await.unwrap().purged, NAMES);
         assert_eq!(traces(&world), [""; 0]);
         model.check(&world, &kept).await;
-    });
-}
-
-#[test]
-fn rows_wait_for_the_finish_of_an_upgrade() {
-    static IS_OLD: AtomicBool = AtomicBool::new(true);
-    let start = async |boot: Boot| {
-        let is_old = boot.name() == "c" && IS_OLD.load(Ordering::Relaxed);
-        let builder = if is_old { boot.builder().announce_earlier_release() } else { boot.builder() };
-        let node = builder.start().await?;
-        Cluster::found(&node, NAMES).await?;
-        node.host_entities(NAMES, kinds(0), EntityOptions { shards: 1, ..EntityOptions::default() }).await?;
-        Ok::<_, Box<dyn Error>>(node)
-    };
-    SimCluster::run(1, &NAMES, start, async |cluster| {
-        let node = cluster.node("a").await;
-        let it = node.entities_of::<Shelf>().unwrap().get("one");
-        let write = || it.run(vec![Step::Mark, Step::Put(0, 1, 1), Step::Get(0)]).deadline(TIMEOUT);
-        assert_eq!(write().await, Err(AskError::not_executed(Cause::Unsupported)));
-        assert_eq!(it.page().await.unwrap().rows, []);
-        IS_OLD.store(false, Ordering::Relaxed);
-        cluster.restart("c");
-        cluster.sleep(Duration::from_secs(5)).await;
-        node.finish_upgrade().await.unwrap();
-        assert_eq!(write().await, Ok(vec![(0, 1)]));
     });
 }
 

@@ -1,13 +1,10 @@
 //! Conversions of rows that must not run, and how a check of a backup finds them.
 
-use std::error::Error;
 use std::path::Path;
-use std::time::Duration;
 
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::{Collection, EntityOptions, Kinds, TestEntity};
-use synod::sim::{Boot, SimCluster};
 
 use crate::entities::backup::back_up;
 use crate::entities::collections::converted::{
@@ -113,25 +110,6 @@ fn a_shard_without_room_for_the_mark_neither_moves_nor_adds_a_row() {
     new.restore(&old.stored()).unwrap();
     assert_eq!(new.call(|it| it.sold()), Err(REFUSED));
     assert_eq!(restored::<Annotated>(&new.stored()).call(|it| it.total()), Ok(1));
-}
-
-#[test]
-fn a_conversion_waits_for_the_finish_of_an_upgrade() {
-    let start = async |boot: Boot| {
-        let node = boot.builder().found_unfinished().start().await?;
-        Cluster::found(&node, ["a"]).await?;
-        let options = EntityOptions { shards: 1, ..EntityOptions::default() };
-        node.host_entities(["a"], kinds::<second::Hall>(), options).await?;
-        Ok::<_, Box<dyn Error>>(node)
-    };
-    SimCluster::run(1, &["a"], start, async |cluster| {
-        let node = cluster.node("a").await;
-        let hall = node.entities_of::<second::Hall>().unwrap().get("one");
-        cluster.sleep(Duration::from_secs(3)).await;
-        assert_eq!(hall.fill(0, 1).deadline(TIMEOUT).await, Err(REFUSED));
-        node.finish_upgrade().await.unwrap();
-        assert_eq!(hall.fill(0, 1).deadline(TIMEOUT).await, Ok(()));
-    });
 }
 
 #[test]

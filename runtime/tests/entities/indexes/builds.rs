@@ -1,15 +1,9 @@
 //! Programs that add, change and remove an index.
 
-use std::cell::Cell;
-use std::error::Error;
-use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use synod::Node;
-use synod::services::entities::{EntityOptions, IndexError, Kinds};
-use synod::services::members::Cluster;
-use synod::sim::{Boot, SimCluster};
+use synod::services::entities::{IndexError, Kinds};
 use tokio::time::sleep;
 
 use crate::entities::erasure::{SECRET, purge, traces};
@@ -193,40 +187,4 @@ fn an_erasure_leaves_no_key_and_writes_during_a_roll_back_are_found() {
         world.restart(Some(kinds::<Item>())).await;
         assert_eq!(assert_equal_to_scan(&world).await, 20);
     });
-}
-
-#[test]
-fn an_index_fails_no_write_and_stores_nothing_until_the_upgrade_is_finished() {
-    async fn start(boot: Boot, old: &str) -> Result<Node, Box<dyn Error>> {
-        let builder = boot.builder();
-        let node =
-            if old == boot.name() { builder.announce_earlier_release() } else { builder }.start().await?;
-        Cluster::found(&node, NAMES).await?;
-        node.host_entities(NAMES, kinds::<Item>(), EntityOptions { shards: 2, ..EntityOptions::default() })
-            .await?;
-        Ok(node)
-    }
-    let old = Rc::new(Cell::new("c"));
-    let at_start = old.clone();
-    SimCluster::run(
-        1,
-        &NAMES,
-        move |boot| start(boot, at_start.get()),
-        async |cluster| {
-            let node = cluster.node("a").await;
-            let items = node.entities_of::<Item>().unwrap();
-            items.get("one").set(Vec::new()).deadline(TIMEOUT).await.unwrap();
-            old.set("");
-            cluster.restart("c");
-            cluster.sleep(Duration::from_secs(5)).await;
-            assert_eq!(pages(items.index(ItemByCount)).await, Err(IndexError::UpgradeUnfinished));
-            assert!(
-                node.entities().unwrap().inspect("item", "one", TIMEOUT).await.unwrap().indexes.is_empty()
-            );
-            node.finish_upgrade().await.unwrap();
-            items.get("two").set(Vec::new()).await.unwrap();
-            cluster.sleep(Duration::from_secs(2)).await;
-            assert_eq!(built(items.index(ItemByCount)).await, ["one", "two"].map(|id| (0, id.to_owned())));
-        },
-    );
 }

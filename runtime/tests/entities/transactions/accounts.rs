@@ -1,6 +1,5 @@
 //! Accounts on three nodes, and vaults in a pool on the node `far`. While that is down, a transaction with a vault keeps its locks.
 
-use std::cell::Cell;
 use std::ops::Deref;
 use std::time::{Duration, SystemTime};
 
@@ -129,8 +128,6 @@ impl Vault {
 
 pub(super) struct Bank {
     nodes: SimNodes,
-    /// The node that imitates an earlier release at its next start.
-    pub(super) old: Cell<&'static str>,
 }
 
 impl Deref for Bank {
@@ -142,12 +139,12 @@ impl Deref for Bank {
 }
 
 pub(super) fn run<F: Future<Output = ()>>(seed: u64, test: impl FnOnce(Bank) -> F) {
-    run_beside("", seed, boxed(test));
+    run_boxed(seed, boxed(test));
 }
 
-pub(super) fn run_beside(old: &'static str, seed: u64, test: BoxedTest<'_, Bank>) {
+fn run_boxed(seed: u64, test: BoxedTest<'_, Bank>) {
     simulate(seed, &[&MEMBERS[..], &["app"]].concat(), |simulation| async move {
-        let bank = Bank { nodes: SimNodes::new(simulation), old: Cell::new(old) };
+        let bank = Bank { nodes: SimNodes::new(simulation) };
         bank.start_all().await;
         test(bank).await;
     });
@@ -167,7 +164,6 @@ impl Bank {
 
     pub(super) async fn start(&self, name: &str) {
         let builder = self.builder(name, self.env(name), &["core"]);
-        let builder = if self.old.get() == name { builder.announce_earlier_release() } else { builder };
         let node = builder.start().await.unwrap();
         if name == "core" {
             Cluster::found(&node, ["core"]).await.unwrap();

@@ -7,8 +7,8 @@ use synod::services::entities::{
 };
 use tokio::time::sleep;
 
-use super::accounts::{Account, AccountDouble, Bank, Lacks, SECOND, Vault, id, run, run_beside};
-use crate::sim_nodes::{boxed, named};
+use super::accounts::{Account, AccountDouble, Lacks, SECOND, Vault, id, run};
+use crate::sim_nodes::named;
 
 const REFUSED: &str = "the transaction is aborted: message 0 was refused with 1";
 
@@ -67,28 +67,6 @@ fn a_change_of_a_workflow_waits_for_a_lock() {
         assert_eq!((stalled.await.unwrap().is_ok(), doubling.result().await), (false, Ok(())));
         assert_eq!(ann.statement().await, Ok(vec![20, 20]));
     });
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_program_learns_that_an_upgrade_is_unfinished() {
-    let test = |bank: Bank| async move {
-        let (ann, bob) = (bank.funded("ann", 0, 20).await, bank.account("bob", 1));
-        assert!(!bank.node("a").has_transactions());
-        assert_eq!(
-            bank.transact((ann.withdraw(1), bob.deposit(1))).await,
-            Err(TransactionError::Unavailable)
-        );
-        assert_eq!(ann.save(1).run("early").await, Ok(Some(TransactionError::Unavailable.to_string())));
-        bank.kill(bank.old.take());
-        bank.start("core").await;
-        sleep(5 * SECOND).await;
-        bank.core().finish_upgrade().await.unwrap();
-        sleep(2 * SECOND).await;
-        assert!(bank.node("a").has_transactions());
-        assert_eq!(bank.account("ann", 0).save(20).run("late").await, Ok(None));
-    };
-    run_beside("core", 1, boxed(test));
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! Transactions and calls that share a queue with unanswered ones.
 
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 use tokio::time::{Instant, sleep};
 
-use super::accounts::{Bank, SECOND, run, run_beside};
+use super::accounts::{SECOND, run};
 use crate::entities::world::NAMES;
-use crate::sim_nodes::{boxed, named};
+use crate::sim_nodes::named;
 
 /// The three transactions begin in one shard. The last two also share the queue of their prepares.
 #[test]
@@ -29,17 +29,4 @@ fn a_transaction_waits_neither_for_an_earlier_chain_nor_for_its_prepare() {
         let ((), (locked, free)) = join(save(), join(pay("eve", "bob", 20), pay("cat", "dan", 40))).await;
         assert!(locked > SECOND / 10 && free < SECOND / 20, "{locked:?}, {free:?}");
     });
-}
-
-#[test]
-fn a_host_that_takes_no_frames_gets_bundles_in_order() {
-    let test = |bank: Bank| async move {
-        let ann = bank.funded("ann", 0, 1).await;
-        let deposit = async |number: u32| {
-            sleep(number * SECOND / 1_000).await;
-            assert_eq!(ann.deposit(1).await, Ok(i64::from(number) + 1));
-        };
-        join_all((1..40).map(&deposit)).await;
-    };
-    run_beside("core", 1, boxed(test));
 }

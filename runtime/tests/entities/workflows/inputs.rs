@@ -1,4 +1,4 @@
-//! Inputs and signals that a workflow must not take: callers that a client chose, and forms that release 8216cee cannot read.
+//! Inputs and signals that a workflow must not take: callers that a client chose, and forms that a run of release 0.2.0 would misread.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -10,6 +10,7 @@ use synod::services::entities::{Principal, TestEntity, WorkflowError, WorkflowSt
 use synod::sim::{Boot, SimCluster};
 
 use crate::entities::world::TIMEOUT;
+use crate::recorded;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const UNREADABLE: AskError = AskError::not_executed(Cause::Decode);
@@ -58,8 +59,8 @@ impl OpenTill {
     }
 }
 
-async fn host(boot: Boot, kinds: Kinds) -> Result<Node, Box<dyn std::error::Error>> {
-    let node = boot.builder().found_unfinished().start().await?;
+async fn host(builder: NodeBuilder, kinds: Kinds) -> Result<Node, Box<dyn std::error::Error>> {
+    let node = builder.start().await?;
     node.host_entities(["a"], kinds, EntityOptions { shards: 1, ..EntityOptions::default() }).await?;
     Ok(node)
 }
@@ -79,16 +80,15 @@ fn no_signal_has_a_caller() {
 #[test]
 fn a_caller_that_a_client_stored_does_not_count_after_a_deploy() {
     let is_deployed = Rc::new(Cell::new(false));
-    let start = move |boot| {
+    let start = move |boot: Boot| {
         let kinds = Kinds::default();
         host(
-            boot,
+            boot.builder(),
             if is_deployed.replace(true) { kinds.entity::<Till>() } else { kinds.entity::<OpenTill>() },
         )
     };
     SimCluster::run(1, &["a"], start, async |cluster| {
         let run = async |id| cluster.node("a").await.entities().unwrap().workflow("till", "1", id);
-        cluster.node("a").await.finish_upgrade().await.unwrap();
         // Only JSON may have a field that is no parameter.
         let forge = Box::pin(async { run("forged").await.for_outsider().start("till.Pay", OF_BOB).await });
         synod::actor::CallRules::OF_HTTP_API.around(forge).await.0.unwrap();
@@ -105,41 +105,19 @@ fn a_caller_that_a_client_stored_does_not_count_after_a_deploy() {
 }
 
 #[test]
-fn what_an_earlier_version_cannot_read_waits_for_the_end_of_the_upgrade() {
-    SimCluster::run(
-        1,
-        &["a"],
-        |boot| host(boot, Kinds::default().entity::<Till>()),
-        async |cluster| {
-            let node = cluster.node("a").await;
-            for is_finished in [false, true] {
-                let expected = |cause| {
-                    if is_finished { Ok(()) } else { Err(WorkflowError::from(AskError::not_executed(cause))) }
-                };
-                let run = |id: &str| node.entities().unwrap().workflow("till", &is_finished.to_string(), id);
-                assert_eq!(run("pay").start("till.Pay", OF_BOB).await, expected(Cause::Unsupported));
-                for (n, value) in JSON_FORMS.map(Bytes::from_static).into_iter().enumerate() {
-                    assert_eq!(
-                        run(&format!("input {n}")).start("till.Count", value.clone()).await,
-                        expected(Cause::Decode)
-                    );
-                    let waiting = run(&format!("signal {n}"));
-                    waiting.start("till.Count", Bytes::from_static(b"\x80")).await.unwrap();
-                    assert_eq!(waiting.signal("more", value).await, expected(Cause::Decode));
-                }
-                node.finish_upgrade().await.unwrap();
-            }
-        },
-    );
-}
-
-#[test]
-fn record_tills() {
-    let start = |boot| host(boot, Kinds::default().entity::<Till>());
+fn only_a_run_without_observations_refuses_the_forms_of_json() {
+    let start =
+        |boot: Boot| host(recorded::migrated(&boot, "waiting-till"), Kinds::default().entity::<Till>());
     SimCluster::run(1, &["a"], start, async |cluster| {
-        let waiting = cluster.node("a").await.entities().unwrap().workflow("till", "1", "old");
-        waiting.start("till.Count", Bytes::from_static(b"\x80")).await.unwrap();
-        cluster.sleep(Duration::from_secs(1)).await;
-        crate::recorder::record(&cluster, &["a"], "waiting-till").await;
+        let node = cluster.node("a").await;
+        let run = |id: &str| node.entities().unwrap().workflow("till", "1", id);
+        for (n, value) in JSON_FORMS.map(Bytes::from_static).into_iter().enumerate() {
+            assert_eq!(run("old").signal("more", value.clone()).await, Err(WorkflowError::from(UNREADABLE)));
+            let new = run(&format!("new {n}"));
+            new.start("till.Count", value.clone()).await.unwrap();
+            new.signal("more", value).await.unwrap();
+        }
+        run("old").signal("more", Bytes::from_static(b"\x80")).await.unwrap();
+        assert!(matches!(run("old").status(TIMEOUT).await, Ok(WorkflowStatus::Done(_))));
     });
 }

@@ -5,11 +5,12 @@ use std::error::Error;
 use std::time::Duration;
 
 use synod::prelude::*;
-use synod::services::entities::WorkflowOptions;
+use synod::services::entities::{WorkflowOptions, WorkflowStatus};
 use synod::sim::{Boot, SimCluster};
 
 use crate::entities::backup::back_up;
 use crate::entities::world::TIMEOUT;
+use crate::recorded;
 use crate::sim_nodes::named;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -100,11 +101,11 @@ fn each_use_has_its_own_keys_and_a_restore_repeats_them() {
 }
 
 #[test]
-fn uses_are_counted_from_the_finish_of_an_upgrade() {
+fn a_workflow_from_before_the_counts_is_counted_when_it_ends() {
     SimCluster::run(
         1,
         &["a"],
-        |boot: Boot| host(boot.builder().found_unfinished()),
+        |boot: Boot| host(recorded::migrated(&boot, "prepaid-purchase")),
         async |cluster| {
             let node = cluster.node("a").await;
             let key = async || {
@@ -112,28 +113,10 @@ fn uses_are_counted_from_the_finish_of_an_upgrade() {
                 let order = node.entities_of::<Purchase>().unwrap().get("7");
                 order.pay(vec![String::new()]).run("first").await.unwrap().remove(1)
             };
-            assert_eq!([key().await, key().await], [FIRST_KEY; 2]);
-            assert!(node.fixes_awaiting_upgrade().concat().contains("whose id is used again"));
-            cluster.sleep(3 * SECOND).await;
-            let open =
-                node.entities_of::<Purchase>().unwrap().get("7").prepay().start("first").await.unwrap();
-            cluster.sleep(SECOND).await;
-            node.finish_upgrade().await.unwrap();
-            open.result().await.unwrap();
+            let recorded = node.entities().unwrap().workflow("order", "7", "first");
+            assert!(matches!(recorded.status(TIMEOUT).await, Ok(WorkflowStatus::Done(_))));
             assert_ne!(key().await, FIRST_KEY);
             assert_ne!(key().await, key().await);
         },
     );
-}
-
-#[test]
-fn record_purchase() {
-    let start = |boot: Boot| host(boot.builder().found_unfinished());
-    SimCluster::run(1, &["a"], start, async |cluster| {
-        cluster.sleep(3 * SECOND).await;
-        let node = cluster.node("a").await;
-        node.entities_of::<Purchase>().unwrap().get("7").prepay().start("first").await.unwrap();
-        cluster.sleep(SECOND).await;
-        crate::recorder::record(&cluster, &["a"], "prepaid-purchase").await;
-    });
 }

@@ -47,7 +47,6 @@ async fn page(node: &Node, user: &str, mut after: String) -> Result<Vec<Row>, Bo
     loop {
         let limit = usize::from(PAGE) - rows.len();
         let ids = match orders.index(OrderByUser).equal(user).after_entry(user, &after).limit(limit).await {
-            Err(IndexError::UpgradeUnfinished) => upgrade::ids(node, user, &after, limit).await?,
             Err(IndexError::Building { .. }) if upgrade::has_earlier_lists(node).await? => {
                 upgrade::ids(node, user, &after, limit).await?
             }

@@ -1,6 +1,6 @@
 //! The upgrade from the shop of release 0.2.0, which kept the lists in the cluster's map. A new project can delete this file.
 //!
-//! Indexes need `synod upgrade finish`. Until the index is built, a list comes from a scan of all orders.
+//! Until the index is built, a list comes from a scan of all orders.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -31,7 +31,7 @@ pub async fn start(node: Node) -> Result<(), Box<dyn Error>> {
     let latest = Arc::new(LatestScan::default());
     node.add_service(latest.clone());
     spawn(async move {
-        while !node.has_transactions() || delete_lists(&node).await.is_err() {
+        while delete_lists(&node).await.is_err() {
             sleep(Duration::from_secs(5)).await;
         }
         *latest.0.lock().await = Default::default();

@@ -1,13 +1,12 @@
 //! The transaction and the workflow side by side, also across an upgrade: each order is paid once.
 
-use std::cell::Cell;
 use std::time::Duration;
 
 use futures_util::future::{join, join3};
 use synod_app::SimClient;
 use synod_app::prelude::*;
 use synod_app::synod::services::kv::{Call, Consistency, Put};
-use synod_app::synod::sim::{Boot, SimCluster};
+use synod_app::synod::sim::SimCluster;
 
 use super::{DEADLINE, NODES, SHARDS};
 use crate::app;
@@ -69,14 +68,8 @@ fn transactions_that_race_each_other_a_workflow_or_a_new_line_take_the_cost_once
 
 #[test]
 #[ignore = "slow"]
-fn checkouts_and_lists_work_before_during_and_after_the_finish_of_an_upgrade() {
-    let is_first_start = Cell::new(true);
-    let start = move |boot: Boot| {
-        let is_old = boot.name() == "n3" && is_first_start.replace(false);
-        let app =
-            app(SHARDS).configure_node(move |it| if is_old { it.announce_earlier_release() } else { it });
-        app.start_simulated(boot, "")
-    };
+fn the_earlier_lists_are_deleted_once_the_index_answers() {
+    let start = |boot| app(SHARDS).start_simulated(boot, "");
     SimCluster::run(0, &NODES, start, async |cluster| {
         let node = cluster.node("n1").await;
         let (client, map) = (SimClient::of(&node), node.cluster().unwrap().map().clone());
@@ -96,8 +89,7 @@ fn checkouts_and_lists_work_before_during_and_after_the_finish_of_an_upgrade() {
         cluster.restart("n3");
         cluster.sleep(Duration::from_secs(5)).await;
         order.begin_checkout().await.unwrap().unwrap();
-        node.finish_upgrade().await.unwrap();
-        assert!(node.has_transactions() && left(&node).await[1] > 140, "the workflow still runs");
+        assert!(left(&node).await[1] > 140, "the workflow still runs");
         buy(&node, "b").await;
         cluster.sleep(Duration::from_secs(6)).await;
         assert_eq!(left(&node).await, [140; 2]);

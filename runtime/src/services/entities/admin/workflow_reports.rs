@@ -63,7 +63,7 @@ pub struct StepReport {
     pub failure: Option<String>,
     /// The end of its wait, in milliseconds since 1970.
     pub due_ms: Option<u64>,
-    /// When it first began. A workflow that started before `synod upgrade finish` has no times.
+    /// When it first began. A workflow that started with the formats of release 0.2.0 has no times.
     #[serde(default)]
     pub began_ms: Option<u64>,
     /// When it got its result.

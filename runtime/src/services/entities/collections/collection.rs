@@ -111,7 +111,6 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
     /// the same result. If it panics or gives two rows one key, the entity's messages fail with `Decode`, and no row is lost.
     ///
     /// The earlier program refuses an entity with rows in this collection. This one refuses the cursors of `source`.
-    /// After an upgrade from release 0.2.1 or earlier, it refuses the whole kind until `synod upgrade finish`.
     ///
     /// ```
     /// use synod::services::entities::Collection;

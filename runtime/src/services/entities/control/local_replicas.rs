@@ -97,13 +97,9 @@ impl LocalReplicas {
         shards.iter().filter_map(|(shard, local)| Some((*shard, local.as_ref()?.journal.clone()))).collect()
     }
 
-    /// `None` until the upgrade is finished, because release 0.2.1 reads no runs.
-    pub(super) fn run_limits(&self) -> Option<RunLimits> {
+    fn run_limits(&self) -> RunLimits {
         let from_bytes = self.host.kinds.settings.peek::<RunsAtAnySize>().map_or(RUNS_FROM_BYTES, |_| 0);
-        self.host
-            .system
-            .may_write_level_3()
-            .then(|| RunLimits::new(from_bytes, self.host.placements.shards()))
+        RunLimits::new(from_bytes, self.host.placements.shards())
     }
 
     pub(crate) fn damaged(&self) -> Vec<DamagedReplica> {
@@ -246,7 +242,7 @@ impl LocalReplicas {
             install(node, &name, place).await.map_err(failed)?;
         }
         let mut initial = Journal::default();
-        initial.run_limits = self.run_limits();
+        initial.run_limits = Some(self.run_limits());
         let journal = node.replicated_with(&name, &group, initial, ProgramChecks::default(), adjust).await?;
         page_out(&host.pages, &journal, host.memory_share()).await;
         let seeds = Prng::fork(node.env().seed, since << 16 | u64::from(shard));

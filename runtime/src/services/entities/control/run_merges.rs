@@ -73,13 +73,11 @@ impl RunMerges {
         join(self.run_lane(0, source), self.run_lane(1, source)).await;
     }
 
-    /// Tells the shards whether they may write runs, and wakes the merges. Gives whether any shard is large enough for that.
+    /// Counts the runs, and wakes the merges. Gives whether any shard is large enough to write runs.
     pub(super) fn survey(&self, shards: &[KeptShard]) -> bool {
         let (mut count, mut behind, mut large) = (0, 0, None::<&Node>);
         for (pool, _, journal) in shards {
-            let limits = pool.run_limits();
             journal.inspect(|journal| {
-                journal.run_limits = limits;
                 count += journal.records().files().len() as i64;
                 behind += i64::from(is_behind(journal));
                 if writes_runs(journal) {

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::actor::{ActorRef, ActorSystem, EntityTarget};
 use crate::boxed_join::join_all;
-use crate::error::Cause;
+use crate::error::{AskError, Cause};
 use crate::services::entities::admin::reports::InspectError;
 use crate::services::entities::entity::millis;
 use crate::services::entities::erasure::handling::PAGE_MAX;
@@ -117,8 +117,10 @@ impl Entities {
             Ok(EraseReply::Erased) => Ok(true),
             Ok(EraseReply::ErasedBefore) => Ok(false),
             Err(error) if error.cause != Cause::Unsupported => Err(ErasureError::Ask(error)),
-            Err(_) if self.system().is_upgrade_finished() => Err(ErasureError::NoKind(kind.to_owned())),
-            Ok(EraseReply::UpgradeUnfinished) | Err(_) => Err(ErasureError::UpgradeUnfinished),
+            Err(_) => Err(ErasureError::NoKind(kind.to_owned())),
+            Ok(EraseReply::UpgradeUnfinished) => {
+                Err(ErasureError::Ask(AskError::not_executed(Cause::Unreachable)))
+            }
         }
     }
 

@@ -39,9 +39,7 @@ pub(crate) fn handle_erase(
         return Err(Cause::Unsupported.into());
     }
     let (now, mut changes) = (shard.system.env().clock.wall(), Vec::new());
-    let reply = if !shard.system.is_upgrade_finished() {
-        EraseReply::UpgradeUnfinished
-    } else if last.zip(erased_ms).is_some_and(|(last, erased_ms)| last.erased_ms >= erased_ms) {
+    let reply = if last.zip(erased_ms).is_some_and(|(last, erased_ms)| last.erased_ms >= erased_ms) {
         EraseReply::ErasedBefore
     } else {
         changes.push(erasure_of(entity, erased_ms.unwrap_or_else(|| millis(now))));

@@ -18,9 +18,6 @@ pub enum ErasureError {
     /// The host has no such kind, and its shard stores no such entity.
     #[error("there is no kind of entities called {0:?}")]
     NoKind(String),
-    /// A replica of an earlier release would keep the data.
-    #[error("entities cannot be erased during an upgrade: run `synod upgrade finish` first")]
-    UpgradeUnfinished,
 }
 
 /// Some erasures of a pool, unsorted.

@@ -38,8 +38,6 @@ pub(crate) struct HistoryTurn<'a> {
     pub(crate) rows: HistoryRows<'a>,
     pub(crate) tenure: u64,
     pub(crate) now_ms: u64,
-    /// Whether all hosts can read a state in a feed.
-    pub(crate) may_feed_states: bool,
     /// The entity's record after all rounds so far, and the number of its last event.
     pub(crate) record: EntityRecord,
     pub(crate) number: u64,
@@ -180,10 +178,6 @@ impl HistoryTurn<'_> {
                 }
             }
             if has_feed(&self.kinds.settings, rows.entity) {
-                if !self.may_feed_states {
-                    let reason = "its feed needs a finished upgrade: run `synod upgrade finish`";
-                    return Ok(HistoryReply::Refused(reason.to_owned()));
-                }
                 // The state has the number of the last event.
                 let (now, previous) =
                     (UNIX_EPOCH + Duration::from_millis(self.now_ms), self.number.saturating_sub(1));

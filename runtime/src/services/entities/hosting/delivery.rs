@@ -17,7 +17,7 @@ use crate::services::entities::hosting::reply_batch::{FinishedBundles, ReplyBatc
 use crate::services::entities::messages::delivery::{Deliver, DeliverForClient, DeliverReply};
 use crate::services::entities::messages::transactions::traffic_of;
 use crate::services::entities::name::kind_of;
-use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, placement_key, shard_of};
+use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::routing::packing::{CallResult, EntityCall, put_answer};
 use crate::services::entities::routing::stream_order::{NO_PREDECESSOR, WINDOW_MAX};
 use crate::services::entities::shard_turn::CallOrigin;
@@ -74,12 +74,12 @@ impl Region {
             return Response::reply(DeliverReply::Elsewhere { host: self.host_elsewhere() });
         }
         let (finished, thread) = (Rc::<FinishedBundles>::default(), Some(self.settings.thread));
-        let (batch, streams) = (ReplyBatch::new(&finished, 0), self.host.system.is_upgrade_finished());
+        let batch = ReplyBatch::new(&finished, 0);
         self.deliver(source, deliver.sender, deliver.first, None, deliver.calls, batch);
         let reply = move |finished: &FinishedBundles| {
             let mut answers = BytesMut::new();
             finished.take().iter().flat_map(|(_, all)| all).for_each(|it| put_answer(&mut answers, it));
-            DeliverReply::Here { answers: answers.freeze(), thread, streams }
+            DeliverReply::Here { answers: answers.freeze(), thread, streams: true }
         };
         if finished.is_ready() {
             return Response::reply(reply(&finished));
@@ -183,9 +183,6 @@ impl Region {
                 ticket.answer(CallResult::Elsewhere);
             } else if shard_of(&call.entity, self.host.placements.shards()) != self.settings.shard {
                 // Its sender counts another number of shards, or knows no placement keys. The entity must not exist here too.
-                ticket.answer(CallResult::Failure(AskError::not_executed(Cause::Unsupported)));
-            } else if !self.host.system.is_upgrade_finished() && placement_key(&call.entity).is_some() {
-                self.complain(&String::from_utf8_lossy(&call.entity), "a message fails", KEYS_NEED_UPGRADE);
                 ticket.answer(CallResult::Failure(AskError::not_executed(Cause::Unsupported)));
             } else {
                 // The first copy of a message may arrive after another owner has handled the second one.

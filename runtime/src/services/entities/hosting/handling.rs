@@ -9,7 +9,6 @@ use crate::actor::CallEffect;
 use crate::error::{AskError, Cause};
 use crate::scope::writes_begun;
 use crate::services::entities::entity::EntityTurn;
-use crate::services::entities::erasure::reports::ErasureError;
 use crate::services::entities::hosting::receipts::{is_keeping, refused};
 use crate::services::entities::hosting::region::{HeldReply, HostContext, Region};
 use crate::services::entities::hosting::region_parts::WriteShape;
@@ -27,10 +26,8 @@ use crate::services::entities::options::{OUTBOX_BYTES_MAX, limit_factor};
 use crate::services::entities::persistence::call_result::STILL_OPEN;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::erases;
-use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, is_send_by_key};
 use crate::services::entities::quarantine::work::{UserWork, WorkSort};
 use crate::services::entities::routing::packing::{CallResult, EntityCall, take_answer};
-use crate::services::entities::row_access::{UPGRADE_UNFINISHED, writes_rows};
 use crate::services::entities::shard_turn::{
     CallOrigin, CallOutcome, Changed, SideMessage, UndoneTurn, check_size,
 };
@@ -276,7 +273,7 @@ impl Region {
         let turn = EntityTurn {
             token: self.tenure.map_or(0, |tenure| tenure.0),
             node: Some(system.core.clone()),
-            start: if system.may_write_level_4() { StartingState::Unneeded } else { StartingState::Disabled },
+            start: StartingState::Unneeded,
             rows,
             json_answer: self.ruled.json_answer.take(),
             source,
@@ -311,12 +308,6 @@ impl Region {
             self.roll_back(name);
         }
         self.ruled.check(&changed)?;
-        if erases(&changed.actions) && !self.host.system.is_upgrade_finished() {
-            return Err(Failed::at_limit(Cause::Unsupported, ErasureError::UpgradeUnfinished.to_string()));
-        }
-        if !self.host.system.may_write_rows() && writes_rows(&changed.actions) {
-            return Err(Failed::at_limit(Cause::Unsupported, UPGRADE_UNFINISHED.to_owned()));
-        }
         if changed.lacks_start {
             self.host.refusals.note_lost_start(kind_of(name));
         }
@@ -366,15 +357,7 @@ impl Region {
         {
             return Ok(());
         }
-        if !self.host.system.is_upgrade_finished() && changes.iter().any(is_send_by_key) {
-            return Err(Failed::at_limit(Cause::Unsupported, KEYS_NEED_UPGRADE.to_owned()));
-        }
-        // A leader of release 0.2.1 would have no reserve to empty a larger outbox.
-        let factor = if self.host.system.may_write_level_3() {
-            limit_factor(self.host.placements.shards())
-        } else {
-            1
-        };
+        let factor = limit_factor(self.host.placements.shards());
         let most = OUTBOX_BYTES_MAX * if is_keeping(sender) { factor + 3 } else { factor };
         let bytes = self.journal.inspect(|journal| journal.outbox().bytes());
         if bytes <= most {

@@ -41,7 +41,6 @@ impl Region {
             rows: HistoryRows { entity, source: &source, round_bytes_max: self.settings.round_bytes_max },
             tenure: self.tenure.map_or(0, |tenure| tenure.0),
             now_ms: host.system.env().clock.wall().as_millis() as u64,
-            may_feed_states: host.system.may_write_level_3(),
             record,
             number,
             changes: Vec::new(),

@@ -17,9 +17,9 @@ use crate::services::entities::shard_turn::{ShardTurn, TurnAccess};
 use crate::services::entities::unique_values::backfill::{ClaimBackfills, has_claimed};
 
 impl Region {
-    /// Opens the indexes for this tenure, unless they are open. Their tasks send what this stages to the log.
+    /// Opens the indexes for this tenure. Their tasks send what this stages to the log.
     pub(super) fn open_indexes(&mut self) {
-        let Some(tenure) = self.tenure.filter(|_| self.indexes.is_none()) else { return };
+        let Some(tenure) = self.tenure else { return };
         let (cell, host) = (self.cell.clone(), self.host.indexes.clone());
         let access: TurnAccess = Rc::new(move |work| {
             let Some(cell) = cell.upgrade() else { return };
@@ -32,7 +32,7 @@ impl Region {
         });
         let shard =
             IndexedShard { number: self.settings.shard, tenure, journal: self.journal.clone(), access };
-        let Some(mut owned) = OwnedIndexes::open(self, &shard, &host) else { return };
+        let mut owned = OwnedIndexes::open(self, &shard, &host);
         ClaimBackfills::open(self, &shard, &mut owned);
         self.indexes = Some(owned);
     }
@@ -40,7 +40,6 @@ impl Region {
     /// Begins the proof of tenure. `None` unless this node owns the shard.
     pub(super) fn queried(&mut self) -> Option<QueriedShard> {
         let tenure = self.owner.tenure()?;
-        self.open_indexes();
         self.keep_awake();
         let proof = (!self.has_lease()).then(|| self.is_current());
         Some(QueriedShard { number: self.settings.shard, tenure, journal: self.journal.clone(), proof })

@@ -171,11 +171,7 @@ impl Region {
                     self.follow_time_skips();
                     self.backlog.written(round.number);
                     let (tenure, changes, round) = (round.tenure.0, &round.changes, round.number);
-                    let command = if self.host.system.is_upgrade_finished() {
-                        ShardCommand::Packed { tenure, round, changes: pack_changes(changes) }
-                    } else {
-                        ShardCommand::Write { tenure, round, changes: changes.clone() }
-                    };
+                    let command = ShardCommand::Packed { tenure, round, changes: pack_changes(changes) };
                     self.write(Ended::Write, &command);
                 }
                 Want::Prove(number) if self.has_lease() => self.prove_by_lease(number),

@@ -270,7 +270,6 @@ impl Region {
         self.rows.tick(self.parked.values().flat_map(|it| &it.calls).map(|(origin, _)| origin.id.sender));
         self.tick_feeds();
         self.prove_for_watches();
-        self.open_indexes();
         self.follow_wall_clock();
         self.scan_reminders();
         self.announce_next_timer();

@@ -130,9 +130,9 @@ impl Region {
         let (system, scans) = (&self.host.system, &self.reminders);
         let (is_marked, count) =
             self.journal.inspect(|it| (it.far_marked().is_some(), it.outbox().reminder_count()));
-        let may_mark = || system.is_upgrade_finished() && self.settings.round_bytes_max >= 2 * FAR_BYTES_MAX;
+        let may_mark = self.settings.round_bytes_max >= 2 * FAR_BYTES_MAX;
         let interval = if scans.has_skipped { RETRY_DELAY } else { INTERVAL };
-        if (is_marked || (scans.has_seen_far && count >= REMINDERS_MIN && may_mark()))
+        if (is_marked || (scans.has_seen_far && count >= REMINDERS_MIN && may_mark))
             && scans.ended.is_none_or(|ended| system.core.now().since(ended) >= interval)
         {
             let began_ms = self.wall_ms();

@@ -16,7 +16,7 @@ use crate::services::entities::name::{EntityName, kind_of};
 use crate::services::entities::persistence::change::{RowUpdate, ShardChange};
 use crate::services::entities::quarantine::work::{UserWork, WorkSort};
 use crate::services::entities::stored_schema::declared::DeclaredKind;
-use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
+use crate::services::entities::turn_failure::{Failed, Unhandled};
 
 /// The pause after a page. It doubles up to the maximum while the next page has to wait.
 const PAGE_PAUSE: Duration = Duration::from_millis(2);
@@ -36,13 +36,6 @@ impl Region {
     pub(super) fn ensure_converted(&mut self, name: &str, work: WorkSort) -> Result<(), Failed> {
         if DeclaredKind::conversions_of(&self.host.kinds.settings, kind_of(name)).is_empty() {
             return Ok(());
-        }
-        // Release 0.2.1 reads no marks. It would overlook the rows of a new entity too.
-        if !self.host.system.may_write_level_3() {
-            let reason = "Collection::converted_from needs a finished upgrade: run `synod upgrade finish`";
-            self.host.refusals.note_entity(kind_of(name), reason);
-            let why = TurnRefusal::Unreadable.into();
-            return Err(Failed { why, is_torn: false, reason: Some(reason.to_owned()) });
         }
         if !self.rows.converting.contains(name) {
             if self.convert_next_page(name, work)? == ConversionProgress::Complete {

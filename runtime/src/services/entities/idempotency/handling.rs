@@ -12,9 +12,7 @@ use crate::services::entities::kinds::registry::{EntityWork, Kinds};
 use crate::services::entities::messages::idempotency::{KeptAnswer, KeyedMessage, KeyedReply, VISIT};
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
-use crate::services::entities::persistence::side_records::{
-    SideRecord, is_label, kept_for, kept_until_reminder,
-};
+use crate::services::entities::persistence::side_records::{SideRecord, is_label, kept_for};
 use crate::services::entities::repetition::equivalence::{is_repetition, kept_request};
 use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::services::entities::repetition::spelt_numbers::kept_form;
@@ -84,7 +82,6 @@ impl IdempotencyKeys {
         let bytes_max = KEPT_BYTES_MAX.min(turn.shard().round_bytes_max / 4);
         let least_ms = if keyed.call.message == VISIT { VISIT_KEPT_MS } else { 0 };
         let kept_ms = millis(turn.shard().kinds.keys_kept()).max(least_ms);
-        let keep = if turn.shard().system.is_upgrade_finished() { kept_for } else { kept_until_reminder };
         let mut is_stored = false;
         let outcome = turn.run_and_reply(keyed, EntityWork::Message(message, &body), &mut |answer| {
             is_stored = true;
@@ -93,7 +90,7 @@ impl IdempotencyKeys {
                 name: record.clone(),
                 deed: EntityAction::Event(kept.request.clone()),
             });
-            let changes = keep(&record, encode_body(&kept), kept_ms).into_iter().chain(request);
+            let changes = kept_for(&record, encode_body(&kept), kept_ms).into_iter().chain(request);
             Ok((encode_body(&KeyedReply::Answer(answer)), changes.collect()))
         })?;
         if !is_stored {

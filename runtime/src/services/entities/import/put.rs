@@ -74,12 +74,7 @@ pub(crate) fn put_work(
 /// Why an entity takes no lines at all.
 pub(super) fn refusal_of(shard: ShardContext<'_>, entity: &str) -> Option<&'static str> {
     let is_erased = shard.journal.inspect(|it| ErasureTombstone::find(it.table(), entity)).is_some();
-    // Release 0.2.1 cannot read a state in a feed.
-    if shard.system.may_write_level_3() {
-        is_erased.then_some("its id was erased")
-    } else {
-        Some("imports and patches need `synod upgrade finish`")
-    }
+    is_erased.then_some("its id was erased")
 }
 
 /// Why a value does not replace the present one.

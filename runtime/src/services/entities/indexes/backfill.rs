@@ -178,12 +178,6 @@ impl Backfill {
                 Some(MissingKeys::Unread(reason)) if is_check => {
                     turn.warn(&entity, "an entity keeps its index keys unchecked", &reason)
                 }
-                // Release 0.2.1 serves this index. After a gap it would build it anew, and stop here.
-                Some(MissingKeys::Refused(reason))
-                    if is_check && !turn.shard().system.may_write_level_3() =>
-                {
-                    turn.warn(&entity, "an entity keeps its index keys unchecked", &reason)
-                }
                 None if is_check => {
                     tracing::warn!(
                         node = %turn.shard().system.name(), entity, index = self.index.definition.name,

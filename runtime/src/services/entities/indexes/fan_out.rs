@@ -48,9 +48,6 @@ impl FanOut<'_> {
             let more = rest.ask_when_built(shard..shard.saturating_add(1)).await?;
             found.merge(more, self.selection);
         }
-        if self.selection.is_count && !found.entries.is_empty() {
-            return Err(IndexError::UpgradeUnfinished);
-        }
         Ok(found)
     }
 
@@ -111,7 +108,6 @@ impl FanOut<'_> {
                     continue;
                 };
                 let reply = match self.ask(&region, vec![shard]).await {
-                    Err(Cause::Unsupported) => return Err(IndexError::UpgradeUnfinished),
                     Err(Cause::Denied) => return Err(IndexError::Denied),
                     Err(cause) if !cause.is_passing() => {
                         return Err(IndexError::Unavailable(format!("shard {shard}: {cause}")));

@@ -22,20 +22,12 @@ pub(crate) struct OwnedIndexes {
 }
 
 impl OwnedIndexes {
-    /// Call it before the tenure's first change. `None` until the cluster may write rows: call it again later.
-    pub(crate) fn open(
-        turn: &mut dyn ShardTurn,
-        shard: &IndexedShard,
-        host: &Arc<IndexHost>,
-    ) -> Option<Self> {
+    /// Call it before the tenure's first change.
+    pub(crate) fn open(turn: &mut dyn ShardTurn, shard: &IndexedShard, host: &Arc<IndexHost>) -> Self {
         let (context, mut owned) = (turn.shard(), Self::default());
         let heads = context
             .journal
             .inspect(|it| it.rows().pinned(&RowSpan::of_prefix(&RowSpace::IndexHeads.key(&[]))));
-        // A head shows that the upgrade is finished, also to a node that has not learned it yet.
-        if heads.is_empty() && !context.system.may_write_rows() {
-            return None;
-        }
         let unique = UniqueDefinition::all(&context.kinds.settings).iter().filter(|it| it.method.is_some());
         let declared = Vec::from_iter(unique.map(|it| IndexRows::of_unique(it).head_key()));
         for (key, _) in heads.into_iter().filter(|(key, _)| !declared.contains(key)) {
@@ -59,7 +51,7 @@ impl OwnedIndexes {
                 owned.spawn(Box::pin(async move { backfill.run(head).await }));
             }
         }
-        Some(owned)
+        owned
     }
 
     /// Call it with all changes that the owner gathers.

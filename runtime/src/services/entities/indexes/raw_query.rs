@@ -195,8 +195,7 @@ impl RawIndexQuery {
             Some(IndexEntry { key: read(key).ok()?, id: str::from_utf8(id).ok()?.to_owned() })
         };
         Box::pin(async move {
-            let FoundEntries { entries: found, source, is_partial, has_level_3, .. } = found.await?;
-            let source = source.filter(|_| has_level_3);
+            let FoundEntries { entries: found, source, is_partial, .. } = found.await?;
             let next = (found.len() > limit).then(|| IndexCursor::new(&found[limit - 1], source));
             let entries: Option<_> = found.iter().take(limit).map(entry).collect();
             // The hosts read each key back, so this caller has another type for it.

@@ -58,7 +58,6 @@ pub(crate) struct IndexRead {
     range: KeyRange,
     /// `None` if the order does not matter.
     order_check: Option<OrderCheck>,
-    has_level_3: bool,
 }
 
 /// The rows of one span, or the scan that still needs the disk.
@@ -89,16 +88,13 @@ impl IndexRead {
                 None => format!("{node} has no kind of entities called {kind:?}"),
             }));
         };
-        if !shard.system.may_write_rows() {
-            return Err(IndexError::UpgradeUnfinished);
-        }
         if selection.version.is_some_and(|version| version != index.definition.version) {
             return Err(IndexError::MixedVersions);
         }
-        let (pages, has_level_3) = (shard.pages.clone(), shard.system.may_write_level_3());
+        let pages = shard.pages.clone();
         let (range, order_check) = range_of(&index, &selection)?;
         let order_check = (!allows_any_order && !selection.is_count).then_some(order_check);
-        Ok(Self { range, order_check, index, pages, selection, has_level_3 })
+        Ok(Self { range, order_check, index, pages, selection })
     }
 
     pub(crate) async fn answer(mut self, mut shards: Vec<QueriedShard>, mut reply: IndexReply) -> IndexReply {
@@ -232,7 +228,7 @@ impl IndexRead {
             entries: entries.collect(),
             date_prefixes: self.range.date_prefixes.clone(),
             source: Some(self.index.definition.source),
-            has_level_3: self.has_level_3,
+            has_level_3: true,
             ..FoundEntries::default()
         }
     }

@@ -11,7 +11,7 @@ use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::stored_schema::checked_kinds::mark_of;
 use crate::services::entities::stored_schema::declared::DeclaredKind;
 use crate::services::entities::stored_schema::difference::{DifferenceClass, SchemaDifference};
-use crate::services::entities::workflow_steps::history::LaxStarts;
+use crate::services::entities::workflow_steps::history::{LaxStarts, UnobservedStarts};
 use crate::wire::{FieldPresence, JsonDirection, JsonForm, SchemaBuilder, SchemaNode, trace_value};
 
 const ERRORS: &str = "a method that returns Err changes nothing, so call keep_changes_on_error() where it has to; \
@@ -43,6 +43,13 @@ impl Kinds {
     #[must_use]
     pub fn with_lax_workflow_starts(self) -> Self {
         self.with_settings(Arc::new(LaxStarts))
+    }
+
+    /// Workflows begin as they did in release 0.2.0. For tests of the runs that it stored.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_unobserved_workflow_starts(self) -> Self {
+        self.with_lax_workflow_starts().with_settings(Arc::new(UnobservedStarts))
     }
 
     /// What to check and write, for each kind that lacks `strict` and would need it if an earlier release had stored it.

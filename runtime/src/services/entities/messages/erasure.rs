@@ -28,6 +28,7 @@ pub(crate) struct EraseEntity {
 pub(crate) enum EraseReply {
     Erased,
     ErasedBefore,
+    /// Only from a host of release 0.4.0 that has just started, and has not learned the cluster's format level.
     UpgradeUnfinished,
 }
 

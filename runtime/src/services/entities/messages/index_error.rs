@@ -24,8 +24,8 @@ pub enum IndexError {
     /// The hosts, or a host and the caller, have different versions of the index.
     #[error("the programs have different versions of the index: finish the rollout")]
     MixedVersions,
-    /// The cluster may still go back to a release without indexes.
-    #[error("indexes need a finished upgrade: upgrade all nodes, then run `synod upgrade finish`")]
+    /// A host of release 0.4.0 has just started, and has not learned the cluster's format level.
+    #[error("a host does not serve indexes yet: try again")]
     UpgradeUnfinished,
     /// A host lacks the kind or the index. The text names the indexes that it has.
     #[error("{0}")]

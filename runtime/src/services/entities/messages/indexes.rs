@@ -88,7 +88,7 @@ pub(crate) struct FoundEntries {
     /// Whether a shard leaves entities out.
     #[serde(default)]
     pub(crate) is_partial: bool,
-    /// Whether the upgrade from release 0.2.1 is finished, which misreads a cursor with a source.
+    /// Always true. Without it, a caller of release 0.4.0 would leave the source out of its cursors.
     #[serde(default)]
     pub(crate) has_level_3: bool,
     /// The beginnings of keys that a date follows, which the order of the entries needs.

@@ -7,10 +7,8 @@ use std::num::NonZeroU64;
 use bytes::Bytes;
 use synod_protocols::LogTime;
 
-use crate::actor::number_of;
 use crate::services::entities::persistence::annotations::changes_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
-use crate::services::entities::persistence::outbox::OutboxMessage;
 
 /// The id of the message that deletes a side record. Its body is the record's name.
 pub(crate) const EXPIRE: &str = "synod.entities.Expire";
@@ -81,14 +79,6 @@ pub(crate) fn entity_of(name: &str) -> &str {
 /// Stores a record that expires without a reminder, and so takes no memory once it is merged.
 pub(crate) fn kept_for(record: &str, value: Bytes, for_ms: u64) -> Vec<ShardChange> {
     changes_of(record, EntityAction::Keep { value, for_ms }).collect()
-}
-
-/// The same until the upgrade is finished: a reminder deletes the record.
-pub(crate) fn kept_until_reminder(record: &str, value: Bytes, after_ms: u64) -> Vec<ShardChange> {
-    let (to, body) = (split_owner(record).0.to_owned(), Bytes::copy_from_slice(record.as_bytes()));
-    let posted = OutboxMessage { to, message: number_of(EXPIRE), body };
-    let expiry = EntityAction::Remind { name: String::new(), after_ms, posted, date_ms: None };
-    changes_of(record, EntityAction::State(value)).chain(changes_of(record, expiry)).collect()
 }
 
 /// When a record expires that is stored now. That is up to 0.4 % late, so that a shard has at most 512 such times for each duration.

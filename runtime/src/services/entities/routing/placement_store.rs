@@ -151,9 +151,9 @@ impl PlacementStore {
 
     /// Whether a shard is known never to have had a leader. A backup that is being restored may still have data for it.
     pub(crate) fn is_unfounded(&self, place: &ShardPlace) -> bool {
-        // Only a cluster records which shards have had a leader. Version 0.1.1 did not, and had no named pools.
+        // Only a cluster records which shards have had a leader. Release 0.1.1 did not, and had no named pools.
         let Some(cluster) = &self.cluster else { return false };
-        (cluster.system().is_upgrade_finished() || !self.pool.is_default()) && !place.has_moved
+        (!cluster.may_have_unmarked_shards() || !self.pool.is_default()) && !place.has_moved
     }
 
     /// Takes an encoded placement, unless a later one is known.

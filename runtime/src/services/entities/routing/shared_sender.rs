@@ -4,7 +4,6 @@
 //! That is only a shortcut to owners that answer. A queue whose bundle meets any obstacle goes back to [its own task](ShardQueue::run), which finds
 //! the owner and repeats the messages.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -308,16 +307,13 @@ impl SharedSender {
         let now = Instant::now();
         let (mut bundles, mut frames, mut packed) = (Vec::new(), Vec::new(), BytesMut::new());
         let (mut sender, mut until) = (None, now);
-        // Release 0.2.0 takes one bundle for each shard from a request. Only outboxes have several.
-        let (may_repeat, mut seen) = (self.system.is_upgrade_finished(), BTreeSet::new());
         let first = ready.iter().find_map(Weak::upgrade)?;
         let is_avoided = !is_near(&link) || first.placements.is_silent(&thread.host);
         for routed in ready.iter().filter_map(Weak::upgrade) {
             let RoutedQueue { queue, shard, name, .. } = &*routed;
-            let is_refused = !may_repeat && queue.is_durable() && !seen.insert(*shard);
             if packed.len() >= REQUEST_BYTES_MAX {
                 self.schedule(&routed, now);
-            } else if is_avoided || !queue.may_share() || is_refused || (!streams && queue.has_frames()) {
+            } else if is_avoided || !queue.may_share() || (!streams && queue.has_frames()) {
                 self.start_task(routed, None);
             } else {
                 let mut bundle = queue.next(&self.system, now);

@@ -286,8 +286,6 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
             // References belong to no node, and no call gets a permit.
             node: Arc::new(()),
             resources: &KindResources::new(0, Counter::default()),
-            is_upgrade_finished: true,
-            counts_uses: false,
             may_write_level_5: true,
             ready: Arc::default(),
             now_ms: millis(self.entity.now().duration_since(UNIX_EPOCH).unwrap_or_default()),

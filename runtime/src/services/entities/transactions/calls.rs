@@ -71,10 +71,10 @@ impl Node {
         Transaction { messages, options: TransactionOptions { core, ..TransactionOptions::default() } }
     }
 
-    /// Whether this member knows that the cluster runs transactions. It does not during an upgrade from a release without them.
+    /// Always true, because each release that can be a member runs transactions.
     #[must_use]
-    pub fn has_transactions(&self) -> bool {
-        self.system().may_write_rows()
+    pub const fn has_transactions(&self) -> bool {
+        true
     }
 }
 
@@ -132,7 +132,7 @@ impl TransactionOptions {
             let system = ActorSystem::around(core);
             list.check_claims(&system)?;
             let is_keyed = self.key.is_some();
-            list.share = CallerShare::current().filter(|_| is_keyed && system.may_write_level_3());
+            list.share = CallerShare::current().filter(|_| is_keyed);
             let sent = std::mem::take(&mut list.sent);
             let conversions = std::mem::take(&mut list.conversions);
             let mut limit = limit.min(Duration::from_millis(LIMIT_MAX_MS));

@@ -32,8 +32,8 @@ pub enum TransactionError {
     /// The transaction was not delivered or not answered. Repeating it with the same idempotency key is safe.
     #[error("{0}")]
     Ask(#[from] AskError),
-    /// The cluster may still have members of a release without transactions.
-    #[error("transactions are not available yet: upgrade all members, and run `synod upgrade finish`")]
+    /// A host of release 0.4.0 has just started, and has not learned the cluster's format level.
+    #[error("a host does not run transactions yet: try again")]
     Unavailable,
     /// Nothing was sent.
     #[error("a transaction has at most 64 messages, with 256 KiB in all")]

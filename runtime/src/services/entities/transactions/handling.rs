@@ -164,9 +164,6 @@ impl Transactions {
         caller: TransactionCaller,
     ) -> Result<CallOutcome, Cause> {
         let shard = context.turn.shard();
-        if !shard.system.may_write_rows() {
-            return Ok(context.reject(&caller, &TransactionReply::Unavailable));
-        }
         let most = REQUEST_BYTES_MAX.min(shard.round_bytes_max / 8);
         if request.len() > most {
             let reason = format!("its messages take {} bytes, and the maximum is {most}", request.len());
@@ -181,7 +178,7 @@ impl Transactions {
             calls,
             deadline_ms: now_ms(context.turn).saturating_add(limit_ms.min(LIMIT_MAX_MS)),
             is_foreign: context.message.call.flags.is_foreign,
-            left_ms: context.turn.shard().system.may_write_level_3().then_some(limit_ms.min(LIMIT_MAX_MS)),
+            left_ms: Some(limit_ms.min(LIMIT_MAX_MS)),
             ..TransactionChain::default()
         };
         if let Some(key) = key {

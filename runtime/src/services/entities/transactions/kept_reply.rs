@@ -78,8 +78,6 @@ pub(super) fn earlier_reply(
         if is_readable && own.is_some_and(|key| key.fingerprint == kept.fingerprint) {
             return Ok(Some(reply()?));
         }
-        // A client must not get the kept messages.
-        let may_compare = !chain.is_foreign && turn.shard().system.may_write_level_3();
         let found = compare(&all_calls(chain), &kept, turn.shard().kinds);
         match found {
             RetryMatch::Unrelated => {}
@@ -90,8 +88,8 @@ pub(super) fn earlier_reply(
                 if unverified.is_empty() {
                     return Ok(Some(reply));
                 }
-                if !may_compare {
-                    // Its caller reports an unknown outcome. A conflict would suggest another request.
+                if chain.is_foreign {
+                    // A client must not get the kept messages. It reports an unknown outcome. A conflict would suggest another request.
                     return Ok(Some(TransactionReply::Failed(unverified[0].0, Cause::Unsupported.code())));
                 }
                 return Ok(Some(TransactionReply::IfRepeated(encode_body(&reply), unverified)));

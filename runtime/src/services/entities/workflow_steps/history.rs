@@ -1,7 +1,7 @@
 //! The stored history of one workflow: its arguments, and what became of each step.
 //!
 //! It is stored as a state and the entries since. Both are positional, so add variants and fields only at the end.
-//! A history that began before `synod upgrade finish` has no observations: it lacks [`RunRecord`] and [`StepTrail`], and release 0.2.0 can run it.
+//! A history that began with the formats of release 0.2.0 has no observations: it lacks [`RunRecord`] and [`StepTrail`].
 
 use std::collections::BTreeMap;
 
@@ -141,6 +141,9 @@ pub(crate) enum RunRules {
 
 /// Among the settings of a pool in tests.
 pub(crate) struct LaxStarts;
+
+/// Among the settings of a pool in tests, whose workflows then begin without observations.
+pub(crate) struct UnobservedStarts;
 
 impl WorkflowHistory {
     /// Reads a record that is in memory. `None` if a later version wrote it.

@@ -20,9 +20,8 @@ impl Execution {
         &mut self,
         step: String,
         WorkflowStart { entity, workflow, input }: WorkflowStart,
-        env: &ExecutionEnv<'_>,
     ) {
-        self.count_use(env);
+        self.count_use();
         let start = WorkflowOperation::StartChild {
             workflow: workflow.to_owned(),
             input,

@@ -206,8 +206,7 @@ fn report_refusal(
         let oldest = journal.outbox().after(0).take(1_000).map(|(_, sent)| sent);
         oldest.filter(|sent| sent.message == number_of(WorkflowRequest::ID) && is_refusal(&sent.body)).count()
     });
-    // Release 0.2.0 would never let it expire.
-    if listed >= REFUSALS_MAX || !env.is_upgrade_finished {
+    if listed >= REFUSALS_MAX {
         return Vec::new();
     }
     let until_ms = env.now_ms.saturating_add(millis(env.workflows.options.results_kept));

@@ -22,8 +22,6 @@ pub(crate) fn dry_run(kinds: &Kinds, name: WorkflowName, mut history: WorkflowHi
         node: Arc::new(()),
         // No call gets a permit.
         resources: &KindResources::new(0, Counter::default()),
-        is_upgrade_finished: true,
-        counts_uses: false,
         may_write_level_5: true,
         ready: Arc::default(),
         now_ms: history.run.now_ms.max(history.started_ms),

@@ -19,7 +19,7 @@ use crate::services::entities::persistence::annotations::changes_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::erasure::AT_ERASURE;
 use crate::services::entities::persistence::outbox::OutboxMessage;
-use crate::services::entities::persistence::side_records::{SideRecord, kept_for, kept_until_reminder};
+use crate::services::entities::persistence::side_records::{SideRecord, kept_for};
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::workflow_steps::error::StepError;
 use crate::services::entities::workflow_steps::history::{
@@ -49,10 +49,6 @@ pub(crate) struct ExecutionEnv<'a> {
     pub(crate) settings: &'a EntitySettings,
     pub(crate) node: AnyNode,
     pub(crate) resources: &'a Arc<KindResources>,
-    /// Whether all hosts can run histories with observations.
-    pub(crate) is_upgrade_finished: bool,
-    /// Whether all hosts know [`SideRecord::Uses`].
-    pub(crate) counts_uses: bool,
     /// Whether all hosts know [`RunRules::Pausing`] and [`StepChange::Followed`].
     pub(crate) may_write_level_5: bool,
     pub(crate) ready: Arc<ReadyWorkflows>,
@@ -199,9 +195,9 @@ impl Execution {
     }
 
     /// A step is about to get a key, so the next workflow with this id needs other ones.
-    pub(super) fn count_use(&mut self, env: &ExecutionEnv<'_>) {
+    pub(super) fn count_use(&mut self) {
         let generation = self.history.run.generation;
-        if (env.counts_uses || generation.is_some()) && !std::mem::replace(&mut self.is_counted, true) {
+        if !std::mem::replace(&mut self.is_counted, true) {
             let uses = generation.unwrap_or_default().uses.saturating_add(1).to_le_bytes();
             self.change(SideRecord::Uses, EntityAction::State(Bytes::copy_from_slice(&uses)));
         }
@@ -218,20 +214,19 @@ impl Execution {
         self.close_signals(env);
         let WorkflowHistory { run, steps, .. } = &self.history;
         let has_effect = !run.is_observed || run.number > 0 || steps.values().any(|it| it.trail.has_effect);
-        // It may have made its calls before the upgrade was finished.
+        // A workflow from before release 0.3.0 has made its calls without counting.
         if run.generation.is_none() && has_effect {
-            self.count_use(env);
+            self.count_use();
         }
         self.history.end(end, env.now_ms);
         self.tell_parent();
         let (record, kept_ms) =
             (self.name.record(SideRecord::Ended), millis(env.workflows.options.results_kept));
-        let keep = if env.is_upgrade_finished { kept_for } else { kept_until_reminder };
         let result = self.history.state();
         if let Some(permit) = self.share.take() {
             KeptShares::of(env.settings).add(permit.owner, result.len());
         }
-        self.changes.extend(keep(&record, result, kept_ms));
+        self.changes.extend(kept_for(&record, result, kept_ms));
     }
 
     /// Sends the result of a child that has ended.

@@ -130,8 +130,6 @@ impl Executions {
             settings: &host.kinds.settings,
             node: host.system.core.clone(),
             resources: host.resources(kind),
-            is_upgrade_finished: host.system.is_upgrade_finished(),
-            counts_uses: host.system.may_write_level_3(),
             may_write_level_5: host.system.may_write_level_5(),
             ready: self.ready.clone(),
             now_ms: u64::try_from(host.system.env().clock.wall().as_millis()).unwrap_or(u64::MAX),

@@ -15,7 +15,9 @@ use crate::services::entities::repetition::spelt_numbers::kept_form;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::workflow_steps::error::StepError;
-use crate::services::entities::workflow_steps::history::{RunRecord, WorkflowEnd, WorkflowHistory};
+use crate::services::entities::workflow_steps::history::{
+    RunRecord, UnobservedStarts, WorkflowEnd, WorkflowHistory,
+};
 use crate::services::entities::workflow_steps::name::{IdGeneration, WorkflowName};
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
 use crate::services::entities::workflows::executions::Executions;
@@ -36,8 +38,7 @@ impl Executions {
         env: &ExecutionEnv<'_>,
     ) -> Result<Result<Box<Execution>, WorkflowReply>, Unhandled> {
         let begun = |parent: Option<_>| {
-            let is_observed = env.is_upgrade_finished || parent.is_some();
-            let run = RunRecord { is_observed, parent, ..RunRecord::default() };
+            let run = RunRecord { is_observed: true, parent, ..RunRecord::default() };
             WorkflowHistory { run, started_ms: env.now_ms, ..WorkflowHistory::default() }
         };
         let mut history = match operation {
@@ -57,7 +58,7 @@ impl Executions {
         };
         // A child only counts. Its refusal would fail work that was admitted.
         let is_child = history.run.parent.is_some();
-        history.run.share = share.filter(|_| env.counts_uses);
+        history.run.share = share;
         let most = EXECUTIONS_MAX * limit_factor(turn.shard().shards);
         if let Some(advice) = share.filter(|_| !is_child).and_then(|share| self.excess(share, most, env)) {
             turn.warn(name.entity(), OVER_SHARE, advice);
@@ -98,12 +99,11 @@ fn start(
     env: &ExecutionEnv<'_>,
 ) -> Result<Execution, Unhandled> {
     let run = &mut history.run;
-    run.generation = generation_of(turn, name, env)?;
-    run.is_observed |= run.generation.is_some();
     run.has_verified_caller = env.workflows.takes_caller(&history.workflow);
-    if run.has_verified_caller && !run.is_observed {
-        turn.warn(name.entity(), "a workflow does not start", "its #[caller] needs `synod upgrade finish`");
-        return Err(Cause::Unsupported.into());
+    if env.settings.peek::<UnobservedStarts>().is_some() {
+        run.is_observed = false;
+    } else {
+        run.generation = Some(generation_of(turn, name)?);
     }
     let rewriter = || env.workflows.definitions.lookup(history.workflow.as_str()).map(|it| it.rewriter);
     let first = kept_form(&history.input, &rewriter);
@@ -119,14 +119,9 @@ fn start(
 }
 
 /// The journal has the count: an id is free only after its result has expired there.
-fn generation_of(
-    turn: &dyn ShardTurn,
-    name: &WorkflowName,
-    env: &ExecutionEnv<'_>,
-) -> Result<Option<IdGeneration>, Unhandled> {
+fn generation_of(turn: &dyn ShardTurn, name: &WorkflowName) -> Result<IdGeneration, Unhandled> {
     let uses = turn.record(&name.record(SideRecord::Uses))?.as_ref().map_or(0, count_in);
     let erasure = turn.shard().journal.inspect(|it| ErasureTombstone::find(it.table(), name.entity()));
     let erased_ms = erasure.map_or(0, |it| it.erased_ms);
-    // A count proves the format level to a host that has not learned it yet.
-    Ok((env.counts_uses || uses > 0).then_some(IdGeneration { uses, erased_ms }))
+    Ok(IdGeneration { uses, erased_ms })
 }

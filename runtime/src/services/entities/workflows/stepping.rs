@@ -6,13 +6,12 @@ use synod_protocols::prng::Prng;
 
 use crate::actor::number_of;
 use crate::services::entities::entity::millis;
-use crate::services::entities::messages::transactions::{TRANSACT_STEP, TransactionReply};
+use crate::services::entities::messages::transactions::TRANSACT_STEP;
 use crate::services::entities::messages::workflows::StepAsk;
 use crate::services::entities::persistence::annotations::trace_of_sends;
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::side_records::SideRecord;
-use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, placement_key};
 use crate::services::entities::workflow_steps::error::{CallError, StepError};
 use crate::services::entities::workflow_steps::history::{HistoryEntry, WorkflowEnd};
 use crate::services::entities::workflow_steps::pending::{
@@ -279,10 +278,10 @@ impl Execution {
             // The host may postpone a change, and would then keep the notes that are due.
             StepDecision::Begin(StepStart::Change) if !self.changes.is_empty() => self.postpone(name),
             StepDecision::Begin(StepStart::Change) => return Some(ExecutionNeed::Change(name)),
-            StepDecision::Begin(StepStart::Ask(message)) => self.ask(name, message, env),
-            StepDecision::Begin(StepStart::Call) => self.allow_call(name, env)?,
+            StepDecision::Begin(StepStart::Ask(message)) => self.ask(name, message),
+            StepDecision::Begin(StepStart::Call) => self.allow_call(name)?,
             StepDecision::Begin(StepStart::Timer(timer)) => self.set_timer(name, timer, env),
-            StepDecision::Begin(StepStart::Child(start)) => self.start_child(name, start, env),
+            StepDecision::Begin(StepStart::Child(start)) => self.start_child(name, start),
             StepDecision::Begin(StepStart::Continue(next)) => {
                 self.begin_continuation(name, next.input, env)?
             }
@@ -343,16 +342,6 @@ impl Execution {
             {
                 Some(format!("its message has {} bytes, and the maximum is {most}", body.len()))
             }
-            StepStart::Child(_) | StepStart::Continue(_)
-                if !history.run.is_observed && !env.is_upgrade_finished =>
-            {
-                Some("children and continuations need `synod upgrade finish`".to_owned())
-            }
-            StepStart::Ask(OutboxMessage { to, .. })
-                if !env.is_upgrade_finished && placement_key(to.as_bytes()).is_some() =>
-            {
-                Some(KEYS_NEED_UPGRADE.to_owned())
-            }
             StepStart::Continue(next) => {
                 (next.entity != self.name.entity() || next.workflow != history.workflow).then(|| {
                     format!(
@@ -381,16 +370,7 @@ impl Execution {
         }
     }
 
-    fn ask(
-        &mut self,
-        step: String,
-        OutboxMessage { to, message, body }: OutboxMessage,
-        env: &ExecutionEnv<'_>,
-    ) {
-        let system = || self.task.as_ref().and_then(|task| task.scope.system());
-        if message == TRANSACT_STEP && system().is_some_and(|system| !system.may_write_rows()) {
-            return self.store(step, Ok(encode_body(&TransactionReply::Unavailable)), env);
-        }
+    fn ask(&mut self, step: String, OutboxMessage { to, message, body }: OutboxMessage) {
         let (entity, id, nonce) =
             (self.name.entity().to_owned(), self.name.id().to_owned(), self.history.nonce);
         let body = encode_body(&StepAsk { message, body, entity, id, nonce, step: step.clone() });
@@ -402,8 +382,8 @@ impl Execution {
     }
 
     /// Lets a call begin once everything before it is committed. Another owner then reaches the same call.
-    fn allow_call(&mut self, name: String, env: &ExecutionEnv<'_>) -> Option<()> {
-        self.count_use(env);
+    fn allow_call(&mut self, name: String) -> Option<()> {
+        self.count_use();
         let task = self.task.as_mut()?;
         let mut steps = task.scope.steps.borrow_mut();
         let step = steps.by_name.get_mut(&name)?;

@@ -1,6 +1,6 @@
 //! Agrees on the cluster's identity through a row of the first map, stores it, tells the peers, and stops a node that must not serve.
 //!
-//! The row is a plain put, which earlier versions apply too. So an upgraded cluster gets its identity from its first new leader.
+//! Data from before release 0.2.0 has no such row, and gets its identity from its first leader after the migration.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,7 +60,7 @@ pub(crate) async fn agree(local: Arc<LocalView>) {
     let agreed = loop {
         match read_or_propose(&local).await {
             Ok(IdentityRow::Agreed(identity, _)) => break identity,
-            Ok(IdentityRow::Missing(_)) => {}
+            Ok(IdentityRow::Missing) => {}
             Err(error) => {
                 tracing::debug!(node = %local.system.name(), %error, "the identity was not read");
                 // Founders may have waited long for each other. The identity has to follow their first leader at once.
@@ -81,7 +81,7 @@ pub(crate) async fn agree(local: Arc<LocalView>) {
         }
         admission.origin().identity.clone()
     });
-    // Links to earlier versions are not checked.
+    // Links are not checked until both ends know their identity.
     if let Some(own) =
         own.filter(|own| own.number != agreed.number && !own.predecessors.contains(&agreed.number))
     {
@@ -97,8 +97,8 @@ pub(crate) async fn agree(local: Arc<LocalView>) {
 pub(crate) enum IdentityRow {
     /// The identity, and the index of its row.
     Agreed(ClusterIdentity, LogIndex),
-    /// The leader has still to write it, presumably with this level.
-    Missing(FormatLevel),
+    /// The leader has still to write it.
+    Missing,
 }
 
 /// Reads the row, and takes its format level. The leader proposes a missing row.
@@ -108,8 +108,12 @@ pub(crate) async fn read_or_propose(local: &LocalView) -> Result<IdentityRow, Kv
     let written = row.as_ref().map(|row| row.index);
     let stored: Option<ClusterIdentity> = row.and_then(|row| decode(&row.value, GREETING_BYTES_MAX).ok());
     // A row from before a restore names another cluster, but its level is that of the data.
-    let stored_level = stored.as_ref().map_or(FormatLevel::ZERO, |identity| identity.level);
-    core.greetings.with(|admission| admission.raise_level(stored_level));
+    if let Some(identity) = &stored {
+        core.greetings.with(|admission| {
+            admission.row_level = identity.level;
+            admission.raise_level(identity.level.max(FormatLevel::BASE));
+        });
+    }
     if let Some((identity, written)) = stored.zip(written).filter(|(_, at)| !Restoration::parts(*at, index)) {
         core.greetings.with(|admission| admission.learn_closure(&identity));
         return Ok(IdentityRow::Agreed(identity, written));
@@ -126,7 +130,7 @@ pub(crate) async fn read_or_propose(local: &LocalView) -> Result<IdentityRow, Kv
             compare_and_set(&local.map, IDENTITY_KEY, written, Some(identity.encoded()), DEADLINE).await?;
         }
     }
-    Ok(IdentityRow::Missing(level))
+    Ok(IdentityRow::Missing)
 }
 
 fn founding_rows(identity: &ClusterIdentity) -> Vec<ConditionalWrite> {

@@ -31,9 +31,6 @@ struct CommandHold<'a>(&'a Digests);
 
 /// Gives the index of the entry that has replaced the states.
 pub(super) async fn adopt(service: ComparedService, until: Instant) -> Result<LogIndex, ReplicaError> {
-    if !service.system.may_write_level_4() {
-        return Err(refusal("an upgrade is not finished: run `synod upgrade finish` first".to_owned()));
-    }
     let (mut pauses, mut outcome) = (service.system.pauses(BACKOFF), Outcome::NotExecuted);
     // It outlasts an attempt, so that the backlog of an overloaded leader shrinks.
     let mut hold = None;

@@ -65,9 +65,6 @@ impl StateComparer {
                 self.hand_over().await;
                 continue;
             }
-            if !self.service.system.may_write_level_4() {
-                continue;
-            }
             self.ask_for_check().await;
             if self.is_check_due() {
                 self.check().await;

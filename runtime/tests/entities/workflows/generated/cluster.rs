@@ -79,6 +79,7 @@ impl Trial<'_> {
         let deployment = Arc::new(Deployment { version, programs, recorder: self.recorder.clone() });
         let kinds = Kinds::default().entity::<Script>().with_workflow_options("script", options);
         let kinds = if self.scenario.is_lax { kinds.with_lax_workflow_starts() } else { kinds };
+        let kinds = if self.scenario.is_upgrading { kinds.with_unobserved_workflow_starts() } else { kinds };
         let kinds = budgeted(kinds, self.scenario.seed);
         let builder = self.nodes.builder(name, self.nodes.env(name), &[self.hosts, &["writer"]].concat());
         let builder = if self.scenario.is_upgrading { builder.found_unfinished() } else { builder };
