@@ -243,15 +243,11 @@ fn a_kind_never_starts_in_a_second_pool() {
 }
 
 #[test]
-fn a_new_pool_waits_for_its_founders_and_for_the_capability_of_every_member() {
+fn a_new_pool_waits_for_its_founders() {
     let (bank, shop) = (on(&["a"], BANK), on(&["d", "e"], SHOP));
     run(5, &[bank], |site| async move {
-        site.kill("a");
         let host = site.start("d", &[shop]).await;
         pause(10).await;
-        assert!(problems(&host).await.contains("when a is up and upgraded"), "{}", problems(&host).await);
-        site.start("a", &[bank]).await;
-        pause(5).await;
         assert!(problems(&host).await.contains("when its founder e has joined"), "{}", problems(&host).await);
         assert_eq!(site.node(CORE).reach_pools().all().await.len(), 1);
         site.start("e", &[shop]).await;

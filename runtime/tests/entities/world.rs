@@ -128,7 +128,7 @@ pub(crate) fn run_cluster<T, F: Future<Output = T>>(
     run_boxed(Layout::Cluster(hosts), seed, boxed(test))
 }
 
-/// The same with hosts that hold only their outboxes for a backup, as release 0.2.1 does.
+/// The same with hosts that hold only their outboxes for a backup, as distant hosts do.
 pub(crate) fn run_without_pause<T, F: Future<Output = T>>(
     hosts: &'static [&'static str],
     seed: u64,
@@ -328,8 +328,11 @@ impl World {
         // Nodes of one cluster differ in this: 1 for `a`, 2 for `b`, and so on.
         let drivers = HOSTS.iter().position(|host| *host == name).unwrap_or_default();
         let builder = builder.raft_drivers(NonZeroUsize::MIN.saturating_add(drivers));
-        let builder = if self.can_pause { builder } else { builder.announce_no_write_pause() };
-        builder.start().await.expect("the node starts")
+        let node = builder.start().await.expect("the node starts");
+        if !self.can_pause {
+            node.back_up_without_pause();
+        }
+        node
     }
 
     /// Starts the client `app`, which knows one node.

@@ -11,7 +11,7 @@ use synod::services::topics::Publication;
 use synod::sim::{Simulation, simulate};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::setup::{builder, start};
+use crate::setup::start;
 
 const SETTLED: Duration = Duration::from_secs(1);
 /// A broken connection has ended by then, and a mended one is back.
@@ -249,33 +249,5 @@ fn an_actor_with_a_full_mailbox_learns_of_the_gap() {
         let mut shown = shown.lock().unwrap().clone();
         shown.dedup();
         assert_eq!(shown, [numbers(4), vec![MISSED]].concat());
-    });
-}
-
-#[test]
-fn a_node_of_an_earlier_release_gets_no_new_frame_and_is_not_awaited() {
-    simulate(7, &["new", "old"], |simulation| async move {
-        let names = simulation.names();
-        let new = start(&simulation, &names[0], simulation.boot(&names[0])).await;
-        let old = builder(&simulation, &names[1], simulation.boot(&names[1])).announce_earlier_release();
-        let old = old.start().await.unwrap();
-        sleep(RECONNECTED).await;
-        let began = Instant::now();
-        let mut at_new = listen(&new, "up", 9);
-        at_new.ready().await;
-        assert_eq!(began.elapsed(), Duration::ZERO);
-        sleep(SETTLED).await;
-        topic(&old, "up").publish(load(0, 0)).unwrap();
-        assert_eq!(drain(&mut at_new).await, numbers(1));
-
-        let frames = || new.system().transport().metrics().frames_out;
-        let (down, before) = (topic(&new, "down"), frames());
-        down.set_value(Bytes::from_static(b"value"));
-        let mut at_old = listen(&old, "down", 9);
-        sleep(SETTLED).await;
-        down.publish(load(0, Publication::BYTES_MAX)).unwrap_err();
-        down.publish(load(0, 0)).unwrap();
-        assert_eq!(drain(&mut at_old).await, numbers(1));
-        assert_eq!(frames() - before, 1, "no receipt, value or report of the loss");
     });
 }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use futures_util::future::join;
-use synod::node::NodeBuilder;
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::NetworkConfig;
 use synod::services::members::DepartureError;
@@ -128,20 +127,6 @@ fn no_seed_fences_for_crashes_pauses_or_whole_partitions() {
         }
     }
     for_each_seed(0..1, |seed| Traffic::run(seed, &FIVE, |traffic| Box::pin(test(traffic))));
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_member_of_an_earlier_release_lifts_all_fences() {
-    async fn test(traffic: &Traffic) {
-        traffic.cut("b", "c");
-        sleep(BOUND).await;
-        assert_eq!(traffic.fenced().len(), 1);
-        traffic.start("a", NodeBuilder::announce_earlier_release);
-        sleep(3 * SECOND).await;
-        traffic.keeps(&[], BOUND).await;
-    }
-    Traffic::run_with(4, &FOUNDERS, NodeBuilder::found_unfinished, |traffic| Box::pin(test(traffic)));
 }
 
 #[test]

@@ -239,24 +239,6 @@ fn overload_alone_moves_no_leader() {
 
 #[test]
 #[ignore = "slow"]
-fn a_member_of_an_earlier_release_keeps_leaders_where_they_are() {
-    let start = |boot: Boot| {
-        let builder = if boot.name() == "c" { boot.builder().announce_no_demotion() } else { boot.builder() };
-        host(builder, boot.names().to_vec(), 3)
-    };
-    SimCluster::run(1, &THREE, start, async |cluster| {
-        let node = cluster.node("b").await;
-        sleep(10 * SECOND).await;
-        slow_down(&cluster, "a", SlowCause::Link, 100);
-        sleep(25 * SECOND).await;
-        assert_eq!(hosted_by(&node, "a").await, 1);
-        assert!(findings(&node).await.contains("a has a slow link"));
-        assert_eq!(node.cluster().unwrap().drain_leaders("a").await, Err(LeaderDrainError::Outdated));
-    });
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_drain_of_leaders_outlasts_restarts_and_the_preferred_successor() {
     run(&THREE, 6, async |cluster| {
         cluster.kill("c");

@@ -66,18 +66,9 @@ pub(super) struct Traffic {
 
 impl Traffic {
     pub(super) fn run(seed: u64, names: &'static [Name], test: fn(&Self) -> LocalBoxFuture<'_, ()>) {
-        Self::run_with(seed, names, |builder| builder, test);
-    }
-
-    pub(super) fn run_with(
-        seed: u64,
-        names: &'static [Name],
-        adjust: fn(NodeBuilder) -> NodeBuilder,
-        test: fn(&Self) -> LocalBoxFuture<'_, ()>,
-    ) {
         simulate(seed, names, |simulation| async move {
             let traffic = Self { simulation, names, nodes: Rc::default() };
-            names.iter().for_each(|name| traffic.start(name, adjust));
+            names.iter().for_each(|name| traffic.start(name, |builder| builder));
             sleep(8 * SECOND).await;
             test(&traffic).await;
         });

@@ -162,28 +162,6 @@ impl Admission {
         Capability::OWN & !self.origin.hidden_capabilities
     }
 
-    /// A member that is not linked, or has not announced a capability. Outside a cluster, `group` are the members.
-    pub(crate) fn lacking<'a>(
-        &self,
-        capability: Capability,
-        group: impl Iterator<Item = &'a PeerName>,
-        linked: &[Peer],
-    ) -> Option<PeerName> {
-        let announces =
-            |peer| self.greeting_of(peer).is_some_and(|it| it.capabilities & capability.bit() != 0);
-        let has = |name: &PeerName| {
-            *name == self.name || linked.iter().any(|peer| peer.name == *name && announces(peer))
-        };
-        let members = if self.members.is_empty() { group.cloned().collect() } else { self.members.clone() };
-        members.into_iter().find(|name| !has(name))
-    }
-
-    /// Whether both this node and a peer announce a capability.
-    pub(crate) fn shares(&self, capability: Capability, peer: &Peer) -> bool {
-        let theirs = self.greeting_of(peer).map_or(0, |it| it.capabilities);
-        self.capabilities() & theirs & capability.bit() != 0
-    }
-
     /// The latest greeting of this process of a peer.
     pub(crate) fn greeting_of(&self, peer: &Peer) -> Option<&Greeting> {
         let (incarnation, greeting) = self.greetings.get(&peer.name)?;

@@ -51,17 +51,6 @@ fn voter(own: &str, identity: Option<ClusterIdentity>, members: &str) -> Admissi
     node
 }
 
-#[test]
-fn a_member_lacks_a_capability_unless_it_is_linked_and_has_announced_it() {
-    let (mut a, b) = (voter("a", None, "a b"), voter("b", None, "a b"));
-    let lacking = |a: &Admission, linked: &[Peer]| a.lacking(Capability::UncountedLeases, [].iter(), linked);
-    assert_eq!(lacking(&a, &[peer(&b)]), Some(name("b")), "an earlier version sends no greeting");
-    a.check(&peer(&b), None, b.greeting(&name("a"))).unwrap();
-    assert_eq!(lacking(&a, &[peer(&b)]), None);
-    assert_eq!(lacking(&a, &[]), Some(name("b")), "it may come back with an earlier version");
-    assert_eq!(lacking(&a, &[Peer { incarnation: 2, ..peer(&b) }]), Some(name("b")));
-}
-
 fn led(mut node: Admission) -> Admission {
     node.has_leader = true;
     node

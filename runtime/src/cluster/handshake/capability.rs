@@ -28,7 +28,7 @@ pub(crate) enum Capability {
 }
 
 impl Capability {
-    /// The bits of all capabilities of this build.
+    /// The bits of all capabilities of this build. It checks only those of the format levels, and nodes of release 0.4.0 check all.
     pub(crate) const OWN: u64 = Self::UncountedLeases.bit()
         | Self::Pools.bit()
         | Self::FormatLevel1.bit()

@@ -22,8 +22,8 @@ use crate::services::state_machine::Applied;
 pub const RANGE_BYTES: usize = 1 << 20;
 /// The most bytes of values that one transaction reads: every replica puts its answer together, and a link carries it.
 pub const TXN_READ_BYTES: usize = 16 << 20;
-/// Written by the first [`Extension`]. It shows that no earlier version holds the map.
-pub(super) const UNCOUNTED_KEY: &str = "synod/names/map/uncounted";
+/// Written by the first [`Extension`]. Nodes of release 0.4.0 read it, and their replicas write it too.
+const UNCOUNTED_KEY: &str = "synod/names/map/uncounted";
 
 /// An ordered map from text to bytes.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Sends commands to the map, and repeats one that met the limit of leases in a form for which times to live do not count.
 //!
-//! Earlier versions cannot apply that form. So it is used only once the limit was reached, and every member has announced it.
+//! A retry has to send the bytes of its first attempt, whichever node made that. So the plain form comes first.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,10 +9,9 @@ use std::time::Duration;
 use synod_protocols::log::SessionTag;
 use tokio::time::Instant;
 
-use crate::cluster::Capability;
-use crate::services::kv::command::{Answer, Command, Extension, Query, Reply};
+use crate::services::kv::command::{Command, Extension, Reply};
 use crate::services::kv::lease::LEASE_LIMIT;
-use crate::services::kv::map::{Map, UNCOUNTED_KEY};
+use crate::services::kv::map::Map;
 use crate::services::replicated::{Remote, ReplicaError, Replicated, idempotency_tag};
 
 /// Whether the map's log is known to have such a command. Clones share it.
@@ -35,7 +34,7 @@ impl Uncounted {
             None if takes_lease && self.0.load(Ordering::Relaxed) => Reply::LeaseLimit,
             None => map.execute(command, deadline).await?,
         };
-        // Such a grant would fail again, and close the way back for nothing.
+        // Such a grant would fail again.
         let is_full = |replica: &Replicated<Map>| {
             matches!(command, Command::Grant { .. })
                 && replica.inspect(|map| map.leases.granted()) >= LEASE_LIMIT
@@ -55,16 +54,6 @@ impl Uncounted {
         until: Instant,
     ) -> Result<Reply, ReplicaError> {
         ReplicaError::check_write(&|| false)?;
-        if !self.0.load(Ordering::Relaxed)
-            && let Some(member) = map.lacking(Capability::UncountedLeases)
-        {
-            let rest = until.saturating_duration_since(Instant::now());
-            let (used, _) = map.query(&Query::Get(UNCOUNTED_KEY.to_owned()), rest).await?;
-            if used == Answer::Value(None) {
-                tracing::debug!(member, "the limit of leases holds until this member is up and upgraded");
-                return Ok(Reply::LeaseLimit);
-            }
-        }
         let tag = tag.map(|tag| idempotency_tag(&format!("\0uncounted {} {}", tag.client.0, tag.sequence)));
         let reply = map.execute_private(tag, &Extension::Uncounted(command.clone()), until).await?;
         self.0.store(true, Ordering::Relaxed);

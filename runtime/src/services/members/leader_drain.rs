@@ -5,7 +5,6 @@ use synod_protocols::NodeId;
 use synod_transport::PeerName;
 
 use crate::address::node_id;
-use crate::cluster::Capability;
 use crate::services::kv::{Consistency, KvError};
 use crate::services::members::fencing::row::FenceRow;
 use crate::services::members::handle::Cluster;
@@ -22,9 +21,6 @@ pub enum LeaderDrainError {
     /// All other members are down or drained. Nothing changed.
     #[error("{0} is the last running member that may lead: start or undrain another one first")]
     Last(String),
-    /// A member would ignore the mark. Nothing changed.
-    #[error("a member runs an earlier release, which would hand the leaders back: upgrade all members first")]
-    Outdated,
     /// The first map did not answer.
     #[error("the first map: {0}")]
     Map(#[from] KvError),
@@ -37,9 +33,6 @@ impl Cluster {
     pub async fn drain_leaders(&self, name: &str) -> Result<(), LeaderDrainError> {
         let view = self.read_view().await?;
         let node = member_id(&view, name)?;
-        if !self.local.fencing.all_announce(Capability::Demotion) {
-            return Err(LeaderDrainError::Outdated);
-        }
         loop {
             let (mut fences, written) = FenceRow::read(self.map(), Consistency::Linearizable).await?;
             if !fences.row.drained.insert(node) {

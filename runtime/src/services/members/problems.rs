@@ -59,12 +59,7 @@ fn unfounded(local: &LocalView) -> Option<String> {
         let is_voter = local.core().voters.iter().any(|voter| voter == local.system.name().as_str());
         let advice = if local.map.replicated()?.replica().shared.standing().get().leader.is_some() {
             let own = local.system.name();
-            // A leader of an earlier release ignores `nodes replace`.
-            if local.fencing.is_supported() {
-                format!("If it lost its disk, run `synod nodes replace {own} {own}`")
-            } else {
-                format!("If it lost its disk, run `synod member replace {own}`")
-            }
+            format!("If it lost its disk, run `synod nodes replace {own} {own}`")
         } else {
             "It waits for a leader. Check that the volumes of all voters are mounted".to_owned()
         };

@@ -17,7 +17,6 @@ use synod_protocols::{LogIndex, NodeId, Outcome};
 use synod_transport::PeerName;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::cluster::Capability;
 use crate::overload::{FirstCall, OverloadDetector, PossibleEffect};
 use crate::scope::storing;
 use crate::services::replicated::audience::Audience;
@@ -93,14 +92,6 @@ impl<S: StateMachine> Caller<S> {
             None => self.execute_packed(payload, until).await,
         };
         Self::counted(effect, reply)
-    }
-
-    /// The name of a member that is down, or has not announced a capability.
-    pub(crate) fn lacking(&self, capability: Capability) -> Option<String> {
-        let Some((system, group)) = self.forward.node() else { return Some("an unknown member".to_owned()) };
-        let linked = system.core.links.member_peers();
-        let member = system.core.greetings.with(|it| it.lacking(capability, group.values(), &linked));
-        member.map(|name| name.to_string())
     }
 
     async fn execute_packed(&self, payload: Bytes, until: Instant) -> Result<S::Reply, ReplicaError> {

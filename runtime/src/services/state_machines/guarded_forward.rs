@@ -1,6 +1,5 @@
 //! Lets the handle of a state machine send requests only once this node's program is known to encode them as the replicas do.
 
-use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +27,7 @@ impl Forward for GuardedForward {
         self.inner.refuses_hollow()
     }
 
-    fn node(&self) -> Option<(&ActorSystem, &BTreeMap<NodeId, PeerName>)> {
+    fn node(&self) -> Option<&ActorSystem> {
         self.inner.node()
     }
 

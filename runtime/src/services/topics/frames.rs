@@ -1,7 +1,6 @@
 //! The frames of the protocol `topics`.
 //!
-//! The first byte says which it is; numbers are little-endian. Receipts, losses and values go only to peers that announce
-//! `Capability::TopicReceipts`.
+//! The first byte says which it is; numbers are little-endian.
 
 use std::time::Duration;
 

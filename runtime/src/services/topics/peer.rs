@@ -81,7 +81,6 @@ impl Peer {
         &mut self,
         node: NodeId,
         own: &Own,
-        topics: &SubscribedTopics,
         sender: &FrameSender,
     ) -> Result<(), LinkError> {
         if self.has_gap {
@@ -93,17 +92,11 @@ impl Peer {
             let notice = Notice { base: self.told, version, changes };
             sender.send(node, &TopicFrame::Notice(notice), LaneShare::Whole)?;
             self.told = version;
-            if version == own.version() && !sender.has_receipts(node) {
-                self.confirm(own.last(), Duration::MAX, topics);
-            }
         }
         if self.values.is_empty() && self.receipt.is_none() {
             return Ok(());
         }
-        if sender.has_receipts(node) {
-            self.send_values_and_receipt(node, sender)?;
-        }
-        self.values.clear();
+        self.send_values_and_receipt(node, sender)?;
         self.receipt = None;
         self.last_unsent = Timestamp(0);
         Ok(())

@@ -293,7 +293,7 @@ impl TopicRegistry {
         let mut known = state.own.version();
         let mut ready = TopicNumber(u64::MAX);
         for (&node, peer) in &mut state.peers {
-            match peer.send_due(node, &state.own, &state.numbers, &self.sender) {
+            match peer.send_due(node, &state.own, &self.sender) {
                 Ok(()) if peer.told < state.own.version() => self.changed.notify_one(),
                 // The registry hears that it is gone, and is told when there is another.
                 Ok(()) | Err(LinkError::Closed | LinkError::Broken(_)) => {}

@@ -10,7 +10,7 @@ use synod_transport::{Lane, LinkError};
 
 use crate::actor::ActorSystem;
 use crate::address::ProtocolId;
-use crate::cluster::{Capability, Courier};
+use crate::cluster::Courier;
 use crate::services::topics::frames::TopicFrame;
 use crate::services::topics::interest::TopicNumber;
 
@@ -36,13 +36,6 @@ impl FrameSender {
     pub(super) fn new(system: &ActorSystem) -> Self {
         let (courier, protocol) = (system.courier(), TopicFrame::protocol());
         Self { system: system.clone(), courier, protocol, losses: Mutex::default() }
-    }
-
-    /// Whether a peer sends and reads receipts, losses and values. Release 0.3.0 would log a warning for each.
-    pub(super) fn has_receipts(&self, peer: NodeId) -> bool {
-        let core = &self.system.core;
-        let Some((session, _)) = core.links.to(peer, self.protocol) else { return false };
-        core.greetings.with(|admission| admission.shares(Capability::TopicReceipts, session.peer()))
     }
 
     pub(super) fn now(&self) -> Timestamp {
@@ -80,7 +73,8 @@ impl FrameSender {
 
     /// Notes a dropped publication. Returns whether that makes another report due.
     pub(super) fn note_loss(&self, to: NodeId, topic: TopicNumber) -> bool {
-        self.has_receipts(to) && self.losses.lock().insert((to, topic), ()).is_none()
+        let is_linked = self.system.core.links.to(to, self.protocol).is_some();
+        is_linked && self.losses.lock().insert((to, topic), ()).is_none()
     }
 
     pub(super) fn has_losses(&self) -> bool {

@@ -144,7 +144,7 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
     /// Waits until the other nodes publish to this node's subscribers. That takes one round trip for the first subscriber of a topic.
     ///
     /// A subscriber learns that it has [`Missed`] what they publish before that. You may also call it first, and subscribe
-    /// while you hold this handle. It waits for at most a second, and not for nodes without a connection or of release 0.3.0.
+    /// while you hold this handle. It waits for at most a second, and not for nodes without a connection.
     pub fn ready(&self) -> BoxFuture<'static, ()> {
         let TopicInner { registry, name, .. } = &*self.inner;
         registry.expect_subscriber(name);

@@ -6,7 +6,7 @@
 //! Each change in a copy was made before step 2 began, and each copy has all that its owner had applied by then. So the copies have
 //! every cause of their changes, whether a client or an outbox carried it.
 //!
-//! With owners that are too old or too far away for that, the cut covers only the messages between shards:
+//! With owners that are too far away for that, the cut covers only the messages between shards:
 //!
 //! 1. Each owner *holds*: it sends no further message from its outbox, and records no further one as delivered.
 //! 2. Once all hold, each *freezes* a copy of its journal.
@@ -20,6 +20,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -30,7 +31,6 @@ use tokio::time::{Instant, sleep};
 
 use crate::actor::{ActorRef, ActorSystem};
 use crate::boxed_join::join_all;
-use crate::cluster::Capability;
 use crate::error::Cause;
 use crate::node::{BackupError, BackupPart, DAMAGED, ENTITIES, Node, READABLE_ENTITIES, Service};
 use crate::services::backup_parts::pending::pending_parts;
@@ -61,7 +61,11 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 const LISTED_MAX: usize = 8;
 
 /// Gives the entities of a cluster to backups. It needs only the first map, so it runs on every node.
-pub(crate) struct EntityBackup(pub(crate) ActorSystem);
+pub(crate) struct EntityBackup {
+    system: ActorSystem,
+    /// Set by [`Node::back_up_without_pause`].
+    never_pauses: AtomicBool,
+}
 
 /// A shard, and the region that owns it.
 struct ShardOwner {
@@ -91,6 +95,16 @@ struct ShardCut {
     /// A section for each shard. With marks, these have no data.
     parts: Vec<BackupPart>,
     marks: Vec<u64>,
+}
+
+impl Node {
+    /// Lets tests reach the cut for distant hosts: the backups that this node takes only hold the outboxes.
+    #[doc(hidden)]
+    pub fn back_up_without_pause(&self) {
+        if let Some(backup) = self.service::<EntityBackup>() {
+            backup.never_pauses.store(true, Ordering::Relaxed);
+        }
+    }
 }
 
 impl Service for EntityBackup {
@@ -134,7 +148,7 @@ impl Service for EntityBackup {
             // An earlier release founds shards without their parts.
             let is_restored = |shard| async move {
                 for node in placement.names(shard) {
-                    let status = status_on(&self.0, pool, &node, shard).await;
+                    let status = status_on(&self.system, pool, &node, shard).await;
                     if status.is_some_and(|it| Restoration::parts(LogIndex::ZERO, LogIndex(it.applied))) {
                         return true;
                     }
@@ -148,11 +162,11 @@ impl Service for EntityBackup {
 
 impl EntityBackup {
     pub(crate) fn start(system: &ActorSystem) -> Arc<Self> {
-        Arc::new(Self(system.clone()))
+        Arc::new(Self { system: system.clone(), never_pauses: AtomicBool::new(false) })
     }
 
     fn context(&self) -> Result<(Node, Kv), BackupError> {
-        let node = Node::around(&self.0).ok_or(BackupError::Elsewhere)?;
+        let node = Node::around(&self.system).ok_or(BackupError::Elsewhere)?;
         let map = node.cluster().map_err(BackupError::of)?.map().clone();
         Ok((node, map))
     }
@@ -182,6 +196,7 @@ async fn cut_with_retries(
     product: CutProduct,
     slow: &mut u32,
 ) -> Result<ShardCut, BackupError> {
+    let may_pause = node.service::<EntityBackup>().is_none_or(|it| !it.never_pauses.load(Ordering::Relaxed));
     let mut failure = BackupError::Elsewhere;
     for _ in 0..ATTEMPTS {
         // A shard without a host is reported at once, before the time of the backup is over. The backup asks again.
@@ -192,7 +207,7 @@ async fn cut_with_retries(
         };
         let owners = find_owners(node.system(), &pools, &unusable).await?;
         let is_alone = product == CutProduct::Marks && owners.len() == 1;
-        let (method, limit) = if is_alone || (*slow < SLOW_PAUSES_MAX && can_pause(node.system(), &owners)) {
+        let (method, limit) = if is_alone || (*slow < SLOW_PAUSES_MAX && may_pause) {
             (CutMethod::PauseWrites, PAUSE_MAX)
         } else {
             (CutMethod::HoldOutboxes, STEP_TIMEOUT * (1_u32 << *slow))
@@ -229,17 +244,6 @@ async fn started_pools(map: &Kv) -> Result<BTreeMap<PoolName, Placement>, Backup
         )));
     }
     Ok(pools)
-}
-
-/// Whether the nodes of all owners support a pause. An owner without a link fails the attempt anyway.
-fn can_pause(system: &ActorSystem, owners: &[ShardOwner]) -> bool {
-    let (linked, bit) = (system.core.links.member_peers(), Capability::WritePause.bit());
-    system.core.greetings.with(|admission| {
-        linked.iter().all(|peer| {
-            admission.greeting_of(peer).is_some_and(|it| it.capabilities & bit != 0)
-                || owners.iter().all(|owner| owner.node != peer.name.as_str())
-        })
-    })
 }
 
 /// One attempt.
@@ -290,7 +294,7 @@ async fn cut(
         return Err(BackupError::of("the hosts of the shards kept changing, or answered too slowly"));
     }
     if !is_moment && product != CutProduct::Marks {
-        tracing::warn!(node = %node.name(), "this backup is not of one moment: hosts run an earlier release, or answer too slowly");
+        tracing::warn!(node = %node.name(), "this backup is not of one moment: hosts answer too slowly");
     }
     let section = |(slot, ShardOwner { pool, shard, node, .. }): (u64, &ShardOwner)| BackupPart {
         section: *shard,

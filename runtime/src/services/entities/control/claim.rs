@@ -11,7 +11,6 @@ use serde_json::Value;
 use synod_protocols::LogIndex;
 use tokio::time::sleep;
 
-use crate::cluster::Capability;
 use crate::node::{DataCheck, Node, Problem, Service};
 use crate::retry::Backoff;
 use crate::services::backup_parts::pending::read_pending_row;
@@ -226,7 +225,7 @@ impl KindClaim {
         self.check_rules(&directory, &schemas, &checked)?;
         if !pool.is_default() {
             if !directory.kinds.values().any(|owner| owner == pool.as_str()) {
-                self.check_members().await?;
+                self.check_view().await?;
             }
             self.check_founders()?;
             if !new.is_empty() {
@@ -302,18 +301,14 @@ impl KindClaim {
         }
     }
 
-    /// A node of release dea9174 sends everything to the default pool, and hosts kinds without a claim.
-    async fn check_members(&self) -> Result<(), ClaimObstacle> {
+    /// The founders of a new pool are looked up in this node's view, so that has to be current and list this node.
+    async fn check_view(&self) -> Result<(), ClaimObstacle> {
         let (view, system) =
             (self.cluster.read_view().await.map_err(PlacementError::Map)?, self.cluster.system());
         if !view.members.contains_key(system.name()) || self.cluster.view().number < view.number {
             return Err(ClaimObstacle::Retry);
         }
-        let linked = system.core.links.member_peers();
-        let lacking = system.core.greetings.with(|it| it.lacking(Capability::Pools, [].iter(), &linked));
-        lacking.map_or(Ok(()), |member| {
-            Err(ClaimObstacle::Waits(format!("{member} is up and upgraded, or removed from the cluster")))
-        })
+        Ok(())
     }
 
     /// Shards that were placed on a misspelt founder would never get a leader.

@@ -39,7 +39,7 @@ pub(crate) enum CutStep {
     },
     /// Ends a hold or a pause, and proves that the tenure has lasted.
     Release,
-    /// Keeps new changes out of the log, for so long at most. It replaces `Hold`, and needs `Capability::WritePause`.
+    /// Keeps new changes out of the log, for so long at most. It replaces `Hold`.
     Pause {
         lease_ms: u64,
     },

@@ -11,7 +11,6 @@ use synod_protocols::{NodeId, Timestamp};
 use tokio::sync::Notify;
 
 use crate::actor::ActorSystem;
-use crate::cluster::Capability;
 use crate::services::members::fencing::link_history::LinkHistory;
 use crate::services::members::fencing::row::{FenceRow, KnownFences};
 
@@ -26,7 +25,7 @@ pub(crate) struct FitnessReport {
     pub(crate) node: NodeId,
     pub(crate) broken_links: BTreeSet<NodeId>,
     pub(crate) has_bad_disk: bool,
-    /// By the number of their cause. Empty if they are negligible. Version 0.3 neither sends nor reads this.
+    /// By the number of their cause. Empty if they are negligible.
     #[serde(default)]
     pub(crate) delays: Vec<Duration>,
 }
@@ -54,10 +53,9 @@ impl Fencing {
         Self { system, links, needed_peers, changed, known, reports }
     }
 
-    /// The row that is in force. It is empty beside a member of an earlier release, which would hand duties back and lift no fence.
+    /// The row that is in force.
     pub(crate) fn row(&self) -> FenceRow {
-        let row = self.known().row;
-        if row == FenceRow::default() || self.is_supported() { row } else { FenceRow::default() }
+        self.known().row
     }
 
     /// The members that are fenced or cannot store.
@@ -66,11 +64,11 @@ impl Fencing {
         &row.fenced | &row.bad_disks
     }
 
-    /// The members that are slow or drained of leaders. Empty beside a member of an earlier release, which would hand shards back.
+    /// The members that are slow or drained of leaders.
     pub(crate) fn demoted(&self) -> BTreeSet<NodeId> {
         let FenceRow { slow, drained: mut demoted, .. } = self.known().row;
         demoted.extend(slow.iter().map(|(node, _)| *node));
-        if demoted.is_empty() || self.all_announce(Capability::Demotion) { demoted } else { BTreeSet::new() }
+        demoted
     }
 
     pub(crate) fn known(&self) -> KnownFences {
@@ -105,20 +103,5 @@ impl Fencing {
         let Some((at, report)) = found else { return Some(Delays::default()) };
         let delay = |cause: SlowCause| report.delays.get(cause as usize).copied().unwrap_or_default();
         (now.since(*at) < DELAYS_LIFETIME).then(|| Delays::from_fn(delay))
-    }
-
-    /// Whether this node and all linked members support fences.
-    pub(crate) fn is_supported(&self) -> bool {
-        self.all_announce(Capability::Fences)
-    }
-
-    /// Whether this node and all linked members have a capability.
-    pub(crate) fn all_announce(&self, capability: Capability) -> bool {
-        let (core, bit) = (&self.system.core, capability.bit());
-        let linked = core.links.member_peers();
-        core.greetings.with(|admission| {
-            let announces = |peer| admission.greeting_of(peer).is_some_and(|it| it.capabilities & bit != 0);
-            admission.origin().hidden_capabilities & bit == 0 && linked.iter().all(announces)
-        })
     }
 }

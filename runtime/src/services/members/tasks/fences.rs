@@ -12,7 +12,6 @@ use synod_transport::PeerName;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::address::node_id;
-use crate::cluster::Capability;
 use crate::node::{KV, Node};
 use crate::services::kv::{Consistency, KvError, receives_entries};
 use crate::services::members::fencing::row::FenceRow;
@@ -72,12 +71,7 @@ fn find_slow(local: &LocalView, slow_nodes: &mut SlowNodes) -> SlowMarks {
     let samples = linked.filter_map(|node| Some((node, local.fencing.reported_delays(node)?))).collect();
     let voters: Vec<NodeId> = local.core().founders().voters.iter().map(node_id).collect();
     let in_force = local.fencing.known().row.slow_marks();
-    let marks = slow_nodes.observe(local.system.core.now(), &samples, &voters, &in_force);
-    if marks.is_empty() || local.fencing.all_announce(Capability::Demotion) {
-        marks
-    } else {
-        SlowMarks::new()
-    }
+    slow_nodes.observe(local.system.core.now(), &samples, &voters, &in_force)
 }
 
 /// Makes the row fit the reports. Gives the ends of the broken links.
@@ -89,8 +83,8 @@ async fn decide(local: &LocalView, slow: &SlowMarks) -> Result<BTreeSet<NodeId>,
     }
     let (before, written) = FenceRow::read(&local.map, Consistency::Stale).await?;
     let present: BTreeSet<NodeId> = local.view().present().map(|(name, _)| node_id(name)).collect();
-    let (core, is_supported) = (local.core().founders(), local.fencing.is_supported());
-    reports.retain(|report| is_supported && present.contains(&report.node));
+    let core = local.core().founders();
+    reports.retain(|report| present.contains(&report.node));
     let ids = |names: &[PeerName]| names.iter().map(node_id).collect();
     let mut links = BrokenLinks::new(node_id(local.system.name()), ids(&core.voters), &ids(&core.witnesses));
     for report in reports {

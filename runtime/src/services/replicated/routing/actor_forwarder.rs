@@ -124,8 +124,8 @@ impl Forward for ActorForwarder {
         self.members.values().find(refuses).map(PeerName::to_string)
     }
 
-    fn node(&self) -> Option<(&ActorSystem, &BTreeMap<NodeId, PeerName>)> {
-        Some((&self.system, &self.members))
+    fn node(&self) -> Option<&ActorSystem> {
+        Some(&self.system)
     }
 
     /// Forgets the reference of an actor that it did not reach. An actor of an earlier process of that node is looked for again at once:

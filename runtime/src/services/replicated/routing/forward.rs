@@ -2,7 +2,7 @@
 //!
 //! Not tied to actors: whoever carries the requests implements [`Forward`], and gives them to the leader's [`Replica`](crate::services::replicated::Replica).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::future::ready;
 use std::time::Duration;
 
@@ -28,8 +28,8 @@ pub trait Forward: Send + Sync + 'static {
         None
     }
 
-    /// The node that carries the requests, and the members that it was told of. `None` if no node carries them.
-    fn node(&self) -> Option<(&ActorSystem, &BTreeMap<NodeId, PeerName>)> {
+    /// The node that carries the requests. `None` if no node carries them.
+    fn node(&self) -> Option<&ActorSystem> {
         None
     }
 
@@ -58,7 +58,7 @@ impl dyn Forward {
     pub(crate) fn count(&self, request: &LeaderRequest, failure: Option<&ReplicaError>) {
         use ReplicaCause::{NoSpace, Stopped, Timeout};
         let is_work = !matches!(request, LeaderRequest::Change(_) | LeaderRequest::Transfer(_));
-        let Some((system, _)) = self.node().filter(|_| is_work) else { return };
+        let Some(system) = self.node().filter(|_| is_work) else { return };
         let share = &system.core.outcomes.replicated;
         match failure {
             None => share.succeeded(),
