@@ -190,9 +190,7 @@ pub(crate) fn failed_sends(pool: &PoolClient<'_>) -> Result<(), Failure> {
     }
     match failed.silent.len() {
         0 => Ok(()),
-        silent => Err(Failure::new(format!(
-            "{silent} shards did not answer: they have no host, or it runs an earlier release"
-        ))),
+        silent => Err(Failure::new(format!("{silent} shards did not answer, because they have no host"))),
     }
 }
 

@@ -63,7 +63,7 @@ pub struct CallRefusal {
     pub field: Option<String>,
 }
 
-/// Wraps a message. Release 20efa77 refuses it, and runs no method.
+/// Wraps a message with its rules.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct RuledCall {
     pub(crate) rules: CallRules,

@@ -85,7 +85,7 @@ impl UntypedRef {
             Err(error) if error == AskError::not_executed(Cause::Decode) => {}
             answer => return answer.map(CallRefusal::in_answer),
         }
-        // Release 20efa77 cannot decode the rules.
+        // The actor's node takes no rules from a client.
         if rules.effect == CallEffect::ReadOnly {
             let reason = "the actor's node cannot tell whether the method only reads: upgrade it";
             return Ok(Err(CallRefusal::new(Cause::Unreachable, reason)));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use synod::prelude::*;
-use synod::services::entities::{EntityReport, InspectError, KindSummary, RetryOutcome, ShardStatus};
+use synod::services::entities::{EntityReport, InspectError, KindSummary, RetryOutcome};
 use tokio::time::{Instant, sleep};
 
 use crate::entities::ledger::{Count, Ledger, Ledgers};
@@ -317,48 +317,5 @@ fn a_client_of_the_cluster_inspects_nothing() {
             };
             assert_eq!(answer.is_some(), is_answered, "{node}");
         }
-    });
-}
-
-#[derive(Message, Serialize, Deserialize, Wire)]
-#[rtype(result = "ShardStatus")]
-#[wire(id = "synod.entities.Status")]
-struct AskStatus;
-
-interface!(OldRegion = "synod.entities" { AskStatus });
-
-/// A region that has none of the messages for inspection, as in release dea9174.
-#[derive(Remote)]
-#[remote(OldRegion)]
-struct OldHost(u32);
-
-impl Actor for OldHost {
-    type Context = Context<Self>;
-}
-
-impl Handler<AskStatus> for OldHost {
-    type Result = MessageResult<AskStatus>;
-
-    fn handle(&mut self, _: AskStatus, _: &mut Context<Self>) -> Self::Result {
-        MessageResult(ShardStatus { shard: self.0, host: Some("a".to_owned()), ..ShardStatus::default() })
-    }
-}
-
-#[test]
-fn a_host_of_an_earlier_release_is_named() {
-    run(|world, _| async move {
-        // The imitated host does not tell the number of shards.
-        world.entities().kinds(TIMEOUT).await.unwrap();
-        NAMES.iter().for_each(|name| world.kill(name));
-        let node = world.boot("a").await;
-        for shard in 0..SHARDS {
-            node.spawn(format!("entities/a/{shard}"), move || OldHost(shard)).await.unwrap();
-        }
-        let (entities, old) =
-            (world.entities(), InspectError::Unsupported { shard: 0, host: "a".to_owned() });
-        assert_eq!(entities.kinds(TIMEOUT).await, Err(old.clone()));
-        assert_eq!(entities.ids("parcel", None, 1, TIMEOUT).await, Err(old.clone()));
-        assert_eq!(entities.inspect("parcel", &id_in("parcel", "", 0), TIMEOUT).await, Err(old.clone()));
-        assert_eq!(entities.retry_send(0, 1, TIMEOUT).await, Err(old));
     });
 }

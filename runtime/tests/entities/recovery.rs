@@ -303,7 +303,7 @@ fn no_shard_begins_empty_while_a_host_runs_that_does_not_report_its_disk() {
         let lost = payments.nodes;
         let mute = HOSTS.into_iter().find(|it| !lost.contains(it)).expect("there are five");
         lost.iter().chain([&mute]).for_each(|name| world.kill(name));
-        // Like a host of release dea9174, it has a link and answers no question of a recovery.
+        // It has a link and answers no question of a recovery.
         let node = world.boot(mute).await;
         Cluster::join(&node).await.expect("it joins");
         sleep(TIMEOUT).await;

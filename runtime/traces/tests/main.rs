@@ -5,6 +5,5 @@ mod collector;
 mod entities;
 mod export;
 mod http;
-mod old_release;
 #[path = "../../app/tests/app/real_node.rs"]
 mod real_node;

@@ -117,11 +117,6 @@ async fn ask(peers: &Peers, member: &CommitteeMember) -> SurveyAnswer {
                 Some(health.executed),
             )
         }
-        // Release 0.2.0 tells only its key.
-        Some(MemberResponse::Unavailable) => match ask(MemberRequest::Key).await {
-            Some(MemberResponse::Key(claim)) if claim.key == key => (None, None),
-            Some(_) | None => (Some(MemberFault::NoVote), None),
-        },
         Some(_) => (Some(MemberFault::NoVote), None),
         None => (Some(MemberFault::Silent), None),
     };

@@ -168,7 +168,6 @@ impl From<InspectError> for HttpError {
             InspectError::Failed { .. } | InspectError::UnreadableFeed { .. } => {
                 StatusCode::INTERNAL_SERVER_ERROR
             }
-            InspectError::Unsupported { .. } => StatusCode::NOT_IMPLEMENTED,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
         Self::new(status, error)

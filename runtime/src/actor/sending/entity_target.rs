@@ -9,7 +9,7 @@ use synod_transport::PeerName;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::actor::call_rules::{CallEffect, CallRefusal, CallRules, RuledCall};
+use crate::actor::call_rules::{CallRefusal, CallRules, RuledCall};
 use crate::actor::core::Core;
 use crate::actor::entity_router::{EntityEnvelope, EntityReplySender, EntityRouter, TRANSIENT, number_of};
 use crate::actor::open_tells::TellCompletion;
@@ -93,21 +93,16 @@ impl EntityTarget {
         self.router().ok()?.ask_by(rules, call)
     }
 
-    /// Release 20efa77 cannot decode the rules, and gets the plain message unless they are `ReadOnly`.
     async fn ask_transient(self, rules: CallRules, call: EntityEnvelope) -> Result<Bytes, AskError> {
-        let undecoded = AskError::not_executed(Cause::Decode);
-        for body in [RuledCall { rules, message: 0, body: call.body.clone() }.to_body(), call.body.clone()] {
-            let (sender, answer) = oneshot::channel();
-            self.submit(EntityEnvelope { body, answer: Some(sender), ..call.copy() }).await?;
-            let answer =
-                timeout_at(call.until, answer).await.map_err(|_late| AskError::unknown(Cause::Timeout))?;
-            match answer.unwrap_or(Err(AskError::unknown(Cause::Cancelled))) {
-                Err(error) if error == undecoded && rules.effect != CallEffect::ReadOnly => {}
-                Err(error) if error.cause == Cause::Denied => return Err(CallRefusal::of_write().reported()),
-                answer => return answer,
-            }
+        let body = RuledCall { rules, message: 0, body: call.body.clone() }.to_body();
+        let (sender, answer) = oneshot::channel();
+        self.submit(EntityEnvelope { body, answer: Some(sender), ..call.copy() }).await?;
+        let answer =
+            timeout_at(call.until, answer).await.map_err(|_late| AskError::unknown(Cause::Timeout))?;
+        match answer.unwrap_or(Err(AskError::unknown(Cause::Cancelled))) {
+            Err(error) if error.cause == Cause::Denied => Err(CallRefusal::of_write().reported()),
+            answer => answer,
         }
-        Err(undecoded)
     }
 
     fn decoded<R: RemoteValue>(&self, answer: Result<Bytes, AskError>) -> Result<R, AskError> {

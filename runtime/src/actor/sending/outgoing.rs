@@ -182,7 +182,7 @@ impl Outgoing<dyn ErasedMessage> {
         self.ask_or_wait(core, to, deadline).await
     }
 
-    /// Lets the actor's node apply the rules. Release 20efa77 cannot decode them, and gets the plain message of a lenient read.
+    /// Lets the actor's node apply the rules. It takes none from a client, which then sends the plain message of a lenient read.
     #[boxed]
     async fn ask_by(&mut self, rules: CallRules, to: &Destination, deadline: Timestamp) -> ReplyResult {
         let core = to.core()?;

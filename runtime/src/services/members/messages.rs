@@ -23,7 +23,7 @@ pub(crate) struct AskMembers {
     pub(crate) name: String,
 }
 
-/// Like [`AskMembers`], but the answer has only the members that changed after the view `after`. Release dea9174 lacks it.
+/// Like [`AskMembers`], but the answer has only the members that changed after the view `after`.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "ViewChanges")]
 #[wire(id = "synod.members.AskChanges")]
@@ -31,7 +31,7 @@ pub(crate) struct AskViewChanges {
     pub(crate) after: u64,
 }
 
-/// Asks a voter whether a key of the first map was last written at `index`. Release dea9174 lacks it.
+/// Asks a voter whether a key of the first map was last written at `index`.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "bool")]
 #[wire(id = "synod.members.ConfirmRow")]

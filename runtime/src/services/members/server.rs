@@ -13,7 +13,6 @@ use tokio::time::timeout;
 
 use crate::actor::{ActorSystem, NamedRef};
 use crate::address::node_id;
-use crate::error::Cause;
 use crate::services::kv::Consistency;
 use crate::services::members::fencing::row::KnownFences;
 use crate::services::members::fencing::state::FitnessReport;
@@ -59,7 +58,7 @@ pub(crate) async fn ask(system: &ActorSystem, node: &PeerName, after: u64) -> Op
     answer.inspect_err(|error| tracing::debug!(%node, %error, "does not tell the members")).ok()
 }
 
-/// Like [`ask`], and learns who holds the first map. Only the members that differ from this node's view travel, if `node` supports that.
+/// Like [`ask`], and learns who holds the first map. Only the members that differ from this node's view travel.
 pub(crate) async fn next_view(local: &LocalView, node: &PeerName) -> Option<View> {
     let (system, before) = (&local.system, local.view());
     let set_core = |core: &MapMembers, leader: &Option<String>| {
@@ -76,7 +75,6 @@ pub(crate) async fn next_view(local: &LocalView, node: &PeerName) -> Option<View
                 return Some(view);
             }
         }
-        Err(error) if error.cause == Cause::Unsupported => {}
         Err(error) => {
             tracing::debug!(%node, %error, "does not tell the members");
             return None;

@@ -29,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub struct FailedSends {
     /// Of each shard, at most 100 that are repeated and 32 receivers that have returned `Err`. A send that is being repeated right now is missing.
     pub sends: Vec<FailedSend>,
-    /// The shards that did not answer: they have no host, or it runs an earlier release.
+    /// The shards that did not answer, because they have no host.
     pub silent: Vec<u32>,
 }
 
@@ -62,7 +62,7 @@ impl Entities {
     /// Drops a send that keeps failing, for good. Its sender is not told. `false` if the shard has no such undelivered send.
     ///
     /// # Errors
-    /// `Timeout` if the shard has no host within `limit`, or the send has not failed. `Unsupported` if the host runs an earlier release.
+    /// `Timeout` if the shard has no host within `limit`, or the send has not failed.
     /// `Denied` if it passes a transaction or its decision on.
     #[boxed]
     pub async fn drop_send(&self, shard: u32, number: u64, limit: Duration) -> Result<bool, AskError> {

@@ -47,7 +47,6 @@ impl Entities {
         };
         match region.ask(ask).deadline(TIMEOUT).await {
             Ok(access) => Some(access),
-            // Release 0.2.0 does not know the message.
             Err(error) => (!error.cause.is_passing()).then_some(GatewayAccess::Outsider),
         }
     }

@@ -13,7 +13,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::actor::{Accepts, ActorRef, RemoteMessage, RemoteValue, number_of};
 use crate::boxed_join::join_all;
-use crate::error::Cause;
 use crate::services::entities::admin::reports::{
     CollectionReport, EntityReport, IdPage, InspectError, KindList, MessageContent, PendingMessage,
     RetryOutcome, ScheduledReminder,
@@ -347,10 +346,6 @@ impl Entities {
                 if let Some(region) = self.hosting(&status).await {
                     match region.ask(message.clone()).deadline(TIMEOUT).await.map_err(|error| error.cause) {
                         Ok(Some(answer)) => return Ok((answer, region)),
-                        Err(Cause::Unsupported) => {
-                            let host = status.host.unwrap_or_default();
-                            return Err(InspectError::Unsupported { shard, host });
-                        }
                         Err(cause) if !cause.is_passing() => {
                             return Err(InspectError::Failed { shard, cause });
                         }

@@ -174,14 +174,6 @@ pub enum InspectError {
         /// The shard.
         shard: u32,
     },
-    /// The host runs an earlier release.
-    #[error("the host of shard {shard} runs a release that cannot inspect entities: upgrade {host}")]
-    Unsupported {
-        /// The shard.
-        shard: u32,
-        /// Its host.
-        host: String,
-    },
     /// The request failed in a way that a retry does not mend.
     #[error("the request to the host of shard {shard} failed: {cause}")]
     Failed {

@@ -31,7 +31,6 @@ use tokio::time::{Instant, sleep};
 
 use crate::actor::{ActorRef, ActorSystem};
 use crate::boxed_join::join_all;
-use crate::error::Cause;
 use crate::node::{BackupError, BackupPart, DAMAGED, ENTITIES, Node, READABLE_ENTITIES, Service};
 use crate::services::backup_parts::pending::pending_parts;
 use crate::services::backup_parts::remote_export::RemoteExports;
@@ -345,18 +344,15 @@ async fn find_owner(
     shard: u32,
     nodes: Vec<String>,
 ) -> Result<ShardOwner, String> {
-    let mut hint = String::new();
     for node in nodes {
         let Some(RegionRef::Member(region)) = RegionRef::on(system, pool, &node, shard).await else {
             continue;
         };
-        match region.ask(TakeCutStep { id: 0, step: CutStep::Prepare }).deadline(TIMEOUT).await {
-            Ok(true) => return Ok(ShardOwner { pool: pool.clone(), shard, node, region }),
-            Err(error) if error.cause == Cause::Unsupported => hint = format!(" (upgrade {node})"),
-            Ok(false) | Err(_) => {}
+        if region.ask(TakeCutStep { id: 0, step: CutStep::Prepare }).deadline(TIMEOUT).await == Ok(true) {
+            return Ok(ShardOwner { pool: pool.clone(), shard, node, region });
         }
     }
-    Err(format!("{pool}/{shard}{hint}"))
+    Err(format!("{pool}/{shard}"))
 }
 
 /// The placements of all pools.

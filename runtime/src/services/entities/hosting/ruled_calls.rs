@@ -37,7 +37,7 @@ impl Region {
         };
         let refusal = match self.ruled.refusal.take() {
             Some(refusal) if refusal.error().cause == cause => refusal,
-            // As a failure, it would say that this host knows no rules.
+            // After a failure, a node of release 0.4.0 would send the message again without its rules.
             _ if cause == Cause::Unsupported => CallRefusal::new(cause, "the target does not have it"),
             _ if cause == Cause::TooLarge => {
                 let reason = format!(

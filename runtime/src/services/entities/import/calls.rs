@@ -237,7 +237,7 @@ pub(super) fn lasting_reason(error: TransactionError) -> Result<String, AskError
     if cause.is_passing() || error.outcome() == Outcome::Unknown {
         Err(AskError::unknown(cause))
     } else if cause == Cause::Unsupported {
-        Ok("the cluster has no such kind, or its host runs an earlier release".to_owned())
+        Ok("the cluster has no such kind".to_owned())
     } else {
         Ok(format!("its turn fails ({cause}): the log of its host has the reason"))
     }

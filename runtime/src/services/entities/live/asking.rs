@@ -23,7 +23,6 @@ use crate::services::entities::messages::live::{LIVE_ASK, LiveAsk, LiveReply, Wa
 use crate::services::entities::name::kind_of;
 use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::pools::Pools;
-use crate::services::entities::turn_rows::PagesRead;
 use crate::wire::{decode, encode_body, encode_named};
 
 /// Minimum time between two asks, so that a busy entity or many new readers cause few.
@@ -72,12 +71,6 @@ pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, que
             }
         });
         let result = match reply.await {
-            // A host of release 606ea518 has ignored the tail, and begun with the first row.
-            Ok((_, LiveReply::Answer { pages: PagesRead::Ascending { .. }, .. }))
-                if question.key.tail.is_some() =>
-            {
-                Err(LiveReadError::Unsupported)
-            }
             Ok((pool, LiveReply::Answer { encoded, pages, queue: name, era, revisions })) => {
                 queue = Some(polled_queue(&all, pool, &question.key.entity, name));
                 LiveAnswer::new((encoded, question.key.is_fallible), pages, era, revisions, &all.budget)

@@ -9,10 +9,8 @@ pub enum LiveReadError {
     /// The message fails, as it would without a live read.
     #[error("{0:#}")]
     Ask(AskError),
-    /// The target is no stored entity, or its host lacks the kind, the method, live reads or their `tail`.
-    #[error(
-        "the host lacks this kind of stored entities, this method, live reads, or their tail: check the names, or upgrade it"
-    )]
+    /// The target is no stored entity, or its host lacks the kind or the method.
+    #[error("the host lacks this kind of stored entities, or this method: check the names, or upgrade it")]
     Unsupported,
     /// The method has tried to persist, write a row, send or remind.
     #[error("the method would change its entity: a live read needs a method that only reads")]

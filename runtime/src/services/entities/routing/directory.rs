@@ -12,7 +12,6 @@ use synod_protocols::shard::Placement;
 use tokio::time::timeout;
 
 use crate::actor::ActorSystem;
-use crate::error::Cause;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::messages::interfaces::{PLACEMENT_SERVER, PlacementApi};
 use crate::services::entities::messages::placement::{AskPools, PoolListing};
@@ -96,11 +95,7 @@ pub(crate) async fn listing_on_host(system: &ActorSystem, turn: usize) -> Option
     let members = system.members();
     let node = members.get(turn.checked_rem(members.len())?)?;
     let ask = async {
-        match system.lookup_on::<PlacementApi>(node.as_str(), PLACEMENT_SERVER).await?.ask(AskPools).await {
-            Ok(listing) => listing,
-            // Release dea9174 has only the default pool.
-            Err(error) => (error.cause == Cause::Unsupported).then(PoolListing::default),
-        }
+        system.lookup_on::<PlacementApi>(node.as_str(), PLACEMENT_SERVER).await?.ask(AskPools).await.ok()?
     };
     timeout(LISTING_TIMEOUT, ask).await.ok()?
 }

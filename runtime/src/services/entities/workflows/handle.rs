@@ -150,13 +150,7 @@ impl RawWorkflow {
     /// [`WorkflowError::TooLate`] if it has ended.
     #[boxed]
     pub async fn force_resume(&self) -> Result<(), WorkflowError> {
-        match self.request(WorkflowOperation::ForceResume).await {
-            // A host of release 0.2 forces every resume.
-            Err(WorkflowError::Ask(error)) if error == AskError::not_executed(Cause::Decode) => {
-                self.resume().await
-            }
-            answer => answer,
-        }
+        self.request(WorkflowOperation::ForceResume).await
     }
 
     /// Ends the workflow at once, so that nothing is compensated. Messages that it has sent still arrive.
