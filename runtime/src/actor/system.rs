@@ -115,11 +115,6 @@ impl ActorSystem {
         all
     }
 
-    /// Whether a member is linked whose version cannot read options that hold nothing.
-    pub(crate) fn refuses_hollow(&self, member: &PeerName) -> bool {
-        self.core.links.member(member.as_str()).is_some_and(|session| session.manifests.refuses_hollow())
-    }
-
     /// The peers of which a watcher here was told that they are down and that have not started again, by name and incarnation. Actors of
     /// this node and of theirs do not talk; protocols do.
     #[must_use]

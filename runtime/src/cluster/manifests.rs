@@ -32,8 +32,6 @@ struct PeerManifests {
     /// What they take, about.
     bytes: usize,
     protocols: BTreeMap<ProtocolId, Shape>,
-    /// Whether its version reads options that hold nothing, and takes datagrams. `None` until it announces a protocol.
-    reads_hollow: Option<bool>,
     /// By our type of the interface: two types may claim one name in different versions.
     agreed: HashMap<TypeId, Arc<Agreement>>,
 }
@@ -47,7 +45,6 @@ impl Manifests {
             let room = known.protocols.len() < MANIFESTS_MAX || known.protocols.contains_key(&protocol);
             if room {
                 known.protocols.insert(protocol, shape);
-                known.reads_hollow = Some(manifest.reads_hollow());
             }
             return room;
         }
@@ -62,14 +59,9 @@ impl Manifests {
         true
     }
 
-    /// Whether the peer is known to refuse values in which an option holds nothing.
-    pub(crate) fn refuses_hollow(&self) -> bool {
-        self.0.lock().reads_hollow == Some(false)
-    }
-
-    /// Whether the peer is known to take frames of protocols in datagrams.
+    /// Whether the peer has announced a protocol. Its end of the link is up then, so it takes datagrams.
     pub(crate) fn takes_datagrams(&self) -> bool {
-        self.0.lock().reads_hollow == Some(true)
+        !self.0.lock().protocols.is_empty()
     }
 
     /// In which form the peer reads the messages of a protocol that this node speaks as `ours`.

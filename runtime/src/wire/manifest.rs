@@ -13,7 +13,7 @@ pub const MANIFEST_BYTES_MAX: usize = 256 << 10;
 /// With what the name of a manifest begins that is a protocol's; no interface may be called so.
 pub(crate) const PROTOCOL: &str = "protocol/";
 
-/// Stands beside what a protocol's machines say, in the manifests of nodes that read options which hold nothing, and take datagrams.
+/// The second message of each protocol's manifest. Without it, a node of release 0.4.0 sends no datagrams, and refuses commands with `Some(None)`.
 const HOLLOW: &str = "synod.hollow";
 
 /// How many bytes may be on the way to one actor before the first word of its mailbox.
@@ -108,12 +108,6 @@ impl Manifest {
         Some((name, Shape { fingerprint: said.fingerprint, compact: said.compact }))
     }
 
-    /// Whether the node whose protocol this is reads options that hold nothing, such as `Some(None)`.
-    #[must_use]
-    pub fn reads_hollow(&self) -> bool {
-        self.messages.iter().any(|message| message.id == HOLLOW)
-    }
-
     /// For each message we know, how to send it to the server of this manifest; `None` where the server does not know it.
     #[must_use]
     pub fn agree(&self, ours: &[MessageShape]) -> Vec<Option<Agreed>> {
@@ -174,12 +168,11 @@ mod tests {
     }
 
     #[test]
-    fn earlier_versions_find_in_a_protocols_manifest_what_they_look_for() {
+    fn the_last_release_finds_its_mark_in_a_protocols_manifest() {
         let shape = Shape { fingerprint: 5, compact: true };
         let ours = Manifest::of_protocol("raft", shape);
-        assert_eq!((ours.protocol(), ours.reads_hollow()), (Some(("raft", shape)), true));
-        let theirs = Manifest { messages: ours.messages[..1].to_vec(), ..ours };
-        assert_eq!((theirs.protocol(), theirs.reads_hollow()), (Some(("raft", shape)), false));
+        assert_eq!(ours.protocol(), Some(("raft", shape)));
+        assert_eq!(ours.messages[1].id, "synod.hollow");
     }
 
     #[test]

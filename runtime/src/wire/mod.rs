@@ -35,7 +35,7 @@ pub(crate) use encoding::probe::{
 };
 pub(crate) use encoding::renamed_fields::{check_decoded, check_names, check_names_within, without_renamed};
 pub use encoding::scan::DEPTH_LIMIT;
-pub(crate) use encoding::scan::{check_nesting, has_hollow, parts};
+pub(crate) use encoding::scan::{check_nesting, parts};
 pub(crate) use encoding::unknown_fields::{is_alike, unknown_in, unknown_name};
 pub(crate) use encoding::upgrade::{StructFinder, StructUpgrade};
 pub(crate) use encoding::wide_header::{has_wide_header, widen_header};

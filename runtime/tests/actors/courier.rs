@@ -9,7 +9,7 @@ use synod::address::{ProtocolId, node_id};
 use synod::cluster::{Courier, Inbox, Spoken};
 use synod::protocols::{Incarnation, NodeId, SessionId};
 use synod::transport::{BulkReceiver, LinkError};
-use synod::wire::{Form, Head, Manifest, encode, traced};
+use synod::wire::{Form, Head, traced};
 
 use crate::actors::hostile::Raw;
 use crate::actors::world::{World, linked, name, run};
@@ -124,27 +124,16 @@ fn a_datagram_reaches_the_inbox_and_goes_over_a_lane_where_it_is_too_large() {
     });
 }
 
-/// 0.1.0 counts each datagram as malformed.
 #[test]
-fn a_peer_that_does_not_say_that_it_takes_datagrams_gets_frames() {
+fn a_peer_that_has_announced_no_protocol_gets_frames_and_no_datagrams() {
     run(async {
         let world = World::new();
         let a = world.node("a", &[]);
         let (raw, _transport) = Raw::connect(&world, "a").await;
-        let mut manifest = Manifest::of_protocol("raft", traced::<u64>());
-        for known in [false, true] {
-            if known {
-                manifest.messages.truncate(1);
-                let mut body = BytesMut::new();
-                encode(&manifest, Form::Compact, &mut body).unwrap();
-                raw.send_head(&Head::Announce, &body);
-                tokio::time::sleep(SOON).await;
-            }
-            send_datagram(&a, "mad", b"probe");
-            tokio::time::sleep(SOON).await;
-            assert_eq!(raw.answers().pop(), Some(Head::Protocol(ProtocolId::of("raft").0)));
-        }
-        assert_eq!((raw.answers().len(), a.transport().metrics().datagrams_out), (2, 0));
+        send_datagram(&a, "mad", b"probe");
+        tokio::time::sleep(SOON).await;
+        assert_eq!(raw.answers().pop(), Some(Head::Protocol(ProtocolId::of("raft").0)));
+        assert_eq!((raw.answers().len(), a.transport().metrics().datagrams_out), (1, 0));
     });
 }
 

@@ -24,7 +24,7 @@ use crate::services::replicated::client_state::ClientState;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::local::replica::Replica;
 use crate::services::replicated::membership::change::Change;
-use crate::services::replicated::payload::{LogResult, body, is_hollow, pack, read};
+use crate::services::replicated::payload::{LogResult, body, pack, read};
 use crate::services::replicated::program_checks::Suspension;
 use crate::services::replicated::proof::Proof;
 use crate::services::replicated::request::{Ask, Execute, Executed, LeaderReply, LeaderRequest, Queried};
@@ -273,12 +273,7 @@ impl<S: StateMachine> Caller<S> {
                 "the command does not read back ({error}): nest it less deeply, or change its serde attributes"
             ))));
         }
-        match is_hollow(&payload).then(|| self.forward.refuses_hollow()).flatten() {
-            None => Ok(payload),
-            Some(member) => Err(ReplicaError::not_executed(ReplicaCause::Forbidden(format!(
-                "an option in it holds nothing, such as `Some(None)`, which {member} cannot read until it is upgraded"
-            )))),
-        }
+        Ok(payload)
     }
 
     async fn execute_by(

@@ -7,7 +7,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::wire::{EncodeError, Form, Unwritten, decode, encode, encode_within, has_hollow};
+use crate::wire::{EncodeError, Form, Unwritten, decode, encode, encode_within};
 
 /// The form of commands and queries.
 const FORM: u8 = 1;
@@ -96,11 +96,6 @@ pub(crate) fn pack<T: Serialize>(value: &T) -> Result<Bytes, EncodeError> {
 pub(crate) fn body(payload: &[u8]) -> Option<&[u8]> {
     let (&form, body) = payload.split_first()?;
     (form == FORM && body.len() <= PAYLOAD_BYTES).then_some(body)
-}
-
-/// Whether an option in `payload` holds nothing, which versions before this one cannot read.
-pub(crate) fn is_hollow(payload: &[u8]) -> bool {
-    body(payload).is_some_and(has_hollow)
 }
 
 /// The command or query that `payload` holds; `None` when this version cannot read it.

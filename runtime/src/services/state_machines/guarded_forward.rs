@@ -23,10 +23,6 @@ impl Forward for GuardedForward {
         }
     }
 
-    fn refuses_hollow(&self) -> Option<String> {
-        self.inner.refuses_hollow()
-    }
-
     fn node(&self) -> Option<&ActorSystem> {
         self.inner.node()
     }

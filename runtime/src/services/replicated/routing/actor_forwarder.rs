@@ -119,11 +119,6 @@ impl ActorForwarder {
 }
 
 impl Forward for ActorForwarder {
-    fn refuses_hollow(&self) -> Option<String> {
-        let refuses = |name: &&PeerName| self.system.refuses_hollow(name);
-        self.members.values().find(refuses).map(PeerName::to_string)
-    }
-
     fn node(&self) -> Option<&ActorSystem> {
         Some(&self.system)
     }

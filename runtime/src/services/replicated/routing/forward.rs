@@ -23,11 +23,6 @@ pub trait Forward: Send + Sync + 'static {
     /// Asks the replica on `to`, and waits for `time_limit` at most.
     fn ask(&self, to: NodeId, request: LeaderRequest, time_limit: Duration) -> LeaderAnswer;
 
-    /// The name of a member that would stop at a command in which an option holds nothing: its version cannot read that. `None` if none is known.
-    fn refuses_hollow(&self) -> Option<String> {
-        None
-    }
-
     /// The node that carries the requests. `None` if no node carries them.
     fn node(&self) -> Option<&ActorSystem> {
         None

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::ready;
 use synod_protocols::log::{Body, Entry, SessionTag};
 use synod_protocols::session::SessionLimits;
-use synod_protocols::{ClientId, LogIndex, LogTime, NodeId, Outcome, Term};
+use synod_protocols::{ClientId, LogIndex, LogTime, NodeId, Term};
 
 use crate::driver::{Frozen, Host};
 use crate::services::replicated::caller::Caller;
@@ -25,19 +25,18 @@ use crate::services::state_machine::{Applied, StateMachine};
 struct Sum<const BLANK: bool>(u64);
 
 impl<const BLANK: bool> StateMachine for Sum<BLANK> {
-    /// The number, and something that only some versions read.
-    type Command = (u64, Option<()>);
+    type Command = u64;
     type Reply = u64;
     type Query = ();
     type Answer = u64;
 
-    fn apply(&mut self, _: Applied, (number, _): Self::Command) -> u64 {
+    fn apply(&mut self, _: Applied, number: u64) -> u64 {
         self.0 += number;
         self.0
     }
 
     fn blank() -> Option<Self::Command> {
-        BLANK.then_some((0, None))
+        BLANK.then_some(0)
     }
 
     fn query(&self, (): ()) -> u64 {
@@ -82,10 +81,6 @@ impl<const BLANK: bool> Forgetful<BLANK> {
 }
 
 impl<const BLANK: bool> Forward for Forgetful<BLANK> {
-    fn refuses_hollow(&self) -> Option<String> {
-        Some("node-3".to_owned())
-    }
-
     fn ask(&self, _: NodeId, request: LeaderRequest, _: Duration) -> LeaderAnswer {
         let LeaderRequest::Execute(request) = request else { unreachable!("nobody asks") };
         let before = self.sum();
@@ -95,7 +90,7 @@ impl<const BLANK: bool> Forward for Forgetful<BLANK> {
         }
         for other in [1, 2] {
             let session = Some(SessionTag { client: ClientId(other), sequence: 1 });
-            self.apply(Execute { session, payload: pack(&(0_u64, None::<()>)).unwrap() });
+            self.apply(Execute { session, payload: pack(&0_u64).unwrap() });
         }
         Box::pin(ready(Err(ReplicaError::unknown(ReplicaCause::Link("it broke".to_owned())))))
     }
@@ -105,7 +100,7 @@ impl<const BLANK: bool> Forward for Forgetful<BLANK> {
 async fn add<const BLANK: bool>() -> (Result<u64, ReplicaError>, u64) {
     let leader = Arc::new(Forgetful::<BLANK>::new());
     let caller = Caller::<Sum<BLANK>>::client(ClientState::new(vec![NodeId(1)], leader.clone(), 7));
-    (caller.execute(&(1, None), Duration::from_secs(5)).await, leader.sum())
+    (caller.execute(&1, Duration::from_secs(5)).await, leader.sum())
 }
 
 #[tokio::test(start_paused = true)]
@@ -113,22 +108,4 @@ async fn a_retry_whose_session_was_forgotten_is_refused_and_does_not_take_effect
     let told = Err(ReplicaError::unknown(ReplicaCause::SessionExpired));
     assert_eq!(add::<true>().await, (told, 1));
     assert_eq!(add::<false>().await, (Ok(2), 2), "the bound where there is no command that changes nothing");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_command_at_which_a_member_of_an_earlier_version_would_stop_is_not_sent() {
-    let leader = Arc::new(Forgetful::<true>::new());
-    let caller = Caller::<Sum<true>>::client(ClientState::new(vec![NodeId(1)], leader.clone(), 7));
-    let tag = SessionTag { client: ClientId(9), sequence: 1 };
-    let (command, deadline) = ((1, Some(())), Duration::from_secs(5));
-    let refused = [
-        caller.execute(&command, deadline).await,
-        caller.execute_once(tag, &command, deadline).await,
-        caller.execute_unsessioned(&command, deadline).await,
-    ];
-    for refused in refused {
-        let error = refused.expect_err("node-3 could not read it");
-        assert_eq!((error.outcome, error.to_string().contains("node-3")), (Outcome::NotExecuted, true));
-    }
-    assert_eq!(leader.sum(), 0);
 }
