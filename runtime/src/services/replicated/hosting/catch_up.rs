@@ -20,8 +20,6 @@ use crate::services::replicated::hosting::progress_server::{
     LogProgress, PeerReplica, SERVICES_MAX, progress_on,
 };
 use crate::services::replicated::hosting::server::OpenReplicas;
-use crate::services::replicated::routing::actor_forwarder::ServerRefs;
-use crate::services::replicated::routing::leader_probe::has_other_leader;
 
 /// How long a replica with data waits for a quorum. The rollout that it holds up may be what repairs its group.
 pub(crate) const QUORUM_GRACE: Duration = Duration::from_secs(20);
@@ -39,7 +37,6 @@ const EMPTY: &str =
 pub(crate) struct CatchUp {
     system: ActorSystem,
     services: Arc<OpenReplicas>,
-    refs: ServerRefs,
     state: Mutex<State>,
     checking: tokio::sync::Mutex<()>,
 }
@@ -66,12 +63,13 @@ struct GroupSurvey {
     own: Status,
     copies: Vec<LogProgress>,
     has_silent_peer: bool,
-    has_earlier_release: bool,
+    /// Whether a member has no replica at all, as one that is starting.
+    has_idle_peer: bool,
 }
 
 impl CatchUp {
-    pub(super) fn new(system: ActorSystem, services: Arc<OpenReplicas>, refs: ServerRefs) -> Self {
-        Self { system, services, refs, state: Mutex::default(), checking: tokio::sync::Mutex::default() }
+    pub(super) fn new(system: ActorSystem, services: Arc<OpenReplicas>) -> Self {
+        Self { system, services, state: Mutex::default(), checking: tokio::sync::Mutex::default() }
     }
 
     /// Whether the replica has caught up and counted since its start, or was no member then.
@@ -136,7 +134,6 @@ impl CatchUp {
             for peers in self.peers() {
                 self.ask(&peers, &mut surveys).await;
             }
-            join_all(surveys.iter_mut().map(|survey| self.find_earlier_leader(survey))).await;
             let lagging = &mut self.state.lock().lagging;
             // A replica may have been erased and started again meanwhile.
             surveys.retain(|it| lagging.get(&it.service).is_some_and(|lag| lag.started == it.lag.started));
@@ -153,7 +150,7 @@ impl CatchUp {
         let own = self.status(service).await?;
         let copies = Vec::from_iter(Some(LogProgress::of(&own, own.id)).filter(|it| it.is_leader));
         let service = service.clone();
-        Some(GroupSurvey { service, lag, own, copies, has_silent_peer: false, has_earlier_release: false })
+        Some(GroupSurvey { service, lag, own, copies, has_silent_peer: false, has_idle_peer: false })
     }
 
     async fn status(&self, service: &str) -> Option<Status> {
@@ -193,28 +190,11 @@ impl CatchUp {
                 match answer.as_ref().map(|answer| answer.replicas.get(number)) {
                     Ok(Some(PeerReplica::Empty)) => {}
                     Ok(Some(PeerReplica::Running(copy))) => survey.copies.push(*copy),
-                    Err(Cause::NoSuchActor) => survey.has_earlier_release = true,
+                    Err(Cause::NoSuchActor) => survey.has_idle_peer = true,
                     Ok(Some(PeerReplica::Unknown) | None) | Err(_) => survey.has_silent_peer = true,
                 }
             }
         }
-    }
-
-    /// Covers a leader of an earlier release. A read makes it contact all members, so a replica that it skips is none.
-    async fn find_earlier_leader(&self, survey: &mut GroupSurvey) {
-        if !survey.has_earlier_release || survey.leader().is_some() {
-            return;
-        }
-        if survey.own.leader.is_none() {
-            if !has_other_leader(&self.system, &self.refs, &survey.service).await {
-                return;
-            }
-            sleep(POLL_INTERVALS.0).await;
-        }
-        let Some(own) = self.status(&survey.service).await else { return };
-        let (last_index, lists_sender) = (own.last_index.0.max(1), own.leader.is_some());
-        let term = survey.copies.iter().map(|copy| copy.term).fold(own.term.0, u64::max);
-        survey.copies.push(LogProgress { is_leader: true, term, last_index, lists_sender });
     }
 }
 
@@ -244,7 +224,7 @@ impl GroupSurvey {
             waits
         } else if self.copies.iter().any(|copy| copy.lists_sender) {
             Some(EMPTY)
-        } else if self.copies.is_empty() && (self.has_silent_peer || self.has_earlier_release) {
+        } else if self.copies.is_empty() && (self.has_silent_peer || self.has_idle_peer) {
             if is_disk_new && self.has_silent_peer { Some(EMPTY) } else { waits }
         } else {
             None

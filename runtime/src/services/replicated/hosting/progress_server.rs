@@ -1,6 +1,6 @@
 //! The actor that tells another member how far this node's replicas are, and whether they count on that member.
 //!
-//! It wakes no group, and also answers for groups without a leader. Nodes of the releases up to 8216cee do not have it.
+//! It wakes no group, and also answers for groups without a leader.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -112,7 +112,7 @@ impl ProgressServer {
     }
 }
 
-/// Asks a member. [`Cause::NoSuchActor`] if it runs an earlier release, or has no replica at all.
+/// Asks a member. [`Cause::NoSuchActor`] if it has no replica at all.
 pub(super) async fn progress_on(
     system: &ActorSystem,
     peer: &PeerName,

@@ -94,15 +94,15 @@ impl Replicas {
 
     /// The same without metrics.
     fn new(system: &ActorSystem, open: BTreeSet<String>) -> Self {
-        let (services, refs) = (Arc::<OpenReplicas>::default(), ServerRefs::default());
+        let services = Arc::<OpenReplicas>::default();
         Self {
             system: system.clone(),
-            catch_up: Arc::new(CatchUp::new(system.clone(), services.clone(), refs.clone())),
+            catch_up: Arc::new(CatchUp::new(system.clone(), services.clone())),
             pins: Arc::default(),
             is_disk_slow: Arc::default(),
             services,
             servers: tokio::sync::Mutex::default(),
-            refs,
+            refs: ServerRefs::default(),
             rosters: Interner::default(),
             settings: Interner::default(),
             clients: ClientStates::default(),
