@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::store::quorum::command::KeyPosition;
-use crate::store::quorum::merkle::{DigestKind, Subtree};
+use crate::store::quorum::merkle::{DigestKind, Subtree, digest_with_values};
 use crate::store::quorum::message::MessageBody;
 use crate::store::quorum::record::KeyRange;
 use crate::store::quorum::state::{Effects, QuorumStore};
@@ -74,14 +74,8 @@ impl QuorumStore {
             self.last_compared = peer;
             self.due.remove(&peer);
             let todo = vec![ComparisonStep::Compare(Subtree::Root)];
-            self.comparison = Some(TreeComparison {
-                id: self.next_id(),
-                peer,
-                kind: DigestKind::Values,
-                todo,
-                open: BTreeMap::new(),
-                merging: 0,
-            });
+            self.comparison =
+                Some(TreeComparison { id: self.next_id(), peer, todo, open: BTreeMap::new(), merging: 0 });
         }
         while let Some(comparison) = &mut self.comparison
             && comparison.open.len() < STEPS_MAX
@@ -93,34 +87,24 @@ impl QuorumStore {
         }
     }
 
-    pub(super) fn on_compare(
-        &mut self,
-        from: NodeId,
-        id: u64,
-        subtree: Subtree,
-        kind: DigestKind,
-        out: &mut Effects,
-    ) {
+    pub(super) fn on_compare(&mut self, from: NodeId, id: u64, subtree: Subtree, out: &mut Effects) {
         if !self.is_holder {
             return self.send_early(from, MessageBody::NoHolder { id }, out);
         }
         if !self.table.is_loaded() {
             return self.send_early(from, MessageBody::Refused { id }, out);
         }
+        let body =
+            MessageBody::Digests { id, digests: self.table.tree.children(subtree), kind: DigestKind::Values };
         // The copy begins when this epoch is durable here. So are all writes of earlier epochs then, and no further one is accepted.
-        self.send(
-            from,
-            MessageBody::Digests { id, digests: self.table.tree.children(subtree, kind), kind },
-            self.meta_write,
-            out,
-        );
+        self.send(from, body, self.meta_write, out);
     }
 
-    pub(super) fn on_digests(&mut self, from: NodeId, id: u64, theirs: &[u64], kind: DigestKind) {
+    pub(super) fn on_digests(&mut self, from: NodeId, id: u64, theirs: &[u64]) {
         let Some(OpenStep { step: ComparisonStep::Compare(subtree), .. }) = self.close_step(from, id) else {
             return;
         };
-        let ours = self.table.tree.children(subtree, kind);
+        let ours = self.table.tree.children(subtree);
         let children = (0..=u8::MAX).zip(ours.iter().zip(theirs));
         let differing: Vec<u8> =
             children.filter(|(_, (ours, theirs))| ours != theirs && **theirs != 0).map(|it| it.0).collect();
@@ -141,7 +125,6 @@ impl QuorumStore {
             }
         };
         if let Some(comparison) = &mut self.comparison {
-            comparison.kind = kind;
             comparison.todo.extend(steps);
         }
     }
@@ -163,9 +146,9 @@ impl QuorumStore {
             range.upto = Some(rest.after.clone());
             comparison.todo.push(ComparisonStep::Pull(rest));
         }
-        let kind = comparison.kind;
-        let have = page.iter().map(|(key, versions)| kind.of(key, versions)).collect();
-        let (peer, body) = (comparison.peer, MessageBody::Pull { id, range: range.clone(), have, kind });
+        let have = page.iter().map(|(key, versions)| digest_with_values(key, versions)).collect();
+        let (peer, body) =
+            (comparison.peer, MessageBody::Pull { id, range: range.clone(), have, kind: DigestKind::Values });
         *sent = Some((body.clone(), self.now));
         self.send_early(peer, body, out);
     }
@@ -175,13 +158,12 @@ impl QuorumStore {
         (from, id): (NodeId, u64),
         range: KeyRange,
         have: Vec<u64>,
-        kind: DigestKind,
         out: &mut Effects,
     ) {
         if !self.is_holder {
             self.send_early(from, MessageBody::NoHolder { id }, out);
         } else if self.scans.len() < SCANS_MAX && !self.table.is_backlogged() {
-            self.begin_scan(ScanPurpose::Serve { to: from, id, have, kind }, range, out);
+            self.begin_scan(ScanPurpose::Serve { to: from, id, have }, range, out);
         }
     }
 
@@ -189,13 +171,13 @@ impl QuorumStore {
         &mut self,
         (to, id): (NodeId, u64),
         mut have: Vec<u64>,
-        kind: DigestKind,
         page: Vec<(KeyPosition, Versions)>,
         last: Option<Bytes>,
         out: &mut Effects,
     ) {
         have.sort_unstable();
-        let missing = page.into_iter().filter(|(key, it)| have.binary_search(&kind.of(key, it)).is_err());
+        let missing =
+            page.into_iter().filter(|(key, it)| have.binary_search(&digest_with_values(key, it)).is_err());
         let entries = missing.map(|(key, versions)| (key.key(), versions)).collect();
         self.send(to, MessageBody::Pulled { id, entries, last }, out.last_write(), out);
     }

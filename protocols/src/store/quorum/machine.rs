@@ -186,9 +186,9 @@ impl QuorumStore {
             MessageBody::Stored { id } => {
                 self.on_answer(id, ReplicaAnswer { from, digest: 0, ticket: None }, None, out);
             }
-            MessageBody::Compare { id, subtree, kind } => self.on_compare(from, id, subtree, kind, out),
-            MessageBody::Digests { id, digests, kind } => self.on_digests(from, id, &digests, kind),
-            MessageBody::Pull { id, range, have, kind } => self.on_pull((from, id), range, have, kind, out),
+            MessageBody::Compare { id, subtree, kind: _ } => self.on_compare(from, id, subtree, out),
+            MessageBody::Digests { id, digests, kind: _ } => self.on_digests(from, id, &digests),
+            MessageBody::Pull { id, range, have, kind: _ } => self.on_pull((from, id), range, have, out),
             MessageBody::Pulled { id, entries, last } => self.on_pulled(from, id, entries, last, out),
             MessageBody::Sync { id, timeout } => self.begin_sync(SyncOrigin::Peer(from, id), timeout, out),
             MessageBody::Synced { id, missed } => self.on_synced(from, id, missed, out),

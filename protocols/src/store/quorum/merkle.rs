@@ -1,7 +1,7 @@
 //! The Merkle tree over a node's keys: 256 partitions, each with 16 branches of 16 leaves.
 //!
 //! A digest is the XOR of the digests of the keys below it, so a write updates the tree without reading other keys. The tree is in memory,
-//! and takes at most 1 MiB beside the counts of tombstones. Its digests detect accidents, not forgery.
+//! and takes at most 512 KiB beside the counts of tombstones. Its digests detect accidents, not forgery.
 
 use std::collections::BTreeMap;
 
@@ -21,12 +21,12 @@ pub(super) enum Subtree {
     Branch(u8, u8),
 }
 
-/// What a digest covers. Earlier releases know only the first kind, and answer with it.
+/// What the digests of a message cover. Nodes send only `Values`, which a node of release 0.4.0 has to be told.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum DigestKind {
     #[default]
     Dots,
-    /// The dots and their values. An older copy of a disk may have given one dot to two values.
+    /// The dots and their values.
     Values,
 }
 
@@ -45,10 +45,9 @@ pub(super) struct PartitionSummary {
     pub(super) records: u64,
     pub(super) tombstones: u64,
     pub(super) bytes: u64,
-    /// One of each [`DigestKind`].
-    digests: [u64; 2],
+    digest: u64,
     /// Empty until the partition has a key.
-    leaves: Vec<[u64; 2]>,
+    leaves: Vec<u64>,
 }
 
 impl MerkleTree {
@@ -59,12 +58,10 @@ impl MerkleTree {
     /// Accounts for the change of a key. Empty versions stand for no record.
     pub(super) fn replace(&mut self, key: &KeyPosition, old: &Versions, new: &Versions) {
         let partition = &mut self.partitions[usize::from(key.partition())];
-        partition.leaves.resize(256, [0; 2]);
-        for kind in [DigestKind::Dots, DigestKind::Values] {
-            let change = kind.of(key, old) ^ kind.of(key, new);
-            partition.digests[kind as usize] ^= change;
-            partition.leaves[usize::from(key.leaf() & 0xFF)][kind as usize] ^= change;
-        }
+        partition.leaves.resize(256, 0);
+        let change = digest_with_values(key, old) ^ digest_with_values(key, new);
+        partition.digest ^= change;
+        partition.leaves[usize::from(key.leaf() & 0xFF)] ^= change;
         let size = |it: &Versions| if it.is_empty() { 0 } else { (key.0.len() + it.bytes()) as u64 };
         partition.bytes = partition.bytes + size(new) - size(old);
         partition.records = partition.records + u64::from(!new.is_empty()) - u64::from(!old.is_empty());
@@ -81,13 +78,10 @@ impl MerkleTree {
     }
 
     /// The digests of a subtree's children; 0 for one without keys.
-    pub(super) fn children(&self, subtree: Subtree, kind: DigestKind) -> Vec<u64> {
-        let leaf =
-            |partition, at: usize| self.partition(partition).leaves.get(at).map_or(0, |it| it[kind as usize]);
+    pub(super) fn children(&self, subtree: Subtree) -> Vec<u64> {
+        let leaf = |partition, at: usize| self.partition(partition).leaves.get(at).copied().unwrap_or(0);
         match subtree {
-            Subtree::Root => {
-                self.partitions.iter().map(|partition| partition.digests[kind as usize]).collect()
-            }
+            Subtree::Root => self.partitions.iter().map(|partition| partition.digest).collect(),
             Subtree::Partition(partition) => {
                 let branch =
                     |branch: usize| (0..16).fold(0, |digest, at| digest ^ leaf(partition, 16 * branch + at));
@@ -104,15 +98,12 @@ impl MerkleTree {
     }
 }
 
-impl DigestKind {
-    /// The digest of one key; 0 without a record.
-    pub(super) fn of(self, key: &KeyPosition, versions: &Versions) -> u64 {
-        let siblings = versions.siblings.iter().filter(|_| self == Self::Values);
-        siblings.fold(digest_of(key, versions), |digest, it| {
-            let of_value = it.value.as_ref().map_or(u64::MAX, |value| xxh32(value, 0).into());
-            mix(mix(digest, it.stamp.0), of_value)
-        })
-    }
+/// The digest of one key in the tree; 0 without a record. An older copy of a disk may have given one dot to two values.
+pub(super) fn digest_with_values(key: &KeyPosition, versions: &Versions) -> u64 {
+    versions.siblings.iter().fold(digest_of(key, versions), |digest, it| {
+        let of_value = it.value.as_ref().map_or(u64::MAX, |value| xxh32(value, 0).into());
+        mix(mix(digest, it.stamp.0), of_value)
+    })
 }
 
 /// The digest of the dots of one key; 0 without a record.

@@ -96,9 +96,7 @@ impl QuorumStore {
                 }
             }
             ScanPurpose::Have(step) => self.pull(step, &entries, rest, out),
-            ScanPurpose::Serve { to, id, have, kind } => {
-                self.serve_page((to, id), have, kind, entries, last, out)
-            }
+            ScanPurpose::Serve { to, id, have } => self.serve_page((to, id), have, entries, last, out),
             ScanPurpose::Sweep => self.push_page(entries, rest, out),
         }
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::store::context::Context;
 use crate::store::quorum::command::{KeyPosition, KeyWrite};
-use crate::store::quorum::merkle::{DigestKind, Subtree};
+use crate::store::quorum::merkle::Subtree;
 use crate::store::quorum::message::MessageBody;
 use crate::store::quorum::record::KeyRange;
 use crate::store::version::{Stamp, Versions};
@@ -135,7 +135,7 @@ pub(super) enum ScanPurpose {
     /// Finds what this node has, for this step of the comparison.
     Have(u64),
     /// Answers a peer's `Pull`.
-    Serve { to: NodeId, id: u64, have: Vec<u64>, kind: DigestKind },
+    Serve { to: NodeId, id: u64, have: Vec<u64> },
     /// Finds hints and tombstones.
     Sweep,
 }
@@ -146,8 +146,6 @@ pub(super) struct TreeComparison {
     /// Ids rise, so it tells whether the comparison began after a sync.
     pub(super) id: u64,
     pub(super) peer: NodeId,
-    /// The kind with which the peer answers.
-    pub(super) kind: DigestKind,
     pub(super) todo: Vec<ComparisonStep>,
     pub(super) open: BTreeMap<u64, OpenStep>,
     pub(super) merging: usize,
