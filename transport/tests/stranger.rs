@@ -26,18 +26,18 @@ pub(crate) fn stranger_at(ip: [u8; 4], credential: Option<&Credential>) -> Endpo
 /// The bytes of a hello, as a member whose name comes after the other's would say it.
 pub(crate) fn hello() -> Vec<u8> {
     let mut bytes = b"synod\n".to_vec();
-    bytes.extend_from_slice(&5u16.to_le_bytes());
+    bytes.extend_from_slice(&6u16.to_le_bytes());
     bytes.extend_from_slice(&30u16.to_le_bytes());
     bytes.extend_from_slice(&9u64.to_le_bytes());
     bytes.extend_from_slice(&(1u32 << 20).to_le_bytes());
     bytes.extend_from_slice(&[0; 16]);
-    bytes.extend_from_slice(&5u16.to_le_bytes());
+    bytes.extend_from_slice(&6u16.to_le_bytes());
     bytes
 }
 
-/// What an end says of its session: its name, and the frames of each lane that it has received.
+/// What an end says of its session: its name, the frames of each lane that it has received, and the name of its latest session.
 #[derive(Clone, Copy)]
-pub(crate) struct Word([u8; 56]);
+pub(crate) struct Word([u8; 72]);
 
 impl Word {
     /// The same session, of whose control lane so many frames were received.
@@ -68,7 +68,7 @@ pub(crate) async fn link_with(
     let mut bytes = [0; 1 + 40 + 8];
     answer.read_exact(&mut bytes).await.expect("a hello");
     control.write_all(&bytes[41..]).await.expect("written");
-    let mut own = Word([0; 56]);
+    let mut own = Word([0; 72]);
     answer.read_exact(&mut own.0).await.expect("the word about the session");
     control.write_all(&of(own).0).await.expect("written");
     (connection, control, own)

@@ -14,7 +14,7 @@ use crate::contract::TransportError;
 /// one by one.
 pub(crate) const VERSION: u16 = 6;
 /// The earliest one.
-const OLDEST: u16 = 5;
+const OLDEST: u16 = 6;
 
 const MAGIC: [u8; 6] = *b"synod\n";
 /// Magic, version, length of the rest.
@@ -62,7 +62,7 @@ impl Hello {
         bytes
     }
 
-    /// The hello with a greeting, which earlier versions skip.
+    /// The hello with a greeting.
     pub(crate) fn encode_with(&self, greeting: &[u8]) -> Vec<u8> {
         let mut bytes = self.encode();
         if (1..=GREETING_MAX).contains(&greeting.len()) {

@@ -44,8 +44,6 @@ pub(crate) struct LinkParams {
     pub(crate) id: (u64, u64),
     pub(crate) frame_max: usize,
     pub(crate) header_max: usize,
-    /// The version of the link protocol that both ends speak.
-    pub(crate) version: u16,
 }
 
 impl QuicLink {

@@ -31,11 +31,10 @@ pub(crate) async fn agree(
 ) -> Option<Agreed> {
     let begun = SessionName(link.params.id.0, link.params.id.1);
     let held = hold(shared, link);
-    let version = link.params.version;
     let latest = shared.sessions.latest(&link.params.peer.name);
     let own = held.as_ref().map(|session| (session.name(), session.receipts.tell()));
-    let own = Resume::of(own, begun, latest).as_of(version);
-    let theirs = timeout(shared.config.connect_timeout, exchange(&own, version, send, recv)).await.ok()??;
+    let own = Resume::of(own, begun, latest);
+    let theirs = timeout(shared.config.connect_timeout, exchange(&own, send, recv)).await.ok()??;
     if link.is_over() {
         return None;
     }
@@ -71,17 +70,11 @@ fn hold(shared: &Arc<QuicShared>, link: &QuicLink) -> Option<Arc<Session>> {
     None
 }
 
-async fn exchange(
-    own: &Resume,
-    version: u16,
-    send: &mut SendStream,
-    recv: &mut RecvStream,
-) -> Option<Resume> {
-    let length = Resume::length(version);
-    send.write_all(&own.encode()[..length]).await.ok()?;
+async fn exchange(own: &Resume, send: &mut SendStream, recv: &mut RecvStream) -> Option<Resume> {
+    send.write_all(&own.encode()).await.ok()?;
     let mut bytes = [0; RESUME_BYTES];
-    recv.read_exact(&mut bytes[..length]).await.ok()?;
-    Some(Resume::decode(&bytes).as_of(version))
+    recv.read_exact(&mut bytes).await.ok()?;
+    Some(Resume::decode(&bytes))
 }
 
 fn go_on(

@@ -3,10 +3,7 @@
 use crate::lane::REPLAYED;
 
 /// How many bytes it takes.
-pub(crate) const RESUME_BYTES: usize = RESUME_BYTES_BEFORE_6 + 16;
-
-/// How many it took before version 6 of the link protocol, which added the latest session.
-const RESUME_BYTES_BEFORE_6: usize = 16 + 8 * REPLAYED;
+pub(crate) const RESUME_BYTES: usize = 16 + 8 * REPLAYED + 16;
 
 /// What both ends call a session: the arbiter's incarnation and its number for the connection that began it. Later ones are greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,16 +29,6 @@ impl Resume {
     ) -> Self {
         let (session, received) = held.unwrap_or((begun, [0; REPLAYED]));
         Self { session, received, latest }
-    }
-
-    /// How many bytes the word takes in this version of the link protocol.
-    pub(crate) fn length(version: u16) -> usize {
-        if version < 6 { RESUME_BYTES_BEFORE_6 } else { RESUME_BYTES }
-    }
-
-    /// What the word means in this version of the link protocol: before version 6, an end may have heard of every session.
-    pub(crate) fn as_of(self, version: u16) -> Self {
-        if version < 6 { Self { latest: SessionName(u64::MAX, u64::MAX), ..self } } else { self }
     }
 
     /// Which session both ends go on with, or begin, over the connection that can begin `begun`: both come to the same answer. A session
@@ -100,7 +87,6 @@ mod tests {
             ("one has given it up", holds(4), none(4), 9),
             ("one has given up a later one", holds(4), none(5), 9),
             ("one has never heard of it", holds(4), none(3), 4),
-            ("one cannot say", holds(4), none(0).as_of(5), 9),
             ("both have one that the other has not", holds(4), holds(5), 9),
         ];
         for (case, one, other, settled) in cases {

@@ -292,7 +292,6 @@ impl<'a> Exchange<'a> {
             id,
             frame_max: config.frame_bytes_max.min(hello.frame_max as usize),
             header_max: config.bulk_header_bytes_max,
-            version: hello.version,
         };
         let (connection, readiness) = (self.connection.clone(), self.shared.readiness.clone());
         Ok(Arc::new(QuicLink::new(params, connection, readiness, self.shared.counters.clone())))
