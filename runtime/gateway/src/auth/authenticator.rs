@@ -14,10 +14,11 @@ use futures_util::future::BoxFuture;
 use synod::node::{Node, Problem, Service};
 use tokio::sync::watch;
 
-use crate::auth::clients::{Client, Clients, Need, Proof};
+use crate::auth::clients::{Client, Clients, Need, Proof, token_hash};
 use crate::boxed_spawn::spawn_boxed;
 use crate::fault::Fault;
 use crate::request::group_path;
+use crate::request::query::idempotency_key;
 
 /// How often the file is looked at, unless a test is in a hurry. What has changed is taken once it was the same twice, so not while it is being written.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -228,6 +229,15 @@ pub(crate) fn check<'a>(
 ) -> Result<(), Fault> {
     let (caller, group) = (Caller::of(request)?, group_path::group(request));
     needs.into_iter().try_for_each(|need| caller.check(group.as_deref(), need))
+}
+
+/// The request's idempotency key. Each client has its own keys, so that none gets the answer of another.
+pub(crate) fn key_of_client(request: &HttpRequest) -> Result<Option<String>, Fault> {
+    let Some(key) = idempotency_key(request)? else { return Ok(None) };
+    Ok(Some(match Caller::of(request)? {
+        Caller::Known(client) => token_hash(&format!("{key}\n{}", client.name)),
+        Caller::Anybody => key,
+    }))
 }
 
 /// The header in which Consul's clients send their token.

@@ -14,13 +14,13 @@ use synod::error::{AskError, Cause, Outcome};
 use synod::services::entities::{Entities, GatewayAccess, IdempotencyError, json_of};
 use synod::wire::{Form, decode, encode, normalize_json};
 
-use crate::auth::authenticator::Caller;
-use crate::auth::clients::{Need, token_hash};
+use crate::auth::authenticator::key_of_client;
+use crate::auth::clients::Need;
 use crate::fault::Fault;
 use crate::request::body;
 use crate::request::deadline::Deadline;
 use crate::request::key;
-use crate::request::query::{Query, idempotency_key};
+use crate::request::query::Query;
 use crate::routes::kind_names::{entity_key, permitted_kind, stored_message};
 use crate::routes::pools::for_call;
 use crate::routing::HttpError;
@@ -165,15 +165,6 @@ pub(crate) fn parts_below(path: &str, prefix: &str, usage: &str) -> Result<(Stri
 fn parts(path: &str) -> Result<(String, String, String), Fault> {
     let usage = "write /entities/KIND/ID/MESSAGE, such as /entities/cart/user-42/carts.Add";
     parts_below(path, "/entities/", usage)
-}
-
-/// The request's idempotency key. Each client has its own keys, so that none gets the answer of another.
-pub(crate) fn key_of_client(request: &HttpRequest) -> Result<Option<String>, Fault> {
-    let Some(key) = idempotency_key(request)? else { return Ok(None) };
-    Ok(Some(match Caller::of(request)? {
-        Caller::Known(client) => token_hash(&format!("{key}\n{}", client.name)),
-        Caller::Anybody => key,
-    }))
 }
 
 impl From<IdempotencyError> for HttpError {

@@ -7,11 +7,12 @@ use synod::protocols::Outcome;
 use synod::services::entities::{GatewayAccess, PatchMode, Principal};
 
 use crate::auth::admin::admit;
+use crate::auth::authenticator::key_of_client;
 use crate::fault::Fault;
 use crate::request::body;
 use crate::request::query::{Query, malformed};
 use crate::routes::change_log::log_change;
-use crate::routes::entities::{key_of_client, message_of, send};
+use crate::routes::entities::{message_of, send};
 use crate::routes::entity_admin::required;
 use crate::routes::entity_import::check_open;
 use crate::routes::kind_names::{stored_kind, stored_message};

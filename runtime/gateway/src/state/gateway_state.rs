@@ -3,19 +3,16 @@
 use std::sync::Arc;
 
 use actix_web::HttpRequest;
-use synod::services::members::{ClusterMember, MemberState};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use crate::auth::authenticator::{Authenticator, Caller};
-use crate::auth::clients::token_hash;
+use crate::auth::authenticator::Authenticator;
 use crate::backend::service::Service;
 use crate::config::Config;
 use crate::fault::Fault;
 use crate::overload::{AdmissionTicket, LoadShedder};
 use crate::request::deadline::Deadline;
 use crate::request::group_path;
-use crate::request::query;
 use crate::state::metrics::HttpMetrics;
 use crate::state::readiness::CaughtUp;
 use crate::state::shutdown::ShutdownSignal;
@@ -66,38 +63,5 @@ impl GatewayState {
         let (Some(shedder), Some(node)) = (&self.shedder, self.first.node()) else { return Ok(None) };
         let admitted = timeout(deadline.left() / 2, shedder.admit(&node, &|| route.to_owned())).await;
         admitted.inspect_err(|_| shedder.count_refusal()).ok().flatten().map(Some).ok_or(Fault::Overloaded)
-    }
-
-    /// What a write and its retries have in common, and no request of another client has.
-    pub(crate) async fn idempotency_key(
-        &self,
-        request: &HttpRequest,
-        deadline: Deadline,
-    ) -> Result<Option<String>, Fault> {
-        let Some(key) = query::idempotency_key(request)? else { return Ok(None) };
-        let caller = Caller::of(request)?;
-        if let (Caller::Known(_), Some(cluster)) =
-            (&caller, self.first.node().and_then(|node| node.cluster().ok()))
-        {
-            // Without a view, as right after a start, the node cannot tell which key the first attempt had.
-            let mut views = cluster.views();
-            deadline.wait(async { views.wait_for(|view| !view.members.is_empty()).await.is_ok() }).await?;
-        }
-        Ok(Some(match caller {
-            // The map's own hash is weak enough for one client to hit the key of another.
-            Caller::Known(client) if !self.has_earlier_member() => {
-                token_hash(&format!("{key}\n{}", client.name))
-            }
-            Caller::Known(_) | Caller::Anybody => key,
-        }))
-    }
-
-    /// Whether a member runs a release in which all clients share their idempotency keys. A retry there has to find its first attempt.
-    /// A member that is down counts as it was, so the answer changes only with an upgrade.
-    pub(crate) fn has_earlier_member(&self) -> bool {
-        let Some(cluster) = self.first.node().and_then(|node| node.cluster().ok()) else { return false };
-        let is_earlier =
-            |member: &ClusterMember| member.state != MemberState::Removed && member.version == "0.1.0";
-        cluster.view().members.values().any(is_earlier)
     }
 }

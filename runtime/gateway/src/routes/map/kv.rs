@@ -35,7 +35,7 @@ pub(crate) async fn put(
     let key = key::to_write(&request)?;
     let query = Query::of(&request, PUT)?;
     let deadline = query.deadline(&request, &state.config)?;
-    let retried = state.idempotency_key(&request, deadline).await?;
+    let retried = authenticator::key_of_client(&request)?;
     let (expect, ttl, lease) = (query.expect()?, query.ttl()?, query.lease()?);
     let plan = plan(&request, &query)?;
     check_write(&request, &query, plan.as_ref(), &key)?;
@@ -59,7 +59,7 @@ pub(crate) async fn delete(request: HttpRequest, state: Data<GatewayState>) -> R
     let key = key::to_write(&request)?;
     let query = Query::of(&request, WRITE)?;
     let deadline = query.deadline(&request, &state.config)?;
-    let retried = state.idempotency_key(&request, deadline).await?;
+    let retried = authenticator::key_of_client(&request)?;
     let (expect, plan) = (query.expect()?, plan(&request, &query)?);
     check_write(&request, &query, plan.as_ref(), &key)?;
     let service = state.service(&request, deadline).await?;

@@ -3,7 +3,6 @@
 //! Leases of programs, of earlier versions and of nodes without a token file have no owner, and clients share them.
 
 use actix_web::HttpRequest;
-use actix_web::web::Data;
 use futures_util::future::try_join_all;
 use synod::protocols::LogIndex;
 use synod::services::kv::{
@@ -17,8 +16,6 @@ use crate::auth::clients::Need;
 use crate::backend::service::Map;
 use crate::fault::Fault;
 use crate::request::deadline::Deadline;
-use crate::request::query;
-use crate::state::gateway_state::GatewayState;
 
 /// The leases of one map, as one request sees them.
 pub(crate) struct LeaseOwners<'a> {
@@ -35,13 +32,6 @@ impl<'a> LeaseOwners<'a> {
     /// Records the caller as the owner of a lease that was just granted.
     pub(crate) async fn record(&self, lease: LeaseId) -> Result<(), Fault> {
         let Caller::Known(client) = Caller::of(self.request)? else { return Ok(()) };
-        // Clients share their idempotency keys then, so the grant may be another client's.
-        let is_keyed = query::idempotency_key(self.request)?.is_some();
-        if is_keyed
-            && self.request.app_data::<Data<GatewayState>>().is_some_and(|state| state.has_earlier_member())
-        {
-            return Ok(());
-        }
         let row = LeaseOwner::Client(client.name.clone()).put(lease);
         match self.map.put(row, None, self.deadline.call(None)).await {
             // The retry of a grant may come after the lease has ended.

@@ -7,6 +7,7 @@ use actix_web::{HttpRequest, HttpResponse};
 use serde::{Deserialize, Serialize};
 use synod::services::kv::{KvCause, KvError, LeaseId};
 
+use crate::auth::authenticator::key_of_client;
 use crate::fault::Fault;
 use crate::request::deadline::Deadline;
 use crate::request::query::{Query, malformed};
@@ -24,7 +25,7 @@ pub struct Granted {
 pub(crate) async fn grant(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
     let query = Query::of(&request, &["ttl", "timeout_ms"])?;
     let deadline = query.deadline(&request, &state.config)?;
-    let retried = state.idempotency_key(&request, deadline).await?;
+    let retried = key_of_client(&request)?;
     let ttl = query.ttl()?.ok_or_else(|| malformed("ttl", "it has to be there: seconds"))?;
     let service = state.service(&request, deadline).await?;
     let lease = service.map().grant(ttl, deadline.call(retried)).await?;
@@ -37,7 +38,7 @@ pub(crate) async fn keep_alive(
     request: HttpRequest,
     state: Data<GatewayState>,
 ) -> Result<HttpResponse, Fault> {
-    let (lease, deadline, retried) = meant(&request, &state).await?;
+    let (lease, deadline, retried) = meant(&request, &state)?;
     let service = state.service(&request, deadline).await?;
     LeaseOwners::new(&request, service.map(), deadline).check_use(&[lease]).await?;
     done(service.map().keep_alive(lease, deadline.call(retried)).await)
@@ -45,7 +46,7 @@ pub(crate) async fn keep_alive(
 
 /// `DELETE /leases/{lease}`
 pub(crate) async fn revoke(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
-    let (lease, deadline, retried) = meant(&request, &state).await?;
+    let (lease, deadline, retried) = meant(&request, &state)?;
     let service = state.service(&request, deadline).await?;
     if !LeaseOwners::new(&request, service.map(), deadline).check_end(lease).await? {
         return done(Err(KvError::not_executed(KvCause::LeaseUnknown)));
@@ -54,10 +55,7 @@ pub(crate) async fn revoke(request: HttpRequest, state: Data<GatewayState>) -> R
 }
 
 /// Which lease a request is about, how long it may take, and what its retries have in common.
-async fn meant(
-    request: &HttpRequest,
-    state: &GatewayState,
-) -> Result<(LeaseId, Deadline, Option<String>), Fault> {
+fn meant(request: &HttpRequest, state: &GatewayState) -> Result<(LeaseId, Deadline, Option<String>), Fault> {
     let query = Query::of(request, &["timeout_ms"])?;
     let lease = request
         .match_info()
@@ -65,7 +63,7 @@ async fn meant(
         .parse()
         .map_err(|_| malformed("lease", "it is no whole number"))?;
     let deadline = query.deadline(request, &state.config)?;
-    Ok((LeaseId(lease), deadline, state.idempotency_key(request, deadline).await?))
+    Ok((LeaseId(lease), deadline, key_of_client(request)?))
 }
 
 fn done(outcome: Result<(), KvError>) -> Result<HttpResponse, Fault> {

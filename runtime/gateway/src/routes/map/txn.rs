@@ -138,7 +138,7 @@ pub(crate) async fn post(
 ) -> Result<HttpResponse, Fault> {
     let query = Query::of(&request, &["timeout_ms"])?;
     let deadline = query.deadline(&request, &state.config)?;
-    let retried = state.idempotency_key(&request, deadline).await?;
+    let retried = authenticator::key_of_client(&request)?;
     let service = state.service(&request, deadline).await?;
     // The values are a third longer in base64, and more when it has line breaks; the map itself checks how long they are.
     let limit = state.config.body_limit.saturating_mul(3) / 2 + OVERHEAD_BYTES;
