@@ -25,7 +25,7 @@ struct LeaderDrain {
 /// Waits until the node leads nothing.
 pub(crate) fn drain(connection: &Connection, node: &str, form: Form) -> Result<(), Failure> {
     let begun = Instant::now();
-    let mut state = state_of(&call(connection, &change(Method::PUT, path(node)))?)?;
+    let mut state: LeaderDrain = read(&call(connection, &change(Method::PUT, path(node)))?)?;
     while state.leads != Some(0) {
         if begun.elapsed() > connection.timeout.unwrap_or(TIMEOUT) {
             let obstacle = match state.leads {
@@ -37,7 +37,7 @@ pub(crate) fn drain(connection: &Connection, node: &str, form: Form) -> Result<(
             )));
         }
         std::thread::sleep(POLL_INTERVAL);
-        state = state_of(&call(connection, &Request::read(path(node)))?)?;
+        state = read(&call(connection, &Request::read(path(node)))?)?;
         if !state.drained {
             return Err(Failure::new(format!("the drain of {node} was taken back")));
         }
@@ -49,17 +49,17 @@ pub(crate) fn drain(connection: &Connection, node: &str, form: Form) -> Result<(
 }
 
 pub(crate) fn undrain(connection: &Connection, node: &str, form: Form) -> Result<(), Failure> {
-    let state = state_of(&call(connection, &change(Method::DELETE, path(node)))?)?;
+    let state: LeaderDrain = read(&call(connection, &change(Method::DELETE, path(node)))?)?;
     match form {
         Form::People => print(format!("{node} may lead again\n")),
         Form::Programs => print_json(&state),
     }
 }
 
-/// As part of a whole `undrain`, which also works for an earlier release and for a host that is no member.
+/// As part of a whole `undrain`, which also works for a host that is no member.
 pub(crate) fn undrain_if_known(connection: &Connection, node: &str) -> Result<(), Failure> {
     let answer = call(connection, &change(Method::DELETE, path(node)))?;
-    if answer.status == 404 { Ok(()) } else { state_of(&answer).map(drop) }
+    if answer.status == 404 { Ok(()) } else { read::<LeaderDrain>(&answer).map(drop) }
 }
 
 fn path(node: &str) -> Path {
@@ -68,13 +68,4 @@ fn path(node: &str) -> Path {
 
 fn call(connection: &Connection, request: &Request) -> Result<Answer, Failure> {
     Ok(Client::new(connection)?.call(request, TimeLimit::of(connection))?)
-}
-
-fn state_of(answer: &Answer) -> Result<LeaderDrain, Failure> {
-    if answer.status == 404 && answer.error().contains("/shards/drained/") {
-        return Err(Failure::new(
-            "the node runs an earlier release, which cannot drain leaders: upgrade it first",
-        ));
-    }
-    read(answer)
 }

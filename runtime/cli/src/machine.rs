@@ -64,11 +64,5 @@ impl MachineCommand {
 }
 
 fn call(connection: &Connection, request: &Request) -> Result<Value, Failure> {
-    let answer = Client::new(connection)?.call(request, TimeLimit::of(connection))?;
-    if answer.status == 404 {
-        return Err(Failure::new(
-            "the node runs an earlier release, which compares no replicas: upgrade it first",
-        ));
-    }
-    read(&answer)
+    read(&Client::new(connection)?.call(request, TimeLimit::of(connection))?)
 }

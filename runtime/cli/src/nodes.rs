@@ -118,7 +118,7 @@ impl NodesCommand {
                     });
                     return conclude(&findings, form);
                 }
-                // An earlier release gives no verdict.
+                // A node without a cluster gives no verdict.
                 match down(&nodes) {
                     Some(down) => Err(Failure::new(format!("voters that are down: {down}"))),
                     None if nodes.spare.is_none() => Err(Failure::new("the cluster has no leader")),

@@ -107,8 +107,7 @@ impl PoolTarget {
         }
         let request = Request::read(Path::new("/shards/pools"));
         let answer = Client::new(connection)?.call(&request, TimeLimit::of(connection))?;
-        // Release dea9174 has no such route.
-        let pools = if answer.status == 404 { Vec::new() } else { read::<PoolList>(&answer)?.pools };
+        let pools = read::<PoolList>(&answer)?.pools;
         if pools.iter().all(|pool| pool.name == "default") {
             return Ok(vec![client(None)]);
         }

@@ -145,7 +145,7 @@ fn list(pool: &PoolClient<'_>, render: fn(&[Shard]) -> String) -> Result<(), Fai
     let mut findings = ask_findings(pool.connection)?.unwrap_or_default();
     findings.retain(|it| it.pool.as_deref() == Some(pool.name.as_deref().unwrap_or("default")));
     conclude(&findings, pool.form)?;
-    // Hosts of an earlier release report no facts.
+    // Hosts without a cluster report no facts.
     match shards.shards.iter().filter(|shard| shard.host.is_none()).count() {
         0 => Ok(()),
         homeless => Err(Failure::new(format!("{homeless} shards have no host"))),

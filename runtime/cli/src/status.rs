@@ -40,7 +40,7 @@ struct Answered {
     /// The problems of the whole cluster, in the first answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     findings: Option<Vec<Finding>>,
-    /// Whether the verdict has this node's facts. A node of an earlier release has only its own status.
+    /// Whether the verdict has this node's facts. A node that is starting, or has no cluster, has only its own status.
     #[serde(skip)]
     is_judged: bool,
 }
@@ -90,7 +90,7 @@ impl StatusCommand {
         let judged = match verdict? {
             Some(findings) => conclude(&findings, form),
             None if form == Form::People => {
-                print("note: the node runs an earlier release, which does not check all copies\n")
+                print("note: the node has no cluster, so it does not check all copies\n")
             }
             None => Ok(()),
         };
@@ -395,7 +395,7 @@ fn listener<'a>(address: &Endpoint, answers: &'a [Answered]) -> Option<&'a str> 
     links.filter(|link| link.http.as_deref().is_some_and(listens)).map(|link| link.peer.as_str()).next()
 }
 
-/// What the verdict cannot know: wrong addresses, and what nodes of an earlier release report. Who is no member may be silent and alone.
+/// What the verdict cannot know: wrong addresses, and what nodes without facts report. Who is no member may be silent and alone.
 fn complaint(answers: &[Answered]) -> Option<String> {
     two_clusters(answers).or_else(|| complaint_of_map(answers)).or_else(|| {
         let (node, problem) = problems(answers).next()?;

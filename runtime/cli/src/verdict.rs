@@ -80,21 +80,15 @@ impl MayStopCommand {
     fn ask(&self, client: &Client, left: Duration) -> Result<StopAnswer, Failure> {
         let path =
             Path::new("/status/may-stop").with("nodes", self.nodes.join(",")).with("for_good", self.for_good);
-        // Earlier releases refuse the parameter.
-        let path = if self.allow_differing { path.with("allow_differing", true) } else { path };
+        let path = path.with("allow_differing", self.allow_differing);
         let time_limit =
             if self.wait { TimeLimit(left.max(3 * POLL_INTERVAL)) } else { TimeLimit::of(&self.connection) };
         let answer = client.call(&Request::read(path), time_limit)?;
-        serde_json::from_slice(&answer.body).map_err(|_other| match answer.error() {
-            error if answer.status == 404 && error.contains("/status/may-stop") => Failure::new(
-                "the node runs an earlier release, which cannot tell: go by `/readyz` of all nodes",
-            ),
-            error => Failure::new(error),
-        })
+        serde_json::from_slice(&answer.body).map_err(|_other| Failure::new(answer.error()))
     }
 }
 
-/// The problems of the cluster. `None` from a node of an earlier release.
+/// The problems of the cluster. `None` from a node without a cluster.
 pub(crate) fn ask_findings(connection: &Connection) -> Result<Option<Vec<Finding>>, Failure> {
     let request = Request::read(Path::new("/status/verdict"));
     let answer = Client::new(connection)?.call(&request, TimeLimit::of(connection))?;
