@@ -47,7 +47,7 @@ pub(crate) struct SurveyedNode {
 pub(crate) enum Contact {
     #[default]
     Answered,
-    /// It runs an earlier release, or has not entered the cluster yet.
+    /// It has not entered the cluster yet, or its answer is unreadable.
     Unsupported,
     /// It is dead, cut off from the asking node, or too busy.
     NoAnswer,
@@ -68,7 +68,7 @@ pub(crate) struct NodeFacts {
     pub(crate) load: Option<NodeLoad>,
     /// The members that its failure detector suspects, and to which it has no link.
     pub(crate) unreachable: BTreeSet<String>,
-    /// The members to which it has a link now. `None` from an earlier release.
+    /// The members to which it has a link now. `None` if it has sent no facts.
     pub(crate) linked: Option<BTreeSet<String>>,
     /// The members to which its link is broken or flaps, while others reach them.
     pub(crate) broken_links: BTreeSet<String>,

@@ -1,7 +1,4 @@
 //! Reads of the map that concern many keys at one moment: several with their leases, and how many there are.
-//!
-//! Members of an earlier version do not know these queries. A node that holds data answers them itself, so ask with
-//! [`Consistency::Follower`] while a cluster is being upgraded.
 
 use std::time::Duration;
 

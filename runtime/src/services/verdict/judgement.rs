@@ -243,7 +243,7 @@ impl Verdict {
             Some(_) if self.links.is_cut_off(node) => "has no link to the node that you asked",
             Some(Contact::Down) if absence == Absence::Temporary => return None,
             Some(Contact::Down | Contact::NoAnswer) => "does not answer",
-            Some(Contact::Unsupported) => "is starting, is overloaded or runs an earlier release",
+            Some(Contact::Unsupported) => "is starting or overloaded",
         };
         Some(format!("{node} {cause}, so it is unknown what it keeps"))
     }

@@ -33,7 +33,7 @@ impl LinkGraph {
         for subject in facts.members() {
             let name = &subject.name;
             let is_silent = matches!(subject.contact, Contact::NoAnswer | Contact::Down);
-            // An earlier release does not report its links.
+            // The links of a member without facts are unknown.
             let has_link = |it: &SurveyedNode| it.facts.linked.as_ref().map(|all| all.contains(name));
             if is_silent && !facts.members().any(|it| has_link(it) == Some(true)) {
                 continue;

@@ -31,8 +31,7 @@ pub(super) fn of_nodes(facts: &ClusterFacts, sets: &[MergedSet], links: &LinkGra
     });
     add(|it| it.contact == Contact::Unsupported, &|nodes| {
         let what = with_verb(&nodes, "runs, but reports no facts", "run, but report no facts");
-        let advice =
-            "The node is starting, or runs an earlier release. Until it is upgraded, go by its `/readyz`.";
+        let advice = "The node is starting. Until it reports, go by its `/readyz`.";
         Finding::new(ProblemKind::NoFacts, what, advice, nodes)
     });
     add(|it| it.has_full_copy() && !it.reports(ProblemKind::DiskFull), &|nodes| {

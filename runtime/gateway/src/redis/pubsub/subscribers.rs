@@ -1,7 +1,7 @@
 //! The subscribers of this node, by channel and pattern. Delivers each message to them.
 //!
-//! A channel is also the topic `redis/NAME`, to which programs and nodes of earlier versions publish. Those nodes repeat each message for patterns in
-//! the topic `redis/`.
+//! A channel is also the topic `redis/NAME`, to which programs publish. A node that does not reach this listener publishes there too,
+//! and repeats each message for patterns in the topic `redis/`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::num::NonZeroUsize;

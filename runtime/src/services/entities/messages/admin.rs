@@ -1,4 +1,4 @@
-//! The messages by which a member inspects a shard. Release dea9174 has none of them, and clients cannot send them.
+//! The messages by which a member inspects a shard. Clients cannot send them.
 //!
 //! Each answer is `None` if the node is not the shard's host.
 

@@ -64,7 +64,7 @@ struct GroupSurvey {
     copies: Vec<LogProgress>,
     has_silent_peer: bool,
     /// Whether a member has no replica at all, as one that is starting.
-    has_idle_peer: bool,
+    has_peer_without_replicas: bool,
 }
 
 impl CatchUp {
@@ -150,7 +150,14 @@ impl CatchUp {
         let own = self.status(service).await?;
         let copies = Vec::from_iter(Some(LogProgress::of(&own, own.id)).filter(|it| it.is_leader));
         let service = service.clone();
-        Some(GroupSurvey { service, lag, own, copies, has_silent_peer: false, has_idle_peer: false })
+        Some(GroupSurvey {
+            service,
+            lag,
+            own,
+            copies,
+            has_silent_peer: false,
+            has_peer_without_replicas: false,
+        })
     }
 
     async fn status(&self, service: &str) -> Option<Status> {
@@ -190,7 +197,7 @@ impl CatchUp {
                 match answer.as_ref().map(|answer| answer.replicas.get(number)) {
                     Ok(Some(PeerReplica::Empty)) => {}
                     Ok(Some(PeerReplica::Running(copy))) => survey.copies.push(*copy),
-                    Err(Cause::NoSuchActor) => survey.has_idle_peer = true,
+                    Err(Cause::NoSuchActor) => survey.has_peer_without_replicas = true,
                     Ok(Some(PeerReplica::Unknown) | None) | Err(_) => survey.has_silent_peer = true,
                 }
             }
@@ -224,7 +231,7 @@ impl GroupSurvey {
             waits
         } else if self.copies.iter().any(|copy| copy.lists_sender) {
             Some(EMPTY)
-        } else if self.copies.is_empty() && (self.has_silent_peer || self.has_idle_peer) {
+        } else if self.copies.is_empty() && (self.has_silent_peer || self.has_peer_without_replicas) {
             if is_disk_new && self.has_silent_peer { Some(EMPTY) } else { waits }
         } else {
             None
