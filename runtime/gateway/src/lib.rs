@@ -58,7 +58,7 @@ pub use backend::status::{Link, Role, Status, StatusReport, Uncounted};
 pub use config::{Config, ConfigError};
 #[doc(hidden)]
 pub use overload::{AdmissionTicket, LoadShedder};
-pub use redis::{RedisError, RedisListener, RedisOptions};
+pub use redis::{RedisError, RedisListener};
 #[doc(hidden)]
 pub use request_outcome::with_true_outcome;
 #[doc(hidden)]

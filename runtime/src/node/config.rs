@@ -92,6 +92,8 @@ pub struct RedisConfig {
     pub cache_bytes: u64,
     /// Maximum staleness of near copies. Zero for none.
     pub cache_staleness: Duration,
+    /// Whether a cache runs a transaction key by key if it cannot do it in one step, and no key is watched.
+    pub cache_splits_transactions: bool,
     /// How many clients may be connected.
     pub connections_max: usize,
 }

@@ -22,9 +22,7 @@ pub(super) struct Redis {
     cache_bytes: u64,
     cache_staleness_ms: u64,
     connections_max: usize,
-    /// `RedisConfig` has no field for it. Programs read it as a section.
-    #[serde(rename = "cache_splits_transactions")]
-    _cache_splits_transactions: bool,
+    cache_splits_transactions: bool,
 }
 
 impl Default for Redis {
@@ -38,7 +36,7 @@ impl Default for Redis {
             cache_bytes: 64 << 20,
             cache_staleness_ms: 0,
             connections_max: 1_000,
-            _cache_splits_transactions: false,
+            cache_splits_transactions: false,
         }
     }
 }
@@ -77,6 +75,7 @@ impl Redis {
             caches,
             cache_bytes: self.cache_bytes,
             cache_staleness: Duration::from_millis(self.cache_staleness_ms),
+            cache_splits_transactions: self.cache_splits_transactions,
             connections_max: self.connections_max,
         })
     }

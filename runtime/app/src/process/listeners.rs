@@ -10,7 +10,7 @@ use serde::Deserialize;
 use synod::node::{HttpConfig, Node, NodeConfig, RedisConfig};
 use synod::protocols::small_code::CollectMap;
 use synod::transport::PeerName;
-use synod_gateway::{Config, Gateway, Member, RedisListener, RedisOptions, ReloadingTls, Route};
+use synod_gateway::{Config, Gateway, Member, RedisListener, ReloadingTls, Route};
 use tokio::time::Instant;
 
 use crate::cli::failure::Failure;
@@ -42,7 +42,6 @@ pub(crate) struct Listeners {
     connections_max: usize,
     /// Maximum number of Redis clients that leaves files for the log and for `/healthz`.
     redis_connections_max: usize,
-    redis_options: RedisOptions,
     gateway: Option<Gateway>,
     redis: Option<RedisListener>,
     program: Option<Serving>,
@@ -93,18 +92,7 @@ impl Listeners {
             (None, _) => None,
         };
         let redis_connections_max = files / 4;
-        let redis_options = file.section("redis")?;
-        Ok(Self {
-            http,
-            routes,
-            bound,
-            tls,
-            connections_max,
-            redis_connections_max,
-            redis_options,
-            name,
-            ..Self::default()
-        })
+        Ok(Self { http, routes, bound, tls, connections_max, redis_connections_max, name, ..Self::default() })
     }
 
     /// Starts all listeners. The operator's is the last, so that `/readyz` also covers the others.
@@ -125,7 +113,7 @@ impl Listeners {
         if let Some(redis) = &config.redis {
             let redis = &limit_redis(redis, self.redis_connections_max);
             let (map, groups) = (services.cluster.map().clone(), services.groups.clone());
-            let started = RedisListener::start_with(redis, &self.redis_options, node, map, groups).await;
+            let started = RedisListener::start(redis, node, map, groups).await;
             self.redis = Some(started.map_err(Failure::of)?);
         }
         if let (Some(http), Some(given)) = (self.http.take(), &config.http) {

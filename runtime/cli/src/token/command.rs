@@ -126,8 +126,9 @@ impl Create {
         let hash = Some(token_hash(token));
         let Self { name, read, write, administer, service, group, .. } = self;
         match group {
-            None => Client { name, token_sha256: hash, read, write, administer, ..Client::default() }
-                .with_service(service),
+            None => {
+                Client { name, token_sha256: hash, read, write, administer, service, ..Client::default() }
+            }
             Some(group) => {
                 let groups = BTreeMap::from([(group, Rights { read, write, administer })]);
                 Client { name, token_sha256: hash, groups, ..Client::default() }

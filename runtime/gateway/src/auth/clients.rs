@@ -24,62 +24,31 @@ pub struct Clients {
 
 /// One client, how it proves itself, and what it may do.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "ClientEntry", into = "ClientEntry")]
+#[serde(deny_unknown_fields)]
 pub struct Client {
     /// What it is called in errors and logs.
     pub name: String,
     /// The SHA-256 of its token in hexadecimal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_sha256: Option<String>,
     /// A DNS name in its certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
     /// Prefixes of the keys that it may read; the empty one is that of all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub read: Vec<String>,
     /// Prefixes of the keys that it may write.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub write: Vec<String>,
     /// Whether it may change members and leader, take backups and snapshots.
-    pub administer: bool,
-    /// The same three for groups, by name; the rest is about the first map.
-    pub groups: BTreeMap<String, Rights>,
-}
-
-/// [`Client`] is exhaustive, so its service of the mesh is a key of `groups` with this prefix, which no group's name has.
-const SERVICE_PREFIX: &str = "service:";
-
-/// A [`Client`] as the file has it.
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ClientEntry {
-    name: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    token_sha256: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    certificate: Option<String>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    read: Vec<String>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    write: Vec<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    administer: bool,
+    pub administer: bool,
+    /// The one service of the mesh whose sidecar it may be. No other right includes this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    service: Option<String>,
+    pub service: Option<String>,
+    /// Its rights in groups, by name. `read`, `write` and `administer` are about the first map.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    groups: BTreeMap<String, Rights>,
-}
-
-impl From<ClientEntry> for Client {
-    fn from(entry: ClientEntry) -> Self {
-        let ClientEntry { name, token_sha256, certificate, read, write, administer, service, groups } = entry;
-        Self { name, token_sha256, certificate, read, write, administer, groups }.with_service(service)
-    }
-}
-
-impl From<Client> for ClientEntry {
-    fn from(client: Client) -> Self {
-        let service = client.service().map(str::to_owned);
-        let Client { name, token_sha256, certificate, read, write, administer, groups } =
-            client.with_service(None);
-        Self { name, token_sha256, certificate, read, write, administer, service, groups }
-    }
+    pub groups: BTreeMap<String, Rights>,
 }
 
 /// What a client may do with one map.
@@ -168,8 +137,7 @@ impl Clients {
                         .bytes()
                         .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
             };
-            let mut groups = groups.keys().filter(|key| !key.starts_with(SERVICE_PREFIX));
-            if let Some(group) = groups.find(|group| group.is_empty() || !is_name(group)) {
+            if let Some(group) = groups.keys().find(|group| group.is_empty() || !is_name(group)) {
                 return Err(format!("client {name:?}: {group:?} is no name of a group"));
             }
         }
@@ -197,18 +165,6 @@ impl Clients {
 }
 
 impl Client {
-    /// Sets the one service of the mesh whose sidecar it may be. No other right includes this.
-    #[must_use]
-    pub fn with_service(mut self, service: Option<String>) -> Self {
-        self.groups.retain(|key, _| !key.starts_with(SERVICE_PREFIX));
-        self.groups.extend(service.map(|name| (format!("{SERVICE_PREFIX}{name}"), Rights::default())));
-        self
-    }
-
-    pub(crate) fn service(&self) -> Option<&str> {
-        self.groups.keys().find_map(|key| key.strip_prefix(SERVICE_PREFIX))
-    }
-
     /// Whether both prove themselves in the same way.
     pub(crate) fn is_proved_as(&self, other: &Self) -> bool {
         (&self.token_sha256, &self.certificate) == (&other.token_sha256, &other.certificate)

@@ -10,7 +10,6 @@ use actix_rt::{Arbiter, ArbiterHandle};
 use actix_tls::accept::rustls_0_23::Acceptor;
 use actix_web::dev::{Service as _, ServiceFactory};
 use actix_web::rt;
-use serde::Deserialize;
 use synod::node::{Groups, Node, RedisConfig};
 use synod::services::ServiceError;
 use synod::services::caches::CacheOptions;
@@ -57,15 +56,6 @@ pub struct RedisListener {
     threads: Vec<Arbiter>,
 }
 
-/// The keys of `[redis]` that [`RedisConfig`] has no field for.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct RedisOptions {
-    /// Whether a cache runs a transaction key by key if it cannot do it in one step, and no key is watched. Default `false`.
-    pub cache_splits_transactions: bool,
-}
-
 /// Why Redis clients cannot be served. Nothing listens then.
 #[derive(Debug, thiserror::Error)]
 pub enum RedisError {
@@ -109,23 +99,9 @@ impl RedisListener {
     ///
     /// # Errors
     /// [`RedisError`]; nothing listens then.
+    #[boxed]
     pub async fn start(
         config: &RedisConfig,
-        node: &Node,
-        kv: Kv,
-        groups: Groups,
-    ) -> Result<Self, RedisError> {
-        Self::start_with(config, &RedisOptions::default(), node, kv, groups).await
-    }
-
-    /// As [`RedisListener::start`], with further settings.
-    ///
-    /// # Errors
-    /// [`RedisError`]; nothing listens then.
-    #[boxed]
-    pub async fn start_with(
-        config: &RedisConfig,
-        options: &RedisOptions,
         node: &Node,
         kv: Kv,
         groups: Groups,
@@ -150,7 +126,7 @@ impl RedisListener {
             queues: (0..=config.groups.len()).map(|_| Arc::default()).collect(),
             authenticator,
             caches: caches(config, node)?,
-            splits_transactions: options.cache_splits_transactions,
+            splits_transactions: config.cache_splits_transactions,
             broker: Broker::of(node).await,
             scripts: Scripts::default(),
             started: Instant::now(),

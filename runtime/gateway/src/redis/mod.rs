@@ -18,4 +18,4 @@ mod scan;
 mod script;
 mod storage;
 
-pub use listener::{RedisError, RedisListener, RedisOptions};
+pub use listener::{RedisError, RedisListener};

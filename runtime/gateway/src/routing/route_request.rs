@@ -103,7 +103,7 @@ impl RouteRequest {
     #[must_use]
     pub fn client_service(&self) -> Option<&str> {
         match &self.caller {
-            Caller::Known(client) => client.service(),
+            Caller::Known(client) => client.service.as_deref(),
             Caller::Anybody => None,
         }
     }
@@ -113,7 +113,7 @@ impl RouteRequest {
     #[must_use]
     pub fn services_with_tokens(&self) -> Option<BTreeSet<String>> {
         let file = self.state.authenticator.follow_clients()?.borrow().clone();
-        Some(file.clients.iter().filter_map(|client| client.service().map(str::to_owned)).collect())
+        Some(file.clients.iter().filter_map(|client| client.service.clone()).collect())
     }
 
     /// Completes at the first change of the node's tokens after this call.

@@ -85,26 +85,18 @@ impl Gateway {
     /// Reads the files that the settings name, for a node that shall not begin when one of them is wrong.
     ///
     /// # Errors
-    /// [`GatewayError`], as [`Gateway::start`] would give it.
+    /// [`GatewayError`], as [`Gateway::start_with`] would give it.
     pub fn check(config: &Config) -> Result<(), GatewayError> {
         config.credential.as_ref().map(tls::server).transpose()?;
         config.tokens.as_deref().map(authenticator::read).transpose()?;
         Ok(())
     }
 
-    /// Binds and serves `service` until [`Gateway::stop`]. Registers its metrics, so a service has one gateway at a time. Needs
-    /// to run inside an actix system.
+    /// Binds and serves `service` and the `routes` of features until [`Gateway::stop`]. Registers its metrics, so a service has one
+    /// gateway at a time. Needs to run inside an actix system.
     ///
     /// # Errors
-    /// [`GatewayError`]; nothing listens then.
-    pub async fn start(config: Config, service: Arc<dyn Service>) -> Result<Self, GatewayError> {
-        Self::start_with(config, service, Vec::new()).await
-    }
-
-    /// As [`Gateway::start`], with the routes of features beside the gateway's own.
-    ///
-    /// # Errors
-    /// Also [`GatewayError::Serve`] for a route that breaks a rule of [`Route`].
+    /// [`GatewayError`]; nothing listens then. [`GatewayError::Serve`] is for a route that breaks a rule of [`Route`].
     #[boxed]
     pub async fn start_with(
         mut config: Config,

@@ -51,7 +51,7 @@ impl Reader {
 
 async fn start(memory: &Arc<Memory>) -> Gateway {
     let config = Config { heartbeat: Duration::from_millis(20), ..Config::loopback(0) };
-    Gateway::start(config, memory.clone() as Arc<dyn Service>).await.unwrap()
+    Gateway::start_with(config, memory.clone() as Arc<dyn Service>, Vec::new()).await.unwrap()
 }
 
 #[actix_web::test]
@@ -127,7 +127,7 @@ async fn whoever_comes_when_all_connections_are_taken_waits_until_one_goes() {
         connections_max: 1,
         ..Config::loopback(0)
     };
-    let gateway = Gateway::start(config, Memory::new() as Arc<dyn Service>).await.unwrap();
+    let gateway = Gateway::start_with(config, Memory::new() as Arc<dyn Service>, Vec::new()).await.unwrap();
     let mut watch = Reader::ask(&gateway, "GET /kv?watch= HTTP/1.1").await;
     watch.line(": alive").await;
     let mut next = Reader::ask(&gateway, "GET /healthz HTTP/1.1").await;
@@ -147,7 +147,7 @@ async fn whoever_comes_when_all_connections_are_taken_waits_until_one_goes() {
 async fn idle_connections_make_room_for_a_probe_and_a_watch_stays() {
     let config = Config { workers: NonZeroUsize::MIN, connections_max: 8, ..Config::loopback(0) };
     let memory = Memory::new();
-    let gateway = Gateway::start(config, memory.clone() as Arc<dyn Service>).await.unwrap();
+    let gateway = Gateway::start_with(config, memory.clone() as Arc<dyn Service>, Vec::new()).await.unwrap();
     let mut watch = Reader::ask(&gateway, "GET /kv?watch= HTTP/1.1").await;
     watch.line(": alive").await;
     let mut idle = Vec::new();
@@ -184,7 +184,7 @@ async fn watches_leave_one_to_others(workers: usize, connections_max: usize) {
         connections_max,
         ..Config::loopback(0)
     };
-    let gateway = Gateway::start(config, Memory::new() as Arc<dyn Service>).await.unwrap();
+    let gateway = Gateway::start_with(config, Memory::new() as Arc<dyn Service>, Vec::new()).await.unwrap();
     let mut watches = Vec::new();
     for _ in 0..3 {
         let mut watch = Reader::ask(&gateway, "GET /kv?watch= HTTP/1.1").await;
@@ -355,7 +355,8 @@ async fn a_watch_ends_when_its_token_is_taken_away() {
         std::fs::write(&path, client("a/")).unwrap();
         let memory = Memory::new();
         let config = Config { tokens: Some(path.clone()), ..Config::loopback(0) };
-        let gateway = Gateway::start(config, memory.clone() as Arc<dyn Service>).await.unwrap();
+        let gateway =
+            Gateway::start_with(config, memory.clone() as Arc<dyn Service>, Vec::new()).await.unwrap();
         let ask = "GET /kv?watch=a/ HTTP/1.1\r\nAuthorization: Bearer synod_a";
         let mut watch = Reader::ask(&gateway, ask).await;
         watch.line(": alive").await;
@@ -374,8 +375,10 @@ async fn a_watch_ends_when_its_token_is_taken_away() {
 async fn a_busy_address_is_named() {
     let holder = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = holder.local_addr().unwrap().port();
-    let refused =
-        Gateway::start(Config::loopback(port), Memory::new()).await.err().expect("the port is taken");
+    let refused = Gateway::start_with(Config::loopback(port), Memory::new(), Vec::new())
+        .await
+        .err()
+        .expect("the port is taken");
     assert!(matches!(&refused, GatewayError::Bind { address, .. } if address.port() == port));
     assert!(refused.to_string().contains(&port.to_string()), "{refused}");
 }

@@ -31,7 +31,12 @@ fn credential(directory: &Path) -> (Credential, String) {
 }
 
 async fn start(credential: Credential) -> Result<Gateway, GatewayError> {
-    Gateway::start(Config { credential: Some(credential), ..Config::loopback(0) }, Memory::new()).await
+    Gateway::start_with(
+        Config { credential: Some(credential), ..Config::loopback(0) },
+        Memory::new(),
+        Vec::new(),
+    )
+    .await
 }
 
 #[expect(clippy::disallowed_methods, reason = "the client waits on a thread of its own, as clients do")]
@@ -71,7 +76,7 @@ async fn whoever_asks_a_node_from_its_own_address_is_on_its_machine() {
     let (files, _) = credential(directory.path());
     for (scheme, credential) in [("http", None), ("https", Some(files))] {
         let config = Config { bind: (own, 0).into(), credential, ..Config::loopback(0) };
-        let gateway = Gateway::start(config, Memory::new()).await.unwrap();
+        let gateway = Gateway::start_with(config, Memory::new(), Vec::new()).await.unwrap();
         let url = format!("{scheme}://{}/backup", gateway.address());
         let ask = move || {
             let tls = tls_builder().disable_verification(true).build();
@@ -111,7 +116,7 @@ async fn a_client_may_prove_itself_by_a_certificate_of_the_client_authority() {
     fs::write(&clients, authority.certificate_pem()).unwrap();
     let credential = Some(Credential { client_authority: Some(clients), ..files });
     let config = Config { credential, tokens: Some(tokens), ..Config::loopback(0) };
-    let gateway = Gateway::start(config, Memory::new()).await.unwrap();
+    let gateway = Gateway::start_with(config, Memory::new(), Vec::new()).await.unwrap();
     let port = gateway.address().port();
     for (shown, path, status) in [
         (Some(known.clone()), "kv?prefix=a", Some(200)),

@@ -42,6 +42,7 @@ fn config() -> RedisConfig {
         caches: [].into(),
         cache_bytes: 64 << 20,
         cache_staleness: Duration::ZERO,
+        cache_splits_transactions: false,
         connections_max: 100,
     }
 }
