@@ -23,7 +23,7 @@ fn finish(placement: &mut Placement, up: &BTreeSet<NodeId>) -> usize {
     let mut count = 0;
     loop {
         placement.hosts.values_mut().for_each(|host| host.leftovers.clear());
-        placement.advance(up, MOST);
+        placement.advance(up, MOST, &BTreeSet::new(), &[]);
         let moves = placement.moves();
         if moves.is_empty() {
             return count;
@@ -38,11 +38,11 @@ fn finish(placement: &mut Placement, up: &BTreeSet<NodeId>) -> usize {
 fn only_the_share_of_a_new_node_moves_and_the_forecast_says_so() {
     let (mut placement, mut up) = founded(9, 256);
     join(&mut placement, &mut up, NodeId(9));
-    let (moves, future) = placement.forecast(&up);
+    let (moves, future) = placement.forecast(&up, &BTreeSet::new());
     assert!(moves.iter().all(|it| it.to == Some(NodeId(9)) && it.reason == MoveReason::Balance));
     assert!((55..100).contains(&moves.len()), "a tenth of 768 replicas, not {}", moves.len());
-    placement.advance(&up, MOST);
-    placement.advance(&up, MOST);
+    placement.advance(&up, MOST, &BTreeSet::new(), &[]);
+    placement.advance(&up, MOST, &BTreeSet::new(), &[]);
     assert_eq!(placement.moves(), moves[..MOST]);
     assert_eq!(finish(&mut placement, &up), moves.len());
     assert_eq!(placement.shards, future.shards);
@@ -57,7 +57,7 @@ fn nothing_moves_while_a_host_is_unreachable_and_repairs_come_first() {
     placement.dismiss(placement.view - 1, NodeId(0));
     assert_eq!(finish(&mut placement, &up), 0, "an old view removes nobody");
     placement.dismiss(placement.view, NodeId(0));
-    placement.advance(&up, MOST);
+    placement.advance(&up, MOST, &BTreeSet::new(), &[]);
     let moves: Vec<_> = placement.moves().iter().map(|it| (it.reason, it.from)).collect();
     assert_eq!(moves, [(MoveReason::Repair, Some(NodeId(0))); MOST]);
 }
@@ -76,10 +76,10 @@ fn repairs_go_around_a_second_host_that_is_unreachable() {
 fn a_move_to_a_node_that_is_removed_is_taken_back() {
     let (mut placement, mut up) = founded(3, 16);
     join(&mut placement, &mut up, NodeId(3));
-    placement.advance(&up, MOST);
+    placement.advance(&up, MOST, &BTreeSet::new(), &[]);
     up.remove(&NodeId(3));
     placement.dismiss(9, NodeId(3));
-    placement.advance(&up, MOST);
+    placement.advance(&up, MOST, &BTreeSet::new(), &[]);
     assert!(placement.shards.iter().all(|place| place.voters().collect::<BTreeSet<_>>() == up));
 }
 
@@ -113,7 +113,7 @@ fn no_voter_is_erased_and_all_ends_where_the_ring_says() {
                 3 => drop(up.remove(&node)),
                 4 => placement.dismiss(placement.view + 1, node),
                 5 => placement.hosts.get_mut(&node).into_iter().for_each(|host| host.is_drained ^= true),
-                6..12 => placement.advance(&up, MOST),
+                6..12 => placement.advance(&up, MOST, &BTreeSet::new(), &[]),
                 12..24 => {
                     let place = &placement.shards[shard as usize];
                     voters[shard as usize] = place.voters().collect();

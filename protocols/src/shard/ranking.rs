@@ -14,7 +14,7 @@ impl Placement {
         self.order_replicas(&self.ranked_targets(&unfit), &unfit);
     }
 
-    /// Deals the leaders of the `demoted` hosts evenly to the others. Call it after [`Placement::advance_around`]. No replica moves.
+    /// Deals the leaders of the `demoted` hosts evenly to the others. Call it after [`Placement::advance`]. No replica moves.
     #[doc(hidden)]
     pub fn demote(&mut self, demoted: &BTreeSet<NodeId>, unfit: &BTreeSet<NodeId>) {
         if demoted.is_empty() {

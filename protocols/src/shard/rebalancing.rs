@@ -25,19 +25,9 @@ pub struct Move {
 
 impl Placement {
     /// Begins moves until `most` are under way, and redirects those that cannot end. `up` are the nodes that can be reached.
-    pub fn advance(&mut self, up: &BTreeSet<NodeId>, most: usize) {
-        self.advance_around(up, most, &BTreeSet::new(), &[]);
-    }
-
-    /// Like [`Placement::advance`]. The `unfit` hosts lead nothing and get no replica. The `slow` moves hold up only others to the same node.
-    #[doc(hidden)]
-    pub fn advance_around(
-        &mut self,
-        up: &BTreeSet<NodeId>,
-        most: usize,
-        unfit: &BTreeSet<NodeId>,
-        slow: &[Move],
-    ) {
+    ///
+    /// The `unfit` hosts lead nothing and get no replica. The `slow` moves hold up only others to the same node.
+    pub fn advance(&mut self, up: &BTreeSet<NodeId>, most: usize, unfit: &BTreeSet<NodeId>, slow: &[Move]) {
         self.forget_hosts();
         let targets = self.ranked_targets(unfit);
         (0..targets.len()).for_each(|shard| self.redirect(shard, up, unfit));
@@ -89,16 +79,9 @@ impl Placement {
         (0..).zip(&self.shards).filter_map(of).collect()
     }
 
-    /// The moves that have not begun yet, and the placement after the last one.
+    /// The moves that have not begun yet, and the placement after the last one, for as long as these hosts are `unfit`.
     #[must_use]
-    pub fn forecast(&self, up: &BTreeSet<NodeId>) -> (Vec<Move>, Self) {
-        self.forecast_around(up, &BTreeSet::new())
-    }
-
-    /// Like [`Placement::forecast`], for as long as these hosts are `unfit`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn forecast_around(&self, up: &BTreeSet<NodeId>, unfit: &BTreeSet<NodeId>) -> (Vec<Move>, Self) {
+    pub fn forecast(&self, up: &BTreeSet<NodeId>, unfit: &BTreeSet<NodeId>) -> (Vec<Move>, Self) {
         let (mut all, mut future, targets) = (Vec::new(), self.clone(), self.ranked_targets(unfit));
         loop {
             for Move { shard, .. } in future.moves() {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use synod::prelude::*;
 use synod::sim::{Boot, SimCluster};
+use synod::wire::JsonForm;
 
 const HOSTS: [&str; 3] = ["a", "b", "c"];
 /// Longer than a node keeps schemas, and than it takes to connect again.
@@ -66,7 +67,7 @@ fn schemas_follow_deploys_and_outlast_their_hosts() {
             let pools = cluster.node("gateway").await.reach_pools();
             let fields = async || {
                 cluster.sleep(PAUSE).await;
-                Some(pools.json_schemas("cart").await?["calls"]["cart.Add"]["request"]["required"].clone())
+                Some(pools.json_schemas("cart", JsonForm::Loose).await?["calls"]["cart.Add"]["request"]["required"].clone())
             };
             assert_eq!(fields().await, None, "all hosts are old");
             // Each host is once the only one that answers, wherever it stands in the order.
@@ -77,12 +78,16 @@ fn schemas_follow_deploys_and_outlast_their_hosts() {
                 cluster.kill(host);
                 cluster.restart(host);
                 assert_eq!(fields().await.as_ref(), Some(&expected), "{host}");
-                assert_eq!(pools.json_schemas("vault").await.as_deref(), Some(&Value::Null), "it is closed");
+                assert_eq!(
+                    pools.json_schemas("vault", JsonForm::Loose).await.as_deref(),
+                    Some(&Value::Null),
+                    "it is closed"
+                );
                 cluster.pause(host);
                 assert_eq!(fields().await, Some(expected), "the last known ones");
                 let before = tokio::time::Instant::now();
                 assert!(
-                    pools.json_schemas("cart").await.is_some() && before.elapsed().is_zero(),
+                    pools.json_schemas("cart", JsonForm::Loose).await.is_some() && before.elapsed().is_zero(),
                     "no second fetch"
                 );
             }

@@ -67,7 +67,7 @@ fn a_host_is_replaced_only_if_three_others_run() {
     {
         let mut placement = founded(hosts);
         assert_eq!(placement.replace_hosts(1, &nodes(lost), &nodes(up)), moves > 0);
-        placement.advance(&nodes(up), 4);
+        placement.advance(&nodes(up), 4, &nodes(""), &[]);
         assert_eq!(placement.moves().len(), moves, "{hosts} without {lost}");
         assert!(placement.shards.iter().all(|place| place.voters().count() == 3));
     }
@@ -80,10 +80,10 @@ fn a_moving_shard_that_loses_most_of_its_hosts_keeps_their_places() {
         placement.enrol(1, NodeId(number), ShardHost::new(format!("n{number}")))
     };
     enrol(&mut placement, 3);
-    placement.advance(&nodes("0123"), 4);
+    placement.advance(&nodes("0123"), 4, &nodes(""), &[]);
     (4..6).for_each(|number| enrol(&mut placement, number));
     assert!(placement.is_moving() && placement.replace_hosts(2, &nodes("013"), &nodes("245")));
-    placement.advance(&nodes("245"), 4);
+    placement.advance(&nodes("245"), 4, &nodes(""), &[]);
     assert!(placement.shards.iter().all(|place| place.voters().count() == 3));
 }
 
@@ -114,7 +114,7 @@ fn leaders_are_dealt_evenly_by_weight_and_not_to_a_fenced_host() {
     let mut placement = shop(3, 12);
     for (weight, fenced, expected) in [(100, "", [4, 4, 4]), (100, "2", [6, 0, 6]), (200, "", [6, 3, 3])] {
         placement.enrol(1, NodeId(1), ShardHost { weight, ..ShardHost::new("node-1") });
-        placement.advance_around(&nodes("123"), 4, &nodes(fenced), &[]);
+        placement.advance(&nodes("123"), 4, &nodes(fenced), &[]);
         assert_eq!((leaders(&placement), placement.moves()), (expected.into(), vec![]));
     }
 }
@@ -123,7 +123,7 @@ fn leaders_are_dealt_evenly_by_weight_and_not_to_a_fenced_host() {
 fn the_leaders_of_a_demoted_host_are_dealt_evenly_and_no_replica_moves() {
     let mut placement = Placement::founding((1..=5).map(|it| (NodeId(it), format!("node-{it}"))), 60);
     for (demoted, expected) in [("2", [15, 0, 15, 15, 15]), ("12345", [12; 5]), ("", [12; 5])] {
-        placement.advance_around(&nodes("12345"), 4, &nodes(""), &[]);
+        placement.advance(&nodes("12345"), 4, &nodes(""), &[]);
         placement.demote(&nodes(demoted), &nodes(""));
         assert_eq!((leaders(&placement), placement.moves()), (expected.into(), vec![]));
     }
@@ -134,9 +134,9 @@ fn no_replica_goes_to_an_unfit_host_and_none_is_given_up_for_it() {
     for (spares, expected) in [("34", "124"), ("3", "012")] {
         let (mut placement, up) = (grown(spares), nodes("01234"));
         placement.dismiss(2, NodeId(0));
-        placement.advance(&up, 16);
-        placement.advance_around(&up, 16, &nodes("3"), &[]);
-        for place in placement.forecast_around(&up, &nodes("3")).1.shards {
+        placement.advance(&up, 16, &nodes(""), &[]);
+        placement.advance(&up, 16, &nodes("3"), &[]);
+        for place in placement.forecast(&up, &nodes("3")).1.shards {
             assert_eq!(BTreeSet::from_iter(place.voters()), nodes(expected));
         }
     }
@@ -146,7 +146,7 @@ fn no_replica_goes_to_an_unfit_host_and_none_is_given_up_for_it() {
 fn slow_moves_hold_up_only_those_to_the_same_host() {
     let (mut placement, up) = (grown("34"), nodes("01234"));
     for _ in 0..5 {
-        placement.advance_around(&up, 2, &nodes(""), &placement.moves());
+        placement.advance(&up, 2, &nodes(""), &placement.moves());
     }
     let arriving = |node| placement.moves().iter().filter(|it| it.to == Some(NodeId(node))).count();
     assert_eq!([3, 4].map(arriving), [2, 2]);

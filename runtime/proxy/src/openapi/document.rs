@@ -56,7 +56,7 @@ pub(crate) async fn serve(
 /// A document without the routes of a kind that is down would look complete, so there is none then.
 async fn schemas_of(call: RouteCall<'_>, route: &ProxyRoute) -> Result<Arc<Value>, ProxyError> {
     let Some(kind) = main_target(route).kind() else { return Ok(Arc::default()) };
-    call.node.reach_pools().json_schemas_in(kind, JsonForm::Strict).await.ok_or_else(|| {
+    call.node.reach_pools().json_schemas(kind, JsonForm::Strict).await.ok_or_else(|| {
         let message = format_args!(
             "no host has described the kind {kind}: they are down, or of version 0.2.0 or earlier"
         );

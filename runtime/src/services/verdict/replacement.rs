@@ -132,7 +132,7 @@ fn moves_left(
     unfit: &BTreeSet<NodeId>,
 ) -> Option<String> {
     let down = placement.awaited(up).next().map(|node| placement.name_of(node));
-    let moves = placement.moves().into_iter().chain(placement.forecast_around(up, unfit).0);
+    let moves = placement.moves().into_iter().chain(placement.forecast(up, unfit).0);
     let count = moves.filter(|it| down.is_none() || it.reason != MoveReason::Balance).count();
     let hint =
         down.map(|name| format!(", which may wait until you start or replace {name}")).unwrap_or_default();

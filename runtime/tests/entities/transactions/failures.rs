@@ -247,8 +247,8 @@ fn an_operator_resolves_only_what_was_lost_with_a_shard() {
             while bank.vault().store(0).await != Ok(4) {}
             sleep(DELAY * 3 / 2).await;
             bank.erase_disk("far");
-            let listed = pools.open_transactions_within(SECOND).await;
-            assert_eq!(listed.unwrap_err().to_string(), "shard 0 has no host that answers");
+            let (_, silent) = pools.reachable_transactions(SECOND).await.unwrap();
+            assert!(silent[0].to_string().starts_with("shard 0 of the pool "), "{silent:?}");
             assert!(matches!(
                 pools.resolve_transaction(&id, resolution).await,
                 Err(ResolveError::Inspect(_))

@@ -51,21 +51,7 @@ impl Pools {
     /// [`InspectError`] if a shard does not answer within 5 s.
     #[boxed]
     pub async fn open_transactions(&self) -> Result<Vec<OpenTransaction>, InspectError> {
-        self.open_transactions_within(TIMEOUT).await
-    }
-
-    /// The same with another wait for the shards of each pool.
-    #[doc(hidden)]
-    #[boxed]
-    pub async fn open_transactions_within(
-        &self,
-        time: Duration,
-    ) -> Result<Vec<OpenTransaction>, InspectError> {
-        match self.all_intents(AskIntents(None), time).await {
-            // Released programs match this variant.
-            Err(InspectError::NoHostInPool { shard, .. }) => Err(InspectError::NoHost(shard)),
-            found => Ok(found?.open),
-        }
+        Ok(self.all_intents(AskIntents(None), TIMEOUT).await?.open)
     }
 
     /// Those of the shards that answer, and an error for each other shard.

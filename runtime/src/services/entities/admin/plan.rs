@@ -100,7 +100,7 @@ impl ShardPlan {
     fn of(placement: &Placement, up: &BTreeSet<NodeId>, store: &PlacementStore) -> Self {
         let unfit = &store.unfit();
         let up = &(up | unfit);
-        let (coming, mut future) = placement.forecast_around(up, unfit);
+        let (coming, mut future) = placement.forecast(up, unfit);
         future.demote(&store.demoted(), unfit);
         let name = |node| placement.name_of(node).to_owned();
         let node = |(node, host): (&NodeId, &ShardHost)| {

@@ -211,7 +211,7 @@ impl Controller<'_> {
                 .is_none_or(|(settled, count)| settled != placement || *count != slow.len())
         {
             let before = placement.clone();
-            placement.advance_around(&up, host.options.moves_max, &self.unfit, &slow);
+            placement.advance(&up, host.options.moves_max, &self.unfit, &slow);
             placement.demote(&self.demoted, &self.unfit);
             self.settled = (*placement == before).then_some((before, slow.len()));
         }

@@ -30,20 +30,13 @@ const HEDGE_DELAY: Duration = Duration::from_millis(50);
 const STRICT: &str = "/strict";
 
 impl Pools {
-    /// As [`Pools::json_schemas`], for one form of JSON.
-    #[doc(hidden)]
-    #[boxed]
-    pub async fn json_schemas_in(&self, kind: &str, form: JsonForm) -> Option<Arc<Value>> {
-        self.recent_schemas(kind, form, MAX_AGE).await.filter(|it| **it != false)
-    }
-
     /// The schemas of a kind: `calls` with `request` and `answer` by id, `indexes` by name, `request_types` and `answer_types`.
     ///
     /// They are `null` for a kind that no route may reach. While no host answers they are the last known ones, or `None`.
     #[doc(hidden)]
     #[boxed]
-    pub async fn json_schemas(&self, kind: &str) -> Option<Arc<Value>> {
-        self.json_schemas_in(kind, JsonForm::Loose).await
+    pub async fn json_schemas(&self, kind: &str, form: JsonForm) -> Option<Arc<Value>> {
+        self.recent_schemas(kind, form, MAX_AGE).await.filter(|it| **it != false)
     }
 
     /// The same of a kind that this node hosts.
@@ -87,7 +80,7 @@ impl Pools {
     #[doc(hidden)]
     #[boxed]
     pub async fn refused_field(&self, kind: &str, message: &str, body: &[u8]) -> Option<FieldError> {
-        let schemas = self.json_schemas(kind).await?;
+        let schemas = self.json_schemas(kind, JsonForm::Loose).await?;
         let (request, types) = (&schemas["calls"][message]["request"], &schemas["request_types"]);
         let value = json_of(body).ok()?;
         let missing =
