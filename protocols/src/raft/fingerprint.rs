@@ -27,8 +27,6 @@ impl Alarm {
     pub const HEARTBEAT: Self = Self(Timer::Heartbeat);
     /// Time to write and send what has gathered.
     pub const FLUSH: Self = Self(Timer::Flush);
-    /// A transfer of leadership has taken too long.
-    pub const HANDOVER: Self = Self(Timer::Handover);
 }
 
 /// How names count while machines are compared: nodes that only differ in name are interchangeable.

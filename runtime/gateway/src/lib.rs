@@ -97,6 +97,4 @@ pub use server::request_load::RequestLoad;
 pub use server::request_span::{end_request_span, request_span};
 pub use tls::TlsError;
 #[doc(hidden)]
-pub use tls::server_tls;
-#[doc(hidden)]
 pub use tls_reload::ReloadingTls;

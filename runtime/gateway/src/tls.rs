@@ -8,7 +8,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ResolvesServerCert, WebPkiClientVerifier};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::sign::CertifiedKey;
 use rustls::{RootCertStore, ServerConfig};
 use synod::transport::{Certificate, TransportError, crypto_provider, pem};
 
@@ -31,16 +31,6 @@ pub(crate) struct Https {
     pub(crate) certificate: Certificate,
     /// The authorities of clients' certificates.
     pub(crate) client_authorities: Vec<Certificate>,
-}
-
-/// TLS without certificates of clients, for another port of the node. Also gives the content of the certificate.
-///
-/// # Errors
-/// [`TlsError`].
-pub fn server_tls(certificate: &Path, key: &Path) -> Result<(ServerConfig, Certificate), TlsError> {
-    let credential = Credential { certificate: certificate.into(), key: key.into(), client_authority: None };
-    let Https { key, clients, certificate, .. } = server(&credential)?;
-    Ok((config(Arc::new(SingleCertAndKey::from(key)), clients), certificate))
 }
 
 /// TLS 1.2 and 1.3.

@@ -140,7 +140,7 @@ impl Simulation {
             .iter()
             .map(|name| PeerName::new(name).expect("a simulated node has a proper name"))
             .collect();
-        let trace = Trace::new(false);
+        let trace = Trace::new();
         let rng = Prng::fork(seed, 1).next_u64();
         let weather = NetworkFaults::new(rng, &names);
         let hub = NetworkBackend::new(medium, Prng::fork(seed, 2).next_u64(), &weather, &trace, &names);

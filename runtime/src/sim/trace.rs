@@ -23,8 +23,6 @@ struct State {
     packets: Roll,
     /// The packets and bytes of each sender.
     sent: BTreeMap<u64, (u64, u64)>,
-    /// The last events in words, when words are asked for.
-    words: Option<Vec<String>>,
 }
 
 /// A rolling hash, and how much went into it.
@@ -46,10 +44,9 @@ impl Roll {
 }
 
 impl Trace {
-    /// An empty trace that begins now; it keeps words only when asked to.
-    pub(crate) fn new(words: bool) -> Self {
-        let state = State { words: words.then(Vec::new), ..State::default() };
-        Self { origin: Instant::now(), state: Arc::new(Mutex::new(state)) }
+    /// An empty trace that begins now.
+    pub(crate) fn new() -> Self {
+        Self { origin: Instant::now(), state: Arc::default() }
     }
 
     /// Takes an event in: the virtual time, a kind, and what tells this event from others of its kind.
@@ -57,9 +54,6 @@ impl Trace {
         let at = self.now();
         let mut state = self.state.lock();
         state.events.take(&[at, stable_hash(kind.as_bytes()), stable_hash(details.as_bytes())]);
-        if let Some(words) = &mut state.words {
-            words.push(format!("{:>12.6} {kind} {details}", at as f64 / 1e9));
-        }
     }
 
     /// Takes in a packet and the virtual time. The words begin with sender, receiver and size.
@@ -88,12 +82,6 @@ impl Trace {
     #[must_use]
     pub fn packets(&self) -> Roll {
         self.state.lock().packets
-    }
-
-    /// The events in words since the last call; empty unless the simulation keeps words.
-    #[must_use]
-    pub fn take_words(&self) -> Vec<String> {
-        self.state.lock().words.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     fn now(&self) -> u64 {

@@ -29,4 +29,4 @@ pub use service_client::{CallTarget, ServiceClient};
 #[doc(no_inline)]
 pub use synod::protocols::balance::{BalancerConfig, Strategy};
 #[doc(no_inline)]
-pub use synod::protocols::resilience::{BreakerConfig, BreakerState, RetryBudgetConfig};
+pub use synod::protocols::resilience::{BreakerConfig, BreakerState};

@@ -85,11 +85,6 @@ impl Policy {
         Self { backoff: Backoff { first, most, ..backoff }, ..self }
     }
 
-    /// The limit on the retries of all calls together. Default 20 % of the calls, plus 10 a second.
-    pub fn retry_budget(self, budget: RetryBudgetConfig) -> Self {
-        Self { budget, ..self }
-    }
-
     /// The circuit breaker, which counts each call once, by its last attempt. A trial may take until the deadline.
     ///
     /// The default is [`BreakerConfig::for_outages`], and for a dependency [`BreakerConfig::default`].
