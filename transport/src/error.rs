@@ -7,6 +7,7 @@ use crate::config::ConfigError;
 
 /// A transport that did not start; nothing runs and no address is held.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum StartError {
     /// A setting is out of its range.
     #[error("{0}")]

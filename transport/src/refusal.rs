@@ -18,6 +18,7 @@ pub struct Refusal {
 
 /// Why a connection did not come about.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum TransportError {
     /// The peer's certificate was not issued by this cluster's authority.
     #[error("the certificate was issued by another authority")]
@@ -104,6 +105,7 @@ pub enum TransportError {
 
 /// An identity that did not take the place of the one before; everything stays as it was.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum RenewError {
     /// It names somebody else.
     #[error("the certificate is for {found:?}, this process is {expected:?}")]

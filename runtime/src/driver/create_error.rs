@@ -6,6 +6,7 @@ use crate::storage::{RecoverError, SnapshotFault};
 
 /// Why a machine is not hosted. Nothing changed on the disk.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum CreateError {
     /// It is hosted already, or this process has tried before: what the disk holds of a machine is handed over once.
     #[error("the machine is hosted already, or was since the process started")]

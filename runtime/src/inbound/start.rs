@@ -13,6 +13,7 @@ use crate::env::{Env, NetworkError, Open};
 
 /// Why an actor system did not start; nothing runs.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum SystemError {
     /// The program was built with `panic = "abort"`, under which no actor survives a panic.
     #[error("built with panic = \"abort\": actors could not be restarted")]

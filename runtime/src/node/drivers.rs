@@ -64,6 +64,7 @@ impl OpenedDisk {
 
 /// Why a node cannot keep records by key.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum KeysError {
     /// The operating system gives no thread.
     #[error("no thread for the records by key: {0}")]

@@ -8,6 +8,7 @@ use crate::storage::WriteFault;
 
 /// Why a service was not begun on a node; nothing of it runs.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum ServiceError {
     /// The node keeps nothing.
     #[error(

@@ -10,6 +10,7 @@ use crate::storage::OpenError;
 
 /// Why a node did not start; nothing runs.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum StartError {
     /// Something that cannot be a node's or cluster's name.
     #[error("{0:?} is no name: 1 to 63 of a-z, 0-9 and inner hyphens")]

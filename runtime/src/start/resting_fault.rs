@@ -8,6 +8,7 @@ use crate::storage::{BackupFault, OpenError};
 
 /// Why a node's directory gave no backup, or did not come to hold one.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum RestingFault {
     /// There is no node's data.
     #[error("{}: there is no data of a node", directory.display())]

@@ -28,6 +28,7 @@ pub struct Store {
 
 /// Why a node has to be started again to keep what it was given.
 #[derive(Clone, Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum StoreFailure {
     /// Nothing is kept any more.
     #[error("the log has failed: {0}")]
@@ -71,6 +72,7 @@ pub struct RecoveredMachine {
 
 /// Why a machine could not be recovered. Nothing changed on the disk.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum RecoverError {
     /// The log says that a snapshot holds the entries up to `compacted`, and there is no such snapshot.
     #[error("{path}: {machine:?} has no snapshot up to {compacted}, which its log relies on", path = path.display())]

@@ -9,6 +9,7 @@ use crate::error::{AskError, Cause, outcome_of};
 
 /// A frame that is none. Nothing was taken from it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum EnvelopeError {
     /// The header ends before its fields do.
     #[error("the header is truncated")]

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 /// A certificate or key that cannot be made, kept or used.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum IdentityError {
     /// The file could not be read.
     #[error("cannot read {path}: {source}")]

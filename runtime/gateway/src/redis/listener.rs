@@ -58,6 +58,7 @@ pub struct RedisListener {
 
 /// Why Redis clients cannot be served. Nothing listens then.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum RedisError {
     /// Everybody on the network could read and write.
     #[error(

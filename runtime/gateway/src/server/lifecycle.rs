@@ -56,6 +56,7 @@ pub struct Gateway {
 
 /// Why HTTP cannot be served. Nothing listens then.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum GatewayError {
     /// The address is not free or not ours.
     #[error("listen.http: cannot listen on {address}: {source}")]

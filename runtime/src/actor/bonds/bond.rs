@@ -23,6 +23,7 @@ use crate::error::{AskError, Cause};
 
 /// Why two actors were not bound, or not loosened.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum BondError {
     /// Neither is an actor of this process. Nothing has changed.
     #[error("neither of the two is an actor of this node")]

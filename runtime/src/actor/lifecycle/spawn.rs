@@ -29,6 +29,7 @@ use crate::wire::{Head, encode_body};
 
 /// Why an actor did not come to life; nothing of it is left.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum SpawnError {
     /// Another actor of this node has the name.
     #[error("the name {0:?} is taken")]

@@ -27,6 +27,7 @@ pub struct ReplicaError {
 
 /// What was wrong.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire, thiserror::Error)]
+#[non_exhaustive]
 pub enum ReplicaCause {
     /// No leader is known.
     #[error("no leader is known")]

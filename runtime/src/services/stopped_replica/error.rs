@@ -4,6 +4,7 @@ use crate::storage::{BackupFault, RecoverError, SnapshotFault, WriteFault};
 
 /// Why a state was not read from a disk, or not put on one.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum OfflineFault {
     /// The disk holds nothing of the service.
     #[error("it holds nothing of the service {0:?}")]

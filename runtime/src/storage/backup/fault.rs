@@ -7,6 +7,7 @@ use crate::storage::snapshot::FormatFault;
 
 /// Why a backup was not written or cannot be read. Whatever was there before is still there.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum BackupFault {
     /// The file, or whatever the backup comes from, cannot be read.
     #[error("{path}: cannot read it: {source}", path = path.display())]

@@ -10,6 +10,7 @@ use crate::address::MachineId;
 
 /// Why a batch was not made durable.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum WriteFault {
     /// A write or a sync of the log has failed, this one or an earlier one, or the log was closed. Final: what became of the
     /// batch is unknown until the log is opened again, and no later batch is accepted.
@@ -40,6 +41,7 @@ pub enum WriteFault {
 
 /// What ended a log: it accepts nothing any more until it is opened again.
 #[derive(Clone, Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum LogFailure {
     /// A write or a sync failed.
     #[error("{path}: cannot write or sync: {source}", path = path.display())]
@@ -73,6 +75,7 @@ pub(crate) enum JobFault {
 
 /// Why entries could not be read back.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum ReadFault {
     /// The disk did not give the bytes.
     #[error("{path}: cannot read at byte {offset}: {source}", path = path.display())]
@@ -109,6 +112,7 @@ impl ReadFault {
 
 /// Why the log could not be opened. Nothing of use was removed, and a later attempt finds the same.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum OpenError {
     /// The disk refused an operation.
     #[error("{path}: cannot {operation}: {source}", path = path.display())]

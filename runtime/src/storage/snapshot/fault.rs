@@ -10,6 +10,7 @@ use crate::storage::snapshot::format::{FormatFault, VERSION};
 
 /// Why a snapshot was not written, read, received or installed.
 #[derive(Clone, Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum SnapshotFault {
     /// The disk refused an operation; the snapshot that was there before is still there.
     #[error("{path}: cannot {operation}: {source}", path = path.display())]

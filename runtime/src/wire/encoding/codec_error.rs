@@ -7,6 +7,7 @@ use crate::wire::encoding::value_error::Error;
 
 /// Why bytes are not a value of the type asked for. Nothing was taken from them.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum DecodeError {
     /// There are more bytes than the reader accepts.
     #[error("{size} bytes exceed the limit of {limit}")]
