@@ -13,6 +13,7 @@ mod history_requests;
 mod host_load;
 mod index_queries;
 mod inspected_shard;
+mod legacy;
 mod live_reads;
 mod lock_waits;
 pub(crate) mod metrics;

@@ -14,13 +14,10 @@ use crate::services::entities::messages::gateway::{AskJson, RULED};
 use crate::services::entities::messages::idempotency::KeyedMessage;
 use crate::services::entities::messages::workflows::{WorkflowOperation, WorkflowRequest};
 use crate::services::entities::name::{ID_BYTES_MAX, kind_of};
-use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::quarantine::work::UserWork;
-use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::services::entities::routing::packing::EntityCall;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
-use crate::services::entities::workflow_steps::history::WorkflowHistory;
 use crate::services::entities::workflows::scheduler::value_bytes_max;
 use crate::wire::{
     JsonCodec, JsonRefusal, MessageSource, Rewriter, check_nesting, check_parameters, encode_body,
@@ -138,18 +135,6 @@ impl Region {
             *value = marked_as_json(value);
         }
         Ok(encode_body(&request))
-    }
-
-    /// Release 20efa77 took the fingerprint of the JSON as it came, and a route without `strict` converts less of it.
-    fn repeats_unconverted_key(&self, entity: &str, keyed: &KeyedMessage) -> Result<bool, Unhandled> {
-        let kept = self.keys.kept_answer(self, &SideRecord::Answer.name(entity, &keyed.key))?;
-        Ok(kept.is_some_and(|(_, kept)| kept.fingerprint == fingerprint(&keyed.body)))
-    }
-
-    fn repeats_unconverted_start(&self, entity: &str, id: &str, json: &[u8]) -> Result<bool, Unhandled> {
-        let [open, ended] = [SideRecord::Open, SideRecord::Ended].map(|it| self.record(&it.name(entity, id)));
-        let history = open?.or(ended?).and_then(|record| WorkflowHistory::read(&record));
-        Ok(history.is_some_and(|it| it.fingerprint == fingerprint(json)))
     }
 
     /// Prepares the answer to JSON that would run without one of its arguments, and says whether it would.

@@ -19,12 +19,9 @@ use crate::services::entities::messages::import::{PUT_LINES, PutLines};
 use crate::services::entities::messages::live::LIVE_ASK;
 use crate::services::entities::messages::workflows::{StepAsk, WorkflowOperation, WorkflowRequest};
 use crate::services::entities::name::{ID_BYTES_MAX, id_of, kind_of};
-use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::{EXPIRE, SideRecord};
 use crate::services::entities::routing::packing::EntityCall;
-use crate::services::entities::shard_turn::{
-    CallOutcome, Changed, ShardTurn, SideMessage, SideTurn, side_body,
-};
+use crate::services::entities::shard_turn::{CallOutcome, Changed, ShardTurn, SideMessage, side_body};
 use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::workflows::delivery::handle_step_ask;
 use crate::wire::{WireId, decode};
@@ -147,14 +144,5 @@ impl Region {
         } else {
             put_work(ShardTurn::shard(self), entity, put, present.map(|it| it.0))
         }))
-    }
-
-    fn expire_record(&mut self, message: SideMessage<'_>) -> Result<CallOutcome, Unhandled> {
-        let is_own = message.origin.id.sender == self.own_sender;
-        let record = std::str::from_utf8(&message.call.body).ok().filter(|_| is_own);
-        let name = record.ok_or(Cause::Denied)?.to_owned();
-        self.keys.forget(&name);
-        let changes = vec![ShardChange::Entity { name, deed: EntityAction::Delete }];
-        Ok(self.reply(message, SideTurn { changes, ..SideTurn::default() }))
     }
 }

@@ -15,7 +15,7 @@ use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::{SideRecord, is_label, kept_for};
 use crate::services::entities::repetition::equivalence::{is_repetition, kept_request};
 use crate::services::entities::repetition::fingerprint::fingerprint;
-use crate::services::entities::repetition::spelt_numbers::kept_form;
+use crate::services::entities::repetition::legacy::spelt_numbers::kept_form;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
 use crate::services::entities::turn_failure::Unhandled;
 use crate::wire::{decode, encode_body};

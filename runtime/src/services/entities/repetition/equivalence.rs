@@ -7,7 +7,7 @@ use bytes::Bytes;
 use synod_protocols::small_code::CollectMap;
 
 use crate::services::entities::repetition::fingerprint::fingerprint;
-use crate::services::entities::repetition::spelt_numbers::repeats_spelt;
+use crate::services::entities::repetition::legacy::spelt_numbers::repeats_spelt;
 use crate::wire::{
     Edit, Rewriter, Rewritten, check_names_within, check_nesting, edited, entries, is_map, parts, rename,
     text,

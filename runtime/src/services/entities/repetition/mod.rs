@@ -2,4 +2,4 @@
 
 pub(crate) mod equivalence;
 pub(crate) mod fingerprint;
-pub(crate) mod spelt_numbers;
+pub(crate) mod legacy;

@@ -16,7 +16,8 @@ use crate::services::entities::persistence::side_records::{SideRecord, kept_for}
 use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::transactions::link_turn::{LinkTurn, TentativeTurn};
-use crate::services::entities::transactions::retries::{RetryMatch, all_calls, compare, hash_at, reordered};
+use crate::services::entities::transactions::retries::{all_calls, compare, reordered};
+use crate::services::entities::transactions::retry_match::{RetryMatch, hash_at};
 use crate::services::entities::turn_failure::Unhandled;
 use crate::wire::{decode, encode_body};
 

@@ -6,7 +6,7 @@ use crate::address::stable_hash;
 use crate::error::Cause;
 use crate::services::entities::messages::workflows::WorkflowReply;
 use crate::services::entities::repetition::fingerprint::fingerprint;
-use crate::services::entities::repetition::spelt_numbers::repeats_spelt;
+use crate::services::entities::repetition::legacy::spelt_numbers::repeats_spelt;
 use crate::services::entities::turn_failure::TurnRefusal;
 use crate::services::entities::workflow_steps::history::{HistoryEntry, WorkflowHistory};
 use crate::services::entities::workflow_steps::pending::StepAction;

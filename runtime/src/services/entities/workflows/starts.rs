@@ -11,7 +11,7 @@ use crate::services::entities::persistence::annotations::count_in;
 use crate::services::entities::persistence::erasure::ErasureTombstone;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::repetition::fingerprint::fingerprint;
-use crate::services::entities::repetition::spelt_numbers::kept_form;
+use crate::services::entities::repetition::legacy::spelt_numbers::kept_form;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::workflow_steps::error::StepError;
