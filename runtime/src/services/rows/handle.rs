@@ -24,7 +24,7 @@ use crate::services::rows::follow::{RowChange, follow};
 use crate::services::rows::leadership;
 use crate::services::rows::long_poll::EncodedRow;
 use crate::services::rows::prefix::prefix_of;
-use crate::services::rows::row_update::{RowTurn, RowUpdate};
+use crate::services::rows::update_attempts::{RowTurn, UpdateAttempts};
 use crate::services::rows::update_queues::UpdateQueues;
 use crate::services::rows::watch::watch;
 use crate::wire::{Form, decode, encode};
@@ -196,7 +196,7 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
         mut change: impl FnMut(Option<T>, u64) -> Result<Option<T>, E>,
     ) -> Result<Result<(Option<T>, u64), E>, RowsError> {
         let until = Instant::now() + DEADLINE;
-        let mut update = RowUpdate::new(&self.cluster, self.full(key), turn);
+        let mut update = UpdateAttempts::new(&self.cluster, self.full(key), turn);
         while Instant::now() < until {
             let (stored, written) = update.read().await?;
             let present = stored.map(|stored| decoded(key, &stored)).transpose()?;

@@ -9,7 +9,7 @@ mod handle;
 mod leadership;
 mod long_poll;
 mod prefix;
-mod row_update;
+mod update_attempts;
 mod update_queues;
 mod watch;
 

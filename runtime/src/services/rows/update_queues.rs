@@ -10,7 +10,7 @@ use crate::actor::CallRules;
 use crate::node::{Node, Service};
 use crate::overload::{CallLoad, FirstCall};
 use crate::services::kv::{KvCause, KvError};
-use crate::services::rows::row_update::{RowLock, RowTurn};
+use crate::services::rows::update_attempts::{RowLock, RowTurn};
 
 /// The queues of one node.
 pub(super) struct UpdateQueues {

@@ -51,7 +51,7 @@ struct UpdateBatch {
 }
 
 /// One update, over all its attempts. Each attempt begins with `read`.
-pub(super) struct RowUpdate {
+pub(super) struct UpdateAttempts {
     map: Kv,
     key: String,
     queue: Arc<RowLock>,
@@ -62,7 +62,7 @@ pub(super) struct RowUpdate {
     pauses: Pauses,
 }
 
-impl RowUpdate {
+impl UpdateAttempts {
     /// Without a turn in a shared queue, the update writes alone.
     pub(super) fn new(cluster: &Cluster, key: String, turn: Option<RowTurn>) -> Self {
         let queue = turn.as_ref().map_or_else(Arc::default, |turn| OwnedMutexGuard::mutex(turn).clone());
