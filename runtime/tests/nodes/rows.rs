@@ -1,6 +1,6 @@
 //! Typed rows in the first map, on voters and on nodes without its data.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use synod::services::ServiceError;
 use synod::services::kv::{Consistency, KvCause, Range, system_prefix};
 use synod::services::members::MemberState;
 use synod::services::rows::{Rows, RowsError};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{found, join, sees};
 
@@ -170,6 +170,48 @@ fn a_shared_write_gives_each_request_its_own_outcome() {
             [(Outcome::Unknown, true), (Outcome::Unknown, true), (Outcome::NotExecuted, false)]
         );
         assert_eq!(counts(&nodes[0]).get("n").await, Ok(Some(2)));
+    });
+}
+
+#[test]
+fn later_calls_of_requests_share_a_write_too() {
+    run(1, |_, nodes| async move {
+        let (rows, mut writes) = (counts(&nodes[4]), counts(&nodes[0]).follow("n"));
+        writes.next().await;
+        let request = async |number: u32| {
+            rows.update(&format!("first {number}"), add_one).await.unwrap();
+            rows.update("n", add_one).await.unwrap()
+        };
+        join_all((0..50).map(|number| as_request(request(number)))).await;
+        let mut written = Vec::new();
+        while let Some(rows) = soon(&mut writes).await {
+            written.extend(rows.into_iter().map(|row| row.value.unwrap()));
+        }
+        assert!(written.len() < 10 && written.last() == Some(&Some(50)), "{written:?}");
+    });
+}
+
+#[test]
+fn updates_that_wait_behind_a_conflict_end_in_time_without_a_majority() {
+    run(1, |simulation, nodes| async move {
+        let (rows, start) = (counts(&nodes[4]), Instant::now());
+        let calls = Cell::new(0);
+        // Each of the ten is called once before their shared write. The next call follows its conflict.
+        let change = |count: Option<u64>| {
+            if calls.replace(calls.get() + 1) == 10 {
+                simulation.partition(&simulation.names()[4..]);
+                return count;
+            }
+            add_one(count)
+        };
+        let updates = join_all((0..10).map(|_| as_request(rows.update("n", change))));
+        let map = nodes[0].cluster().unwrap().map().clone();
+        let rival =
+            map.put(synod::services::kv::Put::new("synod/names/counts/n", vec![0]), Default::default());
+        let (answers, _) = futures_util::future::join(updates, rival).await;
+        let failed = answers.iter().filter(|(answer, has_effect)| answer.is_err() && !has_effect).count();
+        assert_eq!(failed, 9, "{answers:?}");
+        assert!(start.elapsed() < 8 * SECOND, "{:?}", start.elapsed());
     });
 }
 

@@ -24,7 +24,7 @@ use crate::services::rows::follow::{RowChange, follow};
 use crate::services::rows::leadership;
 use crate::services::rows::long_poll::EncodedRow;
 use crate::services::rows::prefix::prefix_of;
-use crate::services::rows::update_attempts::{RowTurn, UpdateAttempts};
+use crate::services::rows::update_attempts::UpdateAttempts;
 use crate::services::rows::update_queues::UpdateQueues;
 use crate::services::rows::watch::watch;
 use crate::wire::{Form, decode, encode};
@@ -105,7 +105,7 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
 
     /// Replaces a row atomically with the result of `change`, and returns that result. `None` is an absent row, so returning it deletes.
     ///
-    /// After a conflict with another writer, `change` runs again with the new value. No attempt begins after five seconds, and its read and its
+    /// `change` may run several times, for example after a conflict with another writer. No attempt begins after five seconds, and its read and its
     /// write have five seconds each. An unchanged value is not written. HTTP requests that wait for the same row on one node share one write.
     ///
     /// # Errors
@@ -128,8 +128,10 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
         key: &str,
         mut change: impl FnMut(Option<T>) -> Result<Option<T>, E>,
     ) -> Result<Result<Option<T>, E>, RowsError> {
-        let turn = self.updates.enter(&self.full(key)).await?;
-        Ok(self.update_in(turn, key, |value, _| change(value)).await?.map(|(value, _)| value))
+        let until = Instant::now() + DEADLINE;
+        let mut update = UpdateAttempts::new(&self.cluster, self.full(key));
+        self.updates.enter(&mut update).await?;
+        Ok(Self::attempt(update, until, key, |value, _| change(value)).await?.map(|(value, _)| value))
     }
 
     /// Like [`Rows::try_update`], with the log indexes that [`Rows::follow`] gives. `change` gets that of the row's last write, or 0 if it is absent.
@@ -141,7 +143,8 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
         change: impl FnMut(Option<T>, u64) -> Result<Option<T>, E>,
     ) -> Result<Result<(Option<T>, u64), E>, RowsError> {
         // In a shared write, several values would have one index.
-        self.update_in(None, key, change).await
+        let update = UpdateAttempts::new(&self.cluster, self.full(key));
+        Self::attempt(update, Instant::now() + DEADLINE, key, change).await
     }
 
     /// The result of [`Rows::list`] now, and again after each change. Changes that follow each other quickly may arrive as one.
@@ -189,14 +192,13 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
         }
     }
 
-    async fn update_in<E>(
-        &self,
-        turn: Option<RowTurn>,
+    /// Repeats the update until it counts, or no attempt may begin any more.
+    async fn attempt<E>(
+        mut update: UpdateAttempts,
+        until: Instant,
         key: &str,
         mut change: impl FnMut(Option<T>, u64) -> Result<Option<T>, E>,
     ) -> Result<Result<(Option<T>, u64), E>, RowsError> {
-        let until = Instant::now() + DEADLINE;
-        let mut update = UpdateAttempts::new(&self.cluster, self.full(key), turn);
         while Instant::now() < until {
             let (stored, written) = update.read().await?;
             let present = stored.map(|stored| decoded(key, &stored)).transpose()?;

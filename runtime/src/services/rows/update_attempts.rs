@@ -6,14 +6,14 @@
 //!
 //! All take effect with that write, in their order. After a conflict, all begin again.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use synod_macros::boxed;
 use synod_protocols::LogIndex;
-use tokio::sync::OwnedMutexGuard;
-use tokio::time::{Instant, sleep_until};
+use tokio::sync::{OwnedMutexGuard, SetOnce};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::overload::{PossibleEffect, RequestMark};
 use crate::retry::{Backoff, Pauses};
@@ -22,6 +22,8 @@ use crate::services::members::Cluster;
 use crate::services::replicated::DEADLINE;
 use crate::services::row_requests::write_if_unchanged;
 
+/// Maximum wait for a turn, after which an update goes on alone. The update ahead may wait for a majority, or may not be polled.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(2);
 /// Maximum pause between two writes of one queue.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 /// The pauses after conflicts. They are random throughout, so that writers that collided spread out.
@@ -32,7 +34,7 @@ pub(super) type RowLock = tokio::sync::Mutex<RowQueue>;
 pub(super) type RowTurn = OwnedMutexGuard<RowQueue>;
 
 /// The index of a batch's write, or `None` after a conflict. It stays unset if the update that writes is dropped.
-type BatchResult = Arc<OnceLock<Result<Option<LogIndex>, KvError>>>;
+type BatchResult = Arc<SetOnce<Result<Option<LogIndex>, KvError>>>;
 
 /// What the updates in one queue share.
 #[derive(Default)]
@@ -63,19 +65,33 @@ pub(super) struct UpdateAttempts {
 }
 
 impl UpdateAttempts {
-    /// Without a turn in a shared queue, the update writes alone.
-    pub(super) fn new(cluster: &Cluster, key: String, turn: Option<RowTurn>) -> Self {
-        let queue = turn.as_ref().map_or_else(Arc::default, |turn| OwnedMutexGuard::mutex(turn).clone());
+    /// The update writes alone, unless it joins a queue.
+    pub(super) fn new(cluster: &Cluster, key: String) -> Self {
         let pauses = cluster.system().pauses(BACKOFF);
-        Self { map: cluster.map().clone(), key, queue, turn, base: None, pauses }
+        Self { map: cluster.map().clone(), key, queue: Arc::default(), turn: None, base: None, pauses }
+    }
+
+    pub(super) fn key(&self) -> &str {
+        &self.key
+    }
+
+    /// Shares writes with the other updates in `queue`. A first call has waited for its `turn` already.
+    pub(super) fn join(&mut self, queue: Arc<RowLock>, turn: Option<RowTurn>) {
+        self.queue = queue;
+        self.turn = turn;
     }
 
     /// The value that this update has to change, and the index of the row's last write.
     #[boxed]
     pub(super) async fn read(&mut self) -> Result<(Option<Bytes>, Option<LogIndex>), KvError> {
-        let turn = match self.turn.take() {
-            Some(turn) => turn,
-            None => self.queue.clone().lock_owned().await,
+        let turn = loop {
+            if let Some(turn) = self.turn.take() {
+                break turn;
+            }
+            match timeout(TURN_WAIT_MAX, self.queue.clone().lock_owned()).await {
+                Ok(turn) => break turn,
+                Err(_late) => self.queue = Arc::default(),
+            }
         };
         let turn = self.turn.insert(turn);
         if let Some(batch) = &turn.batch {
@@ -99,7 +115,7 @@ impl UpdateAttempts {
     pub(super) async fn leave_queue(&mut self) {
         self.turn = None;
         let queue = std::mem::take(&mut self.queue);
-        let _after_the_write = queue.lock().await;
+        let _after_the_write = timeout(TURN_WAIT_MAX, queue.lock()).await;
     }
 
     /// Replaces the value, or deletes the row for `None`. Returns the index of the write, or `None` after a conflict.
@@ -126,8 +142,14 @@ impl UpdateAttempts {
         result: &BatchResult,
         effect: PossibleEffect,
     ) -> Result<Option<LogIndex>, KvError> {
-        let mut turn = self.queue.lock().await;
-        let Some(batch) = turn.batch.take_if(|batch| Arc::ptr_eq(&batch.result, result)) else {
+        let mut turn = tokio::select! {
+            biased;
+            _ = result.wait() => None,
+            turn = timeout(TURN_WAIT_MAX + DEADLINE, self.queue.lock()) => turn.ok(),
+        };
+        let batch =
+            turn.as_mut().and_then(|turn| turn.batch.take_if(|batch| Arc::ptr_eq(&batch.result, result)));
+        let Some((mut turn, batch)) = turn.zip(batch) else {
             let written = result.get().cloned().unwrap_or(Err(KvError::unknown(KvCause::Timeout)));
             match &written {
                 Ok(Some(_)) => {}
@@ -150,6 +172,7 @@ impl UpdateAttempts {
             Ok(Some(_)) | Err(_) => (2 * began.elapsed()).min(PAUSE_MAX),
         };
         turn.next_read = Some(Instant::now() + pause);
-        result.get_or_init(|| written).clone()
+        result.set(written.clone()).expect("only the update that takes a batch writes it");
+        written
     }
 }

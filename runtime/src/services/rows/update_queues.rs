@@ -8,9 +8,9 @@ use synod_macros::boxed;
 
 use crate::actor::CallRules;
 use crate::node::{Node, Service};
-use crate::overload::{CallLoad, FirstCall};
+use crate::overload::{CallLoad, FirstCall, RequestMark};
 use crate::services::kv::{KvCause, KvError};
-use crate::services::rows::update_attempts::{RowLock, RowTurn};
+use crate::services::rows::update_attempts::{RowLock, UpdateAttempts};
 
 /// The queues of one node.
 pub(super) struct UpdateQueues {
@@ -32,14 +32,21 @@ impl UpdateQueues {
         })
     }
 
-    /// Waits for the row's turn, if this is the first call of an HTTP request that may write. Other updates get no turn.
+    /// Puts the update into its row's queue, if it belongs to an HTTP request that may write. Only a first call can be refused.
     #[boxed]
-    pub(super) async fn enter(&self, key: &str) -> Result<Option<RowTurn>, KvError> {
+    pub(super) async fn enter(&self, update: &mut UpdateAttempts) -> Result<(), KvError> {
         // In a shared write, a request that may only read would have the rights of another one.
-        let call = FirstCall::before_effect().filter(|_| CallRules::of_reader().is_none());
-        let Some(call) = call else { return Ok(None) };
-        let turn = self.load.wait(Some(call), self.lock_of(key).lock_owned()).await;
-        turn.map(Some).ok_or(KvError::not_executed(KvCause::Busy))
+        if RequestMark::current().is_none() || CallRules::of_reader().is_some() {
+            return Ok(());
+        }
+        let queue = self.lock_of(update.key());
+        let mut turn = None;
+        if let Some(call) = FirstCall::before_effect() {
+            let waited = self.load.wait(Some(call), queue.clone().lock_owned()).await;
+            turn = Some(waited.ok_or(KvError::not_executed(KvCause::Busy))?);
+        }
+        update.join(queue, turn);
+        Ok(())
     }
 
     fn lock_of(&self, key: &str) -> Arc<RowLock> {
