@@ -37,6 +37,8 @@ use crate::wire::decode;
 
 /// How long this node's replica may take to say who its members are, when a request has failed.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(100);
+/// Maximum size of a command that is sent to a busy leader before its pause has ended.
+const EARLY_RETRY_BYTES_MAX: usize = 16 << 10;
 
 /// A replicated state machine as it is used from anywhere; clones share what they have learned of the leader.
 pub struct Caller<S> {
@@ -311,7 +313,9 @@ impl<S: StateMachine> Caller<S> {
             failure.outcome = if uncertain { Outcome::Unknown } else { Outcome::NotExecuted };
             // A leader whose replicas are behind returns commands, so these wait here.
             let is_waiting = failure == ReplicaError::not_executed(ReplicaCause::Busy);
-            let waited = is_waiting.then(|| began.elapsed());
+            let is_small =
+                matches!(&request, LeaderRequest::Execute(it) if it.payload.len() <= EARLY_RETRY_BYTES_MAX);
+            let waited = (is_waiting && is_small).then(|| began.elapsed());
             if (uncertain && !request.is_repeatable())
                 || (is_waiting && open_call.as_ref().is_some_and(|call| call.shed(Duration::MAX)))
                 || !self.doubting(target, self.pause(search, target, &failure, waited)).await
@@ -326,7 +330,7 @@ impl<S: StateMachine> Caller<S> {
         }
     }
 
-    /// Waits for the next attempt, and returns whether one is due. `waited` is the request's age, if a busy leader has returned it.
+    /// Waits for the next attempt, and returns whether one is due. `waited` is the request's age, if it is a small command that a busy leader has returned.
     ///
     /// Pauses grow, so new requests would keep taking the room at the leader. A request that has waited long therefore retries early.
     async fn pause(
@@ -336,11 +340,13 @@ impl<S: StateMachine> Caller<S> {
         failure: &ReplicaError,
         waited: Option<Duration>,
     ) -> bool {
-        let has_waited_long = waited.is_some_and(|waited| waited >= OverloadDetector::WAIT_OVERLOADED);
+        // A deadline that ends an attempt, instead of a pause, leaves the outcome unknown.
+        let is_early = waited.is_some_and(|waited| waited >= OverloadDetector::WAIT_OVERLOADED)
+            && search.time_limit() > OverloadDetector::WAIT_TOLERATED;
         tokio::select! {
             biased;
             goes_on = search.goes_on(target, failure) => return goes_on,
-            () = self.pool.early_retry(), if has_waited_long => {}
+            () = self.pool.early_retry(), if is_early => {}
         }
         !search.time_limit().is_zero()
     }
