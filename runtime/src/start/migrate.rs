@@ -3,12 +3,16 @@
 //! It converts no data, because the readers of all formats stay. It only raises the directory's format level.
 
 use std::io;
+use std::os::unix::fs::{MetadataExt, chown};
+use std::path::Path;
 
 use synod_transport::PeerName;
 
 use crate::cluster::FormatLevel;
 use crate::node::NodeConfig;
-use crate::services::members::{check_owner, check_stopped, write_level};
+use crate::services::members::{
+    STOPPED, check_owner, check_stopped, has_base_level, read_identity, write_level,
+};
 use crate::start::resting_fault::{RestingFault, refused};
 use crate::start::restored::LOG;
 use crate::storage::{Disk, RealDisk};
@@ -37,7 +41,8 @@ impl NodeConfig {
         }
         let migrate_locked = |disk: RealDisk| {
             disk.lock()?;
-            let migration = migrate(&disk, &self.node);
+            let migration =
+                migrate(&disk, &self.node).and_then(|it| give_to_owner(&self.directory).map(|()| it));
             disk.unlock();
             migration
         };
@@ -48,9 +53,18 @@ impl NodeConfig {
 /// The caller has locked the disk. Blocks.
 pub(super) fn migrate(disk: &dyn Disk, node: &PeerName) -> io::Result<Migration> {
     check_owner(disk, node)?;
-    if check_stopped(disk)? >= FormatLevel::BASE {
+    if check_stopped(disk)? >= FormatLevel::BASE || has_base_level(disk)? && read_identity(disk)?.is_none() {
         return Ok(Migration::Current);
     }
     write_level(disk, FormatLevel::BASE)?;
     Ok(Migration::Migrated)
+}
+
+/// Gives the file with the level to the directory's owner. The node could not read a file that root has written.
+fn give_to_owner(directory: &Path) -> io::Result<()> {
+    let (owner, file) = (directory.metadata()?, directory.join(STOPPED));
+    if file.metadata().is_ok_and(|written| written.uid() != owner.uid()) {
+        chown(file, Some(owner.uid()), Some(owner.gid()))?;
+    }
+    Ok(())
 }

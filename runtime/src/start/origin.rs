@@ -9,10 +9,12 @@ use synod_transport::PeerName;
 use crate::address::{MachineId, stable_hash};
 use crate::cluster::{FormatLevel, MIGRATION_ADVICE, Origin};
 use crate::node::KV;
-use crate::services::members::{check_owner, check_stopped, read_identity, write_level, write_owner};
+use crate::services::members::{
+    check_owner, check_stopped, has_base_level, read_identity, write_base_level, write_owner,
+};
 use crate::storage::{Disk, Store};
 
-/// Reads the origin, and writes the node's name and the format level into a new directory. Blocking.
+/// Reads the origin, and writes the node's name and the base level into a new directory. Blocking.
 ///
 /// # Errors
 /// The directory is another node's, the node has stopped on it for good, it needs a migration, or it cannot be read.
@@ -32,14 +34,23 @@ pub(super) fn read(disk: &dyn Disk, store: &Store, node: &PeerName) -> io::Resul
     let level = identity.as_ref().map_or(level, |identity| identity.level.max(level));
     // A restore leaves the log empty too, so a backup of any release begins at the base level.
     let is_unused = store.log().recoverable().is_empty();
-    if level < FormatLevel::BASE && identity.is_some() {
+    let has_started = has_base_level(disk)?;
+    let is_current = level >= FormatLevel::BASE
+        || match &identity {
+            // A restored node has its identity before it has read its level from the first map.
+            Some(identity) => has_started && identity.backup != 0 && level == FormatLevel::ZERO,
+            None => has_started || is_unused,
+        };
+    if !is_current && identity.is_some() {
         return Err(io::Error::other(MIGRATION_ADVICE));
     }
-    if is_unused {
-        write_level(disk, FormatLevel::BASE)?;
+    if is_current && !has_started {
+        // A directory with a level can do without the file, for example while its disk is full.
+        write_base_level(disk)
+            .or_else(|error| if level >= FormatLevel::BASE { Ok(()) } else { Err(error) })?;
     }
     // Without an identity, only the program shows whether the level matters: a node without a cluster and entities has none.
-    let needs_migration = level < FormatLevel::BASE && !is_unused;
+    let needs_migration = !is_current;
     // Hosts without a cluster take each other's level, so announcing the base could finish another host's upgrade.
     let level = if identity.is_none() && level <= FormatLevel::BASE { FormatLevel::ZERO } else { level };
     Ok(Origin { identity, level, is_unused, needs_migration, ..origin })

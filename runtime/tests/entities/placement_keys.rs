@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use synod::prelude::*;
 use synod::protocols::shard::shard_of;
 
 use crate::entities::pool_site::{CORE, Pool, Wallets, give, run, show};

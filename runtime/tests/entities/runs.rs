@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::time::Duration;
 
 use synod::node::RestoreOptions;
-use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
 use synod::storage::LogOptions;
 use tokio::time::sleep;

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::error::Error;
+use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -9,6 +10,7 @@ use synod::Node;
 use synod::node::NodeBuilder;
 use synod::services::entities::{EntityOptions, Kinds};
 use synod::services::members::{Cluster, UpgradeError};
+use synod::services::queues::SenderOptions;
 use synod::sim::{Boot, SimCluster};
 
 use crate::entities::backup::back_up;
@@ -95,6 +97,22 @@ fn an_older_directory_is_refused_with_the_command_that_opens_it() {
             }
         });
     }
+}
+
+/// Release 0.4.0 would spread the level in that file to a cluster whose upgrade is not finished.
+#[test]
+fn a_new_directory_has_no_level_until_its_node_has_learned_one() {
+    let start = async |boot: Boot| {
+        let node = boot.builder().start().await?;
+        node.reliable_sender::<u8>("jobs", SenderOptions::jobs()).await?.send(1).await?;
+        Ok::<_, Box<dyn Error>>(node)
+    };
+    SimCluster::run(1, &["a"], start, async |cluster| {
+        let files = cluster.node("a").await.env().disk.as_ref().unwrap().list(Path::new("")).unwrap();
+        assert!(!files.contains(&"stopped".into()), "{files:?}");
+        cluster.restart("a");
+        Cluster::found(&cluster.node("a").await, ["a"]).await.expect("its data needs no migration");
+    });
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The small files that say whose a directory is: its node's name, its cluster's identity, and why the node must not start on it.
 //!
-//! Earlier versions ignore them. All functions block.
+//! All functions block.
 
 use std::io;
 use std::path::Path;
@@ -13,6 +13,8 @@ use crate::wire::decode;
 
 const NODE: &str = "node";
 const CLUSTER: &str = "cluster";
+/// Has the base level of the last release that started on the directory. Release 0.4.0 ignores it.
+const BASE_LEVEL: &str = "base-level";
 /// The file that keeps a node from starting. An operator deletes it to overrule that.
 pub(crate) const STOPPED: &str = "stopped";
 /// Begins a file `stopped` that stops only versions which do not read the level that follows. Release 0.2.0 shows the text.
@@ -59,6 +61,17 @@ pub(crate) fn write_level(disk: &dyn Disk, level: FormatLevel) -> io::Result<()>
     let advice =
         "which earlier versions of synod cannot read: start the node with the version that it ran last";
     write_stopped(disk, &format!("{LEVEL_PREFIX}{}, {advice}", level.0))
+}
+
+/// Whether this release has started on the directory before.
+pub(crate) fn has_base_level(disk: &dyn Disk) -> io::Result<bool> {
+    let level = read_text(disk, BASE_LEVEL)?.and_then(|text| text.parse().ok()).map(FormatLevel);
+    Ok(level >= Some(FormatLevel::BASE))
+}
+
+/// Notes that the directory needs no migration. Unlike [`write_level`], it gives a node of release 0.4.0 no level to spread.
+pub(crate) fn write_base_level(disk: &dyn Disk) -> io::Result<()> {
+    write_page(disk, Path::new(BASE_LEVEL), FormatLevel::BASE.0.to_string().as_bytes())
 }
 
 fn level_in(reason: &str) -> Option<FormatLevel> {

@@ -41,7 +41,8 @@ pub(crate) use founded_services::{FOUNDER_KEYS, holders_of_services};
 pub use handle::Cluster;
 pub use joining::Entry;
 pub(crate) use labels::{
-    belongs_to, check_owner, check_stopped, read_identity, write_identity, write_level, write_owner,
+    STOPPED, belongs_to, check_owner, check_stopped, has_base_level, read_identity, write_base_level,
+    write_identity, write_level, write_owner,
 };
 #[doc(hidden)]
 pub use leader_drain::LeaderDrainError;

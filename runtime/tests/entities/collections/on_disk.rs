@@ -1,6 +1,5 @@
 //! Rows that exceed memory: reads from the disk, moves, backups, damage and erasure.
 
-use std::error::Error;
 use std::sync::atomic::Ordering;
 
 use serde_json::json;
