@@ -10,6 +10,9 @@ use synod::node::NodeBuilder;
 use synod::sim::Boot;
 use synod::wire::decode;
 
+/// The recordings have the seed 1. With the same one, a node would get its old name as a sender, and its calls would count as repeated.
+pub(crate) const SEED: u64 = 2;
+
 type Recording = BTreeMap<String, BTreeMap<String, (u64, Bytes)>>;
 
 /// Gives an empty disk the node's files from the recording of this name.

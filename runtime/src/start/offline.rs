@@ -18,7 +18,9 @@ use crate::node::{KV, NodeConfig};
 use crate::services::StateMachine;
 use crate::services::groups::Listed;
 use crate::services::kv::{Answer, Map, Query};
-use crate::services::members::{belongs_to, check_owner, read_identity, remembered_members};
+use crate::services::members::{
+    belongs_to, check_owner, read_identity, remembered_members, write_base_level,
+};
 use crate::services::offline::{self, AtRest, OfflineFault, RestoreOptions, restore_parts, state_at_rest};
 use crate::services::replicated::member_names;
 use crate::services::stopped_replica::at_rest::query_at_rest;
@@ -184,6 +186,8 @@ impl NodeConfig {
         let put = fill(&store).await;
         let closed = store.close().await.map_err(|fault| self.state(fault.into()));
         put.and(closed)?;
+        let marked = RealDisk::new(&restored.draft).and_then(|disk| write_base_level(&disk));
+        marked.map_err(refused("restore", &self.directory))?;
         restored.claim = Some(claim(&restored.draft)?);
         Ok(restored)
     }

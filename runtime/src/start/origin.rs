@@ -32,14 +32,15 @@ pub(super) fn read(disk: &dyn Disk, store: &Store, node: &PeerName) -> io::Resul
     // A recovery leaves this file as it was if it is interrupted, or done by an earlier version.
     let identity = read_identity(disk)?.filter(|identity| !identity.is_earlier_than(origin.last_index));
     let level = identity.as_ref().map_or(level, |identity| identity.level.max(level));
-    // A restore leaves the log empty too, so a backup of any release begins at the base level.
     let is_unused = store.log().recoverable().is_empty();
     let has_started = has_base_level(disk)?;
+    // A backup of any release begins at the base level, also if an earlier release has restored it.
+    let is_restored = origin.backup != 0 && !origin.has_entries;
     let is_current = level >= FormatLevel::BASE
         || match &identity {
             // A restored node has its identity before it has read its level from the first map.
             Some(identity) => has_started && identity.backup != 0 && level == FormatLevel::ZERO,
-            None => has_started || is_unused,
+            None => has_started || is_unused || is_restored,
         };
     if !is_current && identity.is_some() {
         return Err(io::Error::other(MIGRATION_ADVICE));

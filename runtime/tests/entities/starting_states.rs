@@ -224,7 +224,7 @@ fn an_entity_from_before_starting_states_replays_on_the_present_default() {
         node.host_entities(["a"], kinds::<Card>(), EntityOptions::default()).await?;
         Ok::<_, Box<dyn Error>>(node)
     };
-    SimCluster::run(1, &["a"], start, async |cluster| {
+    SimCluster::run(recorded::SEED, &["a"], start, async |cluster| {
         let card = async |id: &str| cards(&cluster.node("a").await).get(id);
         for id in ["before", "after"] {
             card(id).await.spend(5, 1).deadline(TIMEOUT).await.unwrap();

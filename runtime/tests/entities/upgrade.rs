@@ -135,7 +135,7 @@ fn a_migrated_log_is_replayed_with_both_forms_of_rounds_and_its_keys_expire() {
             let is_first_start = migrations_left.replace(migrations_left.get().saturating_sub(1)) > 0;
             host(if is_first_start { recorded::migrated(&boot, recording) } else { boot.builder() }, founders)
         };
-        SimCluster::run(1, &NAMES, start, async |cluster| {
+        SimCluster::run(recorded::SEED, &NAMES, start, async |cluster| {
             let ledger = async || cluster.node("a").await.entity::<Ledgers>("ledger", "one").unwrap();
             let note = |number| Add(Note { writer: 0, number });
             assert_eq!(ledger().await.ask(Count).deadline(TIMEOUT).await, Ok(46));
@@ -208,7 +208,7 @@ fn shards_without_a_first_leader_hold_a_rollout_until_the_finish() {
         Cluster::found(&node, &NAMES).await?;
         Ok(node)
     }
-    SimCluster::run(1, &NAMES, start_migrated, async |cluster| {
+    SimCluster::run(recorded::SEED, &NAMES, start_migrated, async |cluster| {
         cluster.sleep(SETTLING).await;
         ["a", "c"].iter().for_each(|name| cluster.restart(name));
         let (host, caller) = (cluster.node("a").await, cluster.node("c").await);

@@ -205,10 +205,14 @@ fn updates_that_wait_behind_a_conflict_end_in_time_without_a_majority() {
             add_one(count)
         };
         let updates = join_all((0..10).map(|_| as_request(rows.update("n", change))));
-        let map = nodes[0].cluster().unwrap().map().clone();
-        let rival =
-            map.put(synod::services::kv::Put::new("synod/names/counts/n", vec![0]), Default::default());
-        let (answers, _) = futures_util::future::join(updates, rival).await;
+        let rival = async |node: &Node| {
+            let map = node.cluster().unwrap().map().clone();
+            while calls.get() <= 10 {
+                let zero = synod::services::kv::Put::new("synod/names/counts/n", vec![0]);
+                map.put(zero, Default::default()).await.unwrap();
+            }
+        };
+        let (answers, _) = futures_util::future::join(updates, join_all(nodes[..3].iter().map(rival))).await;
         let failed = answers.iter().filter(|(answer, has_effect)| answer.is_err() && !has_effect).count();
         assert_eq!(failed, 9, "{answers:?}");
         assert!(start.elapsed() < 8 * SECOND, "{:?}", start.elapsed());

@@ -13,7 +13,7 @@ use crate::wire::decode;
 
 const NODE: &str = "node";
 const CLUSTER: &str = "cluster";
-/// Has the base level of the last release that started on the directory. Release 0.4.0 ignores it.
+/// Has the base level of the last release that started on the directory, or restored it. Release 0.4.0 ignores it.
 const BASE_LEVEL: &str = "base-level";
 /// The file that keeps a node from starting. An operator deletes it to overrule that.
 pub(crate) const STOPPED: &str = "stopped";
@@ -63,7 +63,7 @@ pub(crate) fn write_level(disk: &dyn Disk, level: FormatLevel) -> io::Result<()>
     write_stopped(disk, &format!("{LEVEL_PREFIX}{}, {advice}", level.0))
 }
 
-/// Whether this release has started on the directory before.
+/// Whether this release has started on the directory before, or has restored it.
 pub(crate) fn has_base_level(disk: &dyn Disk) -> io::Result<bool> {
     let level = read_text(disk, BASE_LEVEL)?.and_then(|text| text.parse().ok()).map(FormatLevel);
     Ok(level >= Some(FormatLevel::BASE))

@@ -108,7 +108,7 @@ fn a_caller_that_a_client_stored_does_not_count_after_a_deploy() {
 fn only_a_run_without_observations_refuses_the_forms_of_json() {
     let start =
         |boot: Boot| host(recorded::migrated(&boot, "waiting-till"), Kinds::default().entity::<Till>());
-    SimCluster::run(1, &["a"], start, async |cluster| {
+    SimCluster::run(recorded::SEED, &["a"], start, async |cluster| {
         let node = cluster.node("a").await;
         let run = |id: &str| node.entities().unwrap().workflow("till", "1", id);
         for (n, value) in JSON_FORMS.map(Bytes::from_static).into_iter().enumerate() {

@@ -103,7 +103,7 @@ fn each_use_has_its_own_keys_and_a_restore_repeats_them() {
 #[test]
 fn a_workflow_from_before_the_counts_is_counted_when_it_ends() {
     SimCluster::run(
-        1,
+        recorded::SEED,
         &["a"],
         |boot: Boot| host(recorded::migrated(&boot, "prepaid-purchase")),
         async |cluster| {
