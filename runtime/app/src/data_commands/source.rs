@@ -2,6 +2,8 @@
 
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 
+use encoding_rs::UTF_8;
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use serde::de::IgnoredAny;
 use synod::services::entities::ImportColumns;
 
@@ -30,7 +32,9 @@ const END_MARK: &str = "\\.";
 /// The ids of a spreadsheet's last row that has sums, in small letters.
 const TOTALS: [&str; 6] = ["total", "totals", "grand total", "sum", "summe", "gesamt"];
 const NOT_UTF8: &str = "it is not UTF-8: save the file as UTF-8, or convert it with `iconv`";
-const HAS_NUL: &str = "it has the character NUL: remove that, or convert the file to UTF-8 if it is UTF-32";
+const HAS_NUL: &str = "it has the character NUL: remove that; if the file is UTF-32, or UTF-16 without a byte order mark, save it as UTF-8";
+const BROKEN_UTF16: &str =
+    "its UTF-16 has half a character, or U+FFFD: repair the line, or save the file as UTF-8";
 
 /// Takes the number of a line, and its content or the reason why it has none.
 pub(super) type LineVisitor<'a> = &'a mut dyn FnMut(u64, Result<SourceLine<'_>, String>);
@@ -49,8 +53,8 @@ pub(super) struct ImportSource<'a> {
     /// The line with which `text` begins.
     pub(super) number: u64,
     text: String,
-    /// The byte order, if the file is UTF-16.
-    utf16: Option<fn([u8; 2]) -> u16>,
+    /// Whether `file` converts UTF-16, and so puts U+FFFD in place of half a character.
+    is_utf16: bool,
     line_end: u8,
     /// The first line that means something else in the text format of PostgreSQL.
     first_escape: Option<u64>,
@@ -67,13 +71,11 @@ impl<'a> ImportSource<'a> {
         if let Some((_, advice)) = UNREAD_FORMATS.iter().find(|it| head.starts_with(it.0)) {
             return Err((*advice).to_owned());
         }
-        let utf16: Option<fn([u8; 2]) -> u16> = match head[..] {
-            [0xFF, 0xFE, ..] | [1..=255, 0, ..] => Some(u16::from_le_bytes),
-            [0xFE, 0xFF, ..] | [0, 1..=255, ..] => Some(u16::from_be_bytes),
-            _ => None,
-        };
-        let line_end = line_end_in(&head, utf16);
-        let file: Box<dyn Read + 'a> = Box::new(Cursor::new(head).chain(file));
+        let (start, encoding, _) = UTF_8.decode(&head);
+        let line_end = line_end_in(&start);
+        let whole = Cursor::new(head).chain(file);
+        let decoded = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(whole);
+        let file: Box<dyn Read + 'a> = Box::new(decoded);
         let file = BufReader::new(file);
         Ok(Self {
             file,
@@ -81,7 +83,7 @@ impl<'a> ImportSource<'a> {
             lines_read: 0,
             number: 0,
             text: String::new(),
-            utf16,
+            is_utf16: encoding != UTF_8,
             line_end,
             first_escape: None,
             fits_text_format: escaping == Escaping::Usual,
@@ -228,40 +230,31 @@ impl<'a> ImportSource<'a> {
         if line.len() > room {
             return Err("the line has more than 8 MiB, or a quote that does not end".to_owned());
         }
-        self.text += str::from_utf8(&line).map_err(|_| NOT_UTF8)?;
-        // UTF-32 and binary files have zeros.
         if line.contains(&0) {
             return Err(HAS_NUL.to_owned());
         }
+        let line = str::from_utf8(&line).map_err(|_| NOT_UTF8)?;
+        if self.is_utf16 && line.contains(char::REPLACEMENT_CHARACTER) {
+            return Err(BROKEN_UTF16.to_owned());
+        }
+        self.text += line;
         self.lines_read += 1;
         Ok(!line.is_empty())
     }
 
-    /// Converts UTF-16 to UTF-8. It stops when the line has more than `room` bytes.
+    /// Stops when the line has more than `room` bytes.
     fn next_line(&mut self, room: usize) -> io::Result<Vec<u8>> {
-        let Some(unit_of) = self.utf16 else {
-            let mut line = Vec::new();
-            Read::take(&mut self.file, room as u64 + 1).read_until(self.line_end, &mut line)?;
-            if line.len() > MACHINE_BYTES_MAX
-                && let Some(head) = without_machine_state(&line)
-            {
-                if !line.ends_with(&[self.line_end]) {
-                    self.file.skip_until(self.line_end)?;
-                }
-                return Ok(head);
-            }
-            return Ok(line);
-        };
-        let broken = || io::Error::other("its UTF-16 has half a character");
-        let end = u16::from(self.line_end);
-        let (mut units, mut bytes) = (Vec::<u16>::new(), Read::bytes(&mut self.file));
-        while units.len() <= room
-            && !units.ends_with(&[end])
-            && let Some(first) = bytes.next()
+        let mut line = Vec::new();
+        Read::take(&mut self.file, room as u64 + 1).read_until(self.line_end, &mut line)?;
+        if line.len() > MACHINE_BYTES_MAX
+            && let Some(head) = without_machine_state(&line)
         {
-            units.push(unit_of([first?, bytes.next().ok_or_else(broken)??]));
+            if !line.ends_with(&[self.line_end]) {
+                self.file.skip_until(self.line_end)?;
+            }
+            return Ok(head);
         }
-        String::from_utf16(&units).map(String::into_bytes).map_err(|_| broken())
+        Ok(line)
     }
 
     fn row(&self) -> &str {
@@ -286,15 +279,10 @@ fn unread(error: io::Error) -> String {
 }
 
 /// A carriage return, if that alone ends the first line, as in the files of old Macs. Otherwise a line feed.
-fn line_end_in(head: &[u8], utf16: Option<fn([u8; 2]) -> u16>) -> u8 {
-    let units: Vec<u16> = match utf16 {
-        Some(unit_of) => head.as_chunks::<2>().0.iter().map(|pair| unit_of(*pair)).collect(),
-        None => head.iter().map(|byte| u16::from(*byte)).collect(),
-    };
-    let [carriage_return, line_feed] = b"\r\n".map(u16::from);
-    let from_end = units.iter().skip_while(|it| **it != carriage_return && **it != line_feed);
-    match from_end.copied().find(|it| *it != carriage_return) {
-        Some(next) if next != line_feed => b'\r',
+fn line_end_in(start: &str) -> u8 {
+    let mut from_end = start.bytes().skip_while(|it| !matches!(*it, b'\r' | b'\n'));
+    match from_end.find(|it| *it != b'\r') {
+        Some(next) if next != b'\n' => b'\r',
         Some(_) | None => b'\n',
     }
 }

@@ -5,13 +5,15 @@ use std::borrow::Cow;
 use std::io::Read;
 use std::path::Path;
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::UTF_8;
 
 use crate::failure::Failure;
 use crate::table::{printable, shortened};
 
 /// How much of a line that cannot be read is shown.
 const SHOWN: usize = 40;
+const HAS_NUL: &str =
+    "it has the character NUL, as UTF-32 and UTF-16 without a byte order mark do: save the file as UTF-8";
 
 /// What is wrong with a text, and the line that has it, from 1.
 #[derive(Debug, PartialEq, Eq)]
@@ -55,31 +57,26 @@ fn is_standard_input(file: &Path) -> bool {
 /// The text of a file's bytes.
 ///
 /// # Errors
-/// When it is neither UTF-8 nor UTF-16. A guess at its code page would change what it says.
+/// When it is neither UTF-8 nor UTF-16 with a byte order mark. A guess at its code page would change what it says.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
-    let (encoding, mark) = Encoding::for_bom(bytes).unwrap_or((unmarked(bytes), 0));
-    let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes[mark..]);
-    text.map(line_feeds).ok_or_else(|| undecoded(encoding, &bytes[mark..]))
-}
-
-/// The encoding of a text that does not say: one of the first two bytes is zero in UTF-16 only.
-fn unmarked(bytes: &[u8]) -> &'static Encoding {
-    match bytes {
-        [1..=255, 0, ..] => UTF_16LE,
-        [0, 1..=255, ..] => UTF_16BE,
-        _ => UTF_8,
+    let (text, encoding, is_malformed) = UTF_8.decode(bytes);
+    let text = line_feeds(text);
+    if text.contains('\0') {
+        let (line, _) = first_line_with(&text, '\0');
+        return Err(TextError { line, reason: HAS_NUL.to_owned() });
     }
-}
-
-/// The first line with what the encoding does not have.
-fn undecoded(encoding: &'static Encoding, bytes: &[u8]) -> TextError {
-    let text = line_feeds(encoding.decode_without_bom_handling(bytes).0);
-    let mut lines = (1..).zip(text.lines());
-    let (line, broken) =
-        lines.find(|(_, line)| line.contains(char::REPLACEMENT_CHARACTER)).unwrap_or_default();
+    if !is_malformed {
+        return Ok(text);
+    }
+    let (line, broken) = first_line_with(&text, char::REPLACEMENT_CHARACTER);
     let (shown, name) = (shortened(&printable(broken), SHOWN), encoding.name());
     let way = if encoding == UTF_8 { ", or convert it, as in `iconv -f WINDOWS-1252 -t UTF-8`" } else { "" };
-    TextError { line, reason: format!("{shown:?} is not {name}: save the file as UTF-8{way}") }
+    Err(TextError { line, reason: format!("{shown:?} is not {name}: save the file as UTF-8{way}") })
+}
+
+/// The number, from 1, and the text of the first line that has this character.
+fn first_line_with(text: &str, character: char) -> (usize, &str) {
+    (1..).zip(text.lines()).find(|(_, line)| line.contains(character)).unwrap_or_default()
 }
 
 /// The text with every line ended by a line feed, as those of Windows and of old Macs are not.
@@ -105,14 +102,15 @@ mod tests {
             marked.as_bytes().to_vec(),
             text.replace('\n', "\r\n").into(),
             text.replace('\n', "\r").into(),
-            utf_16(text, little),
-            utf_16(text, big),
             utf_16(&marked, little),
             utf_16(&marked.replace('\n', "\r\n"), big),
         ] {
             assert_eq!(decode(&bytes).unwrap(), text, "{bytes:?}");
         }
         assert_eq!(decode(b"").unwrap(), "");
+        for unmarked in [utf_16(text, little), utf_16(text, big)] {
+            assert_eq!(decode(&unmarked), Err(TextError { line: 1, reason: HAS_NUL.to_owned() }));
+        }
     }
 
     #[test]

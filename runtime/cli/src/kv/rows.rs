@@ -14,7 +14,7 @@ use crate::text::{self, TextError};
 pub(crate) struct RowFile {
     /// File with one key per row; `-` reads standard input. The first field is the key, the whole row is the value.
     ///
-    /// The text is UTF-8 or UTF-16. Quotes around a field that needs none are not part of the value.
+    /// The text is UTF-8, or UTF-16 with a byte order mark. Quotes around a field that needs none are not part of the value.
     pub(crate) file: std::path::PathBuf,
     /// Character between fields, `\t` for a tab. Default: the one in a first line such as `sep=,`, or else the
     /// semicolon, tab or comma that every row has outside of quotes. A file that can be read in two ways is refused.

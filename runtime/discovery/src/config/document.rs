@@ -47,7 +47,8 @@ impl Document {
         Ok(document)
     }
 
-    /// As [`Document::new`] for a file in UTF-8 or UTF-16. Without a format, a text that begins with `{` or is a JSON array is JSON, and any other TOML.
+    /// As [`Document::new`] for a file in UTF-8, or in UTF-16 with a byte order mark.
+    /// Without a format, a text that begins with `{` or is a JSON array is JSON, and any other TOML.
     ///
     /// # Errors
     /// As [`Document::new`], and for another encoding.

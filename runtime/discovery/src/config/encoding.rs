@@ -1,19 +1,23 @@
-//! Decodes a file as editors save it: UTF-8 or UTF-16, with or without a byte order mark.
+//! Decodes a file as editors save it: UTF-8, or UTF-16 with a byte order mark.
+
+use std::borrow::Cow;
+
+use encoding_rs::UTF_8;
 
 use crate::config::error::DocumentError;
 
-/// The text, with its byte order mark if it has one. A code page is not guessed.
-pub(super) fn decode(bytes: &[u8]) -> Result<String, DocumentError> {
-    match bytes {
-        [0xFF, 0xFE, 0, 0, ..] | [0, 0, ..] | [_, 0, 0, 0, ..] => Err(wrong_encoding("", "UTF-8 or UTF-16")),
-        // JSON and TOML begin with an ASCII character, so only UTF-16 has a zero there.
-        [0xFF, 0xFE, ..] | [_, 0, ..] => utf_16(bytes, u16::from_le_bytes),
-        [0xFE, 0xFF, ..] | [0, _, ..] => utf_16(bytes, u16::from_be_bytes),
-        _ => match bytes.utf8_chunks().next() {
-            Some(chunk) if !chunk.invalid().is_empty() => Err(wrong_encoding(chunk.valid(), "UTF-8")),
-            chunk => Ok(chunk.map_or("", |chunk| chunk.valid()).to_owned()),
-        },
+/// The text, without its byte order mark. A code page is not guessed.
+pub(super) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, DocumentError> {
+    let (text, encoding, is_malformed) = UTF_8.decode(bytes);
+    if text.contains('\0') {
+        let cause = "has the character NUL, as UTF-32 and UTF-16 without a byte order mark do";
+        return Err(wrong_encoding(&text, '\0', cause));
     }
+    if is_malformed {
+        let cause = format!("is not {}", encoding.name());
+        return Err(wrong_encoding(&text, char::REPLACEMENT_CHARACTER, &cause));
+    }
+    Ok(text)
 }
 
 /// The line, from 1, on which the text after `before` begins.
@@ -21,15 +25,9 @@ pub(super) fn line_after(before: &[u8]) -> usize {
     before.split(|byte| *byte == b'\n').count()
 }
 
-fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, DocumentError> {
-    let (mut text, (pairs, rest)) = (String::new(), bytes.as_chunks::<2>());
-    for character in char::decode_utf16(pairs.iter().copied().map(unit)) {
-        text.push(character.map_err(|_| wrong_encoding(&text, "UTF-16"))?);
-    }
-    if rest.is_empty() { Ok(text) } else { Err(wrong_encoding(&text, "UTF-16")) }
-}
-
-fn wrong_encoding(before: &str, encoding: &str) -> DocumentError {
-    let reason = format!("the text is not {encoding}: save the file as UTF-8");
+/// The error for the first line that has `character`.
+fn wrong_encoding(text: &str, character: char, cause: &str) -> DocumentError {
+    let (before, _) = text.split_once(character).unwrap_or_default();
+    let reason = format!("the text {cause}: save the file as UTF-8");
     DocumentError::Parse { line: line_after(before.as_bytes()), reason }
 }

@@ -16,7 +16,9 @@ fn a_file_is_the_same_document_whatever_saved_it() {
     {
         let (plain, windows) = (text.to_owned(), format!("\u{feff}{}", text.replace('\n', "\r\n")));
         for saved in [plain, windows, text.replace('\n', "\r")] {
-            for bytes in [utf_16(&saved, u16::to_le_bytes), utf_16(&saved, u16::to_be_bytes), saved.into()] {
+            let marked = format!("\u{feff}{}", saved.trim_start_matches('\u{feff}'));
+            for bytes in [utf_16(&marked, u16::to_le_bytes), utf_16(&marked, u16::to_be_bytes), saved.into()]
+            {
                 let document = Document::from_bytes(None, &bytes).unwrap();
                 assert_eq!((document.format(), document.text()), (format, text), "{bytes:?}");
                 assert_eq!(document.parse::<Prices>().unwrap().discount, 5);
@@ -46,7 +48,12 @@ fn a_mistake_is_refused_with_its_line_and_cause() {
         (None, b"a = 1\n\na = 2", "line 3: duplicate key"),
         (None, b"a = 1\nb = 'K\xF6ln'", "line 2: the text is not UTF-8"),
         (None, &cut, "line 2: the text is not UTF-16"),
-        (None, b"\xFF\xFE\0\0a\0\0\0", "line 1: the text is not UTF-8 or UTF-16"),
+        (None, b"\xFF\xFE\0\0a\0\0\0", "line 1: the text has the character NUL, as UTF-32"),
+        (
+            None,
+            b"{\0}\0",
+            "line 1: the text has the character NUL, as UTF-32 and UTF-16 without a byte order mark",
+        ),
         (Some(Json), b"a = 1", "line 1: expected value"),
         (Some(Json), deep_json.as_bytes(), "line 1: recursion limit"),
         (Some(Toml), deep_toml.as_bytes(), "line 1: "),

@@ -180,10 +180,8 @@ fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
     let table = "\u{feff}id\tpieces\r\nĊ😀\t1\r\nb\t2";
     let orders: [fn(u16) -> [u8; 2]; 2] = [u16::to_le_bytes, u16::to_be_bytes];
     for order in orders {
-        for skipped in [0, 1] {
-            save(&Vec::from_iter(table.encode_utf16().skip(skipped).flat_map(order)));
-            assert_eq!(site.json(check)["checked"], 2);
-        }
+        save(&Vec::from_iter(table.encode_utf16().flat_map(order)));
+        assert_eq!(site.json(check)["checked"], 2);
     }
     let refuses = |bytes: &[u8], command: &str, cause: &str| {
         save(bytes);
@@ -200,7 +198,8 @@ fn a_file_as_people_save_it_passes_the_check_or_gets_line_and_cause() {
     refuses(b"id,note\n", check, "give --skip-columns");
     refuses(b"id,pieces\n", &format!("{check} --field-type peices=integer"), "names \"peices\", which is no");
     refuses(b"id,pieces\n", &format!("{check} --skip-columns note"), "no column of the header");
-    refuses(b"i\0d\0\n\0a", check, "file:2: cannot read it: its UTF-16");
+    refuses(b"\xFF\xFEi\0d\0\n\0a", check, "file:2: its UTF-16 has half a character");
+    refuses(b"i\0d\0\n\0", check, "UTF-16 without a byte order mark");
     refuses(br#"{"kind":"stock","id":"a","number":1,"event":2}"#, "import file --check", "histories: 1");
     refuses(b"Stock in May\nid,pieces\n", check, "file:1: CSV has to begin with a header");
     refuses(b"id,pieces\n", "import file --check", "give --kind");
