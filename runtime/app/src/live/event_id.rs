@@ -2,10 +2,9 @@
 //!
 //! It is `NAME=CURSOR&…`. A long one is packed: for each read `~`, then in base64 a hash of its name and its key, and then its era and revision.
 
-use std::fmt::Write;
-
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use synod::address::stable_hash;
 
 /// Half of what nginx takes in a header. Earlier releases read only the plain form.
@@ -27,11 +26,8 @@ pub(super) fn id_of(cursors: &[(&str, &str)]) -> String {
         let cursor = cursor.strip_prefix('r').unwrap_or_default();
         let (digits, era) = cursor.split_at(cursor.find('.').unwrap_or(cursor.len()));
         let mut record = hash_of(name);
-        for at in 0..digits.len() / 2 {
-            record.push(
-                u8::from_str_radix(&digits[2 * at..][..2], 16).expect("a cursor has hexadecimal digits"),
-            );
-        }
+        let key = HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).expect("a cursor has hexadecimal digits");
+        record.extend(key);
         packed += &["~", URL_SAFE_NO_PAD.encode(record).as_str(), era].concat();
     }
     packed
@@ -53,9 +49,7 @@ pub(super) fn cursor_in(id: &str, name: &str) -> Option<String> {
             return Some("start".to_owned());
         }
         if hash == of_name {
-            let mut cursor = "r".to_owned();
-            key.iter().try_for_each(|byte| write!(cursor, "{byte:02x}")).ok()?;
-            return Some(cursor + era);
+            return Some(format!("r{}{era}", HEXLOWER.encode(key)));
         }
     }
     None

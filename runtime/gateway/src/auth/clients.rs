@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use data_encoding::HEXLOWER;
 use rustls::crypto::ring::cipher_suite::TLS13_AES_128_GCM_SHA256;
 use serde::{Deserialize, Serialize};
 
@@ -196,8 +197,7 @@ impl Client {
 pub fn token_hash(token: &str) -> String {
     let suite = TLS13_AES_128_GCM_SHA256.tls13().expect("its name says which TLS it is for");
     let digest = suite.common.hash_provider.hash(token.as_bytes());
-    let digits = digest.as_ref().iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
+    HEXLOWER.encode(digest.as_ref())
 }
 
 /// Compares in a time that does not depend on where two hashes differ.

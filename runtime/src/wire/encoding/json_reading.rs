@@ -5,6 +5,7 @@
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
 
+use data_encoding::HEXLOWER_PERMISSIVE;
 use serde::de::Error as _;
 
 use crate::wire::encoding::scan::{first_value, parts};
@@ -205,8 +206,7 @@ pub(crate) fn whole_number(number: f64) -> Option<i64> {
 }
 
 pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    text.as_bytes().chunks(2).map(|pair| Some((digit(&pair[0])? << 4 | digit(pair.get(1)?)?) as u8)).collect()
+    HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok()
 }
 
 /// Whether a text has a longer header than it needs, so that it stands for its own letters.

@@ -3,8 +3,9 @@
 //! Bytes become hexadecimal text, a key that is a number becomes text, and a map with compound or null keys becomes a list of pairs.
 
 use std::collections::BTreeMap;
-use std::fmt::{self, Write};
+use std::fmt;
 
+use data_encoding::HEXLOWER;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
@@ -116,9 +117,7 @@ impl<'de> Visitor<'de> for AnyJsonVisitor {
     }
 
     fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Value, E> {
-        let mut text = "0x".to_owned();
-        bytes.iter().try_for_each(|byte| write!(text, "{byte:02x}")).map_err(E::custom)?;
-        Ok(text.into())
+        Ok(format!("0x{}", HEXLOWER.encode(bytes)).into())
     }
 
     fn visit_some<D: Deserializer<'de>>(self, inner: D) -> Result<Value, D::Error> {

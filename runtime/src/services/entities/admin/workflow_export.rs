@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use actix::ResponseFuture;
 use bytes::Bytes;
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use serde::{Deserialize, Serialize};
 use synod_macros::boxed;
 
@@ -59,8 +60,7 @@ impl Entities {
                 None => {}
             }
         }
-        let digits = record.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-        let history = digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect();
+        let history = HEXLOWER.encode(&record);
         let [kind, entity, id] = [kind, entity, id].map(str::to_owned);
         Ok((!record.is_empty()).then_some(ExportedWorkflow { kind, entity, id, history }))
     }
@@ -68,8 +68,7 @@ impl Entities {
 
 impl ExportedWorkflow {
     pub(crate) fn history(&self) -> Option<WorkflowHistory> {
-        let byte = |at| u8::from_str_radix(self.history.get(at..at + 2)?, 16).ok();
-        let bytes = (0..self.history.len()).step_by(2).map(byte).collect::<Option<_>>()?;
+        let bytes = HEXLOWER_PERMISSIVE.decode(self.history.as_bytes()).ok()?;
         WorkflowHistory::read(&EntityRecord::from_bytes(bytes)?)
     }
 }

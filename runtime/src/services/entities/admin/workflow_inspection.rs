@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use synod_macros::boxed;
 use tokio::time::Instant;
 
@@ -187,11 +188,11 @@ fn record_of(workflow: &WorkflowSummary) -> String {
 
 /// The name is in hexadecimal digits, so that a cursor passes through shells and queries as it is.
 fn cursor_of(shard: u32, last: &str) -> String {
-    last.bytes().fold(format!("{shard}x"), |cursor, byte| cursor + &format!("{byte:02x}"))
+    format!("{shard}x{}", HEXLOWER.encode(last.as_bytes()))
 }
 
 fn read_cursor(cursor: &str) -> Option<(u32, String)> {
     let (shard, digits) = cursor.split_once('x')?;
-    let bytes = (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok());
-    Some((shard.parse().ok()?, String::from_utf8(bytes.collect::<Option<_>>()?).ok()?))
+    let bytes = HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).ok()?;
+    Some((shard.parse().ok()?, String::from_utf8(bytes).ok()?))
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use synod_macros::Wire;
 
@@ -54,7 +55,7 @@ impl fmt::Display for RowCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The letter keeps a query string from taking it for a number.
         f.write_str(if self.last.is_some() { "r" } else { "start" })?;
-        self.last.iter().flatten().try_for_each(|byte| write!(f, "{byte:02x}"))?;
+        f.write_str(&HEXLOWER.encode(self.last.as_deref().unwrap_or_default()))?;
         self.era.iter().chain(&self.revision).try_for_each(|number| write!(f, ".{number}"))
     }
 }
@@ -74,10 +75,8 @@ impl FromStr for RowCursor {
         let bytes_max = KEY_BYTES_MAX + if text.starts_with("rff") { CURSOR_TAG_BYTES } else { 0 };
         let digits =
             text.strip_prefix('r').filter(|it| it.len() <= 2 * bytes_max).ok_or(ParseRowCursorError)?;
-        let digit = |byte: &u8| char::from(*byte).to_digit(16);
-        let byte = |pair: &[u8]| Some((digit(&pair[0])? << 4 | digit(pair.get(1)?)?) as u8);
-        let key: Option<Vec<u8>> = digits.as_bytes().chunks(2).map(byte).collect();
-        Ok(Self { last: Some(key.ok_or(ParseRowCursorError)?), era, revision })
+        let key = HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).map_err(|_| ParseRowCursorError)?;
+        Ok(Self { last: Some(key), era, revision })
     }
 }
 

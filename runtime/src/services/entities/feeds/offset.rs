@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use serde::{Deserialize, Serialize};
 
 /// A reader's place in the feed of one kind in one shard. Store it as text. Offsets have no order.
@@ -37,8 +38,7 @@ impl fmt::Display for FeedOffset {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:016x}-{:x}-{:x}", self.era, self.segment, self.position)?;
         let Some(id) = &self.copied else { return Ok(()) };
-        f.write_str("-")?;
-        id.bytes().try_for_each(|byte| write!(f, "{byte:02x}"))
+        write!(f, "-{}", HEXLOWER.encode(id.as_bytes()))
     }
 }
 
@@ -69,10 +69,7 @@ fn parse(text: &str) -> Option<FeedOffset> {
     let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
     let (era, segment, position) = (number()?, number()?, number()?);
     let copied = match parts.next() {
-        Some(hex) => {
-            let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok());
-            Some(String::from_utf8(bytes.collect::<Option<_>>()?).ok()?)
-        }
+        Some(hex) => Some(String::from_utf8(HEXLOWER_PERMISSIVE.decode(hex.as_bytes()).ok()?).ok()?),
         None => None,
     };
     (segment <= position).then_some(FeedOffset { era, segment, position, copied })

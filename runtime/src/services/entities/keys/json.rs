@@ -1,5 +1,6 @@
 //! Keys as JSON: one value, or the array of their parts. Bytes are `{"hex": "00ff"}`, and a number that JSON cannot hold is a text.
 
+use data_encoding::HEXLOWER;
 use serde_json::{Number, Value, json};
 
 use crate::services::entities::keys::parts::{DEPTH_MAX, KeyError, KeyPart};
@@ -26,8 +27,7 @@ pub(crate) fn key_from_json(key: &Value) -> Result<Vec<u8>, KeyError> {
 }
 
 pub(crate) fn to_hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
+    HEXLOWER.encode(bytes)
 }
 
 /// Whether a key may hold an `f32` that has fewer digits than it shows.
