@@ -10,6 +10,7 @@ use serde::Serialize;
 use synod::transport::{
     AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, Certificate, PeerName, Role, Validity, pem,
 };
+use time::OffsetDateTime;
 
 use crate::failure::Failure;
 use crate::output::{Form, note, print, print_json};
@@ -260,18 +261,12 @@ fn unix_seconds(instant: SystemTime) -> u64 {
     instant.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
-/// The day and minute in UTC, by the civil calendar (Hinnant, "chrono-compatible low-level date algorithms", `civil_from_days`).
+/// The day and minute in UTC.
 fn date(seconds: u64) -> String {
-    let (days, second) = (seconds / 86_400, seconds % 86_400);
-    let shifted = days + 719_468;
-    let (era, day_of_era) = (shifted / 146_097, shifted % 146_097);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let march_month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * march_month + 2) / 5 + 1;
-    let month = if march_month < 10 { march_month + 3 } else { march_month - 9 };
-    let year = year_of_era + era * 400 + u64::from(month <= 2);
-    format!("{year:04}-{month:02}-{day:02} {:02}:{:02} UTC", second / 3600, second % 3600 / 60)
+    match OffsetDateTime::from_unix_timestamp(i64::try_from(seconds).unwrap_or(i64::MAX)) {
+        Ok(time) => format!("{} {:02}:{:02} UTC", time.date(), time.hour(), time.minute()),
+        Err(_) => "after the year 9999".to_owned(),
+    }
 }
 
 #[cfg(test)]
