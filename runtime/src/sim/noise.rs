@@ -19,6 +19,7 @@ use synod_transport::{
 };
 
 use crate::address::{MachineId, ProtocolId};
+use crate::cluster::{Admission, Greetings, Origin};
 use crate::driver::put_message;
 use crate::error::{AskError, Cause};
 use crate::node::PAIRS;
@@ -67,6 +68,11 @@ impl Receiver for Deaf {
     }
 
     fn refused(&self, _: Refusal) {}
+
+    /// The greeting of a node that has entered no cluster. A member without one is refused.
+    fn greeting(&self, peer: &PeerName) -> Vec<u8> {
+        Greetings::new(Admission::new(peer.clone(), Origin::default())).for_peer(peer).to_vec()
+    }
 }
 
 /// The body of a frame, of which `target` is an actor that there is.

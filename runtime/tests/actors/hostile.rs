@@ -6,9 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use synod::prelude::*;
+use synod::sim::Deaf;
 use synod::transport::memory::{MemoryTransport, Process};
 use synod::transport::{
-    BulkReceiver, CloseReason, Config, Frames, Lane, Link, Peer, Receiver, Refusal, Role, Transport,
+    BulkReceiver, CloseReason, Config, Frames, Lane, Link, Peer, PeerName, Receiver, Refusal, Role, Transport,
     Undelivered,
 };
 use synod::wire::{Call, Head};
@@ -33,6 +34,10 @@ impl Receiver for Raw {
     }
 
     fn resumed(&self, _link: &Arc<dyn Link>) {}
+
+    fn greeting(&self, peer: &PeerName) -> Vec<u8> {
+        Deaf::default().greeting(peer)
+    }
 
     fn returned(&self, _: &Arc<dyn Link>, _: Frames, _: Undelivered, reason: &CloseReason) {
         assert_eq!(*reason, CloseReason::Shutdown);

@@ -103,7 +103,7 @@ impl Greetings {
         bytes.freeze()
     }
 
-    /// Checks an encoded greeting. Clients and versions before 0.2.0 have none.
+    /// Checks an encoded greeting. Clients have none, and a member without one is too old.
     ///
     /// # Errors
     /// Why the two must not be linked.
