@@ -9,8 +9,8 @@ use synod::prelude::*;
 use synod::sim::Deaf;
 use synod::transport::memory::{MemoryTransport, Process};
 use synod::transport::{
-    BulkReceiver, CloseReason, Config, Frames, Lane, Link, Peer, PeerName, Receiver, Refusal, Role, Transport,
-    Undelivered,
+    BulkReceiver, CloseReason, Config, Frames, Lane, Link, Peer, PeerName, Receiver, Refusal, Role,
+    Transport, Undelivered,
 };
 use synod::wire::{Call, Head};
 

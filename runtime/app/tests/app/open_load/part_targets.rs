@@ -1,5 +1,6 @@
 //! The answers of overloaded parts other than shards. All times are simulated.
 
+use std::panic::catch_unwind;
 use std::time::Duration;
 
 use futures_util::future::join;
@@ -12,9 +13,12 @@ const SLOW: Duration = Duration::from_millis(50);
 
 /// Prints one row of the table on the page about performance.
 fn expect_row(part: Part, cost: Duration) {
-    for factor in [1.3, 3.0, 10.0] {
-        PartBench::run(1, part, cost, async |bench| bench.expect_targets(factor).await);
-    }
+    // A miss must not hide the other cells of its row.
+    let is_missed = [1.3, 3.0, 10.0].map(|factor| {
+        let run = || PartBench::run(1, part, cost, async |bench| bench.expect_targets(factor).await);
+        catch_unwind(run).is_err()
+    });
+    assert_eq!(is_missed, [false; 3]);
 }
 
 macro_rules! rows {
