@@ -24,7 +24,8 @@ pub(crate) const MIGRATION_ADVICE: &str = "the directory has data of a release b
     was not finished. Either run `synod upgrade finish` while all nodes run 0.4.0, or stop all nodes, copy their directories, \
     and run `migrate --config FILE --all-stopped` for each one";
 
-/// Levels 2 to 5 refuse the releases 0.2.0, 0.2.1, 0.3.0 and 0.4.0.
+/// Says which formats a cluster may write. Each level refuses the releases that cannot read them:
+/// level 2 refuses 0.2.0, level 3 also 0.2.1, level 4 also 0.3.0, and level 5 also 0.4.0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct FormatLevel(pub(crate) u8);
@@ -32,7 +33,7 @@ pub(crate) struct FormatLevel(pub(crate) u8);
 impl FormatLevel {
     /// The level of a node that has not learned its cluster's, and of data up to release 0.2.0.
     pub(crate) const ZERO: Self = Self(0);
-    /// The level of the last release, 0.4.0. A node writes its formats from the start.
+    /// The level of the last release, 0.4.0. A node writes the formats of this level without waiting for `upgrade finish`.
     pub(crate) const BASE: Self = Self(4);
     pub(crate) const LATEST: Self = Self(Self::BASE.0 + LEVELS.len() as u8);
 

@@ -13,7 +13,8 @@ use crate::wire::decode;
 
 const NODE: &str = "node";
 const CLUSTER: &str = "cluster";
-/// Has the base level of the last release that started on the directory, or restored it. Release 0.4.0 ignores it.
+/// This file holds `FormatLevel::BASE` of the program that last started on the directory, or restored it.
+/// Release 0.4.0 ignores the file.
 const BASE_LEVEL: &str = "base-level";
 /// The file that keeps a node from starting. An operator deletes it to overrule that.
 pub(crate) const STOPPED: &str = "stopped";

@@ -103,7 +103,8 @@ impl Cluster {
         Ok(Some(row.value.is_none()))
     }
 
-    /// Whether the data may be of release 0.1.1, which did not mark the shards that have had a leader. It ends at the next finish.
+    /// Whether the data may be of release 0.1.1, which did not mark the shards that have had a leader.
+    /// The answer is `false` once the next upgrade is finished.
     pub(crate) fn may_have_unmarked_shards(&self) -> bool {
         let greetings = &self.system().core.greetings;
         greetings.level() <= FormatLevel::BASE && greetings.with(|it| it.row_level == FormatLevel::ZERO)

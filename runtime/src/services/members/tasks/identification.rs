@@ -81,7 +81,7 @@ pub(crate) async fn agree(local: Arc<LocalView>) {
         }
         admission.origin().identity.clone()
     });
-    // Links are not checked until both ends know their identity.
+    // The handshake compares identities only if both ends know theirs, so a node of another cluster can get this far.
     if let Some(own) =
         own.filter(|own| own.number != agreed.number && !own.predecessors.contains(&agreed.number))
     {
