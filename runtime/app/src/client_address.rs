@@ -7,7 +7,7 @@ use actix_web::http::header::{HeaderValue, X_FORWARDED_FOR};
 use serde::Deserialize;
 use synod::node::{Node, Service};
 
-use crate::network::Network;
+use crate::ip_network::Network;
 
 /// The networks whose `X-Forwarded-For` counts. A node has those of `listen.trusted_proxies` as a service.
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -99,12 +99,12 @@ mod development;
 mod documents;
 mod feature;
 pub mod http;
+mod ip_network;
 #[doc(hidden)]
 pub mod live;
 mod long_responses;
 mod methods;
 mod microservice;
-mod network;
 mod origin;
 mod pool;
 pub mod prelude;

@@ -13,8 +13,8 @@ use super::output_directory::OutputDirectory;
 use crate::cli::failure::Failure;
 use crate::cli::output::Form;
 use crate::development::{GATEWAY_OFFSET, check_name};
+use crate::ip_network::Network;
 use crate::microservice::{GATEWAY_LISTEN_KEY, Microservice};
-use crate::network::Network;
 
 const OF_NEW_MACHINES: [&str; 8] =
     ["machines", "add", "service", "settings", "trusted_proxies", "port", "http_port", "quic_port"];

@@ -5,7 +5,7 @@ use synod::transport::PeerName;
 
 use super::host::MachineHost;
 use crate::cli::failure::Failure;
-use crate::network::Network;
+use crate::ip_network::Network;
 
 /// The folder of the authority, beside those of the machines.
 pub(super) const AUTHORITY: &str = "ca";

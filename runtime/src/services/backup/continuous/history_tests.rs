@@ -15,7 +15,7 @@ use super::lineage::{missing_records, siblings_of};
 use super::names::{BaseMarker, SEGMENT_FOLDER, SegmentId, SegmentName, number_of};
 use super::place::{BackupPlace, NamePage, RootListing};
 use super::review::{ChainReview, ReviewPlan, find_end, review};
-use super::whole_files::WholeFiles;
+use super::truncated_files::WholeFiles;
 use crate::storage::{ArchiveEncoder, ArchiveHeader};
 
 /// The number of segments from one base to the next.

@@ -20,7 +20,7 @@ mod place;
 mod review;
 mod segment_listing;
 mod service;
-mod whole_files;
+mod truncated_files;
 mod writer;
 mod writer_state;
 

@@ -7,7 +7,7 @@ use super::index::PlaceIndex;
 use super::names::{BaseMarker, INCOMPLETE_SUFFIX, SEGMENT_FOLDER, SegmentId, SegmentName, number_of};
 use super::place::{BackupPlace, NamePage, RootListing};
 use super::segment_listing::{PAGE_NAMES, list_from, list_tail};
-use super::whole_files::WholeFiles;
+use super::truncated_files::WholeFiles;
 
 /// How many segments back a writer looks for a base that it does not know. Beyond that, it takes a new one.
 pub(super) const SEARCHED_SEGMENTS_MAX: u64 = 16 * PAGE_NAMES;

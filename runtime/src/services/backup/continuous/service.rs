@@ -17,7 +17,7 @@ use super::monitor::PlaceMonitor;
 use super::names::{BaseMarker, SegmentId, timeline_of};
 use super::place::{BackupPlace, RootListing, no_pieces};
 use super::review::{ChainReview, ReviewPlan, find_end, review};
-use super::whole_files::WholeFiles;
+use super::truncated_files::WholeFiles;
 use super::writer::{SegmentWriter, WriterContext, WriterPhase};
 use super::writer_state::{WriterEvent, WriterState, WrittenChain};
 use crate::node::{Node, Problem, Service};

@@ -17,7 +17,7 @@ use super::monitor::PlaceMonitor;
 use super::names::{SegmentId, SegmentName, timeline_of};
 use super::place::{HEADER_BYTES_MAX, RootListing};
 use super::review::{PlaceEnd, find_end, review};
-use super::whole_files::WholeFiles;
+use super::truncated_files::WholeFiles;
 use super::writer_state::{WriterEvent, WriterNotice, WriterRole, WriterState, WrittenChain};
 use crate::env::Clock;
 use crate::node::{BackupError, Node};
